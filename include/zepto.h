@@ -38,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 15
+#define ZEPTO_ABI_MINOR 16
 
 // Success.
 #define ZEPTO_OK 0
@@ -236,6 +236,9 @@
 // Another process has the name of the producer or its turn, or the name was forgotten.
 #define ZEPTO_REFUSAL_FENCED 16
 
+// The identity of the client lacks the right. Since 1.16.
+#define ZEPTO_REFUSAL_DENIED 17
+
 // In the control log, but not active yet.
 #define ZEPTO_MEMBER_JOINING 1
 
@@ -335,6 +338,9 @@
 
 // Old ticks are not deleted until an operator has checked the clocks. Since 1.13.
 #define ZEPTO_PROBLEM_PAUSED_RETENTION 17
+
+// Nodes differ in their identities, or one cannot use a file for access. Since 1.16.
+#define ZEPTO_PROBLEM_ACCESS 18
 
 // Select all symbols of the table, instead of names or a prefix. Since 1.8.
 #define ZEPTO_SELECT_ALL_SYMBOLS 1

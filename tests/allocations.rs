@@ -68,7 +68,7 @@ impl Handler for Taker {
         Err(HandlerError::Unknown("only lanes".into()))
     }
 
-    fn take_lane(&self, offered: OfferedLane) {
+    fn take_lane(&self, _: &PeerInfo, offered: OfferedLane) {
         let mut receiver = accept_lane(offered, SLOTS, None).expect("a lane");
         assert_eq!(receiver.poll().expect("an open lane"), 0);
         assert!(self.0.send(receiver).is_ok());
@@ -188,7 +188,9 @@ fn allocations(lane: fn(Destination) -> Lane, journals: Option<&Path>) -> usize 
     let [first, second] = [1, 2].map(|node| lane(Destination { node: NodeId(node), shard: 0 }));
     let terms = OwnerLaneTerms { node: NodeId(1), incarnation: INCARNATION };
     assert!(
-        to_owner.send(ShardCommand::ProducerLane(first.1, ProducerLaneTerms::default())).is_ok()
+        to_owner
+            .send(ShardCommand::ProducerLane(first.1, ProducerLaneTerms::default(), None))
+            .is_ok()
     );
     assert!(to_owner.send(ShardCommand::ReplicaLane(second.0)).is_ok());
     assert!(to_replica.send(ShardCommand::OwnerLane(second.1, terms)).is_ok());
@@ -244,7 +246,7 @@ fn replica_forgets_producers_that_have_ended() {
     assert!(to_owner.send(ShardCommand::ReplicaLane(copies.0)).is_ok());
     assert!(to_replica.send(ShardCommand::OwnerLane(copies.1, terms)).is_ok());
     let (opened, receiver) = lane(1);
-    assert!(to_owner.send(ShardCommand::ProducerLane(receiver, Default::default())).is_ok());
+    assert!(to_owner.send(ShardCommand::ProducerLane(receiver, Default::default(), None)).is_ok());
     let (mut sender, mut now) = (opened.sender, Nanos(0));
     for _ in 0..3 {
         owner.do_work(now, 0);

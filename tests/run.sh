@@ -42,7 +42,7 @@ install_packages() {
     provide "cc=gcc libc6-dev" "c++=g++" "ip=iproute2" "iptables=iptables" "unshare=util-linux" "clang=clang" \
         "wasm-ld=lld" "nm=binutils" "cmake=cmake make" "pkg-config=pkg-config" "valgrind=valgrind libc6-dbg" \
         "abidiff=abigail-tools" "ucx_info=ucx-utils" "dpkg-shlibdeps=dpkg-dev" "dnsmasq=dnsmasq-base" \
-        "curl=curl" "make=make" "hostname=hostname"
+        "curl=curl" "make=make" "hostname=hostname" "openssl=openssl"
     # The C and C++ libraries for WASI.
     provide "/usr/lib/wasm32-wasi/libc.a=wasi-libc libclang-rt-14-dev-wasm32" \
         "/usr/lib/wasm32-wasi/libc++.a=libc++-14-dev-wasm32 libc++abi-14-dev-wasm32"

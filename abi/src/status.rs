@@ -122,5 +122,7 @@ codes! {
         LimitReached = 15, "limit reached";
         /// Another process has the name of the producer or its turn, or the name was forgotten.
         Fenced = 16, "the name or turn was taken away";
+        /// The identity of the client lacks the right.
+        Denied = 17, "denied to this identity";
     }
 }

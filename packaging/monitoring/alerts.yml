@@ -156,6 +156,13 @@ groups:
         annotations:
           summary: "{{ $value }} lanes of {{ $labels.instance }} go over TCP instead of UCX"
           description: "`zepto-host status` at that node names their peers, and its log says why. Check the RDMA network."
+      - alert: ZeptoAccessFileUnusable
+        expr: zepto_access_problems > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its access file, certificate or audit log"
+          description: "`zepto-host status` says why. Until then, removed keys may still work there."
       - alert: ZeptoPluginDown
         expr: zepto_plugin_up == 0
         for: 5m

@@ -23,6 +23,8 @@ pub struct Host {
     pub incarnation: u64,
     /// The address of the admin HTTP server, if there is one.
     pub admin: Option<String>,
+    /// The secret file of commands.
+    pub key: Option<String>,
 }
 
 /// The same as [`arguments`] without eviction, as earlier releases need them.
@@ -76,7 +78,7 @@ impl Host {
         });
         let announced = serde_json::from_str(&announced).expect("an announcement");
         let Announcement { address, incarnation, admin, .. } = announced;
-        Self { process, name: name.into(), address, incarnation, admin }
+        Self { process, name: name.into(), address, incarnation, admin, key: None }
     }
 
     /// Kills the node with SIGKILL, which is like a crash.
@@ -96,13 +98,14 @@ impl Host {
     /// Runs a command of `zepto-host` at this node.
     #[track_caller]
     pub fn run(&self, command: &[&str]) -> Ended {
-        run(command.iter().copied().chain(["--at", &self.address]), LONG)
+        let key = self.key.iter().flat_map(|key| ["--secret-file", key]);
+        run(command.iter().copied().chain(["--at", &self.address]).chain(key), LONG)
     }
 
     /// The answer to `status`.
     #[track_caller]
     pub fn status(&self) -> Value {
-        run(["status", "--at", &self.address, "--json"], SOON).code(0).json()
+        self.run(&["status", "--json"]).code(0).json()
     }
 
     /// The status code and the body of a page. Only nodes with `--admin` have pages.
@@ -146,7 +149,7 @@ impl Host {
     /// The answer to `query summary`.
     #[track_caller]
     pub fn summary(&self) -> Value {
-        run(["query", "summary", "--at", &self.address, "--json"], SOON).code(0).json()
+        self.run(&["query", "summary", "--json"]).code(0).json()
     }
 
     /// The number of ticks in the cluster, as this node counts them.

@@ -35,6 +35,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The same after a long wait: many checks start a process.
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(150);
 
+/// The variable that names a secret file.
+pub const SECRET_VARIABLE: &str = "ZEPTO_CLUSTER_SECRET_FILE";
+
 /// The time of the real clock.
 #[expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 pub fn now() -> Instant {

@@ -4,7 +4,7 @@
 
 use super::disk::Disk;
 use super::process::{Ended, Process};
-use super::{LONG, SOON, binary, now, pause};
+use super::{LONG, SECRET_VARIABLE, SOON, binary, now, pause};
 use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -81,6 +81,8 @@ pub struct Site {
     pub nodes: Vec<Node>,
     /// The program of nodes and commands.
     pub program: PathBuf,
+    /// The secret file of commands.
+    pub key: Option<PathBuf>,
     /// The setting `restore`.
     pub restore: &'static str,
     /// Whether the nodes share no memory, like those on different machines.
@@ -128,6 +130,7 @@ impl Site {
         Self {
             nodes,
             program,
+            key: None,
             restore: "stopped",
             is_apart: false,
             ucx: None,
@@ -314,7 +317,7 @@ impl Site {
     #[track_caller]
     pub fn spawn(&self, arguments: &[&str]) -> Process {
         let mut command = Command::new(&self.program);
-        command.args(arguments);
+        command.args(arguments).envs(self.key.as_ref().map(|key| (SECRET_VARIABLE, key)));
         Process::spawn(command)
     }
 

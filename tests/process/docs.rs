@@ -14,6 +14,7 @@ use zepto_tests::harness::{Cluster, LONG, Process, binary};
 
 /// Commands that this cluster refuses, and the reason that it prints.
 const REFUSED: &[(&str, &str)] = &[
+    ("whoami --secret-file", "this node has no cluster secret"),
     ("member remove c", "c is not dead"),
     (" zepto-data/c ", "there is no journal in zepto-data/c"),
     ("recover --without", "leads the control log, so there is a majority"),

@@ -1,6 +1,8 @@
 //! Kubernetes: `zepto-host --plugin k8s.wasm` in namespaces that look like pods, with the mounts
 //! and variables of a pod, beside a fake API server. Discovery needs no other configuration.
 
+use crate::access::certificates::Authority;
+use crate::access::{SECRET, put};
 use rustix::process::Signal;
 use std::fs;
 use std::net::TcpListener;
@@ -61,6 +63,14 @@ impl Cluster {
             fs::write(account.path().join(name), text).expect("a file");
         }
         let data = tempfile::tempdir().expect("a directory");
+        let certificate = Authority::new("firm").issue(&["zepto"], 2200);
+        let files = [
+            ("key", SECRET),
+            ("access.toml", "format = 1"),
+            ("tls.crt", &certificate),
+            ("tls.key", &certificate),
+        ];
+        files.iter().for_each(|(name, text)| put(&data.path().join(name), text));
         Some(Self { runtime, double, account, data, ports })
     }
 
@@ -84,11 +94,23 @@ impl Cluster {
         let arguments = arguments.map(|argument| {
             let argument = argument.replace("$(POD_NAME)", &name).replace(":9900", ":0");
             let argument = argument.replace(":9000", &format!(":{}", self.ports[i]));
+            let argument =
+                argument.replace("/etc/zepto/access", &self.data.path().to_string_lossy());
             format!("--{}", argument.replace("/var/lib/zepto", &volume.to_string_lossy()))
         });
-        let arguments: Vec<String> = arguments.collect();
-        assert!(arguments.len() > 5, "{arguments:?}");
+        let arguments: Vec<String> = arguments.chain([self.secret()]).collect();
+        assert!(arguments.len() > 5 && !manifest.contains("--insecure-bind"), "{arguments:?}");
         self.run("worker-1", arguments.iter().map(String::as_str))
+    }
+
+    /// The flag for the secret of the manifest.
+    fn secret(&self) -> String {
+        format!("--secret-file={}", self.data.path().join("key").display())
+    }
+
+    fn serving_by_manifest(&self, i: usize, process: Process) -> Host {
+        let key = Some(self.data.path().join("key").display().to_string());
+        Host { key, ..self.serving(i, process) }
     }
 
     fn run<'a>(&self, host_name: &str, arguments: impl Iterator<Item = &'a str>) -> Process {
@@ -179,8 +201,11 @@ fn pods_form_cluster_without_endpoint_slices() {
 fn manifest_works_with_host_network_and_new_volumes() {
     let Some(pods) = Cluster::new(3) else { return };
     let starting: Vec<Process> = (0..3).map(|i| pods.start_by_manifest(i)).collect();
-    let mut nodes: Vec<Host> =
-        starting.into_iter().enumerate().map(|(i, process)| pods.serving(i, process)).collect();
+    let mut nodes: Vec<Host> = starting
+        .into_iter()
+        .enumerate()
+        .map(|(i, process)| pods.serving_by_manifest(i, process))
+        .collect();
     let settings = |node: &Host, name: &str| {
         let member = node.member(name).filter(|member| member["state"] == "ACTIVE")?;
         Some((member["weight"].as_u64()?, member["zone"].as_str()?.to_owned()))
@@ -193,13 +218,12 @@ fn manifest_works_with_host_network_and_new_volumes() {
     for name in ["zepto-0", "zepto-1", "zepto-2"] {
         is(&nodes[0], name, 100, "eu-central-1a");
     }
-    let at = nodes[0].address.clone();
-    run(["weight", "zepto-1", "200", "--at", &at], SOON).code(0);
-    run(["zone", "zepto-1", "rack-2", "--at", &at], SOON).code(0);
+    nodes[0].run(&["weight", "zepto-1", "200"]).code(0);
+    nodes[0].run(&["zone", "zepto-1", "rack-2"]).code(0);
     for i in [1, 2] {
         cluster::wait_balanced(&nodes[0], 3);
         nodes.remove(i).stop(LONG).code(0);
-        nodes.insert(i, pods.serving(i, pods.start_by_manifest(i)));
+        nodes.insert(i, pods.serving_by_manifest(i, pods.start_by_manifest(i)));
     }
     is(&nodes[0], "zepto-1", 200, "rack-2");
     is(&nodes[0], "zepto-2", 100, "eu-central-1a");
@@ -212,14 +236,20 @@ fn manifest_keeps_its_ticks_over_several_nights() {
     let (file, mut rows) = (pods.data.path().join("ticks.csv"), 0);
     for signal in [Signal::TERM, Signal::KILL, Signal::TERM, Signal::TERM] {
         let starting: Vec<Process> = (0..3).map(|i| pods.start_by_manifest(i)).collect();
-        let nodes: Vec<Host> =
-            starting.into_iter().enumerate().map(|(i, process)| pods.serving(i, process)).collect();
+        let nodes: Vec<Host> = starting
+            .into_iter()
+            .enumerate()
+            .map(|(i, process)| pods.serving_by_manifest(i, process))
+            .collect();
         nodes.iter().for_each(|node| cluster::wait_balanced(node, 3));
         assert_eq!(nodes[0].summary(), data::made_summary(0..rows));
         rows += 5_000;
         data::write_made(&file, 0..rows);
         let feed = ["feed", file.to_str().expect("a path"), "--json", "--to", &nodes[0].address];
-        assert_eq!(run(feed, LONG).code(0).acknowledged(), 5_000);
+        assert_eq!(
+            run(feed.into_iter().chain([&*pods.secret()]), LONG).code(0).acknowledged(),
+            5_000
+        );
         nodes.iter().for_each(|node| node.process.signal(signal));
         for node in nodes {
             let ended = node.process.wait(LONG);

@@ -3,6 +3,7 @@
 //! Each module is a feature: `cargo test -p zepto-tests --test process failover::` runs its tests.
 //! The tests check exit codes, output and files, and wait long enough for a slow machine.
 
+mod access;
 mod capi;
 mod cli;
 mod config;

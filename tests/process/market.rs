@@ -57,6 +57,14 @@ impl Desk {
         self.0.run(&Vec::from_iter(line.replace('@', "2024-08-09T10:").split(' ')))
     }
 
+    /// Makes a snapshot; returns the command that replaces the ticks with it.
+    fn back_up(&self) -> String {
+        self.run(&format!("snapshot create --dir {}", self.path("snap"))).code(0);
+        let mut made = fs::read_dir(self.path("snap")).expect("a folder").flatten();
+        let snapshot = made.find(|entry| entry.path().is_dir()).expect("a snapshot");
+        format!("snapshot restore {} --overlap replace", snapshot.path().display())
+    }
+
     /// The lines of an answer without a warning, short: without header, symbol and hour.
     #[track_caller]
     fn rows(&self, line: &str) -> Vec<String> {
@@ -266,11 +274,8 @@ fn best_prices_replace_no_levels() {
 fn pipes_and_restores_replace_no_levels() {
     let text = csv(WIDE, "00:01,9,1,10,1,8,1,11,1");
     let desk = Desk::with(&text);
-    desk.run(&format!("snapshot create --dir {}", desk.path("snap"))).code(0);
+    let restore = desk.back_up();
     desk.feed(&desk.path("ticks.csv"), "--depth --overlap replace");
-    let mut made = fs::read_dir(desk.path("snap")).unwrap().map(|entry| entry.unwrap().path());
-    let snapshot = made.find(|path| path.is_dir()).unwrap();
-    let restore = format!("snapshot restore {} --overlap replace", snapshot.display());
     desk.run(&restore).code(1).reports(&["levels of `A`"]);
     assert_eq!(desk.rows("query book A").len(), 4);
     let pipe = |more: &[&str]| {
@@ -303,6 +308,14 @@ fn books_behind_a_deleted_or_replaced_part_warn() {
             }
         }
     }
+}
+
+#[test]
+fn restored_book_still_warns_of_its_deleted_part() {
+    let desk = Desk::with(&csv("bid,ask", "00:01,1,7 00:02,1,8 00:03,2,8"));
+    desk.run("delete A --from @00:02 --to @00:03 --yes").code(0);
+    desk.run(&desk.back_up()).code(0);
+    desk.run("query book A").code(0).reports(&["a deleted part"]);
 }
 
 /// The second day begins with a snapshot of the first one's orders, whose times fall.

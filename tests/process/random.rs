@@ -88,6 +88,7 @@ fn operate(o: &mut Operator, seed: u64) {
         o.may_log_errors = false;
         o.note(format!("== {}", operation.name));
         deploys.iter_mut().for_each(|deploys| deploys.begin(o));
+        o.rotate_key();
         (operation.run)(o);
         o.settle();
         o.complete();

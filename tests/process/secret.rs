@@ -6,10 +6,10 @@ use tempfile::TempDir;
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Ended, Host, LONG, Process, SOON, data, eventually, run, skipped, system,
+    Ended, Host, LONG, Process, SECRET_VARIABLE as VARIABLE, SOON, data, eventually, run, skipped,
+    system,
 };
 
-const VARIABLE: &str = "ZEPTO_CLUSTER_SECRET_FILE";
 const KEY: &str = "0123456789abcdef0123456789abcdef";
 
 /// Writes a secret file and returns its path.

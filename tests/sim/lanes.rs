@@ -56,7 +56,7 @@ impl World {
         let (sender_gone, receiver_gone) = <(Arc<AtomicBool>, Arc<AtomicBool>)>::default();
         let terms = ProducerLaneTerms { memory_only: plan.memory_only, is_synced: plan.is_synced };
         let receiver = LaneReceiver::new(lane.receiver, Silent(Arc::clone(&sender_gone)));
-        let command = ShardCommand::ProducerLane(receiver, terms);
+        let command = ShardCommand::ProducerLane(receiver, terms, None);
         if !send(&self.machines[node], to.shard, command) {
             return self.exchange.borrow_mut().answers[producer].push_back(Err(to));
         }

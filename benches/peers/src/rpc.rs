@@ -205,7 +205,7 @@ impl Handler for OurEcho {
         Ok(request)
     }
 
-    fn take_lane(&self, lane: OfferedLane) {
+    fn take_lane(&self, _: &PeerInfo, lane: OfferedLane) {
         let mut lane = lane.accept(Box::new(Settle { received: 0, reported: 0 })).expect("a lane");
         thread::spawn(move || -> Result<(), LaneEnd> {
             loop {

@@ -193,9 +193,11 @@ impl Connect {
 
 impl zepto_client {
     /// Opens a client of a node in this process.
-    pub(crate) fn of_node(address: &str, secret_file: &str) -> Result<Self, Failure> {
+    pub(crate) fn of_node(address: &str, secret: Option<ClusterSecret>) -> Result<Self, Failure> {
         let seeds = vec![address.to_owned()];
-        Connect::new(seeds, "libzepto", true, secret_file, CONNECT_WITHIN)?.connect()
+        let mut connect = Connect::new(seeds, "libzepto", true, "", CONNECT_WITHIN)?;
+        connect.options.secret = secret;
+        connect.connect()
     }
 }
 

@@ -27,7 +27,7 @@ const END_WITHIN: Duration = Duration::from_secs(5);
 pub struct zepto_node {
     state: Arc<HandleState>,
     address: String,
-    secret_file: String,
+    secret: Option<::zepto_client::ClusterSecret>,
     inner: Arc<Inner>,
     /// The shards of a polled node.
     rounds: Option<Arc<Polled>>,
@@ -121,8 +121,6 @@ fn open(toml: &str, polled: bool) -> Result<zepto_node, Failure> {
         return Err(Failure::invalid("the configuration must set node_id and data_dir"));
     }
     (config.embedded, config.polled) = (true, polled);
-    let secret_file = config.secret_file.as_ref();
-    let secret_file = secret_file.map_or_else(String::new, |path| path.display().to_string());
     let var = |name: &str| std::env::var(name).ok();
     preset::apply(&mut config, &Place::of_process(&var)).map_err(Failure::invalid)?;
     config.check().map_err(Failure::invalid)?;
@@ -138,13 +136,13 @@ fn open(toml: &str, polled: bool) -> Result<zepto_node, Failure> {
         }
     };
     let (state, address) = (Arc::new(HandleState::new()), running.advertised().to_owned());
-    let failure = running.failure();
+    let (failure, secret) = (running.failure(), running.secret());
     let rounds = polled
         .then(|| Polled::new(running.take_rounds(), Arc::clone(&state), runtime.handle().clone()));
     let running = Mutex::new(Some(running));
     let inner = Arc::new(Inner { running, failed: OnceLock::new() });
     runtime.spawn(watch(failure, Arc::clone(&state), Arc::clone(&inner)));
-    Ok(zepto_node { state, address, secret_file, inner, rounds, runtime: Some(runtime) })
+    Ok(zepto_node { state, address, secret, inner, rounds, runtime: Some(runtime) })
 }
 
 /// The runtime of a node, on these cores or on those of this thread.
@@ -173,7 +171,10 @@ async fn watch(mut failure: Receiver<Option<String>>, state: Arc<HandleState>, i
 
 fn start_failure(error: &StartError) -> Failure {
     let status = match error {
-        StartError::Config(_) | StartError::Secret(_) | StartError::Advertise(_) => ZEPTO_E_INVALID,
+        StartError::Config(_)
+        | StartError::Secret(_)
+        | StartError::Access(_)
+        | StartError::Advertise(_) => ZEPTO_E_INVALID,
         StartError::Insecure(_)
         | StartError::InsecureAdmin(_)
         | StartError::InsecureTransport(_) => ZEPTO_E_DENIED,
@@ -235,7 +236,7 @@ pub unsafe extern "C" fn zepto_node_client(
     let body = |node: &zepto_node| {
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
-        out.put(zepto_client::of_node(&node.address, &node.secret_file)?)
+        out.put(zepto_client::of_node(&node.address, node.secret.clone())?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_node(node, error, body) }

@@ -43,6 +43,8 @@ pub const ZEPTO_PROBLEM_FAILED_UPLOAD: u32 = 15;
 pub const ZEPTO_PROBLEM_MANY_SYMBOLS: u32 = 16;
 /// Old ticks are not deleted until an operator has checked the clocks. Since 1.13.
 pub const ZEPTO_PROBLEM_PAUSED_RETENTION: u32 = 17;
+/// Nodes differ in their identities, or one cannot use a file for access. Since 1.16.
+pub const ZEPTO_PROBLEM_ACCESS: u32 = 18;
 
 /// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
 /// `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
@@ -104,6 +106,7 @@ mod tests {
             (FailedUpload, ZEPTO_PROBLEM_FAILED_UPLOAD),
             (ManySymbols, ZEPTO_PROBLEM_MANY_SYMBOLS),
             (PausedRetention, ZEPTO_PROBLEM_PAUSED_RETENTION),
+            (Access, ZEPTO_PROBLEM_ACCESS),
         ];
         for (kind, number) in kinds {
             assert_eq!(kind as u32, number, "{kind:?}");

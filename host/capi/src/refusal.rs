@@ -35,6 +35,8 @@ pub const ZEPTO_REFUSAL_NOT_READY: u32 = 14;
 pub const ZEPTO_REFUSAL_LIMIT_REACHED: u32 = 15;
 /// Another process has the name of the producer or its turn, or the name was forgotten.
 pub const ZEPTO_REFUSAL_FENCED: u32 = 16;
+/// The identity of the client lacks the right. Since 1.16.
+pub const ZEPTO_REFUSAL_DENIED: u32 = 17;
 
 const _: () = {
     assert!(ZEPTO_REFUSAL_NOT_OWNER == Refusal::NotOwner.code() as u32);
@@ -53,4 +55,5 @@ const _: () = {
     assert!(ZEPTO_REFUSAL_NOT_READY == Refusal::NotReady.code() as u32);
     assert!(ZEPTO_REFUSAL_LIMIT_REACHED == Refusal::LimitReached.code() as u32);
     assert!(ZEPTO_REFUSAL_FENCED == Refusal::Fenced.code() as u32);
+    assert!(ZEPTO_REFUSAL_DENIED == Refusal::Denied.code() as u32);
 };

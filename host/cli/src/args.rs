@@ -11,7 +11,7 @@ use zepto_console::secret::SecretArgs;
 use zepto_core::size::Size;
 use zepto_host::command::Command as Tool;
 use zepto_host::plugin::PluginFlags;
-use zepto_node::config::{Config, CoreList, ProfileName};
+use zepto_node::config::{Config, CoreList, ProfileName, TlsMode};
 use zepto_node::plugins::preset::{self, Place};
 
 /// A cluster host with WebAssembly plugins that keeps market ticks
@@ -137,6 +137,25 @@ pub struct RunArgs {
     /// Failure zone [default: what an operator has set, or discovery finds]
     #[arg(long, value_name = "ZONE")]
     zone: Option<String>,
+    /// File with identities and their roles, as `zepto-host access add` writes it
+    #[arg(long, value_name = "FILE")]
+    access_file: Option<PathBuf>,
+    /// The audit log of a node with an access file [default: audit.log in the data directory]
+    #[arg(long, value_name = "FILE")]
+    audit_file: Option<PathBuf>,
+    /// Certificate of the node in PEM; the admin server then has TLS and a login
+    #[arg(long, value_name = "FILE")]
+    tls_cert: Option<PathBuf>,
+    /// Its private key
+    #[arg(long, value_name = "FILE")]
+    tls_key: Option<PathBuf>,
+    /// Authorities of clients and nodes; requests and lanes may then use mutual TLS
+    #[arg(long, value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
+    /// Whether the node only accepts TLS beside keys, also connects with it, or requires it
+    /// [default: accept]
+    #[arg(long, value_name = "MODE", value_parser = ["accept", "connect", "require"])]
+    tls_mode: Option<String>,
     /// Allow other machines to connect although there is no cluster secret
     #[arg(long)]
     insecure_bind: bool,
@@ -186,6 +205,17 @@ impl RunArgs {
         set(&mut config.journal.enabled, self.journal.map(|journal| Some(journal == "on")));
         set(&mut config.history.enabled, self.history.map(|history| Some(history == "on")));
         set(&mut config.secret_file, self.secret.secret_file.map(Some));
+        set(&mut config.access_file, self.access_file.map(Some));
+        set(&mut config.audit_file, self.audit_file.map(Some));
+        set(&mut config.tls.cert, self.tls_cert.map(Some));
+        set(&mut config.tls.key, self.tls_key.map(Some));
+        set(&mut config.tls.ca, self.tls_ca.map(Some));
+        let mode = self.tls_mode.as_deref().map(|mode| match mode {
+            "connect" => TlsMode::Connect,
+            "require" => TlsMode::Require,
+            _ => TlsMode::Accept,
+        });
+        set(&mut config.tls.mode, mode.map(Some));
         config.allow_native |= self.plugins.allow_native;
         set(&mut config.expect, self.plugins.expect.map(Some));
         self.plugins.apply(&mut config.plugins)?;

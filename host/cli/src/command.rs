@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use core::pin::Pin;
 
+use crate::access::{self, AccessArgs, WhoamiArgs};
 use crate::export::{self, ExportArgs};
 use crate::feed::{self, FeedArgs};
 use crate::operate::{
@@ -47,6 +48,8 @@ pub enum Command {
     History(HistoryArgs),
     Snapshot(SnapshotArgs),
     Plugin(PluginArgs),
+    Access(AccessArgs),
+    Whoami(WhoamiArgs),
 }
 
 impl Command {
@@ -87,6 +90,8 @@ impl Command {
                 Self::History(args) => operate::history(args).await,
                 Self::Snapshot(args) => operate::snapshot(args).await,
                 Self::Plugin(args) => plugin::plugin(args).await,
+                Self::Access(args) => access::run(args),
+                Self::Whoami(args) => access::whoami(args).await,
             }
         })
     }

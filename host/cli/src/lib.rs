@@ -3,6 +3,7 @@
 //! Architecture invariant: parses, calls the client and formats; no node in its process.
 #![forbid(unsafe_code)]
 
+mod access;
 mod cluster;
 pub mod command;
 mod export;

@@ -122,6 +122,7 @@ fn failure_of(error: &StartError) -> Failure {
     match error {
         StartError::Config(_)
         | StartError::Secret(_)
+        | StartError::Access(_)
         | StartError::Insecure(_)
         | StartError::InsecureAdmin(_)
         | StartError::InsecureTransport(_)

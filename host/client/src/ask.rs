@@ -2,7 +2,7 @@
 
 use crate::ClientError;
 use crate::client::{Client, Inner};
-use crate::message::{Access, Request, Response, SnapshotRequest};
+use crate::message::{Request, Response};
 use crate::placement::ANSWER_WITHIN;
 use crate::real::random;
 use core::time::Duration;
@@ -57,15 +57,6 @@ pub(crate) fn if_supported<T>(result: Result<T, ClientError>) -> Result<Option<T
         Err(ClientError::Unsupported(_)) => Ok(None),
         result => result.map(Some),
     }
-}
-
-/// Whether a request must not be sent again once a member may have executed it.
-fn is_command(request: &Request) -> bool {
-    let only_asks = matches!(
-        request,
-        Request::MakePlan { .. } | Request::Snapshot(SnapshotRequest::MayRestore { .. })
-    );
-    request.access() == Access::Operate && !only_asks
 }
 
 /// Whether another member may do better after this error.
@@ -170,7 +161,7 @@ impl Client {
             inner.prefer(address, asked.is_ok());
             let Err(error) = asked else { return asked };
             match error {
-                ClientError::Unknown(_) if is_command(request) => return Err(error),
+                ClientError::Unknown(_) if request.is_command() => return Err(error),
                 ClientError::Denied(_) if is_given => return Err(error),
                 _ if !is_about_member(&error, has_time_for_another(until) && !is_given) => {
                     return Err(error);
@@ -229,7 +220,7 @@ impl Inner {
         may_skip: bool,
     ) -> Result<Response, ClientError> {
         let (peers, until, is_command) =
-            (&self.peers, Instant::now() + within, is_command(request));
+            (&self.peers, Instant::now() + within, request.is_command());
         // An open connection may lead to a node that has just died or stopped. A command that is
         // sent there has an unknown outcome, and could not go to another node, so a ping is first.
         let (first, time) = if is_command {

@@ -1,7 +1,7 @@
 //! How safe a tick is once it is acknowledged, and how to wait for the disks afterwards.
 
 use crate::ask::{TRY_PAUSES, answer, if_supported};
-use crate::message::{JournalState, LanePurpose, Request, Response};
+use crate::message::{JournalState, LanePurpose, Request, Response, Role};
 use crate::{Client, ClientError, ProducerOptions, Refusal, TickProducer};
 use tokio::time::Instant;
 
@@ -41,13 +41,15 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// Only for [`Durability::Synced`], because a level is never lowered:
-    /// [`ClientError::Unsupported`] if the cluster has no journal, or no member answers.
+    /// [`ClientError::Denied`] if the identity may send no ticks. For [`Durability::Synced`],
+    /// because a level is never lowered: [`ClientError::Unsupported`] if the cluster has no
+    /// journal, or no member answers.
     pub async fn producer_for(
         &self,
         durability: Durability,
         options: ProducerOptions,
     ) -> Result<TickProducer, ClientError> {
+        self.check_role(Role::Producer).await?;
         if durability == Durability::Synced {
             self.check_journal("the durability \"synced\"").await?;
         }

@@ -43,6 +43,7 @@ mod connect;
 mod durability;
 mod feeds;
 mod follow;
+mod identity;
 pub mod market;
 pub mod message;
 mod named;

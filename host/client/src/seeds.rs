@@ -14,7 +14,7 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 
 pub(crate) struct Seeds {
     pub addresses: Vec<String>,
-    secret: Option<ClusterSecret>,
+    pub secret: Option<ClusterSecret>,
     checked: OnceCell<()>,
 }
 

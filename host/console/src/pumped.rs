@@ -33,6 +33,15 @@ pub async fn explain_refusals(
                 "{text}; this command was silent for too long, and lost its turn"
             )))
         }
+        Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::Denied) => {
+            let name =
+                client.whoami().await.map(|it| format!(" {:?}", it.name)).unwrap_or_default();
+            Err(Failure::Failed(format!(
+                "{text}; the identity{name} lacks a symbol or the table; or another one has fed \
+                 this file last, and then {} continues it",
+                zepto_feed::Flag::With("overlap", "skip")
+            )))
+        }
         sent => sent,
     }
 }

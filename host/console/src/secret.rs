@@ -14,7 +14,7 @@ use crate::failure::Failure;
 /// The cluster secret.
 #[derive(Args, Clone, Debug, Default)]
 pub struct SecretArgs {
-    /// File with the cluster secret: a line of 32 characters or more, two while a key is rotated
+    /// File with the cluster secret; for a command also the key or certificate of an identity
     #[arg(long, value_name = "FILE", env = "ZEPTO_CLUSTER_SECRET_FILE")]
     pub secret_file: Option<PathBuf>,
     #[arg(skip)]

@@ -127,6 +127,10 @@ fn every_command() -> Vec<(Command, &'static str)> {
             "10 1e 07 ac02 01",
         ),
         (Command::Writer { holder: 300, step: WriterStep::Renew }, "12 1f ac02 01"),
+        (
+            Command::Claim { id: zepto_core::ProducerId(300), identity: "a".into() },
+            "19 20 ac02 0161",
+        ),
     ]
 }
 
@@ -340,6 +344,7 @@ fn number(command: &Command) -> usize {
         Command::Recovery(_) => 29,
         Command::KeepDrain { .. } => 30,
         Command::Writer { .. } => 31,
+        Command::Claim { .. } => 32,
     }
 }
 

@@ -123,6 +123,7 @@ impl Subject {
             | Command::Recovery(_)
             | Command::KeepDrain { .. }
             | Command::Writer { .. }
+            | Command::Claim { .. }
             | Command::Strategy(_) => Vec::new(),
             Command::Join { name, .. } => vec![match placement.member_named(name) {
                 Some(member) => Self::Member(member.id),

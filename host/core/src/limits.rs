@@ -174,6 +174,14 @@ pub const HELLO_BYTES_MAX: u32 = 4 << 10;
 pub const RECORD_BYTES_MAX: usize = (1 << 16) - 1;
 /// Bytes of the file with the cluster secret.
 pub const SECRET_FILE_BYTES_MAX: u64 = 4 << 10;
+/// Bytes of a file with certificates.
+pub const PEM_FILE_BYTES_MAX: u64 = 1 << 20;
+/// Bytes of an access file: over 20,000 identities.
+pub const ACCESS_FILE_BYTES_MAX: u64 = 4 << 20;
+/// Bytes of the name of an identity.
+pub const IDENTITY_NAME_BYTES_MAX: usize = 64;
+/// Names and prefixes of symbols that one identity lists.
+pub const IDENTITY_SYMBOLS_MAX: usize = 1024;
 /// Keys in that file: the current one, and a second one during a rotation.
 pub const SECRET_KEYS_MAX: usize = 2;
 /// Fewest characters of a key. Shorter ones could be guessed.

@@ -64,8 +64,10 @@ impl Version {
     pub const LARGE: Self = Self(22);
     /// Since this version, the log itself assigns the partitions of a cluster without symbols.
     pub const BLANK: Self = Self(23);
+    /// Since this version, nodes check roles, and the log keeps to which identity a feed belongs.
+    pub const ROLES: Self = Self(24);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::BLANK;
+    pub const NEWEST: Self = Self::ROLES;
 
     /// The version after this one.
     #[must_use]

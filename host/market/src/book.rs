@@ -164,9 +164,9 @@ impl Book {
         Quote { time_ns: self.changed_ns.unwrap_or(0), bid, ask }
     }
 
-    /// Whether the ticks have the beginning of the book, and all that followed it: a `clear` or both
-    /// best prices, each order that is cancelled, and no deletion between. Otherwise it may be wrong
-    /// in what has not changed since.
+    /// Whether the ticks have the beginning of the book, and all that followed it: a `clear` or
+    /// both best prices, each order that is cancelled, and no deletion between. Otherwise it may be
+    /// wrong in what has not changed since.
     #[inline]
     pub fn has_beginning(&self) -> bool {
         self.is_known == [true; 2] || self.may_lack_side

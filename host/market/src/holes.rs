@@ -10,6 +10,9 @@ use core::cmp::Reverse;
 use zepto_abi::{Kind, Tick};
 use zepto_store::query::KindSet;
 
+/// The sequence before the first tick.
+const NO_TICK: u64 = u64::MAX;
+
 /// What a deletion has taken from one symbol.
 #[derive(Clone, Copy, Debug)]
 pub struct Hole {
@@ -48,7 +51,7 @@ impl Holes {
     /// `None` if there are none.
     pub fn new(mut all: Vec<Hole>) -> Option<Self> {
         all.sort_unstable_by_key(|hole| Reverse(hole.first_ns));
-        let (ahead, open, last) = (all.len(), Vec::new(), (0, u64::MAX));
+        let (ahead, open, last) = (all.len(), Vec::new(), (0, NO_TICK));
         (ahead > 0).then_some(Self {
             all,
             ahead,
@@ -64,7 +67,9 @@ impl Holes {
         let (before_ns, before) = core::mem::replace(&mut self.last, (time_ns, tick.sequence));
         let mut is_broken = false;
         while let Some(&hole) = self.all[..self.ahead].last().filter(|it| it.first_ns <= time_ns) {
-            is_broken |= before < hole.sequence && hole.concerns(book);
+            // New ticks around times that are still empty may be a copy of the old ones.
+            let is_passed = before != NO_TICK && time_ns > hole.last_ns;
+            is_broken |= (before < hole.sequence || is_passed) && hole.concerns(book);
             self.ahead -= 1;
             self.open.push(hole);
             self.open_sequence = self.open_sequence.max(hole.sequence);

@@ -1,5 +1,6 @@
 //! What a node knows about itself. Its parts are made from this, and each keeps what it needs.
 
+use crate::access::Access;
 use crate::heartbeat::opinions::Opinions;
 use crate::log::Log;
 use crate::shards::ShardPort;
@@ -33,6 +34,8 @@ pub(crate) struct Local {
     /// Whether producers and subscribers may use UCX.
     pub has_ucx_clients: bool,
     pub secret: Option<ClusterSecret>,
+    /// Who may do what; `None` if every peer may do everything.
+    pub access: Option<Arc<Access>>,
     /// The plugins, if there are any. They start after the servers, and before the node joins.
     pub plugins: OnceLock<Arc<Plugins>>,
 }

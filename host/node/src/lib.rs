@@ -4,6 +4,7 @@
 //! runs them.
 #![forbid(unsafe_code)]
 
+pub mod access;
 mod balance;
 pub mod config;
 mod container;

@@ -25,7 +25,7 @@ use crate::snapshots::Snapshots;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use crate::transport::{self, IncomingLanes};
-use crate::{fetch, heartbeat, journal, plugins};
+use crate::{access, fetch, heartbeat, journal, plugins};
 use core::fmt;
 use core::time::Duration;
 use futures_util::future::{BoxFuture, FutureExt};
@@ -100,7 +100,7 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         tracing::warn!("{why}");
     }
     let env: Arc<dyn Env> = Arc::new(Real::new());
-    let secret = config.secret_file.as_deref().map(ClusterSecret::open).transpose()?;
+    let (secret, access) = access::open(&config)?;
     let rpc = zepto_rpc::Config { secret, ..zepto_rpc::Config::default() };
     let mut data_dir = DataDir::open(&config.data_dir, &config.node_id)?;
     config.shards = Some(match config.chooses_shards() {
@@ -135,11 +135,16 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         lanes: Default::default(),
         has_ucx_clients: config.ucx_clients,
         secret: rpc.secret.clone(),
+        access,
         plugins: OnceLock::new(),
     });
     let observer = Arc::new(Observer::new(&config, Arc::clone(&local)));
     let service = Arc::new(Service::new(Arc::clone(&local), Arc::clone(&observer)));
     let (folder, mut tasks) = (observer.journal.guard(), Tasks::default());
+    if let Some(access) = local.access.clone() {
+        access.audit.check().map_err(StartError::Access)?;
+        tasks.spawn(access.run());
+    }
     // Starts before the node joins, and so shows that the node is waiting.
     let admin = Admin::start(&config, &observer).await?;
     let (stop_server, server) = serve(bound.tcp, &service, rpc)?;
@@ -247,6 +252,9 @@ fn assemble(
     }
     let (store_limit_bytes, opinions) = (config.memory.0, Default::default());
     let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions };
+    if let Some(access) = &local.access {
+        access.joined.get_or_init(|| joined.clone());
+    }
     observer.journal.start_workers(workers, (local, &joined), &tasks.failure())?;
     let (own, env) = (Arc::clone(observer), Arc::clone(&local.env));
     tasks.spawn(journal::watch::run(own, joined.clone(), env, tasks.failure()));
@@ -310,6 +318,11 @@ impl Node {
     /// The address that other nodes and clients connect to.
     pub fn advertised(&self) -> &str {
         &self.service.local.address
+    }
+
+    /// What the node proves to others. A client in its process may use it, too.
+    pub fn secret(&self) -> Option<ClusterSecret> {
+        self.service.local.secret.clone()
     }
 
     /// The error that stopped the node, if it stopped unexpectedly.

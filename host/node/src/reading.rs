@@ -1,5 +1,6 @@
 //! Passes the requests of readers to the parts that answer them, here or at another node.
 
+use crate::access::Caller;
 use crate::refusal::refused;
 use crate::service::Parts;
 use crate::symbols;
@@ -15,15 +16,19 @@ use zepto_rpc::{HandlerError, Peers};
 pub(crate) async fn answer(
     Parts { joined, lanes, queries, .. }: &Parts,
     request: ReadRequest,
+    caller: Option<&Caller>,
     deadline: Instant,
 ) -> Result<Vec<u8>, HandlerError> {
     let (log, left) = (&joined.log, deadline.saturating_duration_since(Instant::now()));
     let answer = match request {
         ReadRequest::Ends(partitions) => queries.ends(&partitions, deadline).await?,
         ReadRequest::PartialEnds(partitions) => queries.partial_ends(&partitions, deadline).await?,
-        ReadRequest::Step(step) => return queries.page(step, deadline).await,
+        ReadRequest::Step(step) => {
+            let own = caller.and_then(Caller::restriction).cloned().unwrap_or_default();
+            return queries.page((own, step), deadline).await;
+        }
         ReadRequest::Subscribe(request) => {
-            lanes.subscribe(request).await?;
+            lanes.subscribe(request, caller).await?;
             ReadAnswer::Subscribe
         }
         ReadRequest::Find(names) => ReadAnswer::Find(symbols::ids(log, &names, left).await?),
@@ -39,16 +44,23 @@ pub(crate) async fn answer(
 pub(crate) async fn forward(
     (parts, peers): (&Parts, &Peers),
     (node, request): (NodeId, ReadRequest),
+    caller: Option<&Caller>,
     deadline: Instant,
 ) -> Result<Vec<u8>, HandlerError> {
     if node == parts.joined.node {
-        return answer(parts, request, deadline).await;
+        return answer(parts, request, caller, deadline).await;
     }
     let state = parts.joined.log.state();
     let address = state.view().placement().member(node).map(|member| member.address.clone());
     let address = address.ok_or_else(|| refused(Refusal::Offline, "it is not a member"))?;
     let left = deadline.saturating_duration_since(Instant::now());
-    match ask_living(peers, &address, &Request::Read(request), left).await {
+    let request = match (request, caller.and_then(Caller::restriction)) {
+        (ReadRequest::Step(step), Some(own)) => {
+            Request::RestrictedStep(Box::new((own.clone(), step)))
+        }
+        (request, _) => Request::Read(request),
+    };
+    match ask_living(peers, &address, &request, left).await {
         Ok(response) => Ok(response.encode()),
         Err(AskError::Unsupported(_)) => {
             Ok(Response::Version { cluster: state.version(), program: Version::NEWEST }.encode())

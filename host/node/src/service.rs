@@ -3,6 +3,7 @@
 //! The service starts before the node joins, so that others can see that the node is alive. Until
 //! then it refuses most requests.
 
+use crate::access::{self, Caller};
 use crate::balance::{Balancer, contents};
 use crate::context::{Joined, Local};
 use crate::history::History;
@@ -18,8 +19,8 @@ use crate::query::{DirectQueries, Queries};
 use crate::refusal::refused;
 use crate::shards::retention;
 use crate::snapshots::Snapshots;
-use crate::symbols::intern;
-use crate::transport::IncomingLanes;
+use crate::symbols::{existing, intern};
+use crate::transport::{IncomingLanes, LaneKind};
 use crate::{delete, feeds, fetch, plugins, reading};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -29,11 +30,11 @@ use zepto_control::ControlLog;
 use zepto_core::limits::CHANGES_MAX;
 use zepto_core::version::Version;
 use zepto_core::{NodeId, Refusal};
-use zepto_protocol::lane::ucx::Wanted;
-use zepto_protocol::lane::{DIRECT_QUERIES, subscriber_nonce};
-use zepto_protocol::message::{self, MessageError, PluginList, Request, Response};
+use zepto_protocol::message::{self, MessageError, PluginList, Request, Response, Role};
+use zepto_rpc::secure::Key;
 use zepto_rpc::{
-    Handler, HandlerError, Hello, HelloRefusal, Identity, LaneSink, OfferedLane, PeerInfo, Welcome,
+    Admission, Handler, HandlerError, Hello, HelloRefusal, Identity, KeyId, LaneSink, OfferedLane,
+    PeerInfo, Welcome,
 };
 
 /// The parts of a node that exist once it is a member.
@@ -80,8 +81,27 @@ impl Service {
         self.joining.log.get().ok_or_else(not_open)
     }
 
-    /// The encoded answer to a request. The arms are in the groups of [`Request::access`].
-    async fn answer(&self, request: Request, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
+    /// Who a peer is; `None` if this node checks no roles.
+    fn caller(&self, peer: &PeerInfo) -> Result<Option<Caller>, (Refusal, String)> {
+        self.local.access.as_ref().map(|access| access.caller(peer)).transpose()
+    }
+
+    /// The same for a peer that may open a lane.
+    fn opener(
+        &self,
+        peer: &PeerInfo,
+        lane: &LaneKind,
+    ) -> Result<Option<Caller>, (Refusal, String)> {
+        self.caller(peer)?.map(|caller| caller.check_lane(lane).map(|()| caller)).transpose()
+    }
+
+    /// The encoded answer to a request that its caller may send.
+    async fn answer(
+        &self,
+        request: Request,
+        caller: Option<&Caller>,
+        deadline: Instant,
+    ) -> Result<Vec<u8>, HandlerError> {
         let (local, member) = (&self.local, self.parts.get().map(|parts| &parts.joined));
         let joined = || self.parts().map(|parts| &parts.joined);
         let log = || joined().map(|joined| &joined.log);
@@ -117,11 +137,14 @@ impl Service {
             }
             Request::Query(query) => return self.parts()?.queries.answer(query, deadline).await,
             Request::Read(request) => {
-                return reading::answer(self.parts()?, request, deadline).await;
+                return reading::answer(self.parts()?, request, caller, deadline).await;
             }
             Request::ReadAt(node, request) => {
                 let here = (self.parts()?, &local.peers);
-                return reading::forward(here, (node, request), deadline).await;
+                return reading::forward(here, (node, request), caller, deadline).await;
+            }
+            Request::Whoami(_) => {
+                Response::Whoami(Box::new(caller.map_or_else(access::unchecked, Caller::whoami)))
             }
             Request::Gaps { series } => Response::Gaps(self.parts()?.snapshots.gaps(series)),
             Request::Recovery => Response::Recovery(Box::new(self.parts()?.snapshots.recovery())),
@@ -157,7 +180,11 @@ impl Service {
 
             // Write.
             Request::Intern { names } => {
-                Response::Interned { ids: intern(log()?, names, left).await? }
+                let ids = match caller.filter(|it| it.role() < Role::Producer) {
+                    Some(reader) => existing(log()?, (&names, reader), left).await?,
+                    None => intern(log()?, names, left).await?,
+                };
+                Response::Interned { ids }
             }
             Request::KeepFeedPosition(position) => {
                 feeds::keep(members()?, position, deadline).await?
@@ -202,7 +229,12 @@ impl Service {
             Request::SubQuery(part) => {
                 Response::PartialResult(self.parts()?.queries.answer_part(part, deadline).await?)
             }
-            Request::OfferLane(offer) => self.parts()?.lanes.accept_offer(offer).await?,
+            Request::RestrictedStep(step) => {
+                return self.parts()?.queries.page(*step, deadline).await;
+            }
+            Request::OfferLane(offer) => {
+                self.parts()?.lanes.accept_offer(offer, caller.cloned()).await?
+            }
             Request::NoteSecondCluster(second) => {
                 if second.second != joined()?.cluster || second.node != local.name {
                     return Err(refused(Refusal::Malformed, "it is about another node"));
@@ -238,7 +270,7 @@ impl Service {
             Request::Deploy(request) => {
                 self.deployer()?.answer(joined(), request, deadline).await?
             }
-            Request::OpenLane(request) => self.parts()?.lanes.expect(request)?,
+            Request::OpenLane(request) => self.parts()?.lanes.expect(request, caller)?,
             Request::Snapshot(request) => {
                 Response::Snapshot(self.parts()?.snapshots.answer(request).await?)
             }
@@ -282,38 +314,63 @@ impl Handler for Service {
         Ok(Welcome { identity, extra: Vec::new() })
     }
 
+    async fn key(&self, id: KeyId) -> Option<Arc<Key>> {
+        self.local.access.as_ref()?.key(id).await
+    }
+
+    fn admit(
+        &self,
+        peer: &PeerInfo,
+        welcome: &mut Welcome,
+    ) -> Result<Admission, (HelloRefusal, String)> {
+        match &self.local.access {
+            Some(access) => access.admit(peer, welcome),
+            None => Ok(Box::pin(core::future::pending())),
+        }
+    }
+
+    fn unproved(&self, from: SocketAddr, why: &str) {
+        self.local.access.iter().for_each(|access| access.note_stranger(from, why));
+    }
+
     async fn call(
         &self,
-        _peer: Arc<PeerInfo>,
+        peer: Arc<PeerInfo>,
         request: Vec<u8>,
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
-        self.answer(message::decode(&request).map_err(malformed)?, deadline).await
+        let (request, caller) =
+            (message::decode(&request).map_err(malformed)?, self.caller(&peer)?);
+        let answer = |request| self.answer(request, caller.as_ref(), deadline);
+        match &caller {
+            Some(caller) => caller.call(request, deadline, answer).await,
+            None => answer(request).await,
+        }
     }
 
-    fn take_lane(&self, lane: OfferedLane) {
-        let lanes = match self.parts() {
-            Ok(parts) if lane.request() == DIRECT_QUERIES => return parts.direct.take(lane),
-            Ok(parts) => &parts.lanes,
+    fn take_lane(&self, peer: &PeerInfo, lane: OfferedLane) {
+        let kind = LaneKind::of(&lane).map_err(malformed);
+        let admitted = kind.and_then(|kind| Ok((self.opener(peer, &kind)?, kind, self.parts()?)));
+        let (caller, kind, Parts { lanes, direct, .. }) = match admitted {
+            Ok(admitted) => admitted,
             Err((reason, text)) => return lane.refuse(reason, &text),
         };
-        if let Some(wanted) = Wanted::of(&lane) {
-            return lanes.take_over_ucx(wanted, lane);
-        }
-        if let Some(nonce) = subscriber_nonce(&lane) {
-            return lanes.take_subscriber(nonce, lane);
-        }
-        match message::decode(lane.request()).map_err(malformed) {
-            Ok(request) => lanes.take(&request, lane),
-            Err((reason, text)) => lane.refuse(reason, &text),
+        match kind {
+            LaneKind::Queries => direct.take(lane, caller.as_ref()),
+            LaneKind::Ucx(wanted) => lanes.take_over_ucx(wanted, lane, caller),
+            LaneKind::Subscriber(nonce) => lanes.take_subscriber(nonce, lane, caller.as_ref()),
+            LaneKind::Ticks(request) => lanes.take(&request, lane, caller.as_ref()),
         }
     }
 
     fn open_shared_lane(
         &self,
+        peer: &PeerInfo,
         open: &[u8],
         credit: Arc<Notify>,
     ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
-        self.parts()?.lanes.open_shared(&message::decode(open).map_err(malformed)?, credit)
+        let request: message::LaneRequest = message::decode(open).map_err(malformed)?;
+        let caller = self.opener(peer, &LaneKind::Ticks(request.clone()))?;
+        self.parts()?.lanes.open_shared(&request, credit, caller.as_ref())
     }
 }

@@ -18,6 +18,9 @@ pub enum StartError {
     /// The cluster secret cannot be used.
     #[error(transparent)]
     Secret(#[from] SecretError),
+    /// The access file or the audit log cannot be used.
+    #[error("{0}")]
+    Access(String),
     /// The sockets cannot be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
@@ -34,10 +37,10 @@ pub enum StartError {
          private network"
     )]
     InsecureTransport(SocketAddr),
-    /// Other machines can reach the admin HTTP server, which authenticates no client.
+    /// Other machines can reach the admin HTTP server, which has no TLS.
     #[error(
-        "other machines could read the admin HTTP at {0} without authentication; use 127.0.0.1 or \
-         [::1], or give --insecure-bind"
+        "other machines could read the admin HTTP at {0} without TLS; give --tls-cert and \
+         --tls-key, use 127.0.0.1 or [::1], or give --insecure-bind"
     )]
     InsecureAdmin(SocketAddr),
     /// The admin HTTP server cannot listen.

@@ -1,13 +1,14 @@
 //! Symbols: their ids and names from the topology, and new ids from the control log.
 
+use crate::access::Caller;
 use crate::refusal::{committed, refused};
 use core::time::Duration;
-use zepto_control::{Command, ControlLog};
+use zepto_control::{Command, ControlLog, State};
 use zepto_core::Refusal;
-use zepto_core::limits::{INTERN_BATCH_MAX, SCAN_SYMBOLS_MAX};
+use zepto_core::limits::{INTERN_BATCH_MAX, SCAN_SYMBOLS_MAX, SYMBOL_NAME_BYTES_MAX};
 use zepto_core::symbols::SymbolError;
 use zepto_core::topology::Refused;
-use zepto_protocol::message::ReadAnswer;
+use zepto_protocol::message::{ReadAnswer, Restriction};
 use zepto_rpc::HandlerError;
 
 /// Names that a page of a list looks at. The log waits meanwhile.
@@ -66,6 +67,30 @@ pub(crate) async fn ids(
         return Ok(found);
     }
     catch_up(log, within).await.map(|()| find())
+}
+
+/// The ids of names for a caller that may issue none.
+pub(crate) async fn existing(
+    log: &impl ControlLog,
+    (names, caller): (&[String], &Caller),
+    within: Duration,
+) -> Result<Vec<u32>, HandlerError> {
+    let known = |(id, name): (Option<u32>, &String)| {
+        let name = &name[..name.floor_char_boundary(SYMBOL_NAME_BYTES_MAX)];
+        let right = || format!("the role producer, which adds a symbol such as {name:?}");
+        id.ok_or_else(|| caller.deny("intern", &right()).into())
+    };
+    ids(log, names, within).await?.into_iter().zip(names).map(known).collect()
+}
+
+/// Whether a restriction has a series; `None` until this node knows the name of the symbol.
+pub(crate) fn is_within(state: &State, own: &Restriction, (table, id): (u16, u32)) -> Option<bool> {
+    if own.symbols.is_none() || !own.has_table(table) {
+        return Some(own.has_table(table));
+    }
+    state.with_topology(|all| {
+        (id < all.symbols.len()).then(|| all.symbols.name(id).is_some_and(|it| own.has_symbol(it)))
+    })
 }
 
 /// The names of ids, as far as they are issued.

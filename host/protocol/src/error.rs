@@ -25,8 +25,8 @@ pub enum AskError {
     /// The member uses another version, or its answer is invalid.
     #[error("invalid answer from the node: {0}")]
     Protocol(String),
-    /// A member refused the connection, because the cluster secrets differ. Nothing was done, and
-    /// another attempt would not help.
+    /// A member does not know the key or certificate, or its identity lacks the right. Nothing was
+    /// done, and another attempt would not help.
     #[error("{0}")]
     Denied(String),
     /// A node of the cluster runs a program that is too old for the request. Nothing was done.
@@ -79,6 +79,7 @@ impl From<CallError> for AskError {
                 ref why @ NotSent::Unwelcome { reason: HelloRefusal::Secret, .. },
             ) => Self::Denied(why.to_string()),
             CallError::NotSent(why) => Self::Unreachable(why.to_string()),
+            CallError::Refused { reason: Refusal::Denied, text } => Self::Denied(text),
             CallError::Refused { reason, text } => Self::Refused { reason, text },
             other => Self::Unknown(other.to_string()),
         }

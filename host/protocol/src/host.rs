@@ -2,6 +2,9 @@
 //!
 //! Shared memory is passed over an abstract Unix socket, whose name belongs to a network namespace.
 //! So two containers on one machine are two hosts, and use lanes over RPC.
+//!
+//! A node that shares memory with a producer of another user answers its HELLO with the identity of
+//! the producer, and has its own user in the `extra` of the answer.
 
 use std::os::unix::fs::MetadataExt;
 use zepto_core::hash::{digest, mix};
@@ -9,13 +12,17 @@ use zepto_core::hash::{digest, mix};
 /// Bytes that are equal for two processes exactly if they can share memory. Empty if this is
 /// unknown, which equals nothing.
 pub fn identity() -> Vec<u8> {
+    std::fs::metadata("/proc/self").map_or(Vec::new(), |own| identity_as(own.uid()))
+}
+
+/// That of a process beside this one that runs as a user.
+pub fn identity_as(user: u32) -> Vec<u8> {
     let boot = std::fs::read("/proc/sys/kernel/random/boot_id");
     let namespace = std::fs::metadata("/proc/self/ns/net");
-    let user = std::fs::metadata("/proc/self");
-    let (Ok(boot), Ok(namespace), Ok(user)) = (boot, namespace, user) else {
+    let (Ok(boot), Ok(namespace)) = (boot, namespace) else {
         return Vec::new();
     };
-    let place = mix(namespace.ino() ^ mix(namespace.dev() ^ mix(u64::from(user.uid()))));
+    let place = mix(namespace.ino() ^ mix(namespace.dev() ^ mix(u64::from(user))));
     [digest(&boot).to_le_bytes(), place.to_le_bytes()].concat()
 }
 

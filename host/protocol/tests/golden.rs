@@ -606,6 +606,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_fetches(),
             of_history(),
             of_chunks(),
+            of_roles(),
         ])
         .collect()
 }
@@ -753,6 +754,18 @@ fn of_fetches() -> (Vec<Request>, Vec<Response>) {
     )
 }
 
+fn of_roles() -> (Vec<Request>, Vec<Response>) {
+    use zepto_protocol::message::{Restriction, Role, Whoami};
+    let restriction = Restriction { symbols: Some(vec!["a".into()]), tables: Some(vec![2]) };
+    let times = TimeRange { from_ns: 1, to_ns: 2 };
+    let question = Question { table: None, times, kinds: KindSet::NONE, wanted: Wanted::Last };
+    let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
+    let step = Request::RestrictedStep(Box::new((restriction.clone(), step)));
+    let (name, expires, problems) = ("b".into(), Some("c".into()), vec!["d".into()]);
+    let whoami = Whoami { name, role: Role::Node, restriction, expires, digest: None, problems };
+    (vec![Request::Whoami(Role::Reader), step], vec![Response::Whoami(Box::new(whoami))])
+}
+
 fn of_writers() -> (Vec<Request>, Vec<Response>) {
     use zepto_core::topology::writers::{Scope, Writer, WriterStep};
     let numbers = || [(PARTITION, 6)].into();
@@ -807,7 +820,7 @@ fn requests_keep_their_access() {
         "Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps HashAt \
          HistoryStatus Jobs Journal Leader Loads Outlook Ping Placement PlacementNews Plugins \
          Query Read ReadAt \
-         Recovery Retention SecondCluster SnapshotList Status Version Writers"
+         Recovery Retention SecondCluster SnapshotList Status Version Whoami Writers"
     );
     assert_eq!(
         group(Access::Write),

@@ -56,7 +56,7 @@ impl Handler for Node {
         Err(HandlerError::Unknown("only lanes".into()))
     }
 
-    fn take_lane(&self, offered: OfferedLane) {
+    fn take_lane(&self, _: &PeerInfo, offered: OfferedLane) {
         self.connections.fetch_add(1, SeqCst);
         let (request, node) = (message::decode::<LaneRequest>(offered.request()), self.clone());
         let further = Box::new(move |shard, lane| node.give(shard, lane));

@@ -1,6 +1,7 @@
 """Nodes die, fill up and lose ticks, and the caller knows."""
 
 import pickle
+import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -145,6 +146,34 @@ def test_retention_becomes_warnings(cluster):
     for rows in (ticks, part, *ticks.splits()):
         with pytest.warns(GapWarning, match=f"retention has dropped {len(rows):,} ticks"):
             assert len(rows.to_arrow()) == 0
+
+
+def test_reader_with_a_certificate_neither_writes_nor_deletes(cluster, tmp_path):
+    def issue(name, *more):
+        command = "openssl req -x509 -newkey ed25519 -nodes -keyout - -subj".split()
+        made = subprocess.run([*command, f"/CN={name}", *more], check=True, capture_output=True)
+        (file := tmp_path / name).touch(0o600)
+        file.write_bytes(made.stdout)
+        return file
+
+    ca = issue("ca")
+    signed = ["-CA", ca, "-addext", "basicConstraints=CA:FALSE", "-addext"]
+    own = issue("own", *signed, "subjectAltName=IP:127.0.0.1")
+    ann = issue("ann", *signed, "subjectAltName=DNS:ann")
+    ann.write_text(ann.read_text() + ca.read_text().partition("END PRIVATE KEY-----")[2])
+    (secret := tmp_path / "secret").touch(0o600)
+    secret.write_text("0123456789abcdef" * 3)
+    entry = "{role = 'reader', symbols = ['ES'], certificate = 'ann'}"
+    (access := tmp_path / "access").write_text(f"format = 1\nidentities.ann = {entry}")
+    tls = ["--tls-cert", own, "--tls-key", own, "--tls-ca", ca]
+    node = cluster.add("--secret-file", secret, "--access-file", access, *tls)
+    zepto_client.connect(node.address, secret_file=secret).write(generate(10, ["ES", "NQ"]))
+    db = zepto_client.connect(node.address, secret_file=ann)
+    assert db.symbols() == ["ES"] and set(db.ticks().to_polars()["symbol"]) == {"ES"}
+    with pytest.raises(zepto_client.DeniedError, match="lacks the role operator"):
+        db.delete("ES")
+    with pytest.raises(WriteError, match="lacks the role producer"):
+        db.write(generate(1, ["ES"]))
 
 
 def test_secret_is_needed_and_never_pickled(cluster, tmp_path):

@@ -51,7 +51,8 @@ def connect(
 
     Args:
         addresses: `host:port` of one or more nodes. The default is `$ZEPTO_AT`, or 127.0.0.1:9000.
-        secret_file: the file with the cluster secret. The default is `$ZEPTO_CLUSTER_SECRET_FILE`.
+        secret_file: the file with your key, your certificate or the cluster secret. The default
+            is `$ZEPTO_CLUSTER_SECRET_FILE`.
         timeout: seconds to wait for a node that is silent or restarts. By default 10, and work
             that has begun waits longer, to outlast a failover.
         progress: whether long calls show a bar. By default they do in terminals and notebooks.

@@ -41,7 +41,7 @@ class UnavailableError(Error, ConnectionError):
 
 
 class DeniedError(Error):
-    """The client and the cluster have different secrets."""
+    """The cluster does not know the key or certificate, or its identity lacks the right."""
 
 
 class RefusedError(Error):

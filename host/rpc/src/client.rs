@@ -30,6 +30,7 @@ use crate::frame::{FrameReader, Kind};
 use crate::handshake::{HandshakeError, send_hello};
 use crate::hello::{Hello, HelloRefusal, HelloReply, Welcome};
 use crate::outbox::{Class, OutFrame, Outbox, Payload, Rejected};
+use crate::secure::SecureError;
 use crate::wire::Wire;
 
 /// A connection to a server. Cheap to clone. Its methods may be called from any task.
@@ -76,7 +77,7 @@ pub(crate) async fn greet(
     let mut wire = Wire::new(connect_any(address, config, until).await?);
     let mut reader = FrameReader::new(config.payload_bytes_max);
     let until = until.min(Instant::now() + config.hello_timeout);
-    let reply = send_hello(&mut wire, &mut reader, hello, config.secret.as_ref());
+    let reply = send_hello(&mut wire, &mut reader, (address, hello), config.secret.as_ref());
     let (reply, address) = (timeout_at(until, reply).await, address.to_owned());
     let (reason, text) = match reply {
         Ok(Ok(HelloReply::Accepted { protocol, requests_max, welcome })) => {
@@ -91,6 +92,9 @@ pub(crate) async fn greet(
         }
         Ok(Ok(HelloReply::Refused { code, text })) => (HelloRefusal::from_code(code), text),
         Ok(Err(HandshakeError::Refused { reason, text })) => (reason, text),
+        Ok(Err(HandshakeError::Secure(error @ SecureError::Tls(_)))) => {
+            (HelloRefusal::Secret, error.to_string())
+        }
         Ok(Err(error)) => return Err(ConnectError::Handshake { address, text: error.to_string() }),
         Err(_) => return Err(ConnectError::HelloTimeout { address }),
     };

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use tokio::sync::Notify;
@@ -10,7 +11,7 @@ use zepto_abi::Refusal;
 
 use crate::hello::{Hello, HelloRefusal, Welcome};
 use crate::lane::{LaneSink, OfferedLane};
-use crate::secure::Authentication;
+use crate::secure::{Authentication, Key, KeyId};
 
 const NO_LANES: &str = "this server takes no lanes";
 
@@ -42,11 +43,30 @@ impl From<(Refusal, String)> for HandlerError {
     }
 }
 
+/// Ends a connection for requests when it completes, and is dropped with it.
+pub type Admission = Pin<Box<dyn Future<Output = ()> + Send>>;
+
 /// Handles the requests of a server. Called from many tasks at once.
 pub trait Handler: Send + Sync + 'static {
     /// Accepts a peer with the server's identity, or refuses it. Must not block.
     /// [`crate::hello::admit`] has the checks that every node makes.
     fn hello(&self, hello: &Hello, from: SocketAddr) -> Result<Welcome, (HelloRefusal, String)>;
+
+    /// The key with an id, if a peer may prove it in place of the cluster secret.
+    fn key(&self, _id: KeyId) -> impl Future<Output = Option<Arc<Key>>> + Send {
+        async { None }
+    }
+
+    /// After [`Self::hello`]: decides by what a peer has proved. Must not block.
+    ///
+    /// # Errors
+    /// Why the peer is refused.
+    fn admit(&self, _: &PeerInfo, _: &mut Welcome) -> Result<Admission, (HelloRefusal, String)> {
+        Ok(Box::pin(std::future::pending()))
+    }
+
+    /// A peer has proved no key or certificate that counts here. Must not block.
+    fn unproved(&self, _from: SocketAddr, _why: &str) {}
 
     /// Executes a request. The future is dropped when the deadline passes, the peer disconnects or
     /// the server stops; the peer then gets an unknown outcome.
@@ -58,7 +78,7 @@ pub trait Handler: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Vec<u8>, HandlerError>> + Send;
 
     /// Takes over the connection of a lane, or refuses the lane. Must not block.
-    fn take_lane(&self, lane: OfferedLane) {
+    fn take_lane(&self, _peer: &PeerInfo, lane: OfferedLane) {
         lane.refuse(Refusal::NotReady, NO_LANES);
     }
 
@@ -70,6 +90,7 @@ pub trait Handler: Send + Sync + 'static {
     /// Why the lane is refused.
     fn open_shared_lane(
         &self,
+        _peer: &PeerInfo,
         _open: &[u8],
         _credit: Arc<Notify>,
     ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {

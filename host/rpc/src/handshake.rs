@@ -1,4 +1,4 @@
-//! The handshake of a connection: proof of the cluster secret, if there is one, and HELLO.
+//! The handshake of a connection: proof of a key or certificate, if there is a secret, and HELLO.
 //!
 //! Before a valid HELLO, a connection uses only a small buffer, whatever the peer declares or
 //! sends. Only this side's configuration decides whether a proof is required, never the peer.
@@ -9,9 +9,10 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use crate::frame::{Body, Frame, FrameError, FrameReader, Kind, encode_frame};
+use crate::handler::Handler;
 use crate::hello::{Hello, HelloError, HelloRefusal, HelloReply};
 use crate::secure::noise::{self, Initiator};
-use crate::secure::{Authentication, ClusterSecret, KeyId, SecureError};
+use crate::secure::{Authentication, ClusterSecret, KeyId, SecureError, TlsMode};
 use crate::wire::Wire;
 
 /// Why a handshake failed.
@@ -43,9 +44,13 @@ pub(crate) enum HandshakeError {
     NoSecret,
     #[error(
         "the cluster key {0} of the peer is not known to this node; both need the same cluster \
-         secret"
+         secret, or the key an identity in the node's access file"
     )]
     UnknownKey(KeyId),
+    #[error("this node requires TLS; give a file with a certificate as the secret file")]
+    NeedsTls,
+    #[error("the node has ended the connection without TLS; it needs --tls-ca for that")]
+    NoTls,
     #[error("the peer answered without a proof of the cluster secret; no HELLO was sent")]
     Downgrade,
     /// The peer's refusal.
@@ -62,11 +67,14 @@ impl HandshakeError {
             HandshakeError::Frame(FrameError::Version { .. }) => Some(HelloRefusal::Version),
             HandshakeError::Hello(HelloError::Version { .. }) => Some(HelloRefusal::Version),
             HandshakeError::Secure(SecureError::Length(_)) => Some(HelloRefusal::Malformed),
-            HandshakeError::Secure(SecureError::Proof) => Some(HelloRefusal::Secret),
-            HandshakeError::Secure(_) => None,
-            HandshakeError::Plain | HandshakeError::NoSecret | HandshakeError::UnknownKey(_) => {
+            HandshakeError::Secure(SecureError::Proof | SecureError::Tls(_)) => {
                 Some(HelloRefusal::Secret)
             }
+            HandshakeError::Secure(_) => None,
+            HandshakeError::Plain
+            | HandshakeError::NeedsTls
+            | HandshakeError::NoSecret
+            | HandshakeError::UnknownKey(_) => Some(HelloRefusal::Secret),
             _ => Some(HelloRefusal::Malformed),
         }
     }
@@ -76,7 +84,9 @@ impl HandshakeError {
         match self {
             HandshakeError::Plain => counters.refused_plain.one(),
             HandshakeError::UnknownKey(_) => counters.refused_key.one(),
-            HandshakeError::Secure(SecureError::Length(_) | SecureError::Proof) => {
+            HandshakeError::Secure(
+                SecureError::Length(_) | SecureError::Proof | SecureError::Tls(_),
+            ) => {
                 counters.refused_proof.one();
             }
             HandshakeError::Secure(_) => counters.refused_record.one(),
@@ -89,58 +99,66 @@ impl HandshakeError {
 pub(crate) async fn receive_hello(
     wire: &mut Wire,
     reader: &mut FrameReader,
-    secret: Option<&ClusterSecret>,
+    (secret, handler): (Option<&ClusterSecret>, &impl Handler),
 ) -> Result<(Hello, Authentication), HandshakeError> {
     wire.stream.set_nodelay(true)?;
-    let first = wire.read_frame(reader).await;
     let Some(secret) = secret else {
-        let frame = first?;
+        let frame = wire.read_frame(reader).await?;
         if frame.header.kind == Kind::Noise {
             return Err(HandshakeError::NoSecret);
         }
         return Ok((hello(frame)?, Authentication::Nothing));
     };
-    let received = match first {
-        Ok(frame) => receive_secure_hello(wire, reader, secret, frame).await,
-        Err(error) => Err(error),
-    };
+    let received = Box::pin(receive_secure_hello(wire, reader, secret, handler)).await;
     match &received {
         Ok(_) => secret.counters().accepted.one(),
         Err(error) => error.count(secret),
     }
-    let (hello, key) = received?;
-    Ok((hello, Authentication::ClusterSecret(key)))
+    received
 }
 
 async fn receive_secure_hello(
     wire: &mut Wire,
     reader: &mut FrameReader,
     secret: &ClusterSecret,
-    first: Frame,
-) -> Result<(Hello, KeyId), HandshakeError> {
+    handler: &impl Handler,
+) -> Result<(Hello, Authentication), HandshakeError> {
+    if let Some(certificates) = secret.tls(TlsMode::Accept)
+        && wire.is_tls().await?
+        && let Some(chain) = Box::pin(wire.begin_tls(certificates.accept()?)).await?
+    {
+        return Ok((hello(wire.read_frame(reader).await?)?, Authentication::Certificate(chain)));
+    }
+    let first = wire.read_frame(reader).await?;
+    if secret.tls(TlsMode::Require).is_some() {
+        return Err(HandshakeError::NeedsTls);
+    }
     if first.header.kind != Kind::Noise {
         return Err(HandshakeError::Plain);
     }
     let proof = whole(first)?;
     let id = noise::key_id(&proof)?;
-    let key = secret.key_with(id).await.ok_or(HandshakeError::UnknownKey(id))?;
+    let key = match handler.key(id).await {
+        Some(key) => key,
+        None => secret.key_with(id).await.ok_or(HandshakeError::UnknownKey(id))?,
+    };
     let (records, answer) = noise::respond(&key, &proof)?;
     wire.write_all(&encode_frame(Kind::Noise, 0, 0, &answer)).await?;
     wire.secure(records);
     // Only this frame shows that the peer's proof was not a replay.
-    Ok((hello(wire.read_frame(reader).await?)?, id))
+    Ok((hello(wire.read_frame(reader).await?)?, Authentication::Key(id)))
 }
 
 /// The connecting side: proves the secret, if there is one, sends HELLO and reads the reply.
 pub(crate) async fn send_hello(
     wire: &mut Wire,
     reader: &mut FrameReader,
-    hello: &Hello,
+    (address, hello): (&str, &Hello),
     secret: Option<&ClusterSecret>,
 ) -> Result<HelloReply, HandshakeError> {
     let payload = hello.encode()?;
     if let Some(secret) = secret {
-        let proved = prove(wire, reader, secret).await;
+        let proved = Box::pin(prove(wire, reader, address, secret)).await;
         proved.inspect_err(|error| error.count(secret))?;
     }
     wire.write_all(&encode_frame(Kind::Hello, 0, 0, &payload)).await?;
@@ -154,16 +172,28 @@ pub(crate) async fn send_hello(
 async fn prove(
     wire: &mut Wire,
     reader: &mut FrameReader,
+    address: &str,
     secret: &ClusterSecret,
 ) -> Result<(), HandshakeError> {
-    let key = secret.key_to_connect().await;
-    let (initiator, proof) = Initiator::begin(&key)?;
-    wire.write_all(&encode_frame(Kind::Noise, 0, 0, &proof)).await?;
-    let answer = wire.read_frame(reader).await?;
-    if answer.header.kind == Kind::Noise {
-        wire.secure(initiator.finish(&whole(answer)?)?);
-        return Ok(());
-    }
+    secret.refresh().await;
+    let answer = if let Some(certificates) = secret.tls(TlsMode::Connect) {
+        match wire.begin_tls(certificates.connect(address)?).await {
+            Ok(Some(_)) => return Ok(()),
+            Ok(None) => wire.read_frame(reader).await?,
+            Err(HandshakeError::Closed) => return Err(HandshakeError::NoTls),
+            Err(error) => return Err(error),
+        }
+    } else {
+        let keys = secret.keys();
+        let (initiator, proof) = Initiator::begin(keys.all().next().ok_or(SecureError::Proof)?)?;
+        wire.write_all(&encode_frame(Kind::Noise, 0, 0, &proof)).await?;
+        let answer = wire.read_frame(reader).await?;
+        if answer.header.kind == Kind::Noise {
+            wire.secure(initiator.finish(&whole(answer)?)?);
+            return Ok(());
+        }
+        answer
+    };
     // A refusal may be unencrypted, but an unencrypted acceptance is not valid.
     match reply(answer)? {
         HelloReply::Refused { code, text } => {

@@ -42,7 +42,7 @@ pub use config::{Config, ConfigError};
 pub use connect::ConnectError;
 pub use counters::{BudgetCounters, PeerCounters, ServerCounters, ServerTally};
 pub use drain::DrainReport;
-pub use handler::{Handler, HandlerError, PeerInfo};
+pub use handler::{Admission, Handler, HandlerError, PeerInfo};
 pub use hello::{Hello, HelloRefusal, HelloReply, Identity, Role, Welcome};
 pub use lane::{
     LaneEnd, LaneFailure, LaneSink, Notes, OfferedLane, ReceivingConnection, RefusedRange,

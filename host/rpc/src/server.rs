@@ -26,9 +26,9 @@ use crate::counters::{Open, ServerTally, TurnedAway};
 use crate::drain::DrainReport;
 use crate::duplex::Duplex;
 use crate::frame::{FrameReader, Kind, encode_frame};
-use crate::handler::{Handler, PeerInfo};
+use crate::handler::{Admission, Handler, PeerInfo};
 use crate::handshake::{receive_hello, refuse};
-use crate::hello::{Hello, HelloRefusal, HelloReply, Role, common_protocol};
+use crate::hello::{HelloRefusal, HelloReply, Role, common_protocol};
 use crate::lane::{OWN_CONNECTION, OfferedLane};
 use crate::server_role::ServerRole;
 use crate::session::{Session, Stage};
@@ -313,16 +313,16 @@ async fn serve_connection<H: Handler>(
         id,
     };
     match Box::pin(connection.handshake(&shared)).await {
-        Ok((peer, _client)) if peer.hello.extra == OWN_CONNECTION => {
+        Ok((peer, _admission, _client)) if peer.hello.extra == OWN_CONNECTION => {
             let NewConnection { wire, reader, .. } = connection;
             let traffic = Arc::clone(&shared.tally.traffic);
             match Box::pin(OfferedLane::read(wire, reader, &config, traffic)).await {
-                Ok(lane) => shared.handler.take_lane(lane),
+                Ok(lane) => shared.handler.take_lane(&peer, lane),
                 Err(error) => tracing::debug!(%address, %error, "no lane was requested"),
             }
             shared.handler.closed(&peer);
         }
-        Ok((peer, _client)) => {
+        Ok((peer, admission, _client)) => {
             let session = Arc::new(Session::new(Arc::clone(&shared), peer));
             shared.register(id, &session);
             let registered = Registered(Arc::clone(&session));
@@ -330,7 +330,12 @@ async fn serve_connection<H: Handler>(
             reader.establish();
             let outbox = Arc::clone(&session.outbox);
             let duplex = Duplex::new(wire, reader, outbox, ServerRole::new(session), config);
-            Box::pin(duplex.run()).await;
+            let served = Box::pin(duplex.run());
+            tokio::select! {
+                biased;
+                () = admission => tracing::debug!(%address, "the handler has ended a connection"),
+                () = served => {}
+            }
             drop(registered);
         }
         Err(Some((reason, text))) => {
@@ -341,6 +346,8 @@ async fn serve_connection<H: Handler>(
         Err(None) => {}
     }
 }
+
+type Admitted = (Arc<PeerInfo>, Admission, Option<OwnedSemaphorePermit>);
 
 /// A connection during its handshake.
 struct NewConnection {
@@ -356,18 +363,19 @@ impl NewConnection {
     async fn handshake<H: Handler>(
         &mut self,
         shared: &Shared<H>,
-    ) -> Result<(Arc<PeerInfo>, Option<OwnedSemaphorePermit>), Option<(HelloRefusal, String)>> {
+    ) -> Result<Admitted, Option<(HelloRefusal, String)>> {
         let (config, tally, address) = (&shared.config, &shared.tally, self.address);
         let until = Instant::now() + config.hello_timeout;
-        let secret = config.secret.as_ref();
+        let keys = (config.secret.as_ref(), &*shared.handler);
         let received =
-            timeout_at(until, receive_hello(&mut self.wire, &mut self.reader, secret)).await;
+            timeout_at(until, receive_hello(&mut self.wire, &mut self.reader, keys)).await;
         let (hello, authentication) = match received {
             Ok(Ok(received)) => received,
             Ok(Err(error)) => {
                 let reason = error.refusal();
                 if reason == Some(HelloRefusal::Secret) {
                     tracing::info!(%address, %error, "peer refused");
+                    shared.handler.unproved(address, &error.to_string());
                 } else {
                     tracing::debug!(%address, %error, "handshake failed");
                 }
@@ -387,7 +395,8 @@ impl NewConnection {
             tally.turned_away(TurnedAway::Refused(HelloRefusal::Full));
             return Err(Some(full(config.clients_max, "clients")));
         };
-        let payload = answer_hello(shared, &hello, address).map_err(|(reason, text)| {
+        let peer = Arc::new(PeerInfo { connection: self.id, address, hello, authentication });
+        let (payload, admission) = answer_hello(shared, &peer).map_err(|(reason, text)| {
             tracing::info!(%address, %text, "peer refused");
             tally.turned_away(TurnedAway::Refused(reason));
             Some((reason, text))
@@ -398,24 +407,24 @@ impl NewConnection {
             tracing::debug!(%address, "cannot send the reply to a HELLO");
             return Err(None);
         }
-        Ok((Arc::new(PeerInfo { connection: self.id, address, hello, authentication }), permit))
+        Ok((peer, admission, permit))
     }
 }
 
 /// The payload of the reply, or why the peer is refused.
 fn answer_hello<H: Handler>(
     shared: &Shared<H>,
-    hello: &Hello,
-    from: SocketAddr,
-) -> Result<Vec<u8>, (HelloRefusal, String)> {
+    peer @ PeerInfo { hello, address, .. }: &PeerInfo,
+) -> Result<(Vec<u8>, Admission), (HelloRefusal, String)> {
     if shared.stage() > Stage::Serving {
         return Err((HelloRefusal::Draining, STOPPING.to_owned()));
     }
-    let welcome = shared.handler.hello(hello, from)?;
+    let mut welcome = shared.handler.hello(hello, *address)?;
+    let admission = shared.handler.admit(peer, &mut welcome)?;
     let reply = HelloReply::Accepted {
         protocol: common_protocol(hello.protocol_min, hello.protocol_max).unwrap_or_default(),
         requests_max: shared.config.requests_per_connection_max as u32,
         welcome,
     };
-    reply.encode().map_err(|error| (HelloRefusal::NotReady, error.to_string()))
+    Ok((reply.encode().map_err(|error| (HelloRefusal::NotReady, error.to_string()))?, admission))
 }

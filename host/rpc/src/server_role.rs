@@ -136,7 +136,7 @@ impl<H: Handler> ServerRole<H> {
         if self.session.lanes().len() >= server.config.lanes_per_connection_max {
             return Err((Refusal::LimitReached, "too many lanes on this connection".to_owned()));
         }
-        let sink = server.handler.open_shared_lane(open, Arc::clone(credit))?;
+        let sink = server.handler.open_shared_lane(&self.session.peer, open, Arc::clone(credit))?;
         Receiving::new(sink).map_err(|text| (Refusal::LimitReached, text))
     }
 

@@ -15,8 +15,9 @@ use tokio::net::TcpStream;
 use crate::batch::{Batch, SLICES_MAX};
 use crate::frame::{Frame, FrameReader, HEADER_BYTES, Unmetered};
 use crate::handshake::HandshakeError;
-use crate::secure::SecureError;
+use crate::secure::cipher::{Cipher, begins_tls};
 use crate::secure::records::Records;
+use crate::secure::{Chain, SecureError};
 
 /// Bytes per read during a handshake.
 const HANDSHAKE_READ_BYTES: usize = HEADER_BYTES + 1024;
@@ -66,16 +67,65 @@ impl Wire {
         &mut self,
         reader: &mut FrameReader,
     ) -> Result<Frame, HandshakeError> {
-        let mut buffer = [0; HANDSHAKE_READ_BYTES];
         loop {
             if let Some(frame) = self.take_frame(reader)? {
                 return Ok(frame);
             }
-            match self.stream.read(&mut buffer).await? {
-                0 => return Err(HandshakeError::Closed),
-                count => self.unread.extend_from_slice(&buffer[..count]),
+            self.read_more().await?;
+        }
+    }
+
+    async fn read_more(&mut self) -> Result<(), HandshakeError> {
+        let mut buffer = [0; HANDSHAKE_READ_BYTES];
+        let count = self.stream.read(&mut buffer).await?;
+        self.unread.extend_from_slice(&buffer[..count]);
+        if count == 0 { Err(HandshakeError::Closed) } else { Ok(()) }
+    }
+
+    /// Waits for the first byte of the peer; returns whether it is one of TLS.
+    pub(crate) async fn is_tls(&mut self) -> Result<bool, HandshakeError> {
+        if self.unread.is_empty() {
+            self.read_more().await?;
+        }
+        Ok(begins_tls(self.unread[0]))
+    }
+
+    /// Makes the handshake of TLS, and encrypts everything from then on. Returns the certificates
+    /// of the peer; `None` if it answers without TLS.
+    pub(crate) async fn begin_tls(
+        &mut self,
+        connection: rustls::Connection,
+    ) -> Result<Option<Chain>, HandshakeError> {
+        let mut records = Records::new(Cipher::Tls(Box::new(connection)));
+        self.send_pending(&mut records).await?;
+        if !self.is_tls().await? {
+            return Ok(None);
+        }
+        loop {
+            if let Cipher::Tls(tls) = &records.cipher
+                && !tls.is_handshaking()
+            {
+                let chain = Chain::of_peer(tls).ok_or(SecureError::Proof)?;
+                self.secure(records);
+                return Ok(Some(chain));
+            }
+            let mut input = self.unread.as_slice();
+            let opened = records.open(&mut input, &mut Vec::new());
+            self.unread = input.to_vec();
+            // After an error, this is the alert that tells the peer why.
+            let sent = self.send_pending(&mut records).await;
+            let is_whole = opened?;
+            sent?;
+            if !is_whole {
+                self.read_more().await?;
             }
         }
+    }
+
+    async fn send_pending(&mut self, records: &mut Records) -> Result<(), HandshakeError> {
+        let mut bytes = Vec::new();
+        records.cipher.take_pending(&mut bytes)?;
+        Ok(self.stream.write_all(&bytes).await?)
     }
 
     fn take_frame(&mut self, reader: &mut FrameReader) -> Result<Option<Frame>, HandshakeError> {

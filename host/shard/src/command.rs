@@ -5,6 +5,7 @@ use super::Shard;
 use super::barriers::Barrier;
 use super::contents::Uncounted;
 use super::fetch::{Draft, Errands, Fetched, PageSize};
+use super::guard::Guard;
 use super::owner_lane::OwnerLane;
 use super::producer_lane::ProducerLane;
 use super::terms::{LaneOrigin, OwnerLaneTerms, ProducerLaneTerms};
@@ -27,13 +28,13 @@ pub type Reply<A> = Box<dyn FnOnce(A) + Send>;
 /// A command to a [`Shard`] of the same transports.
 pub enum ShardCommand<T: Transport> {
     /// Takes ticks from a producer.
-    ProducerLane(LaneReceiver<T>, ProducerLaneTerms),
+    ProducerLane(LaneReceiver<T>, ProducerLaneTerms, Option<Guard>),
     /// Takes ticks from an owner, as its replica.
     OwnerLane(LaneReceiver<T>, OwnerLaneTerms),
     /// Sends ticks to a replica that [`Shard::requests`] named.
     ReplicaLane(Opened<T>),
     /// Sends settled ticks to a subscriber.
-    Subscriber(LaneSender<T>, Terms),
+    Subscriber(LaneSender<T>, Terms, Option<Guard>),
     /// Takes no more ticks for these partitions. Once their replicas have confirmed everything,
     /// answers with those that took none since. If that takes over a second, thaws them instead.
     Freeze(Vec<PartitionId>, Reply<Vec<PartitionId>>),
@@ -60,6 +61,8 @@ pub enum ShardCommand<T: Transport> {
     SyncApart,
     /// Quiet lanes of producers may rest.
     RestLanes,
+    /// Looks at the resting lanes, too: supervisors have ended some.
+    RouseLanes,
     /// Refuses ticks from now on: the node is stopping.
     Drain,
     /// Begins a journal, which was switched on while the shard ran.
@@ -87,10 +90,10 @@ impl<T: Transport> ShardCommand<T> {
     /// The link of the lane that the command brings, if any.
     pub fn link(&mut self) -> Option<&mut dyn Link> {
         match self {
-            Self::ProducerLane(lane, _) => Some(lane.link()),
+            Self::ProducerLane(lane, ..) => Some(lane.link()),
             Self::OwnerLane(lane, _) => Some(lane.link()),
             Self::ReplicaLane(opened) => Some(opened.sender.link()),
-            Self::Subscriber(lane, _) => Some(lane.link()),
+            Self::Subscriber(lane, ..) => Some(lane.link()),
             _ => None,
         }
     }
@@ -131,9 +134,9 @@ impl<T: Transport> Shard<T> {
             ShardCommand::OwnerLane(..) if self.owner_lanes.len() >= LANES_PER_SHARD_MAX => {
                 self.ledger.counters.refused_lanes += 1;
             }
-            ShardCommand::ProducerLane(receiver, terms) => {
+            ShardCommand::ProducerLane(receiver, terms, guard) => {
                 let number = self.next_number();
-                self.producer_lanes.awake.push(ProducerLane::new(number, receiver, terms));
+                self.producer_lanes.awake.push(ProducerLane::new(number, receiver, terms, guard));
             }
             ShardCommand::OwnerLane(receiver, OwnerLaneTerms { node, incarnation }) => {
                 let from = LaneOrigin { number: self.next_number(), node, incarnation };
@@ -142,9 +145,9 @@ impl<T: Transport> Shard<T> {
                 self.owner_lanes.push(lane);
             }
             ShardCommand::ReplicaLane(opened) => self.replica_lanes.attach(opened, &self.ledger),
-            ShardCommand::Subscriber(sender, terms) => {
+            ShardCommand::Subscriber(sender, terms, guard) => {
                 let partitions = self.view.load().partitions();
-                self.subscribers.add(sender, terms, &mut self.ledger, partitions);
+                self.subscribers.add(sender, (terms, guard), &mut self.ledger, partitions);
             }
             ShardCommand::Freeze(partitions, answer) => {
                 self.barriers.begin(Barrier::Freeze(partitions, answer), &mut self.ledger);
@@ -181,6 +184,7 @@ impl<T: Transport> Shard<T> {
             ShardCommand::FillWithPages => self.replica_lanes.pages = Some(self.fetcher.size),
             ShardCommand::SyncApart => self.replica_lanes.sync = Control::SyncApart,
             ShardCommand::RestLanes => self.producer_lanes.may_rest = true,
+            ShardCommand::RouseLanes => self.producer_lanes.rouse_ended(),
             ShardCommand::Thaw(partitions) => self.ledger.thaw(&partitions),
             ShardCommand::Drain => self.ledger.drain(),
             ShardCommand::Journal(recorder) => self.ledger.begin_journal(*recorder),

@@ -10,7 +10,7 @@ use zepto_core::topology::deletions::Deletion;
 use zepto_core::topology::{Assignment, Placement};
 use zepto_core::view::View;
 use zepto_core::{NodeId, PartitionId};
-use zepto_store::reading::{self, End, Page, Part, Question, Step, StepError};
+use zepto_store::reading::{self, End, Page, Part, Question, Step, StepError, Visible};
 use zepto_store::{HeldPartition, ReadError, StoreReader};
 
 /// How far the partitions are that this node owns: all ticks that were acknowledged when the view
@@ -82,11 +82,11 @@ pub fn with_lives(view: &View, ends: &[(PartitionId, u64)]) -> Vec<End> {
 pub fn read<'a>(
     view: &View,
     me: NodeId,
-    step: &Step,
+    (step, visible): (&Step, Visible<'_>),
     reader_of: impl Fn(PartitionId) -> &'a StoreReader,
 ) -> Result<Result<Page, StepError>, ReadError> {
     let placement = view.placement();
-    reading::read(step, |part| {
+    reading::read_among(step, visible, |part| {
         let End { partition, life, .. } = part.end;
         let moved = StepError::Moved(partition);
         let Some(assignment) = placement.assignment(partition) else { return Err(moved) };

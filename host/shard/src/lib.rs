@@ -37,6 +37,7 @@ mod command;
 mod contents;
 pub mod cut;
 pub mod fetch;
+mod guard;
 mod incoming;
 mod ledger;
 mod owner_lane;
@@ -59,6 +60,7 @@ mod watermarks;
 pub use agent::{Agent, AgentCommand};
 pub use command::{Reply, Save, ShardCommand, Watermark};
 pub use contents::Uncounted;
+pub use guard::{Guard, Rights, Verdicts};
 pub use terms::{OwnerLaneTerms, ProducerLaneTerms};
 
 use arc_swap::{ArcSwap, Cache};

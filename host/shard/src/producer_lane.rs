@@ -1,5 +1,6 @@
 //! A lane from a producer: takes batches, checks every tick, and settles what is safe.
 
+use super::guard::Guard;
 use super::ledger::{Bound, Ledger};
 use super::replica_lanes::ReplicaLanes;
 use super::role::PartitionRole;
@@ -27,6 +28,9 @@ pub(super) struct ProducerLane<X: Transport> {
     taken_before: u64,
     lane: LaneReceiver<X>,
     terms: ProducerLaneTerms,
+    guard: Option<Guard>,
+    /// Why its ticks are refused, once it has named the producer of another identity.
+    denial: Option<Refusal>,
     /// By the lane's index of a producer.
     bound: Vec<Option<Bound>>,
     settling: Settling,
@@ -55,13 +59,20 @@ enum Step {
 }
 
 impl<X: Transport> ProducerLane<X> {
-    pub fn new(number: u32, lane: LaneReceiver<X>, terms: ProducerLaneTerms) -> Self {
+    pub fn new(
+        number: u32,
+        lane: LaneReceiver<X>,
+        terms: ProducerLaneTerms,
+        guard: Option<Guard>,
+    ) -> Self {
         let (bound, settling) = (Vec::new(), Settling::default());
         Self {
             number,
             taken_before: 0,
             lane,
             terms,
+            guard,
+            denial: None,
             bound,
             settling,
             recheck: None,
@@ -81,6 +92,10 @@ impl<X: Transport> ProducerLane<X> {
     /// Whether the lane is fenced, and has stored ticks that readers do not see.
     pub fn hides_ticks(&self) -> bool {
         self.fenced.is_some() && !(self.settling.is_empty() && self.hidden.is_empty())
+    }
+
+    pub fn is_left(&self) -> bool {
+        self.lane.is_left()
     }
 
     pub fn set_parked(&mut self, parked: bool) {
@@ -147,7 +162,18 @@ impl<X: Transport> ProducerLane<X> {
         while at < end {
             // A slot that waits is read again in every round.
             let ahead = if replica_lanes.has_room_for_all(1) { end } else { at + 1 };
-            let run = buffer.read(&self.lane, at..ahead, &ledger.store);
+            let mut all = buffer.read(&self.lane, at..ahead, &ledger.store);
+            let run = match self.guard.as_mut().map(|guard| guard.admit(all.slots)) {
+                None => all,
+                Some(Ok(admitted)) => all.part(0..admitted),
+                Some(Err(reason)) => match self.refuse(at, reason, ledger) {
+                    Step::Wait => break,
+                    Step::Done => {
+                        at += 1;
+                        continue;
+                    }
+                },
+            };
             let run_end = at + run.len() as u64;
             at += self.take_run(at, run, ledger, replica_lanes, now)? as u64;
             if at < run_end {
@@ -293,6 +319,7 @@ impl<X: Transport> ProducerLane<X> {
     #[cold]
     fn refuse(&mut self, at: u64, reason: Refusal, ledger: &mut Ledger) -> Step {
         let reason = if self.fenced.is_some() { Refusal::Fenced } else { reason };
+        let reason = self.denial.unwrap_or(reason);
         if self.lane.refuse(at, 1, reason.code()).is_err() {
             return Step::Wait;
         }
@@ -351,6 +378,10 @@ impl<X: Transport> ProducerLane<X> {
         }
         if let Some(old) = self.bound[index] {
             ledger.producers.unbind(old.index, now);
+        }
+        if let Some(guard) = self.guard.as_mut().filter(|it| !it.rights.has_producer(producer)) {
+            (self.bound[index], self.denial) = (None, Some(guard.rights.deny()));
+            return;
         }
         // If there is no room for the producer, its ticks are refused with `UnknownProducer`.
         self.bound[index] = ledger.producers.bind(producer, now).ok().and_then(|index| {

@@ -65,8 +65,8 @@ impl<T: Transport> ProducerLanes<T> {
         let mut work = 0;
         while !self.resting.is_empty()
             && let Ok(number) = self.roused.1.try_recv()
-            && let Some(mut lane) = self.resting.remove(&number)
         {
+            let Some(mut lane) = self.resting.remove(&number) else { continue };
             lane.set_parked(false);
             self.awake.push(lane);
             // The shard may have parked its lanes without this one, and must not sleep now.
@@ -87,6 +87,14 @@ impl<T: Transport> ProducerLanes<T> {
             }
         });
         work
+    }
+
+    /// Wakes the resting lanes that have to end.
+    pub fn rouse_ended(&mut self) {
+        for (_, mut lane) in self.resting.extract_if(.., |_, lane| lane.is_left()) {
+            lane.set_parked(false);
+            self.awake.push(lane);
+        }
     }
 
     /// Lets lanes rest that have had no slot since the last call.

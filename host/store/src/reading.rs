@@ -180,7 +180,22 @@ pub fn read<'a>(
     step: &Step,
     copy_of: impl Fn(&Part) -> Result<(&'a StoreReader, Epoch), StepError>,
 ) -> Result<Result<Page, StepError>, ReadError> {
-    match read_parts(step, copy_of) {
+    read_among(step, &|_| Some(true), copy_of)
+}
+
+/// Whether a reader has a series; `None` if that is not known yet, so that it has to ask again.
+pub type Visible<'a> = &'a dyn Fn(SeriesKey) -> Option<bool>;
+
+/// As [`read`], but it passes over the series that the reader does not have.
+///
+/// # Errors
+/// As there.
+pub fn read_among<'a>(
+    step: &Step,
+    visible: Visible<'_>,
+    copy_of: impl Fn(&Part) -> Result<(&'a StoreReader, Epoch), StepError>,
+) -> Result<Result<Page, StepError>, ReadError> {
+    match read_parts(step, visible, copy_of) {
         Ok(page) => Ok(Ok(page)),
         Err(Failure::Step(error)) => Ok(Err(error)),
         Err(Failure::Read(error)) => Err(error),
@@ -189,6 +204,7 @@ pub fn read<'a>(
 
 fn read_parts<'a>(
     step: &Step,
+    visible: Visible<'_>,
     copy_of: impl Fn(&Part) -> Result<(&'a StoreReader, Epoch), StepError>,
 ) -> Result<Page, Failure> {
     let mut reading = Reading::new(step);
@@ -204,8 +220,13 @@ fn read_parts<'a>(
             opened => opened?,
         };
         let end = if Defect::ScansBeyondCut.planted() { watermark } else { sequence };
-        let source =
-            Source { list: partition.series_list(), part, end, patience: &reader.patience };
+        let source = Source {
+            list: partition.series_list(),
+            part,
+            end,
+            patience: &reader.patience,
+            visible,
+        };
         page.cursor = reading.part(&source, &mut page)?;
         // A copy that has lost its role may have been cut back meanwhile.
         if reader.epoch(id) != Some(epoch) {
@@ -226,6 +247,7 @@ struct Source<'a> {
     part: &'a Part,
     end: u64,
     patience: &'a Patience,
+    visible: Visible<'a>,
 }
 
 impl Source<'_> {
@@ -336,6 +358,9 @@ impl Reading {
             return Ok(Some(cursor));
         }
         self.series_left -= 1;
+        if !(source.visible)(series).ok_or(StepError::Moved(source.part.end.partition))? {
+            return Ok(None);
+        }
         let view = source.list.view(series, source.end, source.patience);
         if within.is_some_and(|(_, unread)| source.is_overtaken(series, unread)) {
             return Err(StepError::Overtaken.into());

@@ -1,6 +1,8 @@
 # Three nodes that find each other through the headless Service. Works in any namespace:
 #   kubectl create secret generic zepto --from-literal=key=$(openssl rand -hex 32)
+#   kubectl create secret generic zepto-access --from-file=tls.crt,tls.key,access.toml
 #   kubectl apply -f zepto.yaml -f disruption-budget.yaml
+# docs/kubernetes.md shows how to make these three files.
 # Clusters before 1.21 need endpoints.yaml instead of disruption-budget.yaml.
 # The StatefulSet and its Service need the same name, because a node derives the name of the Service
 # from the name of its pod. If they differ, set --plugin-config 'k8s={"service": "NAME"}'.
@@ -124,9 +126,10 @@ spec:
             # All addresses, IPv4 and IPv6.
             - --listen=[::]:9000
             - --admin=[::]:9900
-            # The admin pages are read-only and have no login. The cluster secret protects ticks and
-            # the membership.
-            - --insecure-bind
+            # The admin pages have TLS, and all but the probes need the key of an identity.
+            - --tls-cert=/etc/zepto/access/tls.crt
+            - --tls-key=/etc/zepto/access/tls.key
+            - --access-file=/etc/zepto/access/access.toml
             - --data-dir=/var/lib/zepto
             # For ticks alone. The limit below must be at least 512 MiB higher, and another 4 MiB for
             # each lane of a producer or node. Beyond its limit, the kernel ends the node.
@@ -155,12 +158,14 @@ spec:
             httpGet:
               path: /healthz
               port: admin
+              scheme: HTTPS
             periodSeconds: 2
             failureThreshold: 60
           livenessProbe:
             httpGet:
               path: /healthz
               port: admin
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
@@ -168,6 +173,7 @@ spec:
             httpGet:
               path: /readyz
               port: admin
+              scheme: HTTPS
             periodSeconds: 5
             timeoutSeconds: 2
             failureThreshold: 2
@@ -188,7 +194,14 @@ spec:
             - name: secret
               mountPath: /etc/zepto/secret
               readOnly: true
+            - name: access
+              mountPath: /etc/zepto/access
+              readOnly: true
       volumes:
+        - name: access
+          secret:
+            secretName: zepto-access
+            defaultMode: 0440
         - name: secret
           secret:
             secretName: zepto

@@ -144,6 +144,7 @@ fn journal_steps() -> Vec<Command> {
             holder: 7,
             step: WriterStep::Keep { position: 9, numbers: [(PartitionId(1), 3)].into() },
         },
+        Command::Claim { id: zepto_core::ProducerId(7), identity: "a".into() },
         offer(Vec::new()),
         offer(vec![HoledCopy { partition: PartitionId(3), ticks: 2, settled: 8 }]),
         Command::Journal(Box::new(JournalStep::Mended(vec![Mended {

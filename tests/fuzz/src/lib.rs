@@ -12,6 +12,7 @@
 //! Invariant: the product does not depend on this crate, and a target depends only on its input.
 #![deny(unsafe_code)]
 
+pub mod access;
 pub mod bytes;
 pub mod chunk;
 pub mod config;
@@ -66,8 +67,9 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 27] = [
+pub const TARGETS: [Target; 28] = [
     chunk::TARGET,
+    access::TARGET,
     config::TARGET,
     credentials::TARGET,
     csv::TARGET,

@@ -63,7 +63,9 @@ fn produce(o: &mut Operator, due: &mut Vec<Print>) {
     let (prints, runtime) = (prints(o), tokio::runtime::Runtime::new().expect("a runtime"));
     for is_last in [false, false, true] {
         let at = o.any_node();
-        let connecting = Client::connect(ClientOptions::new([&o.site.nodes[at].address]), LONG);
+        let seeds = vec![o.site.nodes[at].address.clone()];
+        let options = ClientOptions { seeds, ..crate::access::options(&o.site, "desk") };
+        let connecting = Client::connect(options, LONG);
         let client = runtime.block_on(connecting).expect("a client").within(LONG);
         let opening = client.named_producer("desk", Default::default(), Default::default());
         let mut producer = runtime.block_on(opening).expect("a producer");

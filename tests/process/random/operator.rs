@@ -3,6 +3,7 @@
 use super::account::{self, Account};
 use super::subscriber::Subscriber;
 use super::{Settings, export};
+use crate::access::{self, certificates::Authority};
 use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -30,6 +31,7 @@ pub struct Operator<'a> {
     pub rng: Rng,
     pub copies: usize,
     pub has_journal: bool,
+    has_roles: bool,
     /// The directories of the newest snapshot, and the rows that the files had then.
     pub snapshot: Option<(Vec<String>, Vec<u64>)>,
     /// Whether ticks may have been lost since the last start of all nodes.
@@ -77,6 +79,7 @@ impl<'a> Operator<'a> {
         Self {
             settings,
             has_journal,
+            has_roles: settings.program.is_none() && seed % 7 >= 4,
             account: Account::new(site.path()),
             site,
             rng,
@@ -109,10 +112,28 @@ impl<'a> Operator<'a> {
             node.more = more.split(' ').map(Into::into).collect();
         }
         self.site.nodes[0].more.insert(0, "--prefault".into());
+        if self.has_roles {
+            self.note("with roles, and TLS between the nodes");
+            let authority = Authority::new("firm");
+            access::protect(&mut self.site);
+            authority.equip(&mut self.site, "connect");
+            authority.add(&self.site, "desk", "producer --symbols C*");
+            access::add(&self.site, "watcher", "reader --symbols *");
+        }
         self.site.found();
         self.settle();
         self.subscriber =
             self.settings.has("subscriber").then(|| Subscriber::new(&self.site, bits));
+    }
+
+    /// Replaces the key of the subscriber, whose lanes then end during the next operation.
+    pub fn rotate_key(&self) {
+        if self.has_roles {
+            access::edit(&self.site, "rotate watcher --key-file new.key").code(0);
+            let [new, old] = ["new", "watcher"].map(|name| access::key(&self.site, name));
+            std::fs::rename(new, old).expect("a file");
+            access::edit(&self.site, "remove watcher --old-key").code(0);
+        }
     }
 
     /// Notes a step, for the report of a failure.

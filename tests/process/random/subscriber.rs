@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use tokio::runtime::{Builder, Runtime};
 use zepto_client::scan::{Selection, Symbols};
 use zepto_client::subscriber::{Event, GapReason};
-use zepto_client::{Client, ClientError, ClientOptions, SubscriberOptions};
+use zepto_client::{Client, ClientError, SubscriberOptions};
 use zepto_core::Tick;
 use zepto_core::hash::partition_of;
 use zepto_tests::harness::data::{Trade, UNIT};
@@ -65,7 +65,7 @@ impl Subscriber {
     pub fn new(site: &Site, bits: u8) -> Self {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
-        let seeds = ClientOptions::new(site.nodes.iter().map(|node| &node.address));
+        let seeds = crate::access::options(site, "watcher");
         let mut client = runtime.block_on(Client::connect(seeds, SOON)).expect("a client");
         if site.ucx.is_some() {
             client = runtime.block_on(client.over_ucx()).expect("UCX");

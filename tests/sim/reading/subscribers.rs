@@ -155,7 +155,11 @@ impl World {
         let sender = LaneSender::new(new.sender, Silent(Arc::clone(&receiver_gone)));
         let (now, reader) = (self.now(), program.number);
         self.trace().note(|| format!("{now:>12} subscriber {reader} opens {lane:?}"));
-        if !send(&self.machines[node], from.shard, ShardCommand::Subscriber(sender, lane.terms)) {
+        if !send(
+            &self.machines[node],
+            from.shard,
+            ShardCommand::Subscriber(sender, lane.terms, None),
+        ) {
             return it.receiver.lanes().answers.push_back(refused("it is overloaded"));
         }
         let receiver = LaneReceiver::new(new.receiver, Silent(Arc::clone(&sender_gone)));

@@ -22,6 +22,7 @@
 //! # Ok(()) }
 //! ```
 
+mod access;
 mod delete;
 mod drain;
 mod history;

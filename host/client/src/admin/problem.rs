@@ -59,6 +59,9 @@ pub enum ProblemKind {
     ManySymbols = 16,
     /// Old ticks are not deleted until an operator has checked the clocks.
     PausedRetention = 17,
+    /// Members differ in their identities, or one cannot use that file, a certificate or its audit
+    /// log.
+    Access = 18,
 }
 
 impl ProblemKind {

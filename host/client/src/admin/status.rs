@@ -154,6 +154,9 @@ impl Client {
             let found = answer!(response, Response::SecondCluster(found) => found)?;
             report.add_second_cluster(found.map(|found| *found));
         }
+        if self.inner.seeds.secret.is_some() {
+            report.add_access(&self.inner.peers).await;
+        }
         Ok(report)
     }
 

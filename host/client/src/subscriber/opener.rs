@@ -34,6 +34,8 @@ pub(super) struct Opener {
     pub answered: Arc<Notify>,
     /// The last failure that another attempt would not help with.
     pub refusal: Option<ClientError>,
+    /// Whether a lane has opened since the last denial that was logged.
+    had_access: bool,
 }
 
 impl Opener {
@@ -56,6 +58,7 @@ impl Opener {
             _views: views,
             answered,
             refusal: None,
+            had_access: false,
         }
     }
 }
@@ -89,8 +92,12 @@ impl Lanes for Opener {
         use ClientError::{Denied, Refused, Unsupported};
         use zepto_core::Refusal::{LimitReached, Malformed};
         let (number, name, opened) = self.answers.1.try_recv().ok()?;
+        self.had_access |= opened.is_ok();
         let opened = opened.map_err(|error| {
             let why = format!("cannot subscribe at node {name:?}: {error}");
+            if matches!(error, Denied(_)) && core::mem::take(&mut self.had_access) {
+                tracing::warn!("{why}");
+            }
             if let Denied(_) | Unsupported(_) | Refused { reason: LimitReached | Malformed, .. } =
                 error
             {

@@ -7,8 +7,8 @@
 //! number of copies is still open, from version 10 on the return of ticks, from version 11 on
 //! journals and deletions, from version 12 on deploys and the state of the strategy, from version
 //! 15 on losses, disks and drains, from version 17 on the writers that must be alone, from
-//! version 18 on holes and unfinished fills, and from version 19 on history. From version 6 on, the
-//! first name may be empty: no symbol has its id.
+//! version 18 on holes and unfinished fills, from version 19 on history, and from version 24 on
+//! the claims of identities. From version 6 on, the first name may be empty: no symbol has its id.
 //! Clusters of version 1 use format 1, because their members may know no other. The format is
 //! stable, on disk and on the wire. A snapshot is not trusted more than a message: [`decode`]
 //! returns only a topology that obeys every rule.
@@ -125,6 +125,9 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
     if *version >= Version::HISTORY {
         let both = (placement.journals.has_history, &placement.journals.history);
         bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
+    }
+    if *version >= Version::ROLES {
+        bytes = postcard::to_extend(&topology.claims, bytes).map_err(malformed)?;
     }
     Ok(bytes)
 }
@@ -268,6 +271,9 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
             ((journals.has_history, journals.history), body) = take(body)?;
         }
         placement.journals.check(placement).map_err(malformed)?;
+    }
+    if version >= Version::ROLES {
+        (topology.claims, body) = take(body)?;
     }
     let (count, mut body) = take::<u32>(body)?;
     if count > SYMBOLS_MAX {

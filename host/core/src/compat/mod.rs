@@ -134,6 +134,11 @@ impl Version {
     pub fn checks_ends_of_jobs(self) -> bool {
         self >= Self::BLANK
     }
+
+    /// Whether a program knows denials, claims, and shared memory with a node of another user.
+    pub fn knows_roles(self) -> bool {
+        self >= Self::ROLES
+    }
 }
 
 impl Offer {

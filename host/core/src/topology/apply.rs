@@ -137,6 +137,9 @@ impl Topology {
             Command::KeepFeedPosition { position } => {
                 self.feeds.apply(epoch, *position).map(|()| Vec::new())
             }
+            Command::Claim { id, identity } => {
+                self.claim(epoch, *id, identity).map(|()| Vec::new())
+            }
             Command::Writer { holder, step } => {
                 self.writers.apply(epoch, *holder, step, placement).map(|()| Vec::new())
             }

@@ -208,6 +208,13 @@ pub enum Command {
         /// The step.
         step: WriterStep,
     },
+    /// Gives an identity the id of a feed or a writer, unless another one has it.
+    Claim {
+        /// The id.
+        id: crate::ProducerId,
+        /// The name of the identity.
+        identity: String,
+    },
 }
 
 /// Whether partitions and copies move to give every member its share. Replicas take over and are
@@ -240,6 +247,7 @@ impl Command {
             | Self::LimitBalancing { .. } => Version::JOBS,
             Self::Snapshot(_) => Version::SNAPSHOTS,
             Self::Writer { .. } => Version::WRITERS,
+            Self::Claim { .. } => Version::ROLES,
             Self::Return(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
             Self::Recovery(_) | Self::KeepDrain { .. } => Version::DISKS,
@@ -301,6 +309,7 @@ impl Command {
         matches!(
             self,
             Self::Intern { .. }
+                | Self::Claim { .. }
                 | Self::KeepFeedPosition { .. }
                 | Self::EndJob { .. }
                 | Self::LimitBalancing { .. }

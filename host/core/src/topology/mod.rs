@@ -7,6 +7,7 @@
 mod apply;
 mod blank;
 mod check;
+pub mod claims;
 mod command;
 pub(crate) mod copies;
 pub mod deletions;
@@ -242,6 +243,8 @@ pub struct Topology {
     pub strategy: strategy::State,
     /// Named producers, and commands that have a turn.
     pub writers: Writers,
+    /// The identities of feeds and writers.
+    pub claims: claims::Claims,
 }
 
 impl Placement {
@@ -315,6 +318,7 @@ impl Topology {
             deploys: Arc::default(),
             strategy: strategy::State::default(),
             writers: Writers::default(),
+            claims: claims::Claims::default(),
         }
     }
 }

@@ -40,5 +40,15 @@ pub(crate) fn is_record(position: &FeedPosition) -> bool {
 }
 
 pub(crate) fn keep(cluster: Blocking<'_>, position: &FeedPosition) -> Result<(), ClientError> {
-    cluster.persist(|| cluster.client.keep_feed_position(position, STALLED_AFTER))
+    let keep = |it: &FeedPosition| {
+        cluster.persist(|| cluster.client.keep_feed_position(it, STALLED_AFTER))
+    };
+    match keep(position) {
+        // The record is that of another identity, and stays beside this one.
+        Err(ClientError::Denied(_)) if is_record(position) => keep(&FeedPosition {
+            feed: new(cluster.client, 0, position.first_row).feed,
+            ..*position
+        }),
+        kept => kept,
+    }
 }

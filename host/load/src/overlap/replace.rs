@@ -13,6 +13,7 @@ use crate::route::Choices;
 use crate::start::StartError;
 use core::time::Duration;
 use zepto_client::blocking::Blocking;
+use zepto_client::message::Role;
 use zepto_client::scan::{Cut, Selection, Symbols};
 use zepto_client::{ClientError, FeedPosition, admin};
 use zepto_core::Epoch;
@@ -84,6 +85,7 @@ impl Replacement {
     }
 
     fn begin(cluster: Blocking<'_>) -> Result<Self, ClientError> {
+        cluster.wait(cluster.client.check_role(Role::Operator))?;
         cluster.wait(cluster.client.check_corrections())?;
         let cut = cluster.persist(|| cluster.client.cut())?;
         Ok(Self { cut, selections: Vec::new(), positions: Vec::new(), unchecked: None })

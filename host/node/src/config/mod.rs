@@ -8,11 +8,13 @@ mod history;
 mod idle;
 mod journal;
 mod shards;
+mod tls;
 
 pub use cores::CoreList;
 pub use history::HistoryConfig;
 pub use idle::IdleConfig;
 pub use journal::JournalConfig;
+pub use tls::{TlsConfig, TlsMode};
 
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -59,6 +61,10 @@ pub struct Config {
     /// File with the cluster secret: one key, or two during a rotation. Without it there is neither
     /// authentication nor encryption.
     pub secret_file: Option<PathBuf>,
+    /// File with identities and their roles. Without it, only the cluster secret is known.
+    pub access_file: Option<PathBuf>,
+    /// The audit log. Without it, `audit.log` in the data directory.
+    pub audit_file: Option<PathBuf>,
     /// Threads that append ticks: 1, 2, 4, 8 or 16. Without it, see [`Config::shard_count`].
     pub shards: Option<u16>,
     /// A core for each shard, on which it only spins. See [`crate::CoreSet`] for the other threads.
@@ -95,6 +101,9 @@ pub struct Config {
     pub snapshots: SnapshotsConfig,
     /// What idle shard threads do.
     pub idle: IdleConfig,
+    /// Certificates.
+    #[serde(skip_serializing_if = "TlsConfig::is_off")]
+    pub tls: TlsConfig,
     /// Whether the node is part of another program, whose signal handlers must not change.
     #[serde(skip)]
     pub embedded: bool,
@@ -189,6 +198,8 @@ impl Default for Config {
             prefault: false,
             data_dir: PathBuf::new(),
             secret_file: None,
+            access_file: None,
+            audit_file: None,
             shards: None,
             cores: None,
             weight: None,
@@ -205,6 +216,7 @@ impl Default for Config {
             history: HistoryConfig::default(),
             snapshots: SnapshotsConfig::default(),
             idle: IdleConfig::default(),
+            tls: TlsConfig::default(),
             embedded: false,
             polled: false,
             commit: None,
@@ -320,6 +332,7 @@ impl Config {
         self.check_shards()?;
         self.check_journal()?;
         self.check_history()?;
+        self.check_access()?;
         let weight = self.weight.unwrap_or_default();
         value("weight", weight <= WEIGHT_MAX, || format!("0 to {WEIGHT_MAX}"))?;
         let bits = self.cluster.partition_bits;

@@ -16,7 +16,7 @@ use core::fmt::{self, Display};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 use std::path::Path;
-use zepto_rpc::{BindError, ClusterSecret, bind, try_addresses};
+use zepto_rpc::{BindError, bind, try_addresses};
 
 /// How bad a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,7 +109,7 @@ fn own_address(address: &str) -> Result<SocketAddr, StartError> {
 }
 
 fn check_address(config: &Config) -> Result<Finding, StartError> {
-    config.secret_file.as_deref().map(ClusterSecret::open).transpose()?;
+    crate::access::open(config)?;
     if config.admin != ADMIN_OFF {
         Admin::check_address(config, own_address(&config.admin)?)?;
     }

@@ -9,6 +9,7 @@
 //! Between its rounds it sleeps until a packet comes, the members change, or something is due.
 
 use crate::heartbeat::opinions::Opinions;
+use crate::heartbeat::recorded::Recordings;
 use crate::heartbeat::tally::HeartbeatTally;
 use crate::shards::ShardPort;
 use crate::tasks::NodeFailure;
@@ -70,6 +71,8 @@ pub struct Setup {
     pub failure: NodeFailure,
     /// Signs and checks packets, if there is a cluster secret.
     pub keys: Option<HeartbeatKeys>,
+    /// Recognises signed packets that were recorded.
+    pub recordings: Recordings,
     /// Clocks.
     pub env: Arc<dyn Env>,
 }
@@ -198,6 +201,14 @@ impl FailureDetector {
             return;
         }
         let incarnation = heartbeat.trailer.as_ref().map(|trailer| trailer.incarnation);
+        if self.setup.keys.is_some()
+            && let Some(member) = self.setup.state.view().placement().member(heartbeat.node)
+            && Some(member.incarnation) == incarnation
+            && !self.setup.recordings.is_live(member, heartbeat.timestamp_ns)
+        {
+            self.counters.replayed += 1;
+            return;
+        }
         let now = self.setup.env.now();
         let heard = self.detector.heard(heartbeat.node, incarnation, heartbeat.seq, now);
         match heard {

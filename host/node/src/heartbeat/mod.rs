@@ -2,6 +2,7 @@
 
 pub mod detector;
 pub mod opinions;
+mod recorded;
 mod resolve;
 pub mod tally;
 
@@ -44,6 +45,7 @@ pub(crate) fn start(
         wakeup: Arc::clone(&wakeup),
         failure: tasks.failure(),
         keys: local.secret.clone().map(|secret| HeartbeatKeys::new(secret, joined.cluster)),
+        recordings: recorded::Recordings::new(local.peers.clone(), Arc::clone(&local.env)),
         env: Arc::clone(&local.env),
     });
     let mut detector = detector.map_err(|error| StartError::system("heartbeats", error))?;

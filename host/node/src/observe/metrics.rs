@@ -385,7 +385,10 @@ impl Numbers {
             .map(|(id, purpose)| (vec![("key", id.to_string()), ("use", purpose.to_owned())], 1.0));
         let help = "Always 1; the labels are the ids of the keys in the cluster secret. The node \
                     connects with the first key, and accepts both";
-        page.gauge("zepto_cluster_secret_key_info", help, keys)
+        page.gauge("zepto_cluster_secret_key_info", help, keys)?;
+        let problems = self.observer.local.access.as_ref().map_or(0, |it| it.problems().len());
+        let help = "Access files, certificates and audit logs that the node cannot use";
+        page.gauge("zepto_access_problems", help, plain(problems as f64))
     }
 
     fn peers(&self, page: &mut Page<'_>) -> fmt::Result {

@@ -5,6 +5,7 @@
 //! sends a request.
 
 use super::owner::{Owner, Scan};
+use crate::access::{Caller, Place, Use};
 use crate::context::Joined;
 use crate::shards::port_of;
 use crate::start_error::StartError;
@@ -23,6 +24,7 @@ use zepto_core::view::OFFLINE;
 use zepto_protocol::message::{self, PartialResult, QueryKind, SeriesQuery};
 use zepto_rpc::{LaneEnd, Notes, OfferedLane};
 use zepto_shard::ShardCommand;
+use zepto_transport::mailbox::Supervisor;
 use zepto_transport::waiting::{Agent, Carries, IdlePolicy, Poller, Waiter, Watched};
 
 /// Time without a query after which a connection makes room for others.
@@ -40,6 +42,8 @@ struct Connection {
     query: Option<Begun>,
     used: Option<Nanos>,
     _place: OwnedSemaphorePermit,
+    /// The place among those of its identity.
+    own: Option<Place>,
 }
 
 /// A read, and whether the replicas have confirmed it.
@@ -93,7 +97,11 @@ impl DirectQueries {
     }
 
     /// Accepts a connection, or refuses it.
-    pub fn take(&self, offered: OfferedLane) {
+    pub fn take(&self, offered: OfferedLane, caller: Option<&Caller>) {
+        let own = match caller.map(|it| it.take(Use::DirectQueries)).transpose() {
+            Ok(own) => own,
+            Err((reason, text)) => return offered.refuse(reason, &text),
+        };
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
             return offered
                 .refuse(Refusal::LimitReached, "too many connections for direct queries");
@@ -102,7 +110,7 @@ impl DirectQueries {
             let mut notes = Watched::new(notes, Carries::Data);
             notes.watch(&self.poller)?;
             self.new
-                .try_send(Connection { notes, query: None, used: None, _place: place })
+                .try_send(Connection { notes, query: None, used: None, _place: place, own })
                 .map_err(|_| io::ErrorKind::BrokenPipe.into())
         });
         match taken {
@@ -115,6 +123,9 @@ impl DirectQueries {
 impl Connection {
     /// Takes a query, and answers it once it is confirmed. Returns how many of the two it did.
     fn serve(&mut self, owner: &Owner, poller: &Arc<Poller>) -> Result<usize, LaneEnd> {
+        if self.own.as_ref().is_some_and(Place::has_ended) {
+            return Err(LaneEnd::Dropped);
+        }
         let mut work = 0;
         if self.notes.take_ready()
             && self.notes.read()? > 0
@@ -123,7 +134,7 @@ impl Connection {
             if self.query.is_some() || self.notes.take().is_some() {
                 return Err(LaneEnd::Protocol("a query before the last answer".into()));
             }
-            self.query = begin(&note, owner, poller);
+            self.query = begin((&note, self.own.as_ref()), owner, poller);
             if self.query.is_none() {
                 self.answer(None)?;
             }
@@ -141,10 +152,18 @@ impl Connection {
     }
 }
 
-fn begin(note: &[u8], owner: &Owner, poller: &Arc<Poller>) -> Option<Begun> {
+fn begin(
+    (note, own): (&[u8], Option<&Place>),
+    owner: &Owner,
+    poller: &Arc<Poller>,
+) -> Option<Begun> {
     let QueryKind::Series { table, symbol, range, of } = message::decode(note).ok()? else {
         return None;
     };
+    let restriction = own.and_then(|own| own.caller.restriction());
+    if restriction.is_some_and(|it| !it.has_table(table) || !it.has_symbol(&symbol)) {
+        return None;
+    }
     let (id, view) = (owner.state.symbol_id(&symbol)?, owner.state.view());
     let partition = view.partition(table, id);
     let is_own = view.owner(partition)?.id == owner.me && view.destination(partition) != OFFLINE;

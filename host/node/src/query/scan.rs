@@ -3,12 +3,13 @@
 use super::owner::{Owner, until};
 use crate::refusal::{refused, unread};
 use crate::shards::confirmed_ends;
+use crate::symbols;
 use tokio::time::Instant;
 use zepto_core::Refusal;
 use zepto_core::limits::SCAN_SYMBOLS_MAX;
 use zepto_core::partitions::Partitions;
 use zepto_core::view::shard_of;
-use zepto_protocol::message::{ReadAnswer, Response};
+use zepto_protocol::message::{ReadAnswer, Response, Restriction};
 use zepto_rpc::HandlerError;
 use zepto_shard::cut;
 use zepto_store::reading::{Page, Step};
@@ -22,7 +23,11 @@ impl Owner {
     }
 
     /// The encoded page of a scan, with the names of its symbols.
-    pub fn page(&self, step: &Step, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
+    pub fn page(
+        &self,
+        (own, step): &(Restriction, Step),
+        deadline: Instant,
+    ) -> Result<Vec<u8>, HandlerError> {
         let view = self.state.view();
         let symbols = step.parts.iter().map(|part| part.symbols.as_ref().map_or(1, Vec::len));
         if step.parts.len().max(symbols.sum()) > SCAN_SYMBOLS_MAX {
@@ -31,7 +36,8 @@ impl Owner {
         }
         let readers = Vec::from_iter(self.shards.iter().map(|port| until(port.reader(), deadline)));
         let reader_of = |id| &readers[usize::from(shard_of(id, readers.len() as u16))];
-        let mut page = cut::read(&view, self.me, step, reader_of).map_err(unread)?;
+        let visible = |series| symbols::is_within(&self.state, own, series);
+        let mut page = cut::read(&view, self.me, (step, &visible), reader_of).map_err(unread)?;
         if let Ok(page) = &mut page {
             self.name(page);
         }

@@ -1,6 +1,8 @@
 //! Lanes over UCX with nodes of earlier releases. They have no side channel, and so no puts, no
 //! wakeups and no heartbeats: the ends exchange their addresses in one request.
 
+use super::give_lane;
+use crate::access::Caller;
 use crate::context::Local;
 use crate::shards::ShardPort;
 use core::time::Duration;
@@ -13,7 +15,6 @@ use zepto_protocol::lane::ucx::{FALLS_BACK, Listed, NodeAddress, Role};
 use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Request, Response};
 use zepto_protocol::real::random_128;
 use zepto_protocol::{AskError, ask};
-use zepto_shard::{OwnerLaneTerms, ShardCommand};
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, LaneSpec, Offer, Opened, Silent};
 use zepto_transport::ucx::{UcxAddress, Way};
 use zepto_transport::{AnyTransport, LaneError, Receiver, Sender, Ucx};
@@ -88,13 +89,13 @@ pub async fn open_lane(
 /// owner opens a lane over RPC.
 pub fn accept_offer(
     port: &ShardPort,
-    offer: LaneOffer,
+    (offer, caller): (LaneOffer, Option<Caller>),
     listed: Listed,
 ) -> Result<Vec<u8>, (Refusal, String)> {
     let Some(ucx) = port.poller().ucx() else { return Ok(Vec::new()) };
     listed.set(Way::Messages);
     let LaneOffer { lane, nonce, address } = offer;
-    let LanePurpose::Replica { owner: node, incarnation } = lane.purpose else {
+    let LanePurpose::Replica { owner: node, .. } = lane.purpose else {
         let text = "producers use shared memory or RPC";
         return Err((Refusal::NotReady, text.into()));
     };
@@ -110,10 +111,9 @@ pub fn accept_offer(
     };
     // The transport or the control log reports the end of the sender; a lane that is never opened
     // ends after a while.
-    let terms = OwnerLaneTerms { node, incarnation };
     let receiver = LaneReceiver::new(receiver.into_transport(), Silent::default())
         .supervised_by(Box::new(listed));
-    if !port.send(ShardCommand::OwnerLane(receiver, terms)) {
+    if !give_lane(port, (&lane, caller.as_ref()), receiver) {
         return Err((Refusal::Overloaded, "too many lanes are being opened".into()));
     }
     Ok(own.0)

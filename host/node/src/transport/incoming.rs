@@ -1,8 +1,9 @@
 //! Accepts the lanes of producers, owners and subscribers: over shared memory, RPC or UCX.
 
 use super::listener::ExpectedLanes;
-use super::subscribers::ExpectedSubscribers;
-use super::{check_owner, compat, lane_command};
+use super::subscribers::{ExpectedSubscribers, give_subscriber};
+use super::{check_owner, compat, give_lane};
+use crate::access::{Caller, Use};
 use crate::context::{Joined, Local};
 use crate::log::Log;
 use crate::refusal::refused;
@@ -17,10 +18,14 @@ use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::lane::ucx::{
     Failure, LaneList, Listed, Role, Wanted, open_receiver, open_sender,
 };
-use zepto_protocol::lane::{TakeLane, accept_lane, accept_shared_lane, accept_subscriber_lane};
-use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Response, SubscribeRequest};
+use zepto_protocol::lane::{
+    DIRECT_QUERIES, TakeLane, accept_lane, accept_shared_lane, accept_subscriber_lane,
+    subscriber_nonce,
+};
+use zepto_protocol::message::{
+    self, LaneOffer, LanePurpose, LaneRequest, MessageError, Response, SubscribeRequest,
+};
 use zepto_rpc::{HandlerError, LaneSink, OfferedLane};
-use zepto_shard::ShardCommand;
 use zepto_transport::Ucx;
 
 const TOO_MANY: &str = "too many lanes are being opened";
@@ -37,6 +42,27 @@ pub(crate) struct IncomingLanes {
     has_ucx_clients: bool,
 }
 
+/// What a connection for a lane asks for.
+pub(crate) enum LaneKind {
+    /// Direct queries.
+    Queries,
+    /// It is the side channel of a lane over UCX.
+    Ucx(Wanted),
+    /// The ticks that a subscriber has asked for with this nonce.
+    Subscriber(u128),
+    /// To send ticks.
+    Ticks(LaneRequest),
+}
+
+impl LaneKind {
+    pub fn of(lane: &OfferedLane) -> Result<Self, MessageError> {
+        let marked = (lane.request() == DIRECT_QUERIES).then_some(Self::Queries);
+        let marked = marked.or(Wanted::of(lane).map(Self::Ucx));
+        let marked = marked.or(subscriber_nonce(lane).map(Self::Subscriber));
+        marked.map_or_else(|| message::decode(lane.request()).map(Self::Ticks), Ok)
+    }
+}
+
 /// A lane over UCX that may open.
 enum Admitted {
     Lane(LaneRequest),
@@ -48,7 +74,7 @@ impl IncomingLanes {
     /// Starts the listener for shared memory.
     pub fn start(local: &Local, joined: &Joined, tasks: &mut Tasks) -> Result<Self, StartError> {
         let Joined { node, log, shards, .. } = joined.clone();
-        let expected = ExpectedLanes::start(shards.clone(), Arc::clone(&local.env), tasks)?;
+        let expected = ExpectedLanes::start(shards.clone(), local, tasks)?;
         let (incarnation, subscribers) = (local.incarnation, ExpectedSubscribers::default());
         // Only a node with UCX shows its lanes.
         let has_ucx = shards.iter().any(|port| port.poller().ucx().is_some());
@@ -58,19 +84,30 @@ impl IncomingLanes {
     }
 
     /// Tells a process on this machine where to open a lane over shared memory.
-    pub fn expect(&self, request: LaneRequest) -> Result<Response, HandlerError> {
-        self.port(&request)?;
+    pub fn expect(
+        &self,
+        request: LaneRequest,
+        caller: Option<&Caller>,
+    ) -> Result<Response, HandlerError> {
+        self.port(&request, caller)?;
         let (socket, nonce) =
-            self.expected.expect(request).map_err(|why| refused(why, TOO_MANY))?;
+            self.expected.expect(request, caller).map_err(|why| refused(why, TOO_MANY))?;
         Ok(Response::OpenLane { socket, nonce })
     }
 
     /// Accepts a lane that an owner offers, on a thread that may block: the transport may connect.
-    pub async fn accept_offer(&self, offer: LaneOffer) -> Result<Response, HandlerError> {
-        let port = self.port(&offer.lane)?.clone();
+    pub async fn accept_offer(
+        &self,
+        offer: LaneOffer,
+        caller: Option<Caller>,
+    ) -> Result<Response, HandlerError> {
+        let port = self.port(&offer.lane, caller.as_ref())?.clone();
         check_owner(&offer.lane, self.log.state().view().placement())?;
         let listed = self.list.add(self.role(&offer.lane));
-        match tokio::task::spawn_blocking(move || compat::accept_offer(&port, offer, listed)).await
+        match tokio::task::spawn_blocking(move || {
+            compat::accept_offer(&port, (offer, caller), listed)
+        })
+        .await
         {
             Ok(address) => Ok(Response::OfferLane { address: address? }),
             Err(error) => Err(HandlerError::Unknown(error.to_string())),
@@ -78,13 +115,14 @@ impl IncomingLanes {
     }
 
     /// Gives a shard a lane with its connection, or refuses it.
-    pub fn take(&self, request: &LaneRequest, offered: OfferedLane) {
-        match self.port(request) {
+    pub fn take(&self, request: &LaneRequest, offered: OfferedLane, caller: Option<&Caller>) {
+        match self.port(request, caller) {
             Ok(port) => {
-                // If the shard does not take the lane, the peer sees its connection close.
-                if let Some(receiver) = accept_lane(offered, request.slots, self.further(request)) {
+                if let Some(receiver) =
+                    accept_lane(offered, request.slots, self.further(request, caller.cloned()))
+                {
                     let receiver = receiver.supervised_by(self.over_tcp(self.role(request)));
-                    port.send(lane_command(request.purpose, receiver.into_transport()));
+                    give_lane(port, (request, caller), receiver.into_transport());
                 }
             }
             Err((reason, text)) => offered.refuse(reason, &text),
@@ -93,16 +131,21 @@ impl IncomingLanes {
 
     /// Gives other shards the lanes that join the connection of a producer. They have the terms of
     /// its first lane.
-    fn further(&self, &LaneRequest { purpose, .. }: &LaneRequest) -> Option<TakeLane> {
-        if purpose.is_replica() {
+    fn further(&self, first: &LaneRequest, caller: Option<Caller>) -> Option<TakeLane> {
+        if first.purpose.is_replica() {
             return None;
         }
-        let (shards, list) = (Arc::downgrade(&self.shards), self.list.clone());
+        let (shards, list, first) =
+            (Arc::downgrade(&self.shards), self.list.clone(), first.clone());
         Some(Box::new(move |shard, receiver| {
             if let Some(port) = shards.upgrade().as_ref().and_then(|it| it.get(usize::from(shard)))
             {
                 let receiver = receiver.supervised_by(Box::new(list.add(Role::Producer)));
-                port.send(lane_command(purpose, receiver.into_transport()));
+                give_lane(
+                    port,
+                    (&LaneRequest { shard, ..first }, caller.as_ref()),
+                    receiver.into_transport(),
+                );
             }
         }))
     }
@@ -112,58 +155,64 @@ impl IncomingLanes {
         &self,
         request: &LaneRequest,
         credit: Arc<Notify>,
+        caller: Option<&Caller>,
     ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
-        let port = self.port(request)?;
+        let port = self.port(request, caller)?;
         let (sink, receiver) =
             accept_shared_lane(request.slots, Arc::clone(port.poller()), credit)?;
         let receiver = receiver.supervised_by(self.over_tcp(self.role(request)));
-        if !port.send(lane_command(request.purpose, receiver.into_transport())) {
+        if !give_lane(port, (request, caller), receiver.into_transport()) {
             return Err((Refusal::Overloaded, TOO_MANY.into()));
         }
         Ok(sink)
     }
 
     /// Opens a lane to a subscriber, or expects it.
-    pub async fn subscribe(&self, request: SubscribeRequest) -> Result<(), HandlerError> {
+    pub async fn subscribe(
+        &self,
+        request: SubscribeRequest,
+        caller: Option<&Caller>,
+    ) -> Result<(), HandlerError> {
         let port = self.shard((request.node, request.incarnation), request.shard)?;
-        self.subscribers.subscribe(port, request, self.log.state().view().partitions()).await
+        self.subscribers
+            .subscribe(port, (request, caller), self.log.state().view().partitions())
+            .await
     }
 
     /// Gives a shard the lane of a subscriber with its connection, or refuses it.
-    pub fn take_subscriber(&self, nonce: u128, offered: OfferedLane) {
-        let (port, request) = match self.subscribers.take(nonce) {
+    pub fn take_subscriber(&self, nonce: u128, offered: OfferedLane, caller: Option<&Caller>) {
+        let (port, request) = match self.subscribers.take(nonce, caller) {
             Ok(expected) => expected,
             Err((reason, text)) => return offered.refuse(reason, &text),
         };
-        // If the shard does not take the lane, the subscriber sees its connection close.
         if let Some(sender) = accept_subscriber_lane(offered, request.slots) {
             let sender = sender.supervised_by(self.over_tcp(Role::Subscriber));
-            port.send(ShardCommand::Subscriber(sender.into_transport(), request.terms));
+            give_subscriber(&port, (request, caller), sender.into_transport());
         }
     }
 
     /// Opens a lane over UCX with this side channel and gives it to its shard, or refuses it.
-    pub fn take_over_ucx(&self, wanted: Wanted, offered: OfferedLane) {
-        let (port, ucx, role, admitted) = match self.admit(wanted) {
+    pub fn take_over_ucx(&self, wanted: Wanted, offered: OfferedLane, caller: Option<Caller>) {
+        let (port, ucx, role, admitted) = match self.admit(wanted, caller.as_ref()) {
             Ok(admitted) => admitted,
             Err((reason, text)) => return offered.refuse(reason, &text),
         };
         let list = self.list.clone();
         let opened = async move {
             let side = offered.into_side_channel().map_err(|end| Failure::Gone(end.to_string()))?;
-            port.send(match admitted {
+            match admitted {
                 Admitted::Probe(lane) => {
                     return open_receiver(ucx, side, lane.slots).await.map(drop);
                 }
                 Admitted::Lane(lane) => {
                     let open = open_receiver(ucx, side, lane.slots).await?;
-                    lane_command(lane.purpose, open.finish(list.add(role)))
+                    give_lane(&port, (&lane, caller.as_ref()), open.finish(list.add(role)));
                 }
                 Admitted::Subscriber(request) => {
                     let open = open_sender(ucx, side, request.slots).await?;
-                    ShardCommand::Subscriber(open.finish(list.add(role)), request.terms)
+                    give_subscriber(&port, (request, caller.as_ref()), open.finish(list.add(role)));
                 }
-            });
+            }
             Ok(())
         };
         tokio::spawn(async move {
@@ -174,20 +223,24 @@ impl IncomingLanes {
     }
 
     /// `LimitReached` tells the peer to do without UCX.
-    fn admit(&self, wanted: Wanted) -> Result<(ShardPort, Ucx, Role, Admitted), (Refusal, String)> {
+    fn admit(
+        &self,
+        wanted: Wanted,
+        caller: Option<&Caller>,
+    ) -> Result<(ShardPort, Ucx, Role, Admitted), (Refusal, String)> {
         let declined = |text: &str| (Refusal::LimitReached, text.to_owned());
         let check = |lane: &LaneRequest| {
             check_owner(lane, self.log.state().view().placement())?;
             if lane.slots as usize > LANE_SLOTS {
                 return Err(declined("the lane has too many slots"));
             }
-            Ok((self.port(lane)?.clone(), self.role(lane)))
+            Ok((self.port(lane, caller)?.clone(), self.role(lane)))
         };
         let ((port, role), admitted) = match wanted {
             Wanted::Lane(lane) => (check(&lane)?, Admitted::Lane(lane)),
             Wanted::Probe(lane) => (check(&lane)?, Admitted::Probe(lane)),
             Wanted::Subscriber(nonce) => {
-                let (port, request) = self.subscribers.take(nonce)?;
+                let (port, request) = self.subscribers.take(nonce, caller)?;
                 ((port, Role::Subscriber), Admitted::Subscriber(request))
             }
         };
@@ -211,7 +264,11 @@ impl IncomingLanes {
     }
 
     /// The shard that a requested lane leads to, if it can take the lane.
-    fn port(&self, request: &LaneRequest) -> Result<&ShardPort, (Refusal, String)> {
+    fn port(
+        &self,
+        request: &LaneRequest,
+        caller: Option<&Caller>,
+    ) -> Result<&ShardPort, (Refusal, String)> {
         let port = self.shard((request.node, request.incarnation), request.shard)?;
         if request.purpose == LanePurpose::SyncedProducer
             && !self.log.state().view().placement().journals.is_on()
@@ -227,6 +284,7 @@ impl IncomingLanes {
             );
             return Err((Refusal::Overloaded, text));
         }
+        caller.map(|it| it.take(Use::Producer(request.shard))).transpose()?;
         Ok(port)
     }
 

@@ -4,7 +4,9 @@
 //! answer has the name of the listener's socket and a nonce. The nonce identifies the lane and the
 //! shard; it is valid for one lane and for a few seconds.
 
-use super::lane_command;
+use super::give_lane;
+use crate::access::{Caller, is_crowding};
+use crate::context::Local;
 use crate::shards::ShardPort;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
@@ -27,12 +29,15 @@ const NONCE_LIFETIME: Duration = Duration::from_secs(10);
 /// Longest time for which a listener that found no free descriptor accepts nothing.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
+/// A lane, and who has asked for it.
+type Expected = (LaneRequest, Option<Caller>);
+
 /// Lanes that were requested and are not connected yet.
 pub struct ExpectedLanes {
     /// The name of the listener's socket.
     socket: String,
     shards: Vec<ShardPort>,
-    expected: Mutex<BTreeMap<u128, (LaneRequest, Nanos)>>,
+    expected: Mutex<BTreeMap<u128, (Expected, Nanos)>>,
     env: Arc<dyn Env>,
 }
 
@@ -40,14 +45,16 @@ impl ExpectedLanes {
     /// Starts the thread that accepts the expected lanes to these shards.
     pub fn start(
         shards: Vec<ShardPort>,
-        env: Arc<dyn Env>,
+        local: &Local,
         tasks: &mut Tasks,
     ) -> Result<Arc<Self>, StartError> {
         let socket = format!("zepto-{:032x}", random_128());
         let listener = Listener::bind(&socket).map_err(|error| {
             StartError::system("the listener for shared memory", std::io::Error::other(error))
         })?;
-        let listener = listener.until(tasks.wakeup()?);
+        let (env, access) = (Arc::clone(&local.env), local.access.clone());
+        let is_listed = move |user| access.as_ref().is_some_and(|it| it.lists_user(user));
+        let listener = listener.until(tasks.wakeup()?).for_users(is_listed);
         let lanes = Arc::new(Self { socket, shards, expected: Mutex::default(), env });
         let served = Arc::clone(&lanes);
         tasks.thread("zepto-listener", move |stop| serve(listener, &served, stop))?;
@@ -59,7 +66,11 @@ impl ExpectedLanes {
     ///
     /// # Errors
     /// Too many lanes are expected already.
-    pub fn expect(&self, request: LaneRequest) -> Result<(String, u128), Refusal> {
+    pub fn expect(
+        &self,
+        request: LaneRequest,
+        caller: Option<&Caller>,
+    ) -> Result<(String, u128), Refusal> {
         if request.purpose.is_replica()
             && self.shards.iter().any(|port| port.poller().ucx().is_some())
         {
@@ -68,15 +79,18 @@ impl ExpectedLanes {
         let now = self.env.now();
         let mut expected = self.expected.locked();
         expected.retain(|_, (_, since)| now.since(*since) < NONCE_LIFETIME);
-        if expected.len() >= LANES_PER_SHARD_MAX {
+        let callers = expected.values().map(|((_, caller), _)| caller);
+        if expected.len() >= LANES_PER_SHARD_MAX
+            || is_crowding(caller, callers, LANES_PER_SHARD_MAX)
+        {
             return Err(Refusal::Overloaded);
         }
         let nonce = (u128::from(self.env.random()) << 64) | u128::from(self.env.random());
-        expected.insert(nonce, (request, now));
+        expected.insert(nonce, ((request, caller.cloned()), now));
         Ok((self.socket.clone(), nonce))
     }
 
-    fn take(&self, nonce: u128) -> Option<LaneRequest> {
+    fn take(&self, nonce: u128) -> Option<Expected> {
         let mut expected = self.expected.locked();
         let (request, since) = expected.remove(&nonce)?;
         (self.env.now().since(since) < NONCE_LIFETIME).then_some(request)
@@ -100,9 +114,9 @@ fn serve(mut listener: Listener, lanes: &ExpectedLanes, stop: &AtomicBool) {
 /// Hands a lane to the shard that it was requested for.
 fn accept(offered: ConnectRequest, lanes: &ExpectedLanes) {
     let spec = offered.spec();
-    let request = lanes.take(spec.nonce).filter(|request| request.slots == spec.slots);
-    let port = request.as_ref().and_then(|r| lanes.shards.get(usize::from(r.shard)));
-    let (Some(request), Some(port)) = (&request, port) else {
+    let request = lanes.take(spec.nonce).filter(|(request, _)| request.slots == spec.slots);
+    let port = request.as_ref().and_then(|(r, _)| lanes.shards.get(usize::from(r.shard)));
+    let (Some((request, caller)), Some(port)) = (&request, port) else {
         tracing::warn!("rejected a shared-memory connection: no matching request");
         if let Err(error) = offered.refuse(Refusal::NotReady.code(), "no such lane is expected") {
             tracing::debug!(%error, "the rejected process has closed its socket");
@@ -113,5 +127,5 @@ fn accept(offered: ConnectRequest, lanes: &ExpectedLanes) {
         Ok(accepted) => accepted,
         Err(error) => return tracing::warn!(%error, "cannot share the memory of a lane"),
     };
-    port.send(lane_command(request.purpose, LaneReceiver::from(accepted).into_transport()));
+    give_lane(port, (request, caller.as_ref()), LaneReceiver::from(accepted).into_transport());
 }

@@ -9,10 +9,11 @@ mod listener;
 mod report;
 mod subscribers;
 
-pub(crate) use incoming::IncomingLanes;
+pub(crate) use incoming::{IncomingLanes, LaneKind};
 pub use report::report;
 pub(crate) use report::{count_lanes, report_lanes};
 
+use crate::access::{Caller, guard_receiver};
 use crate::config::Config;
 use crate::context::Local;
 use crate::shards::ShardPort;
@@ -24,7 +25,7 @@ use zepto_core::topology::{Member, MemberState, Placement};
 use zepto_protocol::AskError;
 use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
-use zepto_shard::{AgentCommand, OwnerLaneTerms, ProducerLaneTerms, ShardCommand};
+use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, ShardCommand};
 use zepto_transport::mailbox::{LaneReceiver, Opened};
 use zepto_transport::ucx::UcxOptions;
 use zepto_transport::{AnyTransport, Shm, Ucx};
@@ -92,22 +93,26 @@ impl OutgoingLanes {
     }
 }
 
-/// The command that gives a shard the receiving end of a lane.
-fn lane_command(purpose: LanePurpose, receiver: LaneReceiver<AnyTransport>) -> AgentCommand {
-    match purpose {
-        LanePurpose::Producer { memory_only } => ShardCommand::ProducerLane(
-            receiver,
-            ProducerLaneTerms { memory_only, is_synced: false },
-        ),
-        LanePurpose::SyncedProducer => ShardCommand::ProducerLane(
-            receiver,
-            ProducerLaneTerms { memory_only: false, is_synced: true },
-        ),
-        LanePurpose::Replica { owner: node, incarnation } => {
-            let terms = OwnerLaneTerms { node, incarnation };
-            ShardCommand::OwnerLane(receiver, terms)
+/// Gives a shard a lane to it; returns whether it has taken it. If not, the peer sees it close.
+fn give_lane(
+    port: &ShardPort,
+    (request, caller): (&LaneRequest, Option<&Caller>),
+    receiver: LaneReceiver<AnyTransport>,
+) -> bool {
+    let Some((receiver, guard)) = guard_receiver((caller, request.shard), receiver) else {
+        return false;
+    };
+    let terms = match request.purpose {
+        LanePurpose::Producer { memory_only } => {
+            ProducerLaneTerms { memory_only, is_synced: false }
         }
-    }
+        LanePurpose::SyncedProducer => ProducerLaneTerms { memory_only: false, is_synced: true },
+        LanePurpose::Replica { owner: node, incarnation } => {
+            return port
+                .send(ShardCommand::OwnerLane(receiver, OwnerLaneTerms { node, incarnation }));
+        }
+    };
+    port.send(ShardCommand::ProducerLane(receiver, terms, guard))
 }
 
 /// Checks that the owner that offers a lane is a running member: a transport trusts the address in

@@ -1,5 +1,6 @@
 //! Opens the lanes from this node's shards to subscribers.
 
+use crate::access::{Caller, Use, guard_sender, is_crowding};
 use crate::refusal::refused;
 use crate::shards::ShardPort;
 use core::time::Duration;
@@ -14,7 +15,8 @@ use zepto_protocol::lane::connect_to_subscriber;
 use zepto_protocol::message::SubscribeRequest;
 use zepto_rpc::HandlerError;
 use zepto_shard::ShardCommand;
-use zepto_transport::LaneSpec;
+use zepto_transport::mailbox::LaneSender;
+use zepto_transport::{AnyTransport, LaneSpec};
 
 const TOO_MANY: &str = "too many subscribers are connecting; try again";
 /// What a place of a subscriber takes in memory, counted in symbols.
@@ -27,7 +29,20 @@ pub(super) struct ExpectedSubscribers(Arc<Mutex<BTreeMap<u128, Expected>>>);
 struct Expected {
     port: ShardPort,
     request: SubscribeRequest,
+    caller: Option<Caller>,
     symbols: usize,
+}
+
+/// Gives a shard the lane to a subscriber; returns whether it has taken it. If not, the subscriber
+/// sees it close.
+pub(super) fn give_subscriber(
+    port: &ShardPort,
+    (request, caller): (SubscribeRequest, Option<&Caller>),
+    sender: LaneSender<AnyTransport>,
+) -> bool {
+    guard_sender((caller, request.shard), sender).is_some_and(|(sender, guard)| {
+        port.send(ShardCommand::Subscriber(sender, request.terms, guard))
+    })
 }
 
 impl ExpectedSubscribers {
@@ -36,7 +51,7 @@ impl ExpectedSubscribers {
     pub async fn subscribe(
         &self,
         port: &ShardPort,
-        request: SubscribeRequest,
+        (request, caller): (SubscribeRequest, Option<&Caller>),
         partitions: usize,
     ) -> Result<(), HandlerError> {
         if !request.terms.are_valid(partitions) || request.slots as usize > RPC_LANE_SLOTS {
@@ -49,26 +64,35 @@ impl ExpectedSubscribers {
             );
             return Err(refused(Refusal::LimitReached, &text));
         }
+        caller.map(|it| it.take(Use::Subscriber(request.shard))).transpose()?;
         if !request.is_shared {
-            return self.expect(port.clone(), request);
+            return self.expect(port.clone(), request, caller);
         }
         let spec = LaneSpec { nonce: request.nonce, slots: request.slots };
         let failed = |error: &dyn ToString| HandlerError::Unknown(error.to_string());
         let connected = tokio::task::spawn_blocking(move || connect_to_subscriber(spec)).await;
         let sender = connected.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
-        let is_sent = port.send(ShardCommand::Subscriber(sender.into_transport(), request.terms));
+        let is_sent = give_subscriber(port, (request, caller), sender.into_transport());
         if is_sent { Ok(()) } else { Err(refused(Refusal::Overloaded, TOO_MANY)) }
     }
 
-    fn expect(&self, port: ShardPort, request: SubscribeRequest) -> Result<(), HandlerError> {
+    fn expect(
+        &self,
+        port: ShardPort,
+        request: SubscribeRequest,
+        caller: Option<&Caller>,
+    ) -> Result<(), HandlerError> {
         let places = request.terms.places.iter();
         let symbols = places.map(|place| SYMBOLS_PER_PLACE + place.symbols.len()).sum();
         let (nonce, mut all) = (request.nonce, self.0.locked());
         let held: usize = all.values().map(|expected| expected.symbols).sum();
-        if all.len() >= SUBSCRIBERS_PER_SHARD_MAX || held > SYMBOLS_MAX as usize {
+        if all.len() >= SUBSCRIBERS_PER_SHARD_MAX
+            || held > SYMBOLS_MAX as usize
+            || is_crowding(caller, all.values().map(|it| &it.caller), SUBSCRIBERS_PER_SHARD_MAX)
+        {
             return Err(refused(Refusal::Overloaded, TOO_MANY));
         }
-        all.insert(nonce, Expected { port, request, symbols });
+        all.insert(nonce, Expected { port, request, caller: caller.cloned(), symbols });
         let all = Arc::downgrade(&self.0);
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_millis(LANE_OPEN_TIMEOUT_MS)).await;
@@ -78,8 +102,14 @@ impl ExpectedSubscribers {
     }
 
     /// The shard and the request of a subscriber that has connected.
-    pub fn take(&self, nonce: u128) -> Result<(ShardPort, SubscribeRequest), (Refusal, String)> {
-        let expected = self.0.locked().remove(&nonce).map(|it| (it.port, it.request));
+    pub fn take(
+        &self,
+        nonce: u128,
+        caller: Option<&Caller>,
+    ) -> Result<(ShardPort, SubscribeRequest), (Refusal, String)> {
+        let is_own = |it: &Expected| it.caller.as_ref().zip(caller).is_none_or(|(a, b)| a.is(b));
+        let expected =
+            self.0.locked().remove(&nonce).filter(is_own).map(|it| (it.port, it.request));
         expected.ok_or_else(|| (Refusal::NotReady, "no such lane is expected".into()))
     }
 }

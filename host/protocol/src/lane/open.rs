@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use zepto_core::limits::{LANE_OPEN_TIMEOUT_MS, RPC_LANE_SLOTS};
 use zepto_core::lock::Lock;
-use zepto_core::version::Version;
 use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId};
 use zepto_rpc::Peers;
@@ -79,7 +78,7 @@ impl Connections {
         let connection = peers.get(address, OPEN_WITHIN).await;
         let connection = connection.map_err(|error| AskError::Unreachable(error.to_string()))?;
         if host::is_same(host, &connection.peer().identity.host) {
-            match open_shared(peers, address, &request, connection.version()).await {
+            match open_shared(peers, address, &request, &connection).await {
                 Err(AskError::Unknown(text)) => {
                     tracing::warn!(
                         address,
@@ -126,7 +125,7 @@ async fn open_shared(
     peers: &Peers,
     address: &str,
     request: &LaneRequest,
-    program: Version,
+    connection: &zepto_rpc::Connection,
 ) -> Result<Option<Opened<Shm>>, AskError> {
     let open = Request::OpenLane(request.clone());
     let (socket, nonce) = match ask(peers, address, &open, OPEN_WITHIN).await? {
@@ -137,9 +136,11 @@ async fn open_shared(
         return Ok(None);
     }
     let spec = LaneSpec { nonce, slots: request.slots };
-    let connected = tokio::task::spawn_blocking(move || {
-        let connect = if program.has_lean_lanes() { connect_sparse } else { connect_shm };
-        connect(&socket, spec, &[], OPEN_WITHIN)
+    let user = connection.peer().extra.first_chunk().copied().map(u32::from_le_bytes);
+    let is_sparse = connection.version().has_lean_lanes();
+    let connected = tokio::task::spawn_blocking(move || match is_sparse {
+        true => connect_sparse((&socket, user), spec, &[], OPEN_WITHIN),
+        false => connect_shm(&socket, spec, &[], OPEN_WITHIN),
     });
     let connected = connected.await.map_err(unknown)?.map_err(unknown)?;
     Ok(Some(opened(request, connected.into())))

@@ -35,7 +35,8 @@ pub async fn open_subscriber_lane(
 ) -> Result<LaneReceiver<Shm>, AskError> {
     let connection = peers.get(address, OPEN_WITHIN).await.map_err(zepto_rpc::CallError::from)?;
     let mut lane = None;
-    if host::is_same(host, &connection.peer().identity.host) {
+    let node = connection.peer();
+    if host::is_same(host, &node.identity.host) && node.extra.is_empty() {
         match open_shared(peers, address, request.clone(), Arc::clone(poller)).await {
             Err(AskError::Unknown(text)) => {
                 tracing::debug!(address, text, "cannot subscribe in shared memory; trying TCP");

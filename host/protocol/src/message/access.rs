@@ -1,11 +1,99 @@
 //! Who may send a request.
 //!
-//! No `match` here has a default arm, so a new request must be given its group.
+//! No `match` here has a default arm, so a new request must be given its role.
 
-use super::{DeployRequest, HistoryRequest, LanePurpose, PluginRequest, Request, SnapshotRequest};
+use super::{
+    DeployRequest, HistoryRequest, LanePurpose, Operation, PluginRequest, ReadRequest, Request,
+    SnapshotRequest,
+};
+use core::fmt;
+use serde::{Deserialize, Serialize};
+use zepto_core::topology::writers::{Scope, WriterStep};
 
-/// The group of callers that a request is meant for. Nodes do not enforce it: every caller that has
-/// the cluster secret may send every request.
+/// What an identity may do. Each role includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// Sees the state of the cluster, but neither ticks nor symbols.
+    Monitor,
+    /// Reads ticks.
+    Reader,
+    /// Sends ticks. A feed has to read those that it has sent before.
+    Producer,
+    /// Deletes ticks, moves them, and makes snapshots.
+    Operator,
+    /// Changes plugins, and names directories on the nodes.
+    Admin,
+    /// Is a member of the cluster, or has its secret.
+    Node,
+}
+
+impl Role {
+    /// All roles, in order.
+    pub const ALL: [Self; 6] =
+        [Self::Monitor, Self::Reader, Self::Producer, Self::Operator, Self::Admin, Self::Node];
+
+    /// Its name in commands and files.
+    pub const fn name(self) -> &'static str {
+        ["monitor", "reader", "producer", "operator", "admin", "node"][self as usize]
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// The series that an identity has. The default has all.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restriction {
+    /// Names, and prefixes that end with `*`; `None` for all.
+    pub symbols: Option<Vec<String>>,
+    /// The tables; `None` for all.
+    pub tables: Option<Vec<u16>>,
+}
+
+impl Restriction {
+    /// Whether it leaves out no series.
+    pub fn is_none(&self) -> bool {
+        self.symbols.is_none() && self.tables.is_none()
+    }
+
+    /// Whether it has a symbol.
+    pub fn has_symbol(&self, name: &str) -> bool {
+        let fits = |word: &String| match word.strip_suffix('*') {
+            Some(prefix) => name.starts_with(prefix),
+            None => word == name,
+        };
+        self.symbols.as_ref().is_none_or(|words| words.iter().any(fits))
+    }
+
+    /// Whether it has a table.
+    pub fn has_table(&self, table: u16) -> bool {
+        self.tables.as_ref().is_none_or(|tables| tables.contains(&table))
+    }
+}
+
+/// The identity of a client at one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Whoami {
+    /// The name: `node` for the cluster secret, and in a cluster without one.
+    pub name: String,
+    /// The role.
+    pub role: Role,
+    /// The series.
+    pub restriction: Restriction,
+    /// When it expires, in RFC 3339.
+    pub expires: Option<String>,
+    /// A digest of the identities that the node has, if it checks roles.
+    pub digest: Option<String>,
+    /// Why the node does not follow its files, or cannot write its audit log. Restricted
+    /// identities get none.
+    pub problems: Vec<String>,
+}
+
+/// The group of callers that a request is meant for. Nodes go by the finer [`Role`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// Any client. The request changes nothing.
@@ -19,8 +107,22 @@ pub enum Access {
 }
 
 impl Request {
-    /// Who may send this request.
+    /// The group of this request, as released programs know it.
     pub fn access(&self) -> Access {
+        match (self, self.role()) {
+            (Self::Intern { .. } | Self::Writer(..), _) => Access::Write,
+            (Self::FeedPositions | Self::Writers | Self::HashAt(_) | Self::ReadAt(..), _)
+            | (Self::Delete(super::DeleteRequest { is_dry: true, .. }), _)
+            | (Self::Deploy(DeployRequest::Report { .. }), _)
+            | (_, Role::Monitor | Role::Reader) => Access::Read,
+            (Self::Operate(_), _) | (_, Role::Operator | Role::Admin) => Access::Operate,
+            (_, Role::Producer) => Access::Write,
+            (_, Role::Node) => Access::Peer,
+        }
+    }
+
+    /// The lowest role that may send this request.
+    pub fn role(&self) -> Role {
         match self {
             Self::Ping
             | Self::Leader
@@ -29,47 +131,50 @@ impl Request {
             | Self::Commit
             | Self::SecondCluster
             | Self::Recovery
-            | Self::Deletions
-            | Self::DeletionsAfter { .. }
-            | Self::HashAt(_)
             | Self::Placement { .. }
             | Self::PlacementNews { .. }
-            | Self::Query(_)
-            | Self::Read(_)
-            | Self::ReadAt(..)
-            | Self::Gaps { .. }
+            | Self::Gaps { series: None }
             | Self::Emptied
             | Self::Retention
             | Self::Journal
             | Self::History(HistoryRequest::Status { .. })
-            | Self::FeedPositions
-            | Self::Writers
             | Self::Balance
             | Self::Jobs { .. }
             | Self::Outlook
             | Self::Plugins
-            | Self::Deploy(DeployRequest::Report { .. })
-            | Self::Loads { .. } => Access::Read,
-            Self::Intern { .. } | Self::KeepFeedPosition(_) | Self::Sync | Self::Writer(..) => {
-                Access::Write
-            }
-            Self::Delete(request) if request.is_dry => Access::Read,
-            Self::Operate(_)
-            | Self::Delete(_)
+            | Self::Loads { .. } => Role::Monitor,
+            // The other node would take the lane for one of this node.
+            Self::ReadAt(_, ReadRequest::Subscribe(_)) => Role::Node,
+            Self::Deletions
+            | Self::DeletionsAfter { .. }
+            | Self::Query(_)
+            | Self::Read(_)
+            | Self::ReadAt(..)
+            | Self::Gaps { .. }
+            // For a reader it only looks names up.
+            | Self::Intern { .. } => Role::Reader,
+            Self::Writer(_, WriterStep::Take { scope: Scope::Turn(None), .. }) => Role::Operator,
+            Self::FeedPositions
+            | Self::KeepFeedPosition(_)
+            | Self::Sync
+            | Self::Writers
+            | Self::Writer(..) => Role::Producer,
+            Self::Delete(_)
             | Self::DeleteBelow(_)
-            | Self::Deploy(DeployRequest::Upload { .. } | DeployRequest::Begin { .. })
             | Self::DecideAlone { .. }
             | Self::Verify { .. }
             | Self::History(HistoryRequest::Keep { .. } | HistoryRequest::Discard { .. })
-            | Self::MakePlan { .. }
-            | Self::Plugin(PluginRequest::Reload { .. } | PluginRequest::Confirm) => {
-                Access::Operate
-            }
+            | Self::Deploy(DeployRequest::Report { .. })
+            | Self::MakePlan { .. } => Role::Operator,
+            Self::Deploy(DeployRequest::Upload { .. } | DeployRequest::Begin { .. })
+            | Self::Plugin(PluginRequest::Reload { .. } | PluginRequest::Confirm) => Role::Admin,
             Self::Bootstrap { .. }
             | Self::Join(_)
             | Self::Consensus(_)
+            | Self::HashAt(_)
             | Self::SilenceOf { .. }
             | Self::SubQuery(_)
+            | Self::RestrictedStep(..)
             | Self::OfferLane(_)
             | Self::Copies
             | Self::SyncNode { .. }
@@ -78,22 +183,78 @@ impl Request {
             | Self::History(HistoryRequest::Tables(_))
             | Self::NoteSecondCluster(_)
             | Self::Deploy(DeployRequest::Fetch { .. })
-            | Self::Contents(_) => Access::Peer,
-            Self::OpenLane(lane) => match lane.purpose {
-                LanePurpose::Producer { .. } | LanePurpose::SyncedProducer => Access::Write,
-                LanePurpose::Replica { .. } => Access::Peer,
-            },
-            Self::Snapshot(request) => request.access(),
+            | Self::Contents(_) => Role::Node,
+            Self::Whoami(needed) => *needed,
+            Self::OpenLane(lane) => lane.purpose.role(),
+            Self::Operate(operation) => operation.role(),
+            Self::Snapshot(request) => request.role(),
+        }
+    }
+
+    /// Whether it is a *command*: an operator changes something with it. A client does not repeat
+    /// it, and a node notes it in its audit log.
+    pub fn is_command(&self) -> bool {
+        let only_asks = matches!(
+            self,
+            Self::MakePlan { .. }
+                | Self::Whoami(_)
+                | Self::Writer(..)
+                | Self::Verify { begins: false }
+                | Self::Delete(super::DeleteRequest { is_dry: true, .. })
+                | Self::History(HistoryRequest::Keep { is_dry: true, .. })
+                | Self::History(HistoryRequest::Discard { is_dry: true })
+                | Self::Deploy(DeployRequest::Report { .. })
+                | Self::Snapshot(SnapshotRequest::MayRestore { .. })
+        );
+        matches!(self.role(), Role::Operator | Role::Admin) && !only_asks
+    }
+}
+
+impl LanePurpose {
+    /// The lowest role that may open such a lane.
+    pub fn role(self) -> Role {
+        match self {
+            Self::Producer { .. } | Self::SyncedProducer => Role::Producer,
+            Self::Replica { .. } => Role::Node,
+        }
+    }
+}
+
+impl Operation {
+    fn role(&self) -> Role {
+        match self {
+            Self::CreateSnapshot { directory, .. } if !directory.is_empty() => Role::Admin,
+            Self::Drain { .. }
+            | Self::Remove { .. }
+            | Self::Pin { .. }
+            | Self::Unpin { .. }
+            | Self::Weight { .. }
+            | Self::Zone { .. }
+            | Self::Recover { .. }
+            | Self::CancelDrain { .. }
+            | Self::Balance { .. }
+            | Self::Apply(_)
+            | Self::CancelJob { .. }
+            | Self::UndoJob { .. }
+            | Self::LimitBalancing { .. }
+            | Self::CreateSnapshot { .. }
+            | Self::CancelSnapshot { .. }
+            | Self::Copies { .. }
+            | Self::JournalOn
+            | Self::ClearLosses { .. }
+            | Self::NoteRestore
+            | Self::HistoryOn { .. } => Role::Operator,
+            Self::NoteFork { .. } => Role::Node,
         }
     }
 }
 
 impl SnapshotRequest {
-    fn access(&self) -> Access {
+    fn role(&self) -> Role {
         match self {
-            Self::List => Access::Read,
+            Self::List => Role::Monitor,
             Self::Delete { .. } | Self::MayRestore { .. } | Self::CancelReturn { .. } => {
-                Access::Operate
+                Role::Operator
             }
             Self::Part { .. }
             | Self::Prepare { .. }
@@ -103,7 +264,7 @@ impl SnapshotRequest {
             | Self::Seal { .. }
             | Self::Stored
             | Self::Offers
-            | Self::Folder => Access::Peer,
+            | Self::Folder => Role::Node,
         }
     }
 }

@@ -3,7 +3,7 @@
 //! The encoding is postcard, after one byte for its version. Variants are only added at the end,
 //! and fields of a released message never change, because programs of different releases
 //! communicate. [`Request::since`] is the version that a peer needs for a request, and
-//! [`Request::access`] says who may send it. A message comes from outside: decoding it may fail,
+//! [`Request::role`] says who may send it. A message comes from outside: decoding it may fail,
 //! and its receiver checks every limit again.
 
 mod access;
@@ -19,7 +19,7 @@ mod recovery;
 mod snapshots;
 mod status;
 
-pub use access::Access;
+pub use access::{Access, Restriction, Role, Whoami};
 pub use encoding::{MessageError, VERSION, decode, encode};
 pub use history::{HistoryAnswer, HistoryRequest, HistoryStatus, Keep, OldTicks};
 pub use jobs::{
@@ -223,6 +223,10 @@ pub enum Request {
     Fetch(Fetch),
     /// A request about history.
     History(HistoryRequest),
+    /// The identity of the sender. It is denied if it lacks this role.
+    Whoami(Role),
+    /// A step of a scan that a node passes on for a reader that has only some series.
+    RestrictedStep(Box<(Restriction, zepto_store::reading::Step)>),
 }
 
 impl Request {
@@ -234,6 +238,7 @@ impl Request {
             Self::Writers | Self::Writer(..) => Version::WRITERS,
             Self::Verify { .. } | Self::Fetch(_) => Version::CHUNKS,
             Self::History(_) => Version::HISTORY,
+            Self::Whoami(_) | Self::RestrictedStep(_) => Version::ROLES,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
             | Self::Copies
@@ -450,6 +455,8 @@ pub enum Response {
     Fetched(Result<Page, NoPage>),
     /// To [`Request::History`].
     History(HistoryAnswer),
+    /// To [`Request::Whoami`].
+    Whoami(Box<Whoami>),
 }
 
 /// A command of an operator about plugins.

@@ -3,7 +3,9 @@
 //! So a key can be rotated without a restart. The file is read again every few seconds if
 //! [`ClusterSecret::watch`] runs, before a connection is made, and when a peer names an unknown
 //! key, but at most once a second. If the file is invalid, the current keys stay in use and one
-//! warning is logged. An open session keeps its key, even if that key leaves the file.
+//! warning is logged. An open session keeps its key, unless the handler ends it.
+//!
+//! The file of a client may instead be PEM: its certificate, its key, and the trusted authorities.
 
 use std::fmt;
 use std::fs::{File, Metadata};
@@ -13,17 +15,19 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::time::{Instant, sleep, sleep_until};
 use zepto_core::limits::{
-    SECRET_FILE_BYTES_MAX, SECRET_KEY_CHARACTERS_MAX, SECRET_KEY_CHARACTERS_MIN, SECRET_REREAD_MS,
-    SECRET_REREAD_PAUSE_MS,
+    PEM_FILE_BYTES_MAX, SECRET_FILE_BYTES_MAX, SECRET_KEY_CHARACTERS_MAX,
+    SECRET_KEY_CHARACTERS_MIN, SECRET_REREAD_MS, SECRET_REREAD_PAUSE_MS,
 };
 use zepto_core::lock::Lock;
 use zeroize::Zeroizing;
 
 use super::counts::{Counters, SecretCounts};
 use super::key::{Key, KeyId, Keys};
+use super::tls::{Certificates, TlsFiles};
 
 /// Permission bits of everybody but the owner.
 const OTHERS: u32 = 0o077;
@@ -57,6 +61,27 @@ pub enum SecretError {
         /// What is wrong, and in which line.
         text: String,
     },
+    /// A certificate, its key or an authority cannot be used.
+    #[error("cannot use {} for TLS: {text}", path.display())]
+    Tls {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong.
+        text: String,
+    },
+}
+
+/// How far a node has come from keys to certificates.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TlsMode {
+    /// It accepts both, and connects with the cluster secret.
+    #[default]
+    Accept,
+    /// It accepts both, and connects with its certificate.
+    Connect,
+    /// It accepts no key.
+    Require,
 }
 
 /// The secret that the processes of a cluster share. Cheap to clone; clones share keys and
@@ -64,6 +89,7 @@ pub enum SecretError {
 #[derive(Clone)]
 pub struct ClusterSecret {
     inner: Arc<Inner>,
+    tls: Option<Arc<(Certificates, TlsMode)>>,
 }
 
 struct Inner {
@@ -81,10 +107,21 @@ impl ClusterSecret {
     /// first key is used to connect, both are accepted. Logs a warning if more users may read the
     /// file than necessary. Blocks while it reads.
     ///
+    /// A client may give the key of its identity. For TLS, it gives one PEM file with its
+    /// certificate, its private key, and then the authorities that it trusts.
+    ///
     /// # Errors
     /// Why the file is not a valid secret.
     pub fn open(path: &Path) -> Result<ClusterSecret, SecretError> {
-        let (keys, metadata) = read(path)?;
+        let (bytes, metadata) = read_bytes(path)?;
+        let (mut keys, mut tls) = (Keys::default(), None);
+        if bytes.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-----BEGIN ")) {
+            let (cert, key, ca) = (path.into(), path.into(), Some(path.into()));
+            let files = TlsFiles { cert, key, ca, address: None, connects: true };
+            tls = Some(Arc::new((Certificates::open(files)?, TlsMode::Require)));
+        } else {
+            keys = parse(path, &bytes)?;
+        }
         let (own, mode) = (rustix::process::geteuid().as_raw(), metadata.mode());
         if is_too_open(metadata.uid() == own, mode) {
             tracing::warn!(
@@ -100,7 +137,25 @@ impl ClusterSecret {
             last_error: Mutex::default(),
             counters: Counters::default(),
         };
-        Ok(ClusterSecret { inner: Arc::new(inner) })
+        Ok(ClusterSecret { inner: Arc::new(inner), tls })
+    }
+
+    /// The secret of a node, with mutual TLS beside it. The node reloads the certificates.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_tls(self, certificates: Certificates, mode: TlsMode) -> Self {
+        Self { tls: Some(Arc::new((certificates, mode))), ..self }
+    }
+
+    /// The current key with this id.
+    #[doc(hidden)]
+    pub fn key(&self, id: KeyId) -> Option<Arc<Key>> {
+        self.keys().all().find(|key| key.id() == id).cloned()
+    }
+
+    /// The certificates, if the mode is at least this one.
+    pub(crate) fn tls(&self, least: TlsMode) -> Option<&Certificates> {
+        self.tls.as_deref().filter(|(_, mode)| *mode >= least).map(|(certificates, _)| certificates)
     }
 
     /// The ids of the current keys. The first key is used to connect.
@@ -130,24 +185,21 @@ impl ClusterSecret {
         &self.inner.counters
     }
 
-    /// The key to connect with. Reloads the file if that is due.
-    pub(crate) async fn key_to_connect(&self) -> Arc<Key> {
+    /// Before a connection is made: reloads the file if that is due.
+    pub(crate) async fn refresh(&self) {
         let now = Instant::now();
         let is_due = self.inner.read_at.try_lock().is_ok_and(|at| now >= *at + REREAD_PAUSE);
         if is_due {
             self.reload(now).await;
         }
-        Arc::clone(self.keys().first())
     }
 
     /// The key with this id. Reloads the file if the id is unknown.
     pub(crate) async fn key_with(&self, id: KeyId) -> Option<Arc<Key>> {
-        let find = |keys: &Keys| keys.all().find(|key| key.id() == id).map(Arc::clone);
-        if let Some(key) = find(&self.keys()) {
-            return Some(key);
+        if self.key(id).is_none() {
+            self.reload(Instant::now()).await;
         }
-        self.reload(Instant::now()).await;
-        find(&self.keys())
+        self.key(id)
     }
 
     /// Reloads the file, unless another task has done so since `asked`.
@@ -158,10 +210,15 @@ impl ClusterSecret {
         }
         sleep_until(*read_at + REREAD_PAUSE).await;
         let path = self.inner.path.clone();
-        let done = tokio::task::spawn_blocking(move || read(&path)).await;
+        let in_file = self.tls(TlsMode::Require).filter(|_| self.key_ids().is_empty()).cloned();
+        let read = move || match in_file {
+            Some(certificates) => certificates.reload().map(|_| Keys::default()),
+            None => parse(&path, &read_bytes(&path)?.0),
+        };
+        let done = tokio::task::spawn_blocking(read).await;
         *read_at = Instant::now();
         match done {
-            Ok(Ok((keys, _))) => self.install(keys),
+            Ok(Ok(keys)) => self.install(keys),
             Ok(Err(error)) => self.warn_once(error.to_string()),
             Err(error) => self.warn_once(error.to_string()),
         }
@@ -200,8 +257,16 @@ fn is_too_open(is_own: bool, mode: u32) -> bool {
     mode & if is_own { OTHERS } else { WORLD } != 0
 }
 
-/// The keys of a file, and its metadata.
-fn read(path: &Path) -> Result<(Keys, Metadata), SecretError> {
+fn parse(path: &Path, bytes: &[u8]) -> Result<Keys, SecretError> {
+    let malformed = |text| SecretError::Malformed { path: path.to_owned(), text };
+    if bytes.len() as u64 > SECRET_FILE_BYTES_MAX {
+        return Err(malformed(format!("more than {SECRET_FILE_BYTES_MAX} bytes")));
+    }
+    Keys::parse(bytes).map_err(malformed)
+}
+
+/// The bytes of a file, and its metadata.
+pub(super) fn read_bytes(path: &Path) -> Result<(Zeroizing<Vec<u8>>, Metadata), SecretError> {
     let unreadable = |source| SecretError::Unreadable { path: path.to_owned(), source };
     let malformed = |text| SecretError::Malformed { path: path.to_owned(), text };
     // Checked before opening: opening a pipe would block, and a pipe can be read only once.
@@ -211,14 +276,16 @@ fn read(path: &Path) -> Result<(Keys, Metadata), SecretError> {
     }
     let file = File::open(path).map_err(unreadable)?;
     // Allocated at once, because growing would leave copies of the keys in memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(SECRET_FILE_BYTES_MAX as usize + 1));
-    let limit = SECRET_FILE_BYTES_MAX + 1;
+    let limit = PEM_FILE_BYTES_MAX + 1;
+    let mut bytes = Zeroizing::new(Vec::with_capacity(metadata.len().min(limit) as usize + 1));
     file.take(limit).read_to_end(&mut bytes).map_err(unreadable)?;
     if bytes.len() as u64 == limit {
-        return Err(malformed(format!("more than {SECRET_FILE_BYTES_MAX} bytes")));
+        return Err(malformed(format!("more than {PEM_FILE_BYTES_MAX} bytes")));
     }
-    let keys = Keys::parse(&bytes).map_err(malformed)?;
-    Ok((keys, metadata))
+    if bytes.starts_with("\u{feff}".as_bytes()) {
+        bytes.drain(..3);
+    }
+    Ok((bytes, metadata))
 }
 
 #[cfg(test)]

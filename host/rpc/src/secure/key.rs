@@ -36,24 +36,37 @@ impl fmt::Debug for KeyId {
 }
 
 /// A key, with a derived key for each purpose.
-pub(crate) struct Key {
+#[derive(Clone)]
+pub struct Key {
     id: KeyId,
     root: KeyBytes,
     session: KeyBytes,
 }
 
 impl Key {
-    pub(crate) fn new(text: &[u8]) -> Key {
+    /// The key that a line of text stands for.
+    pub fn new(text: &[u8]) -> Key {
         let mut hash = Blake2s256::new();
         hash.update(b"zepto cluster secret 1\0");
         hash.update(text);
-        let root: KeyBytes = Zeroizing::new(hash.finalize().into());
+        Self::from_hash(hash.finalize().into())
+    }
+
+    /// The key with this [hash](Self::hash).
+    pub fn from_hash(hash: [u8; 32]) -> Key {
+        let root: KeyBytes = Zeroizing::new(hash);
         let [i0, i1, i2, i3, i4, i5, i6, i7, ..] = *derive(&root, &[b"key id"]);
         let id = KeyId([i0, i1, i2, i3, i4, i5, i6, i7]);
         Key { id, session: derive(&root, &[b"session"]), root }
     }
 
-    pub(crate) fn id(&self) -> KeyId {
+    /// The hash of its text, which is all that a handshake needs. It is as secret as the text.
+    pub fn hash(&self) -> &[u8; 32] {
+        &self.root
+    }
+
+    /// Its id.
+    pub fn id(&self) -> KeyId {
         self.id
     }
 
@@ -68,6 +81,13 @@ impl Key {
     }
 }
 
+/// Compares hashes of the texts, so its time tells nothing about them.
+impl PartialEq for Key {
+    fn eq(&self, other: &Self) -> bool {
+        derive(&self.root, &[b"comparison"]) == derive(&other.root, &[b"comparison"])
+    }
+}
+
 impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Key").field("id", &self.id).finish_non_exhaustive()
@@ -75,11 +95,9 @@ impl fmt::Debug for Key {
 }
 
 /// The keys of a file. The first one is used to connect and to sign; all are accepted.
-#[derive(Debug)]
-pub(crate) struct Keys {
-    first: Arc<Key>,
-    second: Option<Arc<Key>>,
-}
+/// A file with a certificate has none.
+#[derive(Debug, Default)]
+pub(crate) struct Keys(Vec<Arc<Key>>);
 
 impl Keys {
     /// Reads one or two keys, one per line; empty lines and lines that begin with `#` are ignored.
@@ -94,21 +112,15 @@ impl Keys {
             check(line).map_err(|text| format!("line {}: {text}", index + 1))?;
             keys.push(Arc::new(Key::new(line)));
         }
-        let count = keys.len();
-        if count > SECRET_KEYS_MAX {
-            return Err(format!("{count} keys"));
+        match keys.len() {
+            0 => Err("no key".into()),
+            1..=SECRET_KEYS_MAX => Ok(Keys(keys)),
+            count => Err(format!("{count} keys")),
         }
-        let mut keys = keys.into_iter();
-        let first = keys.next().ok_or("no key")?;
-        Ok(Keys { first, second: keys.next() })
-    }
-
-    pub(crate) fn first(&self) -> &Arc<Key> {
-        &self.first
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<Key>> {
-        std::iter::once(&self.first).chain(&self.second)
+        self.0.iter()
     }
 
     pub(crate) fn ids(&self) -> Vec<KeyId> {
@@ -159,7 +171,7 @@ mod tests {
         let keys = Keys::parse(TEXT.as_bytes()).expect("valid");
         let shown = format!("{keys:?}");
         assert!(shown.contains("KeyId(") && !shown.contains("old-key"), "{shown}");
-        let session = format!("{:?}", keys.first().session());
+        let session = format!("{:?}", keys.0[0].session());
         assert!(!shown.contains(&session[1..20]), "{shown}");
         let error = Keys::parse(b"my password").expect_err("too short");
         assert!(!error.contains("password"), "{error}");

@@ -6,31 +6,35 @@
 //! was changed, repeated, reordered or dropped ends the connection. The HELLO is sent inside the
 //! session and thereby bound to it. Keys that leak later do not decrypt recorded sessions.
 //!
-//! All holders of the secret are trusted equally: there are no certificates and no roles.
-//! [`Authentication`] in `PeerInfo` has the id of the key that a peer proved.
+//! A server may know further keys, and may take mutual TLS on the same port: the first byte tells.
+//! [`Authentication`] in `PeerInfo` says what a peer has proved. The handler gives it rights.
 
+pub(crate) mod cipher;
 mod counts;
 mod file;
 mod heartbeat;
 mod key;
 pub(crate) mod noise;
 pub(crate) mod records;
+mod tls;
 
 pub use counts::SecretCounts;
-pub use file::{ClusterSecret, SecretError};
+pub use file::{ClusterSecret, SecretError, TlsMode};
 pub use heartbeat::HeartbeatKeys;
-pub use key::KeyId;
+pub use key::{Key, KeyId};
+pub use tls::{Certificates, Chain, TlsFiles};
 
 use thiserror::Error;
 
 /// How the peer of a session authenticated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Authentication {
     /// Not at all: there is no cluster secret, and the peer's HELLO is not verified.
     Nothing,
-    /// The peer knows the cluster secret with this id.
-    ClusterSecret(KeyId),
+    /// The peer knows the key with this id: one of the cluster secret, or of the handler.
+    Key(KeyId),
+    /// The peer has the private key of this certificate, which a trusted authority has signed.
+    Certificate(Chain),
 }
 
 /// Why a session is not, or no longer, secure. The connection ended; nothing that could not be
@@ -50,7 +54,7 @@ pub enum SecureError {
     /// A record declares an invalid length. Nothing was allocated for it.
     #[error(
         "a record declares {declared} bytes, not {min} to {max}",
-        min = records::RECORD_BYTES_MIN
+        min = cipher::RECORD_BYTES_MIN
     )]
     RecordLength {
         /// The declared length in bytes.
@@ -64,6 +68,9 @@ pub enum SecureError {
     /// The record of a handshake frame has more bytes than the frame.
     #[error("a handshake record has extra bytes after its frame")]
     TrailingBytes,
+    /// TLS has failed, most likely because of a certificate.
+    #[error("TLS: {0}")]
+    Tls(String),
     /// The cryptography failed, for example because the system has no randomness.
     #[error("cannot secure the connection: {0}")]
     Internal(String),

@@ -9,6 +9,7 @@
 use snow::{Builder, HandshakeState};
 
 use super::SecureError;
+use super::cipher::Cipher;
 use super::key::{KEY_ID_BYTES, Key, KeyId};
 use super::records::Records;
 use crate::frame::{MAGIC, NOISE_BYTES, VERSION};
@@ -43,7 +44,7 @@ impl Initiator {
             return Err(SecureError::Proof);
         }
         read(&mut self.state, message)?;
-        Ok(Records::new(self.state.into_transport_mode().map_err(internal)?))
+        Ok(Records::new(Cipher::Noise(self.state.into_transport_mode().map_err(internal)?)))
     }
 }
 
@@ -61,7 +62,7 @@ pub(crate) fn respond(key: &Key, payload: &[u8]) -> Result<(Records, Vec<u8>), S
     let mut state = Box::new(builder.build_responder().map_err(internal)?);
     read(&mut state, message)?;
     let answer = write(&mut state, key.id())?;
-    Ok((Records::new(state.into_transport_mode().map_err(internal)?), answer))
+    Ok((Records::new(Cipher::Noise(state.into_transport_mode().map_err(internal)?)), answer))
 }
 
 fn prologue(id: KeyId) -> Prologue {

@@ -1,8 +1,5 @@
 //! Records: encrypted and numbered blocks that carry the bytes of a session.
 //!
-//! ```text
-//! | length u16, little-endian | 17 to 65,535 encrypted bytes, the last 16 of them the tag |
-//! ```
 //! The number of a record is not sent: both sides count, and a record is valid only at its own
 //! position. So no record can be changed, repeated, reordered, dropped or taken from another
 //! session. Records are independent of frames: a record ends where a write ends or when it is full,
@@ -10,31 +7,21 @@
 
 use std::collections::VecDeque;
 
-use snow::TransportState;
-use zepto_core::limits::{HELLO_BYTES_MAX, RECORD_BYTES_MAX};
+use zepto_core::limits::RECORD_BYTES_MAX;
 
 use super::SecureError;
-use crate::frame::HEADER_BYTES;
+use super::cipher::{Cipher, LENGTH_BYTES, TAG_BYTES};
 
-const LENGTH_BYTES: usize = 2;
-const TAG_BYTES: usize = 16;
-/// An empty record would carry nothing, so it is invalid.
-pub(crate) const RECORD_BYTES_MIN: usize = TAG_BYTES + 1;
-/// Longest first record; until then, the peer is not authenticated.
-const FIRST_RECORD_BYTES_MAX: usize = HEADER_BYTES + HELLO_BYTES_MAX as usize + TAG_BYTES;
-/// Plain bytes of a full record.
-const PLAIN_BYTES_MAX: usize = RECORD_BYTES_MAX - TAG_BYTES;
-/// Full records encrypted for one write; the rest of a large payload is encrypted later.
-const FULL_RECORDS_MAX: usize = 4;
+/// Plain bytes encrypted for one write; the rest of a large payload is encrypted later.
+const SEALED_AT_ONCE: usize = 4 * (RECORD_BYTES_MAX - TAG_BYTES);
 /// Capacity that is kept when nothing waits to be written.
 const SEALED_BYTES_KEPT: usize = LENGTH_BYTES + RECORD_BYTES_MAX;
 
 /// One end of a session.
 pub(crate) struct Records {
-    state: TransportState,
+    pub cipher: Cipher,
     /// The beginning of an incomplete record.
     incoming: Vec<u8>,
-    opened: bool,
     /// Encrypted records, how many of their bytes are written, and for each record its end and its
     /// number of plain bytes.
     sealed: Vec<u8>,
@@ -45,11 +32,10 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    pub(crate) fn new(state: TransportState) -> Records {
+    pub(crate) fn new(cipher: Cipher) -> Records {
         Records {
-            state,
+            cipher,
             incoming: Vec::new(),
-            opened: false,
             sealed: Vec::new(),
             written: 0,
             ends: VecDeque::new(),
@@ -69,36 +55,24 @@ impl Records {
         input: &mut &[u8],
         plain: &mut Vec<u8>,
     ) -> Result<bool, SecureError> {
+        let head_bytes = self.cipher.head_bytes();
         if self.incoming.is_empty()
-            && let Some((length, rest)) = input.split_first_chunk::<LENGTH_BYTES>()
-            && let Some((record, rest)) = rest.split_at_checked(self.check(*length)?)
+            && let Some(head) = input.get(..head_bytes)
+            && let Some((record, rest)) = input.split_at_checked(self.cipher.length(head)?)
         {
             // The usual case: the whole record is there and needs no copy.
             *input = rest;
-            open(&mut self.state, record, plain)?;
+            self.cipher.open(record, plain)?;
         } else {
-            if !self.fill(LENGTH_BYTES, input) {
+            if !self.fill(head_bytes, input)
+                || !self.fill(self.cipher.length(&self.incoming)?, input)
+            {
                 return Ok(false);
             }
-            let length = self.check([self.incoming[0], self.incoming[1]])?;
-            if !self.fill(LENGTH_BYTES + length, input) {
-                return Ok(false);
-            }
-            open(&mut self.state, &self.incoming[LENGTH_BYTES..], plain)?;
+            self.cipher.open(&self.incoming, plain)?;
             self.incoming.clear();
         }
-        self.opened = true;
         Ok(true)
-    }
-
-    fn check(&self, length: [u8; LENGTH_BYTES]) -> Result<usize, SecureError> {
-        let declared = usize::from(u16::from_le_bytes(length));
-        let max = if self.opened { RECORD_BYTES_MAX } else { FIRST_RECORD_BYTES_MAX };
-        if (RECORD_BYTES_MIN..=max).contains(&declared) {
-            Ok(declared)
-        } else {
-            Err(SecureError::RecordLength { declared, max })
-        }
     }
 
     /// Moves bytes from `input` until `incoming` has `bytes`. Returns false if there are too few.
@@ -110,23 +84,23 @@ impl Records {
         self.incoming.len() >= bytes
     }
 
-    /// Encrypts the parts from the front, up to `FULL_RECORDS_MAX` full records.
+    /// Encrypts the parts from the front, up to about `SEALED_AT_ONCE` bytes.
     pub(crate) fn seal<'a>(
         &mut self,
         parts: impl IntoIterator<Item = &'a [u8]>,
     ) -> Result<(), SecureError> {
         self.plain.clear();
-        let mut full = 0;
+        let (full, mut done) = (self.cipher.plain_bytes(), 0);
         'parts: for mut part in parts {
             while !part.is_empty() {
-                let count = part.len().min(PLAIN_BYTES_MAX - self.plain.len());
+                let count = part.len().min(full - self.plain.len());
                 let (now, later) = part.split_at(count);
                 self.plain.extend_from_slice(now);
                 part = later;
-                if self.plain.len() == PLAIN_BYTES_MAX {
+                if self.plain.len() == full {
                     self.seal_one()?;
-                    full += 1;
-                    if full == FULL_RECORDS_MAX {
+                    done += full;
+                    if done >= SEALED_AT_ONCE {
                         break 'parts;
                     }
                 }
@@ -136,13 +110,7 @@ impl Records {
     }
 
     fn seal_one(&mut self) -> Result<(), SecureError> {
-        let start = self.sealed.len();
-        let length = self.plain.len() + TAG_BYTES;
-        self.sealed.extend_from_slice(&(length as u16).to_le_bytes());
-        self.sealed.resize(start + LENGTH_BYTES + length, 0);
-        let record = &mut self.sealed[start + LENGTH_BYTES..];
-        let sealed = self.state.write_message(&self.plain, record);
-        sealed.map_err(|error| SecureError::Internal(error.to_string()))?;
+        self.cipher.seal(&self.plain, &mut self.sealed)?;
         self.ends.push_back((self.sealed.len(), self.plain.len()));
         self.plain.clear();
         Ok(())
@@ -174,18 +142,13 @@ impl Records {
     }
 }
 
-fn open(state: &mut TransportState, record: &[u8], plain: &mut Vec<u8>) -> Result<(), SecureError> {
-    // With room for the tag, the cipher works in place.
-    plain.resize(record.len(), 0);
-    let bytes = state.read_message(record, plain).map_err(|_| SecureError::Record)?;
-    plain.truncate(bytes);
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::secure::cipher::FIRST_RECORD_BYTES_MAX;
     use crate::secure::noise::tests::session;
+
+    const PLAIN_BYTES_MAX: usize = RECORD_BYTES_MAX - TAG_BYTES;
 
     fn sealed(from: &mut Records, bytes: &[u8]) -> Vec<u8> {
         let mut all = Vec::new();
@@ -244,7 +207,7 @@ mod tests {
     fn large_payload_is_encrypted_in_parts() {
         let (mut here, _) = session();
         here.seal([vec![0; 64 << 20].as_slice()]).expect("seals");
-        assert_eq!(here.sealed().len(), FULL_RECORDS_MAX * (LENGTH_BYTES + RECORD_BYTES_MAX));
+        assert_eq!(here.sealed().len(), 4 * (LENGTH_BYTES + RECORD_BYTES_MAX));
     }
 
     #[test]

@@ -85,7 +85,7 @@ impl Handler for TestHandler {
         _: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
         self.started.fetch_add(1, Ordering::SeqCst);
-        *self.authentication.lock().unwrap() = Some(peer.authentication);
+        *self.authentication.lock().unwrap() = Some(peer.authentication.clone());
         let number = || u16::from_le_bytes([request[1], request[2]]);
         match request.first() {
             Some(&SLEEP) => tokio::time::sleep(ms(u64::from(number()))).await,
@@ -101,12 +101,13 @@ impl Handler for TestHandler {
         Ok(request)
     }
 
-    fn take_lane(&self, lane: OfferedLane) {
+    fn take_lane(&self, _: &PeerInfo, lane: OfferedLane) {
         self.offered.lock().unwrap().push(lane);
     }
 
     fn open_shared_lane(
         &self,
+        _: &PeerInfo,
         _: &[u8],
         credit: Arc<Notify>,
     ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {

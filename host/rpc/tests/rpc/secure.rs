@@ -129,7 +129,7 @@ async fn calls_work_with_shared_secret() {
         let answer = connection.call(request.clone(), LONG).await.expect("answered");
         assert!(answer == request, "{bytes} bytes came back changed");
     }
-    let proved = Authentication::ClusterSecret(secret.key_ids()[0]);
+    let proved = Authentication::Key(secret.key_ids()[0]);
     assert_eq!(*node.handler.authentication.lock().unwrap(), Some(proved));
     assert_eq!(secret.counts().accepted, 1);
     drop(connection);
@@ -162,7 +162,7 @@ async fn unknown_key_is_refused_by_id() {
     let id = config.secret.as_ref().expect("it is secure").key_ids()[0];
     let expected = format!(
         "the cluster key {id} of the peer is not known to this node; both need the same cluster \
-         secret"
+         secret, or the key an identity in the node's access file"
     );
     assert_eq!(text, expected);
     let peers = Peers::new(config, 1, hello);

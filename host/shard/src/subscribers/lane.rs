@@ -2,11 +2,12 @@
 
 use super::Ends;
 use super::cold::{Window, Windows};
+use crate::guard::Guard;
 use crate::recent::Recent;
 use std::collections::{BTreeMap, VecDeque};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
-use zepto_core::{Epoch, PartitionId};
+use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::subscription::{Note, Terms};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneSender;
@@ -39,6 +40,7 @@ enum Turn {
 pub(super) struct SubscriberLane<X: Transport> {
     sender: LaneSender<X>,
     terms: Terms,
+    guard: Option<Guard>,
     pub cold: Windows,
     /// The places in which the subscriber is behind, in turn, and by place whether it is.
     behind: VecDeque<u32>,
@@ -52,13 +54,14 @@ pub(super) struct SubscriberLane<X: Transport> {
 }
 
 impl<X: Transport> SubscriberLane<X> {
-    pub fn new(sender: LaneSender<X>, terms: Terms) -> Self {
+    pub fn new(sender: LaneSender<X>, terms: Terms, guard: Option<Guard>) -> Self {
         let places = terms.places.len();
         let (behind, is_behind) = ((0..places as u32).collect(), vec![true; places]);
         let noted = BTreeMap::new();
         Self {
             sender,
             terms,
+            guard,
             behind,
             is_behind,
             cold: Windows::default(),
@@ -103,7 +106,11 @@ impl<X: Transport> SubscriberLane<X> {
             return;
         }
         let is_wanted = self.terms.interest.wants(place, &slot::tick_of(slot));
-        if sequence > place.next || is_wanted && !self.push(slot) {
+        let is_due = match &self.guard {
+            Some(guard) if is_wanted => guard.has_series(slot::series_of(slot)),
+            _ => Some(is_wanted),
+        };
+        if sequence > place.next || is_due.is_none_or(|is_due| is_due && !self.push(slot)) {
             return self.fall_behind(at);
         }
         self.terms.places[at].next = sequence + 1;
@@ -181,7 +188,10 @@ impl<X: Transport> SubscriberLane<X> {
         slots: &mut Vec<Slot>,
         held: &mut Vec<PartitionId>,
     ) -> (usize, Turn) {
-        let Self { sender, terms: Terms { interest, places }, noted, cold, .. } = self;
+        let Self { sender, terms: Terms { interest, places }, noted, cold, guard, .. } = self;
+        let has = |symbol| {
+            guard.as_ref().map_or(Some(true), |it| it.has_series((interest.table, symbol)))
+        };
         let window = cold.current.take_if(|window| window.at == at as u32);
         let place = &mut places[at];
         let (partition, life) = (place.partition, ends.ledger.life(place.partition));
@@ -218,9 +228,11 @@ impl<X: Transport> SubscriberLane<X> {
                 held.push(partition);
                 return (work, Turn::Unreadable);
             };
-            while work < PAST_ROWS
-                && ticks.pop_front_if(|it| sender.push(&slot::slot_of(it)).is_ok()).is_some()
-            {
+            let mut passes = |tick: &mut Tick| {
+                has(tick.symbol)
+                    .is_some_and(|has| !has || sender.push(&slot::slot_of(tick)).is_ok())
+            };
+            while work < PAST_ROWS && ticks.pop_front_if(&mut passes).is_some() {
                 work += 1;
             }
             place.next = ticks.front().map_or(*next, |tick| tick.sequence);
@@ -229,6 +241,10 @@ impl<X: Transport> SubscriberLane<X> {
             let room = sender.room() as usize;
             let rows = (PAST_ROWS.min(room), room);
             let past = ends.ledger.store.read_past((interest, place), end, rows, slots);
+            if guard.is_some() && !keep_own(slots, has) {
+                held.push(partition);
+                return (past.work, Turn::Unreadable);
+            }
             let (notes, ticks) = slots.split_at(slots.partition_point(slot::is_control));
             if !notes.is_empty() && !send_notes(sender, notes, noted.entry(at).or_default()) {
                 return (past.work, Turn::Behind);
@@ -269,6 +285,20 @@ impl<X: Transport> SubscriberLane<X> {
             self.sender.set_parked(is_parked);
         }
     }
+}
+
+/// Removes the ticks and notes of the symbols that a subscriber does not have. Returns false if
+/// that is not known of one yet.
+fn keep_own(slots: &mut Vec<Slot>, has: impl Fn(u32) -> Option<bool>) -> bool {
+    let mut is_known = true;
+    slots.retain(|slot| {
+        let is_of_all = slot::is_control(slot)
+            && !matches!(Note::of(slot), Some((_, Note::Dropped { symbol: Some(_), .. })));
+        let has = if is_of_all { Some(true) } else { has(slot::series_of(slot).1) };
+        is_known &= has.is_some();
+        has == Some(true)
+    });
+    is_known
 }
 
 /// Sends the notes of dropped ticks that say something new; returns whether all had room.

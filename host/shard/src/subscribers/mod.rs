@@ -10,6 +10,7 @@ mod cold;
 mod lane;
 
 use super::fetch::{Errand, Errands};
+use super::guard::Guard;
 use super::ledger::Ledger;
 use super::replica_lanes::ReplicaLanes;
 use lane::{SubscriberLane, Wait};
@@ -69,7 +70,13 @@ impl<X: Transport> Subscribers<X> {
 
     /// Takes a lane. One beyond the limit or with invalid terms is dropped, which its subscriber
     /// notices.
-    pub fn add(&mut self, sender: LaneSender<X>, terms: Terms, ledger: &mut Ledger, of: usize) {
+    pub fn add(
+        &mut self,
+        sender: LaneSender<X>,
+        (terms, guard): (Terms, Option<Guard>),
+        ledger: &mut Ledger,
+        of: usize,
+    ) {
         if self.count == SUBSCRIBERS_PER_SHARD_MAX || !terms.are_valid(of) {
             ledger.counters.refused_lanes += 1;
             return;
@@ -80,7 +87,7 @@ impl<X: Transport> Subscribers<X> {
         for (place, at) in terms.places.iter().zip(0..) {
             self.watchers[place.partition.0 as usize].push((index as u32, at));
         }
-        self.lanes[index] = Some(SubscriberLane::new(sender, terms));
+        self.lanes[index] = Some(SubscriberLane::new(sender, terms, guard));
         self.count += 1;
     }
 

@@ -32,10 +32,10 @@ impl<T: Transport> LaneReceiver<T> {
         }
     }
 
-    /// The same end, with a supervisor.
+    /// The same end, with one more supervisor.
     #[must_use]
     pub fn supervised_by(mut self, supervisor: Box<dyn Supervisor>) -> Self {
-        self.supervision.supervisor = Some(supervisor);
+        self.supervision.supervisors.push(supervisor);
         self
     }
 

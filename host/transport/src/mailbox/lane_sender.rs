@@ -49,10 +49,10 @@ impl<T: Transport> LaneSender<T> {
         LaneSender { sender: sender.into_transport(), link, supervision, has_read_refusals }
     }
 
-    /// The same end, with a supervisor.
+    /// The same end, with one more supervisor.
     #[must_use]
     pub fn supervised_by(mut self, supervisor: Box<dyn Supervisor>) -> Self {
-        self.supervision.supervisor = Some(supervisor);
+        self.supervision.supervisors.push(supervisor);
         self
     }
 

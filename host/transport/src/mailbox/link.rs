@@ -59,18 +59,18 @@ pub trait Supervisor: Send {
     fn has_ended(&self) -> bool;
 }
 
-/// The supervisor of an end, if it has one. After it has ended the lane, the end reads the peer's
+/// The supervisors of an end. After one of them has ended the lane, the end reads the peer's
 /// cursors one last time: a thread keeps a lane for as long as it makes progress.
 #[derive(Default)]
 pub(super) struct Supervision {
-    pub supervisor: Option<Box<dyn Supervisor>>,
+    pub supervisors: Vec<Box<dyn Supervisor>>,
     pub has_read_last: bool,
 }
 
 impl Supervision {
     #[inline]
     pub fn has_ended(&self) -> bool {
-        self.supervisor.as_ref().is_some_and(|it| it.has_ended())
+        self.supervisors.iter().any(|it| it.has_ended())
     }
 }
 

@@ -139,25 +139,25 @@ pub fn connect_shm(
     request: &[u8],
     timeout: Duration,
 ) -> Result<Connected, ConnectError> {
-    connect_over(&Shm, name, spec, request, timeout)
+    connect_over(&Shm, (name, None), spec, request, timeout)
 }
 
-/// The same with a ring of [`SparseShm`].
+/// The same with a ring of [`SparseShm`]. The listener may run as this other user.
 ///
 /// # Errors
 /// As for [`connect_shm`].
 pub fn connect_sparse(
-    name: &str,
+    (name, user): (&str, Option<u32>),
     spec: LaneSpec,
     request: &[u8],
     timeout: Duration,
 ) -> Result<Connected, ConnectError> {
-    connect_over(&SparseShm, name, spec, request, timeout)
+    connect_over(&SparseShm, (name, user), spec, request, timeout)
 }
 
 fn connect_over(
     transport: &impl Transport<Region = ShmRegion, Remote = ShmRemote, Address = OwnedFd>,
-    name: &str,
+    (name, user): (&str, Option<u32>),
     spec: LaneSpec,
     request: &[u8],
     timeout: Duration,
@@ -166,7 +166,7 @@ fn connect_over(
     let deadline = now() + timeout;
     let (offer, slots) = Sender::offer(transport, spec)?;
     let socket = connect(name, timeout)?;
-    check_user(socket.as_fd())?;
+    check_user(socket.as_fd(), |found| Some(found) == user)?;
     let request = RequestMessage { spec, request: request.to_vec() }.encode();
     message::send(socket.as_fd(), &request, &[slots.as_fd()])?;
     drop(slots);
@@ -225,10 +225,13 @@ fn connect(name: &str, timeout: Duration) -> Result<OwnedFd, ConnectError> {
     }
 }
 
-pub(super) fn check_user(socket: BorrowedFd<'_>) -> Result<(), ConnectError> {
+pub(super) fn check_user(
+    socket: BorrowedFd<'_>,
+    is_listed: impl Fn(u32) -> bool,
+) -> Result<(), ConnectError> {
     let found = message::peer_uid(socket)?;
     let ours = rustix::process::geteuid().as_raw();
-    if found != ours {
+    if found != ours && !is_listed(found) {
         return Err(ConnectError::Foreign { found, ours });
     }
     Ok(())

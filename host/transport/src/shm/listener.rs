@@ -40,6 +40,7 @@ pub struct Listener {
     pending: Vec<Pending>,
     counts: ListenerCounts,
     stop: Option<Arc<Wakeup>>,
+    is_listed: Box<dyn Fn(u32) -> bool + Send>,
 }
 
 /// A client that has connected and not sent its request yet.
@@ -61,12 +62,23 @@ impl Listener {
         let address = SocketAddrUnix::new_abstract_name(name.as_bytes()).map_err(bad_name)?;
         rustix::net::bind(&listener, &address).map_err(bad_name)?;
         rustix::net::listen(&listener, BACKLOG).map_err(ConnectError::os("listen"))?;
-        Ok(Self { listener, pending: Vec::new(), counts: ListenerCounts::default(), stop: None })
+        Ok(Self {
+            listener,
+            pending: Vec::new(),
+            counts: ListenerCounts::default(),
+            stop: None,
+            is_listed: Box::new(|_| false),
+        })
     }
 
     /// Makes [`accept`](Self::accept) return at once while this wakeup is signalled.
     pub fn until(self, stop: Arc<Wakeup>) -> Self {
         Self { stop: Some(stop), ..self }
+    }
+
+    /// Lets it take the clients of these other users, too.
+    pub fn for_users(self, is_listed: impl Fn(u32) -> bool + Send + 'static) -> Self {
+        Self { is_listed: Box::new(is_listed), ..self }
     }
 
     /// Waits for a client's request; `None` after the timeout. A client is rejected and counted if
@@ -131,7 +143,7 @@ impl Listener {
     fn accept_connection(&mut self) -> Result<bool, ConnectError> {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         match rustix::net::accept_with(&self.listener, flags) {
-            Ok(socket) if check_user(socket.as_fd()).is_ok() => {
+            Ok(socket) if check_user(socket.as_fd(), &self.is_listed).is_ok() => {
                 let deadline = now() + Duration::from_millis(SHM_HANDSHAKE_TIMEOUT_MS);
                 self.pending.push(Pending { socket, deadline });
             }

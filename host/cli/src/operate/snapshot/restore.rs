@@ -10,6 +10,7 @@ use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::Client;
 use zepto_client::blocking::Blocking;
+use zepto_client::message::Role;
 use zepto_client::sending::{Gauges, SendError};
 use zepto_client::turn::Turn;
 use zepto_core::limits::TABLES_MAX;
@@ -100,6 +101,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     let ClusterArgs { at, secret, .. } = &args.cluster;
     let client = cluster::connect(("restore", &doing), (at, secret), &mut signals).await?;
+    args.cluster.explain("snapshot restore", client.check_role(Role::Operator).await)?;
     cluster::wait_for_return(&client, &doing, &mut signals).await?;
     let waits = || eprintln!("zepto-host: {}", overlap::WAITS_FOR_TURN);
     let turn = match args.dry_run {

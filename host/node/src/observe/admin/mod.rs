@@ -1,28 +1,37 @@
 //! The admin HTTP server: metrics, health, readiness and status for monitoring.
 //!
-//! It has its own address, apart from the RPC. It only reads, and authenticates no client, so it
+//! It has its own address, apart from the RPC. It only reads. Without TLS and a login, it
 //! stays on loopback unless configured otherwise. Connections, their time, the size and time of a
 //! request's head, and the size of an answer are limited. A request's body is refused unread. Each
-//! connection serves one request. There is no TLS: put a proxy in front.
+//! connection serves one request.
 
+mod login;
 mod pages;
 
 use super::Observer;
+use crate::access::Access;
 use crate::config::{ADMIN_OFF, Config};
 use crate::start_error::StartError;
 use axum::Router;
+use axum::middleware::from_fn_with_state;
 use core::time::Duration;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use login::Visitor;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
 use zepto_core::limits::{
     ADMIN_CONNECTION_MS, ADMIN_CONNECTIONS_MAX, ADMIN_HEAD_BYTES_MAX, ADMIN_HEADER_TIMEOUT_MS,
 };
+use zepto_rpc::secure::Chain;
 
 /// Pause after an error while accepting.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -57,14 +66,16 @@ impl Admin {
         Self::check_address(config, address)?;
         let (stop, stopped) = oneshot::channel();
         let router = pages::router(Arc::clone(observer));
-        let server = tokio::spawn(serve(listener, router, stopped));
+        let server =
+            tokio::spawn(serve(listener, (router, observer.local.access.clone()), stopped));
         tracing::info!(%address, "admin HTTP");
         Ok(Some(Self { address, stop: Some(stop), server: Some(server) }))
     }
 
-    /// The pages have no authentication.
+    /// Without TLS, others could read the pages, or the key of a login.
     pub(crate) fn check_address(config: &Config, address: SocketAddr) -> Result<(), StartError> {
-        let is_allowed = address.ip().is_loopback() || config.insecure_bind;
+        let is_allowed =
+            address.ip().is_loopback() || config.tls.cert.is_some() || config.insecure_bind;
         if is_allowed { Ok(()) } else { Err(StartError::InsecureAdmin(address)) }
     }
 
@@ -87,8 +98,11 @@ impl Drop for Admin {
     }
 }
 
+/// The pages, and who may see them.
+type Pages = (Router, Option<Arc<Access>>);
+
 /// Accepts connections up to the limit; further ones wait in the kernel.
-async fn serve(listener: TcpListener, router: Router, mut stopped: oneshot::Receiver<()>) {
+async fn serve(listener: TcpListener, pages: Pages, mut stopped: oneshot::Receiver<()>) {
     let mut connections = JoinSet::new();
     loop {
         let has_room = connections.len() < ADMIN_CONNECTIONS_MAX;
@@ -98,8 +112,8 @@ async fn serve(listener: TcpListener, router: Router, mut stopped: oneshot::Rece
             _ = &mut stopped => break,
             Some(ended) = connections.join_next(), if !connections.is_empty() => log_panic(ended),
             accepted = listener.accept(), if has_room => match accepted {
-                Ok((stream, _)) => {
-                    connections.spawn(serve_connection(stream, router.clone()));
+                Ok((stream, from)) => {
+                    connections.spawn(serve_connection(stream, from, pages.clone()));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "the admin HTTP server cannot accept; retrying");
@@ -114,7 +128,7 @@ async fn serve(listener: TcpListener, router: Router, mut stopped: oneshot::Rece
             log_panic(ended);
         }
     };
-    if tokio::time::timeout(STOP_WITHIN, rest).await.is_err() {
+    if timeout(STOP_WITHIN, rest).await.is_err() {
         tracing::debug!("open requests of the admin HTTP server were aborted");
     }
     connections.shutdown().await;
@@ -129,18 +143,36 @@ fn log_panic(ended: Result<(), tokio::task::JoinError>) {
 }
 
 /// Serves one request.
-async fn serve_connection(stream: TcpStream, router: Router) {
+async fn serve_connection(stream: TcpStream, address: SocketAddr, (router, access): Pages) {
+    let served = async {
+        let Some(access) = access else { return serve_request(stream, router).await };
+        let tls = access.certificates.as_ref().map(|it| TlsAcceptor::from(it.for_https()));
+        let with_login = |chain| {
+            router.layer(from_fn_with_state(Visitor { access, address, chain }, login::check))
+        };
+        let Some(tls) = tls else { return serve_request(stream, with_login(None)).await };
+        let within = Duration::from_millis(ADMIN_HEADER_TIMEOUT_MS);
+        let stream = timeout(within, tls.accept(stream)).await??;
+        let router = with_login(Chain::of_peer(stream.get_ref().1));
+        serve_request(stream, router).await
+    };
+    match timeout(Duration::from_millis(ADMIN_CONNECTION_MS), served).await {
+        Ok(Ok(())) => {}
+        // A fault of the client.
+        Ok(Err(error)) => tracing::debug!(%error, "a connection to the admin HTTP server failed"),
+        Err(_) => tracing::debug!("a connection to the admin HTTP server timed out"),
+    }
+}
+
+async fn serve_request(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    router: Router,
+) -> io::Result<()> {
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(Duration::from_millis(ADMIN_HEADER_TIMEOUT_MS))
         .keep_alive(false)
         .max_buf_size(ADMIN_HEAD_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router));
-    let within = Duration::from_millis(ADMIN_CONNECTION_MS);
-    match tokio::time::timeout(within, connection).await {
-        Ok(Ok(())) => {}
-        // A fault of the client.
-        Ok(Err(error)) => tracing::debug!(%error, "a connection to the admin HTTP server failed"),
-        Err(_) => tracing::debug!("a connection to the admin HTTP server timed out"),
-    }
+    connection.await.map_err(io::Error::other)
 }

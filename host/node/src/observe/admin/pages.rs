@@ -17,7 +17,7 @@ use zepto_client::admin::Report;
 use zepto_control::ControlLog;
 use zepto_core::limits::ADMIN_ANSWER_BYTES_MAX;
 
-const PLAIN: &str = "text/plain; charset=utf-8";
+pub(super) const PLAIN: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 const PAGES: &str = "/metrics, /healthz, /readyz, /status";
 
@@ -79,6 +79,9 @@ async fn status(State(observer): State<Arc<Observer>>) -> Response {
     report.add_history(observer.history.get().map(|it| it.status()));
     report.add_disks(&joined.log.state().view().placement().reported_disks());
     report.add_second_cluster(observer.second_cluster.get());
+    if observer.local.secret.is_some() {
+        report.add_access(&observer.local.peers).await;
+    }
     match serde_json::to_string(&report) {
         Ok(object) => answer(StatusCode::OK, JSON, object + "\n"),
         Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, PLAIN, format!("{error}\n")),
@@ -93,7 +96,7 @@ fn health_answer(word: &str, obstacle: Option<String>) -> Response {
     }
 }
 
-fn answer(status: StatusCode, content_type: &'static str, body: String) -> Response {
+pub(super) fn answer(status: StatusCode, content_type: &'static str, body: String) -> Response {
     if body.len() > ADMIN_ANSWER_BYTES_MAX {
         let text = format!("the answer is too large: {} bytes\n", body.len());
         return (StatusCode::INTERNAL_SERVER_ERROR, text).into_response();

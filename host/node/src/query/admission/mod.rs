@@ -27,7 +27,7 @@ use zepto_core::Refusal;
 use zepto_core::limits::QUERIES_MAX;
 use zepto_core::partitions::Partitions;
 use zepto_protocol::message::{
-    PartialResult, Query, QueryKind, ReadAnswer, Response, SeriesQuery, SubQuery,
+    PartialResult, Query, QueryKind, ReadAnswer, Response, Restriction, SeriesQuery, SubQuery,
 };
 use zepto_rpc::{HandlerError, Peers};
 use zepto_store::reading::{Step, Wanted};
@@ -143,8 +143,12 @@ impl Queries {
         Ok(())
     }
 
-    /// The encoded page of a scan.
-    pub async fn page(&self, step: Step, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
+    /// The encoded page of a scan of some series.
+    pub async fn page(
+        &self,
+        step: (Restriction, Step),
+        deadline: Instant,
+    ) -> Result<Vec<u8>, HandlerError> {
         let step = Arc::new(step);
         match self.once_mended(deadline, || self.read_page(Arc::clone(&step), deadline)).await {
             // A scan would take the node for silent, and wait for another owner.
@@ -174,8 +178,12 @@ impl Queries {
         }
     }
 
-    async fn read_page(&self, step: Arc<Step>, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
-        let (owner, is_short) = (Arc::clone(&self.owner), step.question.wanted == Wanted::Last);
+    async fn read_page(
+        &self,
+        step: Arc<(Restriction, Step)>,
+        deadline: Instant,
+    ) -> Result<Vec<u8>, HandlerError> {
+        let (owner, is_short) = (Arc::clone(&self.owner), step.1.question.wanted == Wanted::Last);
         let page = move || owner.page(&step, deadline);
         if is_short {
             let _permit = self.newest.enter(halfway(deadline)).await?;

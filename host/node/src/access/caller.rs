@@ -1,0 +1,153 @@
+//! A peer with an identity: how it comes in, and how it is told of a denial.
+
+use super::logins::{Identity, Login};
+use super::{Access, Use};
+use serde_json::{Value, json};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use zepto_control::{ControlLog, State};
+use zepto_core::Refusal;
+use zepto_protocol::host;
+use zepto_protocol::message::{Restriction, Role, Whoami};
+use zepto_rpc::secure::{Chain, Key};
+use zepto_rpc::{Admission, Authentication, HelloRefusal, PeerInfo, Welcome};
+
+/// The sender of a request, or the other end of a lane.
+#[derive(Clone)]
+pub(crate) struct Caller {
+    pub(super) access: Arc<Access>,
+    pub(super) login: Arc<Login>,
+    address: SocketAddr,
+    /// The reason of a denial. Earlier programs know no better final one than *malformed*.
+    denial: Refusal,
+}
+
+impl Access {
+    /// Who a peer is now.
+    pub fn caller(self: &Arc<Self>, peer: &PeerInfo) -> Result<Caller, (Refusal, String)> {
+        let denial =
+            if peer.hello.version().knows_roles() { Refusal::Denied } else { Refusal::Malformed };
+        // Its connection is about to end, and the next one may have another key.
+        let login = self.login(&peer.authentication).map_err(|why| (Refusal::NotReady, why))?;
+        Ok(Caller { access: Arc::clone(self), login, address: peer.address, denial })
+    }
+
+    /// Who a client of the admin server is, by the text of its key or else by its certificate.
+    pub async fn web_caller(
+        self: &Arc<Self>,
+        (text, chain): (Option<&[u8]>, Option<Chain>),
+        address: SocketAddr,
+    ) -> Result<Caller, String> {
+        let login = match text.map(Key::new) {
+            Some(key) if self.key(key.id()).await.is_some_and(|known| *known == key) => {
+                self.login(&Authentication::Key(key.id()))
+            }
+            Some(_) => Err("no identity has this key".into()),
+            None => self.login(&chain.map_or(Authentication::Nothing, Authentication::Certificate)),
+        };
+        let login = login.inspect_err(|why| self.note_stranger(address, why))?;
+        let caller = Caller { access: Arc::clone(self), login, address, denial: Refusal::Denied };
+        caller.note_once("login");
+        Ok(caller)
+    }
+
+    /// Lets a connection in, for as long as its login lasts.
+    pub fn admit(
+        self: &Arc<Self>,
+        peer: &PeerInfo,
+        welcome: &mut Welcome,
+    ) -> Result<Admission, (HelloRefusal, String)> {
+        let denied = |(_, why)| (HelloRefusal::Secret, why);
+        let caller =
+            self.caller(peer).inspect_err(|(_, why)| self.note_stranger(peer.address, why));
+        let (caller, theirs) = (caller.map_err(denied)?, &peer.hello.identity);
+        match theirs.role {
+            zepto_rpc::Role::Node => caller.need(Role::Node, || "join".into()).map_err(denied)?,
+            zepto_rpc::Role::Client => caller.note_once("login"),
+        }
+        let place = caller.take(Use::Connection).map_err(|(_, why)| (HelloRefusal::Full, why))?;
+        let is_beside = |user: &u32| host::is_same(&host::identity_as(*user), &theirs.host);
+        if peer.hello.version().knows_roles()
+            && welcome.identity.host != theirs.host
+            && caller.identity().unix_users.iter().any(is_beside)
+        {
+            welcome.identity.host.clone_from(&theirs.host);
+            welcome.extra = rustix::process::geteuid().as_raw().to_le_bytes().into();
+        }
+        Ok(Box::pin(async move {
+            caller.login.ended.wait().await;
+            drop(place);
+        }))
+    }
+}
+
+impl Caller {
+    pub(super) fn identity(&self) -> &Identity {
+        &self.login.identity
+    }
+
+    pub fn role(&self) -> Role {
+        self.identity().role
+    }
+
+    /// Its series, unless it has all.
+    pub fn restriction(&self) -> Option<&Restriction> {
+        Some(&self.identity().restriction).filter(|it| !it.is_none())
+    }
+
+    pub fn whoami(&self) -> Whoami {
+        let (Identity { name, role, restriction, .. }, access) = (self.identity(), &self.access);
+        let directory = access.directory.load();
+        Whoami {
+            name: name.clone(),
+            role: *role,
+            restriction: restriction.clone(),
+            expires: directory.file.identities.get(name).and_then(|it| it.expires.clone()),
+            digest: directory.text.as_ref().map(|_| directory.digest.clone()),
+            problems: if restriction.is_none() { access.problems() } else { Vec::new() },
+        }
+    }
+
+    /// What the control log has decided, once the node is a member.
+    pub(super) fn state(&self) -> Option<&Arc<State>> {
+        self.access.joined.get().map(|joined| joined.log.state())
+    }
+
+    /// Denies a request unless the caller has a role.
+    pub(super) fn need(
+        &self,
+        role: Role,
+        request: impl FnOnce() -> String,
+    ) -> Result<(), (Refusal, String)> {
+        match self.role() {
+            own if own >= role => Ok(()),
+            own => Err(self.deny(&request(), &format!("the role {role}: it has the role {own}"))),
+        }
+    }
+
+    /// Notes that it lacks a right; returns the refusal.
+    pub fn deny(&self, request: &str, right: &str) -> (Refusal, String) {
+        let name = &self.identity().name;
+        let why = format!("denied: the identity {name:?} lacks {right}");
+        self.access.audit.note_limited(
+            name,
+            "denied",
+            self.line(json!({ "request": request, "why": why })),
+        );
+        (self.denial, why)
+    }
+
+    /// Notes an event, unless the identity has had it from the same machine lately.
+    pub(super) fn note_once(&self, event: &'static str) {
+        let (audit, name) = (&self.access.audit, &self.identity().name);
+        if audit.is_new((event, name.clone(), self.address.ip())) {
+            audit.note(event, self.line(json!({})));
+        }
+    }
+
+    /// A line of the audit log with its name and address.
+    pub(super) fn line(&self, mut line: Value) -> Value {
+        (line["identity"], line["address"]) = (json!(self.identity().name), json!(self.address));
+        line
+    }
+}

@@ -1,0 +1,115 @@
+//! The one place that decides whether a caller may send a request, or open a lane.
+
+use super::Caller;
+use super::audit::name_of;
+use crate::symbols::is_within;
+use crate::transport::LaneKind;
+use std::sync::Arc;
+use tokio::time::Instant;
+use zepto_control::State;
+use zepto_core::Refusal;
+use zepto_core::limits::SYMBOL_NAME_BYTES_MAX;
+use zepto_core::topology::writers::{Scope, WriterStep};
+use zepto_protocol::lane::ucx::Wanted;
+use zepto_protocol::message::{
+    DeployRequest, Operation, Query, QueryKind, ReadRequest, Request, Restriction, Role,
+    SnapshotRequest,
+};
+use zepto_rpc::HandlerError;
+
+impl Caller {
+    /// Has `answer` carry out a request if the caller may send it, and leaves in the answer what
+    /// the caller may see.
+    pub async fn call<F: Future<Output = Result<Vec<u8>, HandlerError>>>(
+        &self,
+        mut request: Request,
+        deadline: Instant,
+        answer: impl FnOnce(Request) -> F,
+    ) -> Result<Vec<u8>, HandlerError> {
+        self.need(request.role(), || name_of(&request))?;
+        if let Some(right) = self.restriction().and_then(|own| lacking(own, &request, self.state()))
+        {
+            return Err(self.deny(&name_of(&request), &right).into());
+        }
+        let mut _turn = None;
+        if self.role() < Role::Node {
+            self.sign(&mut request);
+            self.claim(&mut request, deadline).await?;
+            _turn = self.login.shares.turn(&request).await;
+        }
+        let (hides, begun) = (self.hides(&request), self.note_command(&request).await?);
+        let answer = answer(request).await;
+        if let Some(begun) = begun {
+            begun.end(&answer).await;
+        }
+        if hides { self.hide(&answer?) } else { answer }
+    }
+
+    /// Denies a lane that the caller may not open. Shards check the ticks in it.
+    pub fn check_lane(&self, lane: &LaneKind) -> Result<(), (Refusal, String)> {
+        let role = match lane {
+            LaneKind::Queries | LaneKind::Subscriber(_) | LaneKind::Ucx(Wanted::Subscriber(_)) => {
+                Role::Reader
+            }
+            LaneKind::Ticks(lane) | LaneKind::Ucx(Wanted::Lane(lane) | Wanted::Probe(lane)) => {
+                lane.purpose.role()
+            }
+        };
+        self.need(role, || "open-lane".into())
+    }
+
+    /// Puts its name where a sender says who it is.
+    fn sign(&self, request: &mut Request) {
+        let asked_by = match request {
+            Request::Operate(
+                Operation::UndoJob { asked_by, .. }
+                | Operation::CreateSnapshot { asked_by, .. }
+                | Operation::CancelSnapshot { asked_by },
+            )
+            | Request::Snapshot(SnapshotRequest::CancelReturn { asked_by })
+            | Request::Deploy(DeployRequest::Begin { asked_by, .. }) => asked_by,
+            Request::Operate(Operation::Apply(plan)) => &mut plan.asked_by,
+            _ => return,
+        };
+        asked_by.clone_from(&self.identity().name);
+    }
+}
+
+/// The table or symbol that a request names beyond a restriction, whether or not it exists.
+fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> Option<String> {
+    let table = |table: u16| (!own.has_table(table)).then(|| format!("the right to table {table}"));
+    let symbol = |name: &String| {
+        let shown = &name[..name.floor_char_boundary(SYMBOL_NAME_BYTES_MAX)];
+        (!own.has_symbol(name)).then(|| format!("the right to the symbol {shown:?}"))
+    };
+    match request {
+        Request::Query(Query {
+            ask: QueryKind::Series { table: of, symbol: name, .. }, ..
+        })
+        | Request::Gaps { series: Some((of, name)) } => table(*of).or_else(|| symbol(name)),
+        Request::Intern { names } => names.iter().find_map(symbol),
+        Request::KeepFeedPosition(position) => table(position.table),
+        Request::Writer(_, WriterStep::Take { scope: Scope::Turn(Some(of)), .. }) => table(*of),
+        Request::Read(read) | Request::ReadAt(_, read) => match read {
+            ReadRequest::Step(step) => table(step.question.table?),
+            ReadRequest::Subscribe(lane) => {
+                // A subscriber that has lost a symbol must not go on without it.
+                let of = lane.terms.interest.table;
+                let mut ids = lane.terms.places.iter().flat_map(|place| &place.symbols);
+                let lacks =
+                    |id: &u32| state.and_then(|it| is_within(it, own, (of, *id))) == Some(false);
+                table(of)
+                    .or_else(|| ids.any(lacks).then(|| "the right to a subscribed symbol".into()))
+            }
+            // Clients first try whether a prefix is a name.
+            ReadRequest::Find(names) => {
+                names.iter().filter(|it| !it.ends_with('*')).find_map(symbol)
+            }
+            ReadRequest::Ends(_)
+            | ReadRequest::PartialEnds(_)
+            | ReadRequest::Names(_)
+            | ReadRequest::List { .. } => None,
+        },
+        _ => None,
+    }
+}

@@ -1,0 +1,93 @@
+//! Keeps an identity from the feeds, named producers and turns of others.
+//!
+//! The control log gives each id to the first identity that uses it. Holders of the cluster secret
+//! claim nothing, so a program goes on where it was when it gets a key. Operators may use all ids.
+
+use super::Caller;
+use super::audit::name_of;
+use crate::journal::sync::left;
+use crate::refusal::{catch_up, committed, refused};
+use core::time::Duration;
+use tokio::time::{Instant, sleep};
+use zepto_control::{Command, ControlLog};
+use zepto_core::topology::Topology;
+use zepto_core::topology::writers::{Scope, WriterStep};
+use zepto_core::{Epoch, ProducerId, Refusal};
+use zepto_protocol::message::{Request, Role};
+use zepto_rpc::HandlerError;
+
+/// Time for the holder of a turn to renew it, before another identity gets it.
+const RENEW_WITHIN: Duration = Duration::from_secs(3);
+
+impl Caller {
+    /// The identity that keeps the caller from an id.
+    pub(super) fn rival(&self, id: ProducerId) -> Option<String> {
+        let state = self.state().filter(|_| self.role() < Role::Operator)?;
+        let holder = state.with_topology(|all| all.claims.identity(id).map(str::to_owned));
+        holder.filter(|holder| *holder != self.identity().name)
+    }
+
+    /// Claims the ids that a request uses, or denies it.
+    pub(super) async fn claim(
+        &self,
+        request: &mut Request,
+        until: Instant,
+    ) -> Result<(), HandlerError> {
+        if !matches!(request, Request::KeepFeedPosition(_) | Request::Writer(..)) {
+            return Ok(());
+        }
+        let joined = self.access.joined.get();
+        let log = &joined.ok_or_else(|| refused(Refusal::NotReady, "the node is starting"))?.log;
+        let (index, state) = (catch_up(log, left(until)).await?, log.state());
+        if !state.version().knows_roles() {
+            return Ok(());
+        }
+        for id in state.with_topology(|all| ids(request, all)) {
+            if state.with_topology(|all| all.claims.identity(id).is_none()) {
+                let claim = Command::Claim { id, identity: self.identity().name.clone() };
+                let entry = committed(log.propose(claim, left(until)).await)?;
+                let applied = state.wait_for(entry, left(until)).await;
+                applied.map_err(|error| refused(Refusal::NotReady, &error.to_string()))?;
+            }
+            if let Some(rival) = self.rival(id) {
+                let right = format!("the role operator, for a feed or producer of {rival:?}");
+                return Err(self.deny(&name_of(request), &right).into());
+            }
+        }
+        if let Request::Writer(_, WriterStep::Take { scope, seen }) = request {
+            // The log then spares a holder that has come, or shown that it runs, since this check.
+            *seen = Epoch(index).min(*seen);
+            let holders: Vec<_> = state.with_topology(|all| {
+                all.writers
+                    .iter()
+                    .filter(|it| it.scope.excludes(scope))
+                    .map(|it| it.holder)
+                    .collect()
+            });
+            let is_foreign = |holder| self.rival(ProducerId(holder)).is_some();
+            if matches!(scope, Scope::Turn(_)) && holders.into_iter().any(is_foreign) {
+                sleep(RENEW_WITHIN).await;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The ids that a request changes.
+fn ids(request: &Request, Topology { feeds, writers, .. }: &Topology) -> Vec<ProducerId> {
+    match request {
+        // A feed of a file that is stored only repeats its position.
+        Request::KeepFeedPosition(position) if !feeds.iter().any(|kept| kept == position) => {
+            vec![position.feed]
+        }
+        Request::Writer(holder, step) => {
+            let mut named = writers.iter().filter(|it| matches!(it.scope, Scope::Name(_)));
+            let named = named.find(|it| match step {
+                WriterStep::Take { scope, .. } => it.scope == *scope,
+                _ => it.holder == *holder,
+            });
+            named.map(|it| it.producer).into_iter().chain([ProducerId(*holder)]).collect()
+        }
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,244 @@
+//! The access file: identities in TOML. It holds the hashes of their keys, which are secret.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::Path;
+use zepto_core::limits::{
+    ACCESS_FILE_BYTES_MAX, IDENTITY_NAME_BYTES_MAX, IDENTITY_SYMBOLS_MAX, SECRET_KEYS_MAX,
+    TABLES_MAX,
+};
+use zepto_core::symbols::Symbols;
+use zepto_protocol::message::{Restriction, Role};
+use zepto_protocol::real::random_128;
+use zepto_rpc::secure::Key;
+
+/// The name of every holder of the cluster secret.
+pub(super) const NODE: &str = "node";
+const FORMAT: u32 = 1;
+
+/// What an access file has.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AccessFile {
+    /// It is required, so that a file which is empty while it is copied revokes nothing.
+    format: u32,
+    /// The identities by name.
+    #[serde(default)]
+    pub identities: BTreeMap<String, Entry>,
+}
+
+/// One identity. Its keys come last, so half an entry never has more rights than a whole one.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Entry {
+    /// What it may do.
+    pub role: Role,
+    /// As [`Restriction::symbols`].
+    pub symbols: Option<Vec<String>>,
+    /// As [`Restriction::tables`].
+    pub tables: Option<Vec<u16>>,
+    /// When it ends, in RFC 3339.
+    #[serde(default, deserialize_with = "time")]
+    pub expires: Option<String>,
+    /// The users whose producers get shared memory, beside that of the node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unix_users: Vec<u32>,
+    /// A DNS name among the alternative names of its certificates.
+    pub certificate: Option<String>,
+    /// The hashes of its keys, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<String>,
+}
+
+impl Default for AccessFile {
+    fn default() -> Self {
+        Self { format: FORMAT, identities: BTreeMap::new() }
+    }
+}
+
+impl AccessFile {
+    /// Reads the text of a file.
+    ///
+    /// # Errors
+    /// It cannot be read, is too large, or is not a regular file.
+    pub fn read(path: &Path) -> io::Result<String> {
+        let metadata = std::fs::metadata(path)?;
+        if !metadata.is_file() || metadata.len() > ACCESS_FILE_BYTES_MAX {
+            let why = format!("it is not a regular file of up to {ACCESS_FILE_BYTES_MAX} bytes");
+            return Err(io::Error::other(why));
+        }
+        std::fs::read_to_string(path)
+    }
+
+    /// Parses and checks a text.
+    ///
+    /// # Errors
+    /// What is wrong, and where. It repeats no key.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let file: Self = toml::from_str(text).map_err(|error| {
+            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            let words = error.message().split(' ').map(|it| if it.len() < 32 { it } else { "..." });
+            format!(
+                "line {}: {}",
+                1 + before.matches('\n').count(),
+                Vec::from_iter(words).join(" ")
+            )
+        })?;
+        file.check().map(|()| file)
+    }
+
+    /// The text of the file.
+    ///
+    /// # Errors
+    /// A node would refuse it.
+    pub fn print(&self) -> Result<String, String> {
+        self.check()?;
+        let text = toml::to_string(self).map_err(|error| error.to_string())?;
+        match text.len() as u64 {
+            ..=ACCESS_FILE_BYTES_MAX => Ok(text),
+            _ => {
+                Err(format!("it would have over {ACCESS_FILE_BYTES_MAX} bytes; remove identities"))
+            }
+        }
+    }
+
+    fn check(&self) -> Result<(), String> {
+        if self.format != FORMAT {
+            return Err(format!("it has format {}, and this program knows {FORMAT}", self.format));
+        }
+        let mut proofs = BTreeSet::new();
+        for (name, entry) in &self.identities {
+            let mut own = entry.keys.iter().chain(&entry.certificate);
+            let checked = match own.all(|proof| proofs.insert(proof.to_ascii_lowercase())) {
+                true => check_name(name).and_then(|()| entry.check()),
+                false => Err("another identity has the same key or certificate".into()),
+            };
+            checked.map_err(|why| format!("identity {name:?}: {why}"))?;
+        }
+        Ok(())
+    }
+}
+
+/// A time in quotes or without. A date is the beginning of its day in UTC.
+fn time<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    let text = match toml::Value::deserialize(from)? {
+        toml::Value::String(text) => text,
+        toml::Value::Datetime(time) => time.to_string(),
+        _ => String::new(),
+    };
+    Ok(Some(if text.len() == "2030-01-31".len() { text + "T00:00:00Z" } else { text }))
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    let is_valid = name.len() <= IDENTITY_NAME_BYTES_MAX
+        && name.starts_with(char::is_alphanumeric)
+        && name.chars().all(|it| it.is_alphanumeric() || "-_.@".contains(it));
+    match name {
+        NODE => Err("that name stands for the cluster secret; choose another one".into()),
+        _ if is_valid => Ok(()),
+        _ => Err(format!(
+            "a name has up to {IDENTITY_NAME_BYTES_MAX} bytes: a letter or digit, and then also \
+             - _ . and @"
+        )),
+    }
+}
+
+impl Entry {
+    /// Its series.
+    pub fn restriction(&self) -> Restriction {
+        Restriction { symbols: self.symbols.clone(), tables: self.tables.clone() }
+    }
+
+    /// Whether it has expired by a time.
+    pub fn has_expired(&self, now: Timestamp) -> bool {
+        self.expires.as_ref().is_some_and(|end| !end.parse().is_ok_and(|end: Timestamp| now < end))
+    }
+
+    /// Gives it a new key; returns the text of that.
+    pub fn add_key(&mut self) -> String {
+        let text = format!("{:032x}{:032x}", random_128(), random_128());
+        self.keys
+            .insert(0, Key::new(text.as_bytes()).hash().map(|it| format!("{it:02x}")).concat());
+        text
+    }
+
+    /// Its keys.
+    pub fn valid_keys(&self) -> impl Iterator<Item = Key> + '_ {
+        self.keys.iter().filter_map(|text| {
+            let digits: Vec<u32> = text.chars().map(|it| it.to_digit(16)).collect::<Option<_>>()?;
+            let digits: [u32; 64] = digits.try_into().ok()?;
+            Some(Key::from_hash(core::array::from_fn(|at| {
+                (digits[2 * at] << 4 | digits[2 * at + 1]) as u8
+            })))
+        })
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let rule = |holds: bool, text: &str| if holds { Ok(()) } else { Err(text.to_owned()) };
+        rule(self.certificate.is_some() || !self.keys.is_empty(), "it has no key or certificate")?;
+        rule(self.keys.len() <= SECRET_KEYS_MAX, "it may have two keys; remove the old one first")?;
+        rule(self.valid_keys().count() == self.keys.len(), "a key has 64 hexadecimal digits")?;
+        rule(self.role < Role::Node || self.keys.is_empty(), "a node needs a certificate, no key")?;
+        let is_dns = |name: &String| {
+            !name.is_empty()
+                && name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.*".contains(it))
+        };
+        rule(self.certificate.iter().all(is_dns), "a certificate is known by a DNS name in it")?;
+        let is_time = self.expires.iter().all(|end| end.parse::<Timestamp>().is_ok());
+        rule(is_time, "write `expires` like \"2030-01-31T00:00:00Z\"")?;
+        rule(
+            self.restriction().is_none() || matches!(self.role, Role::Reader | Role::Producer),
+            "only readers and producers can be limited to symbols or tables",
+        )?;
+        let may_send = self.role >= Role::Producer;
+        rule(self.unix_users.is_empty() || may_send, "only producers can have Unix users")?;
+        let are_tables = self.tables.iter().flatten().all(|table| *table < TABLES_MAX);
+        rule(are_tables, &format!("a table is a number below {TABLES_MAX}"))?;
+        let words = self.symbols.as_deref().unwrap_or_default();
+        let too_many = format!("it may list {IDENTITY_SYMBOLS_MAX} symbols; use prefixes");
+        rule(words.len() <= IDENTITY_SYMBOLS_MAX, &too_many)?;
+        words.iter().try_for_each(|word| {
+            Symbols::check(word).map_err(|why| format!("{word:?}: {why}"))?;
+            let is_plain = !word.strip_suffix('*').unwrap_or(word).contains(['*', '?']);
+            rule(is_plain, &format!("{word:?} is neither a name nor a prefix such as ES*"))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(lines: &str) -> String {
+        format!("format = 1\n[identities.ann]\n{lines}\nkeys = [\"{}\"]\n", "ab".repeat(32))
+    }
+
+    #[test]
+    fn half_a_file_grants_no_more_than_the_whole() {
+        let lines = "role = 'reader'\nsymbols = ['ES*']\nexpires = 2030-01-01";
+        let whole = AccessFile::parse(&text(lines)).unwrap();
+        let printed = whole.print().unwrap();
+        for part in (0..printed.len()).filter_map(|end| AccessFile::parse(&printed[..end]).ok()) {
+            assert!(part.identities.is_empty() || part == whole, "{part:?}");
+        }
+    }
+
+    #[test]
+    fn mistakes_are_named_without_a_key() {
+        let cases = [
+            (text("role = 'reader'\nsymbol = ['ES']"), "line 4: unknown field `symbol`"),
+            (text("role = 'operator'\ntables = [1]"), "only readers and producers"),
+            (text("role = 'reader'\nsymbols = ['E*S']"), "neither a name nor a prefix"),
+            (text("role = 'reader'\nexpires = 'soon'"), "write `expires`"),
+            (text("role = 'reader'").replace("[\"", "\"").replace("\"]", "\""), "line 4"),
+            (text("role = 'reader'").replace("ann", "node"), "the cluster secret"),
+            (String::new(), "format"),
+        ];
+        for (text, words) in cases {
+            let error = AccessFile::parse(&text).unwrap_err();
+            assert!(error.contains(words) && !error.contains("abab"), "{error}");
+        }
+    }
+}

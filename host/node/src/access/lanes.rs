@@ -1,0 +1,177 @@
+//! Binds lanes to the login that has opened them, and gives an identity at most half of each kind
+//! of place that a node has.
+
+use super::Caller;
+use crate::symbols;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use zepto_core::limits::{
+    CLIENTS_MAX, DIRECT_CONNECTIONS_MAX, LANES_PER_SHARD_MAX, QUERIES_MAX,
+    SUBSCRIBERS_PER_SHARD_MAX,
+};
+use zepto_core::lock::Lock;
+use zepto_core::{ProducerId, Refusal};
+use zepto_protocol::message::{Query, QueryKind, ReadRequest, Request, Role, SeriesQuery};
+use zepto_shard::{Guard, Rights, Verdicts};
+use zepto_store::reading::Wanted;
+use zepto_transport::AnyTransport;
+use zepto_transport::mailbox::{LaneReceiver, LaneSender, Supervisor};
+
+/// What an identity holds.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Use {
+    Connection,
+    DirectQueries,
+    /// A lane to this shard.
+    Producer(u16),
+    /// A lane from it.
+    Subscriber(u16),
+}
+
+/// The free places of an identity.
+pub(super) struct Shares {
+    held: Mutex<BTreeMap<Use, Arc<Semaphore>>>,
+    newest: Semaphore,
+    /// A node runs one long read on each core, in the order of their arrival.
+    reads: Semaphore,
+}
+
+impl Default for Shares {
+    fn default() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let [newest, reads] =
+            [QUERIES_MAX, QUERIES_MAX.min(8 * cores)].map(|all| Semaphore::new(all / 2));
+        Self { held: Mutex::default(), newest, reads }
+    }
+}
+
+impl Shares {
+    /// Lets a query or a step of a scan wait behind those of its own identity, so that the queues
+    /// of the node stay short for all others.
+    pub async fn turn(&self, request: &Request) -> Option<SemaphorePermit<'_>> {
+        use SeriesQuery::{Last, Since, UnconfirmedLast};
+        let is_short = match request {
+            Request::Query(Query { ask, .. }) => {
+                matches!(
+                    ask,
+                    QueryKind::Series { of: Last(_) | UnconfirmedLast(_) | Since { .. }, .. }
+                )
+            }
+            Request::Read(ReadRequest::Step(step))
+            | Request::ReadAt(_, ReadRequest::Step(step)) => step.question.wanted == Wanted::Last,
+            _ => return None,
+        };
+        let queue = if is_short { &self.newest } else { &self.reads };
+        queue.acquire().await.ok()
+    }
+}
+
+/// A place of a caller. Its lane ends with the login.
+pub(crate) struct Place {
+    pub caller: Caller,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Supervisor for Place {
+    fn has_ended(&self) -> bool {
+        self.caller.login.ended.initialized()
+    }
+}
+
+impl Caller {
+    /// Takes one of the places of its identity. Nodes have no limit of their own.
+    pub fn take(&self, wanted: Use) -> Result<Place, (Refusal, String)> {
+        let (all, what) = match wanted {
+            _ if self.role() == Role::Node => {
+                return Ok(Place { caller: self.clone(), _permit: None });
+            }
+            Use::Connection => (CLIENTS_MAX, "connections to this node"),
+            Use::DirectQueries => (DIRECT_CONNECTIONS_MAX, "connections for direct queries"),
+            Use::Producer(_) => (LANES_PER_SHARD_MAX, "producers at a shard"),
+            Use::Subscriber(_) => (SUBSCRIBERS_PER_SHARD_MAX, "subscribers at a shard"),
+        };
+        let new = || Arc::new(Semaphore::new(all / 2));
+        let free = Arc::clone(self.login.shares.held.locked().entry(wanted).or_insert_with(new));
+        let permit = free.try_acquire_owned().map_err(|_| {
+            let right = format!("room for more than {} {what}; close some", all / 2);
+            (Refusal::LimitReached, self.deny("connect", &right).1)
+        })?;
+        Ok(Place { caller: self.clone(), _permit: Some(permit) })
+    }
+
+    /// Whether two callers are the same identity.
+    pub fn is(&self, other: &Self) -> bool {
+        self.identity().name == other.identity().name
+    }
+
+    /// What the shard needs for a lane that has opened; `None` if that must close.
+    fn bind(&self, lane: Use) -> Option<(Box<Place>, Option<Guard>)> {
+        let place = self.take(lane).ok().filter(|place| !place.has_ended())?;
+        let guard = (self.role() < Role::Operator).then(|| Guard {
+            rights: Box::new(LaneRights { caller: self.clone(), denial: None }),
+            verdicts: self
+                .restriction()
+                .map(|_| self.login.verdicts.get_or_init(Verdicts::default).clone()),
+        });
+        Some((Box::new(place), guard))
+    }
+}
+
+/// A lane to a shard as its caller may have it.
+pub(crate) fn guard_receiver(
+    (caller, shard): (Option<&Caller>, u16),
+    lane: LaneReceiver<AnyTransport>,
+) -> Option<(LaneReceiver<AnyTransport>, Option<Guard>)> {
+    let Some(caller) = caller else { return Some((lane, None)) };
+    let (place, guard) = caller.bind(Use::Producer(shard))?;
+    if caller.role() < Role::Node {
+        caller.note_once("produces");
+    }
+    Some((lane.supervised_by(place), guard))
+}
+
+/// The same for a lane from a shard.
+pub(crate) fn guard_sender(
+    (caller, shard): (Option<&Caller>, u16),
+    lane: LaneSender<AnyTransport>,
+) -> Option<(LaneSender<AnyTransport>, Option<Guard>)> {
+    let Some(caller) = caller else { return Some((lane, None)) };
+    caller.bind(Use::Subscriber(shard)).map(|(place, guard)| (lane.supervised_by(place), guard))
+}
+
+/// Whether an identity has half of so many places for lanes that have not connected yet.
+pub(crate) fn is_crowding<'a>(
+    caller: Option<&Caller>,
+    waiting: impl Iterator<Item = &'a Option<Caller>>,
+    places: usize,
+) -> bool {
+    caller.is_some_and(|own| {
+        own.role() < Role::Node && waiting.flatten().filter(|it| own.is(it)).count() >= places / 2
+    })
+}
+
+struct LaneRights {
+    caller: Caller,
+    /// A lane gets one line in the audit log.
+    denial: Option<Refusal>,
+}
+
+impl Rights for LaneRights {
+    fn has_series(&self, table: u16, symbol: u32) -> Option<bool> {
+        symbols::is_within(
+            self.caller.state()?,
+            &self.caller.identity().restriction,
+            (table, symbol),
+        )
+    }
+
+    fn has_producer(&self, producer: ProducerId) -> bool {
+        self.caller.rival(producer).is_none()
+    }
+
+    fn deny(&mut self) -> Refusal {
+        let right = "the right to the symbol, the table or the producer of a tick";
+        *self.denial.get_or_insert_with(|| self.caller.deny("tick", right).0)
+    }
+}

@@ -1,0 +1,135 @@
+//! Finds the identity of a key or a certificate, and ends the logins that have lost theirs.
+
+use super::Access;
+use super::file::{AccessFile, NODE};
+use super::lanes::Shares;
+use jiff::Timestamp;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock};
+use tokio::sync::SetOnce;
+use zepto_core::lock::Lock;
+use zepto_protocol::message::{Restriction, Role};
+use zepto_rpc::secure::{Chain, Key};
+use zepto_rpc::{Authentication, KeyId};
+use zepto_shard::Verdicts;
+
+/// An access file, and the names of its identities by what they prove.
+#[derive(Default)]
+pub(super) struct Directory {
+    pub text: Option<String>,
+    pub file: AccessFile,
+    /// It tells operators whether nodes have the same identities.
+    pub digest: String,
+    keys: BTreeMap<KeyId, (Arc<Key>, String)>,
+    certificates: BTreeMap<String, String>,
+}
+
+impl Directory {
+    pub fn parse(text: String) -> Result<Self, String> {
+        let file = AccessFile::parse(&text)?;
+        let (mut keys, mut certificates) = (BTreeMap::new(), BTreeMap::new());
+        for (name, entry) in &file.identities {
+            keys.extend(entry.valid_keys().map(|key| (key.id(), (Arc::new(key), name.clone()))));
+            certificates
+                .extend(entry.certificate.iter().map(|it| (it.to_lowercase(), name.clone())));
+        }
+        let digest = Key::new(file.print()?.as_bytes()).id().to_string();
+        Ok(Self { text: Some(text), file, digest, keys, certificates })
+    }
+
+    pub fn key(&self, id: KeyId) -> Option<Arc<Key>> {
+        self.keys.get(&id).map(|(key, _)| Arc::clone(key))
+    }
+}
+
+/// What a login is good for. It ends when any of this changes.
+#[derive(PartialEq)]
+pub(super) struct Identity {
+    pub name: String,
+    pub role: Role,
+    pub restriction: Restriction,
+    pub unix_users: Vec<u32>,
+}
+
+/// An identity under one of its keys or certificates.
+pub(super) struct Login {
+    pub identity: Identity,
+    /// Those of all logins of the identity.
+    pub shares: Arc<Shares>,
+    pub verdicts: OnceLock<Verdicts>,
+    pub ended: SetOnce<()>,
+}
+
+pub(super) type Logins = Mutex<BTreeMap<Authentication, Arc<Login>>>;
+
+impl Access {
+    /// The login of a peer, or why it has none.
+    pub(super) fn login(&self, proved: &Authentication) -> Result<Arc<Login>, String> {
+        if let Some(login) = self.logins.locked().get(proved) {
+            return Ok(Arc::clone(login));
+        }
+        let (identity, mut all) = (self.identity(proved)?, self.logins.locked());
+        let other = all.values().find(|other| other.identity.name == identity.name);
+        let shares = other.map(|other| Arc::clone(&other.shares)).unwrap_or_default();
+        let login = Login { identity, shares, verdicts: OnceLock::new(), ended: SetOnce::new() };
+        Ok(Arc::clone(all.entry(proved.clone()).or_insert(Arc::new(login))))
+    }
+
+    /// Ends the logins that would be other ones now; returns whether there were any.
+    pub(super) fn end_logins(&self) -> bool {
+        self.logins.locked().retain(|_, login| Arc::strong_count(login) > 1);
+        let (all, mut has_ended) = (self.logins.locked().clone(), false);
+        for (proved, login) in all {
+            let why = match self.identity(&proved) {
+                Ok(now) if now == login.identity => continue,
+                Ok(_) => "its rights have changed".into(),
+                Err(why) => why,
+            };
+            self.logins.locked().remove(&proved);
+            has_ended |= login.ended.set(()).is_ok();
+            tracing::info!(identity = login.identity.name, why, "closing connections and lanes");
+            self.audit.note("revoked", json!({ "identity": login.identity.name, "why": why }));
+        }
+        has_ended
+    }
+
+    fn identity(&self, proved: &Authentication) -> Result<Identity, String> {
+        let directory = self.directory.load();
+        let name = match proved {
+            Authentication::Nothing => return Err("a key or a certificate is needed".into()),
+            Authentication::Key(id) if self.secret.key(*id).is_some() => {
+                let (restriction, unix_users) = Default::default();
+                return Ok(Identity {
+                    name: NODE.into(),
+                    role: Role::Node,
+                    restriction,
+                    unix_users,
+                });
+            }
+            Authentication::Key(id) => {
+                &directory.keys.get(id).ok_or_else(|| format!("no identity has the key {id}"))?.1
+            }
+            Authentication::Certificate(chain) => self.name_in(chain, &directory)?,
+        };
+        let entry = &directory.file.identities[name];
+        if let Some(end) = entry.expires.as_ref().filter(|_| entry.has_expired(Timestamp::now())) {
+            return Err(format!("the identity {name:?} has expired at {end}; ask for a new one"));
+        }
+        let (restriction, unix_users) = (entry.restriction(), entry.unix_users.clone());
+        Ok(Identity { name: name.clone(), role: entry.role, restriction, unix_users })
+    }
+
+    /// The identity of the first name of a certificate that has one.
+    fn name_in<'a>(&self, chain: &Chain, directory: &'a Directory) -> Result<&'a String, String> {
+        let certificates = self.certificates.as_ref().ok_or("this node has no certificates")?;
+        let names = certificates.names(chain).map_err(|error| error.to_string())?;
+        let found = names.iter().find_map(|name| directory.certificates.get(&name.to_lowercase()));
+        found.ok_or_else(|| {
+            format!(
+                "no identity has the certificate, whose alternative DNS names are {names:?}; add \
+                 one with `zepto-host access add --certificate`"
+            )
+        })
+    }
+}

@@ -1,0 +1,228 @@
+//! Who may do what at this node.
+//!
+//! A peer proves a key or a certificate, and the [`AccessFile`] gives that an identity. The two
+//! make a *login*, which all its connections and lanes hold. Every second the node reads its files
+//! again, and ends the logins that they no longer give. `check` decides about requests and lanes.
+//!
+//! A node without an access file and without a certificate has none of this.
+
+mod audit;
+mod caller;
+mod check;
+mod claims;
+mod file;
+mod hide;
+mod lanes;
+mod logins;
+
+pub(crate) use caller::Caller;
+pub use file::{AccessFile, Entry};
+pub(crate) use lanes::{Place, Use, guard_receiver, guard_sender, is_crowding};
+
+use crate::config::Config;
+use crate::context::Joined;
+use crate::start_error::StartError;
+use arc_swap::ArcSwap;
+use audit::Audit;
+use core::time::Duration;
+use logins::{Directory, Logins};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, sleep_until};
+use zepto_core::lock::Lock;
+use zepto_protocol::message::{Restriction, Role, Whoami};
+use zepto_rpc::secure::{Certificates, Key};
+use zepto_rpc::{ClusterSecret, KeyId};
+use zepto_shard::ShardCommand;
+
+/// Time between two reads of the files, and between two checks of the logins.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// Least time between two reads because of unknown keys.
+const READ_PAUSE: Duration = Duration::from_millis(100);
+
+/// The identities of a node, and what they hold.
+pub(crate) struct Access {
+    secret: ClusterSecret,
+    pub certificates: Option<Certificates>,
+    path: Option<PathBuf>,
+    directory: ArcSwap<Directory>,
+    /// When the last read of the files began. It is locked during one.
+    read_at: tokio::sync::Mutex<Instant>,
+    /// Why a file is not followed, by what it is.
+    problems: Mutex<BTreeMap<&'static str, String>>,
+    logins: Logins,
+    pub audit: Audit,
+    /// Set once the node is a member.
+    pub joined: OnceLock<Joined>,
+}
+
+/// Reads the secret, the certificates and the identities of a node, as far as it has them.
+pub(crate) fn open(
+    config: &Config,
+) -> Result<(Option<ClusterSecret>, Option<Arc<Access>>), StartError> {
+    let Some(path) = &config.secret_file else { return Ok((None, None)) };
+    let mut secret = ClusterSecret::open(path)?;
+    if secret.key_ids().is_empty() {
+        let why = "a node needs the cluster secret there; give its certificate with --tls-cert";
+        return Err(StartError::Access(format!("{}: {why}", path.display())));
+    }
+    let certificates = config.tls_files().map(Certificates::open).transpose()?;
+    if let Some(certificates) = certificates.clone().filter(|_| config.tls.ca.is_some()) {
+        secret = secret.with_tls(certificates, config.tls.mode.unwrap_or_default());
+    }
+    let path = config.access_file.clone();
+    if path.is_none() && certificates.is_none() {
+        return Ok((Some(secret), None));
+    }
+    let mut directory = Directory::default();
+    if let Some(path) = &path {
+        directory = read(path, &directory).map_err(StartError::Access)?.unwrap_or_default();
+        if path.metadata().is_ok_and(|file| file.mode() & 0o007 != 0) {
+            tracing::warn!(path = %path.display(), "all users can read the access file; chmod 600");
+        }
+    }
+    let access = Access {
+        secret: secret.clone(),
+        certificates,
+        path,
+        directory: ArcSwap::from_pointee(directory),
+        read_at: Instant::now().into(),
+        problems: Mutex::default(),
+        logins: Logins::default(),
+        audit: Audit::new(config),
+        joined: OnceLock::new(),
+    };
+    Ok((Some(secret), Some(Arc::new(access))))
+}
+
+/// The identities of a file, unless they are the known ones.
+fn read(path: &Path, known: &Directory) -> Result<Option<Directory>, String> {
+    let text = AccessFile::read(path).map_err(|error| error.to_string());
+    let changed = |text| (known.text.as_ref() != Some(&text)).then(|| Directory::parse(text));
+    text.and_then(|text| changed(text).transpose())
+        .map_err(|why| format!("cannot use the access file {}: {why}", path.display()))
+}
+
+/// What every client is at a node that checks no roles.
+pub(crate) fn unchecked() -> Whoami {
+    let (restriction, problems) = (Restriction::default(), Vec::new());
+    Whoami {
+        name: file::NODE.into(),
+        role: Role::Node,
+        restriction,
+        expires: None,
+        digest: None,
+        problems,
+    }
+}
+
+impl Access {
+    /// Follows the files, ends logins, and writes the audit log. Never returns.
+    pub async fn run(self: Arc<Self>) {
+        self.note_changes(&Directory::default(), &self.directory.load());
+        let reading = async {
+            loop {
+                sleep(CHECK_EVERY).await;
+                self.reload().await;
+            }
+        };
+        // A disk that hangs keeps no key from expiring.
+        let checking = async {
+            let mut is_due = false;
+            loop {
+                sleep(CHECK_EVERY).await;
+                let this = Arc::clone(&self);
+                is_due |= spawn_blocking(move || this.end_logins()).await.unwrap_or(true);
+                let shards =
+                    self.joined.get().filter(|_| is_due).into_iter().flat_map(|it| &it.shards);
+                is_due = shards.filter(|port| !port.send(ShardCommand::RouseLanes)).count() > 0;
+            }
+        };
+        tokio::join!(reading, checking, self.audit.run());
+    }
+
+    /// The key with an id. For an unknown one it reads the file, so a new key works at once.
+    pub async fn key(self: &Arc<Self>, id: KeyId) -> Option<Arc<Key>> {
+        let find = || self.secret.key(id).or_else(|| self.directory.load().key(id));
+        if find().is_none() {
+            self.reload().await;
+        }
+        find()
+    }
+
+    /// Why the node does not follow its files, or cannot write its audit log.
+    pub fn problems(&self) -> Vec<String> {
+        self.problems.locked().values().cloned().chain(self.audit.problem()).collect()
+    }
+
+    /// Whether any identity lists a Unix user.
+    pub fn lists_user(&self, user: u32) -> bool {
+        self.directory.load().file.identities.values().any(|it| it.unix_users.contains(&user))
+    }
+
+    /// Notes a peer that has no identity.
+    pub fn note_stranger(&self, address: SocketAddr, why: &str) {
+        let line = json!({ "identity": null, "address": address, "request": "login", "why": why });
+        self.audit.note_limited("", "denied", line);
+    }
+
+    async fn reload(self: &Arc<Self>) {
+        let (asked, this) = (Instant::now(), Arc::clone(self));
+        let mut read_at = self.read_at.lock().await;
+        if *read_at <= asked {
+            sleep_until(*read_at + READ_PAUSE).await;
+            *read_at = Instant::now();
+            if let Err(error) = spawn_blocking(move || this.read_files()).await {
+                tracing::error!(%error, "the access file was not read");
+            }
+        }
+    }
+
+    fn read_files(&self) {
+        let known = self.directory.load_full();
+        if let Some(path) = &self.path
+            && let Some(Some(new)) = self.unless_failed("identities", read(path, &known))
+        {
+            self.note_changes(&known, &new);
+            self.directory.store(Arc::new(new));
+        }
+        if let Some(certificates) = &self.certificates
+            && self.unless_failed("certificates", certificates.reload()) == Some(true)
+        {
+            tracing::info!("the certificates have changed");
+            self.audit.note("certificates", json!({}));
+        }
+    }
+
+    /// Reports the error of a file, once.
+    fn unless_failed<T>(&self, what: &'static str, read: Result<T, impl ToString>) -> Option<T> {
+        let Err(why) = &read else {
+            self.problems.locked().remove(what);
+            return read.ok();
+        };
+        let why = format!("{}; the earlier {what} stay in use", why.to_string());
+        if self.problems.locked().insert(what, why.clone()).as_ref() != Some(&why) {
+            tracing::error!("{why}");
+            self.audit.note("bad_file", json!({ "why": why }));
+        }
+        None
+    }
+
+    fn note_changes(&self, old: &Directory, Directory { file, digest, .. }: &Directory) {
+        let (old, new) = (&old.file.identities, &file.identities);
+        let added = Vec::from_iter(new.keys().filter(|name| !old.contains_key(*name)));
+        let (changed, removed): (Vec<_>, Vec<_>) = old
+            .keys()
+            .filter(|it| new.get(*it) != old.get(*it))
+            .partition(|it| new.contains_key(*it));
+        tracing::info!(identities = new.len(), digest, "the access file is read");
+        let line =
+            json!({ "digest": digest, "added": added, "changed": changed, "removed": removed });
+        self.audit.note("identities", line);
+    }
+}

@@ -1,0 +1,70 @@
+//! Tells recorded heartbeats from those of a member whose clock is wrong.
+//!
+//! A node that has not seen a signed heartbeat cannot know it by its number. Its time is old,
+//! though. Such heartbeats count only while their sender also answers pings.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use tokio::runtime::Handle;
+use zepto_core::env::Env;
+use zepto_core::lock::Lock;
+use zepto_core::time::Nanos;
+use zepto_core::topology::Member;
+use zepto_core::{Incarnation, NodeId};
+use zepto_protocol::ask;
+use zepto_protocol::message::{Request, Response};
+use zepto_rpc::Peers;
+
+/// A heartbeat whose time is nearer to this node's clock needs no ping.
+const TIMELY_WITHIN: Duration = Duration::from_secs(5);
+/// How long other heartbeats count without an answer.
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+const PING_EVERY: Duration = Duration::from_secs(1);
+
+pub struct Recordings {
+    peers: Peers,
+    env: Arc<dyn Env>,
+    runtime: Handle,
+    untimely: BTreeMap<NodeId, Untimely>,
+}
+
+/// A member whose last heartbeat was not timely.
+struct Untimely {
+    incarnation: Incarnation,
+    asked: Option<Nanos>,
+    /// When that began, or when it was last asked with success.
+    trusted: Arc<Mutex<Nanos>>,
+}
+
+impl Recordings {
+    pub fn new(peers: Peers, env: Arc<dyn Env>) -> Self {
+        Self { peers, env, runtime: Handle::current(), untimely: BTreeMap::new() }
+    }
+
+    /// Whether a heartbeat with this time shows that a member is alive.
+    pub fn is_live(&mut self, member: &Member, sent_ns: u64) -> bool {
+        let (now, incarnation) = (self.env.now(), member.incarnation);
+        let earlier = self.untimely.remove(&member.id).filter(|it| it.incarnation == incarnation);
+        if Duration::from_nanos(self.env.wall_ns().abs_diff(sent_ns)) < TIMELY_WITHIN {
+            return true;
+        }
+        let new = || Untimely { incarnation, asked: None, trusted: Arc::new(now.into()) };
+        let one = self.untimely.entry(member.id).or_insert(earlier.unwrap_or_else(new));
+        if one.asked.is_none_or(|asked| now.since(asked) >= PING_EVERY) {
+            one.asked = Some(now);
+            let (peers, address) = (self.peers.clone(), member.address.clone());
+            let trusted = Arc::clone(&one.trusted);
+            self.runtime.spawn(async move {
+                let answer = ask(&peers, &address, &Request::Ping, ANSWER_WITHIN).await;
+                if let Ok(Response::Pong { incarnation: own, .. }) = answer
+                    && own == incarnation
+                {
+                    let mut trusted = trusted.locked();
+                    *trusted = now.max(*trusted);
+                }
+            });
+        }
+        now.since(*one.trusted.locked()) < ANSWER_WITHIN
+    }
+}

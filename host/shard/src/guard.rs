@@ -1,0 +1,91 @@
+//! What the client at the other end of a lane may send or get.
+//!
+//! Ticks carry ids, and rights are about names. The node knows both, so a shard asks it once about
+//! each series, and remembers the verdict.
+
+use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::Arc;
+use zepto_core::slot::{self, Slot};
+use zepto_core::{ProducerId, Refusal};
+
+/// Series whose verdicts are remembered.
+const PLACES: usize = 1 << 16;
+/// The bit of a series that is denied.
+const DENIED: u64 = 1 << 63;
+
+/// The rights of a client. The calls run on the thread of a shard, and only read memory.
+pub trait Rights: Send {
+    /// Whether it has a series; `None` until this node knows the name of the symbol.
+    fn has_series(&self, table: u16, symbol: u32) -> Option<bool>;
+
+    /// Whether it may send under an id.
+    fn has_producer(&self, producer: ProducerId) -> bool;
+
+    /// Takes note of a tick that is refused; returns the reason that the client understands.
+    fn deny(&mut self) -> Refusal;
+}
+
+/// The verdicts about series, which all lanes with the same rights share.
+#[derive(Clone)]
+pub struct Verdicts(Arc<[AtomicU64; PLACES]>);
+
+impl Default for Verdicts {
+    fn default() -> Self {
+        let all: Arc<[_]> = (0..PLACES).map(|_| AtomicU64::new(u64::MAX)).collect();
+        Self(all.try_into().unwrap_or_else(|_| unreachable!("it has that length")))
+    }
+}
+
+impl Verdicts {
+    /// The place of a series, and what is there if the series is allowed.
+    #[inline(always)]
+    fn place(&self, (table, symbol): (u16, u32)) -> (&AtomicU64, u64) {
+        (&self.0[symbol as usize % PLACES], u64::from(table) << 32 | u64::from(symbol))
+    }
+}
+
+/// Checks the ticks of one lane.
+pub struct Guard {
+    /// Those of its client.
+    pub rights: Box<dyn Rights>,
+    /// `None` if the client has all series.
+    pub verdicts: Option<Verdicts>,
+}
+
+impl Guard {
+    /// As [`Rights::has_series`].
+    pub(super) fn has_series(&self, series: (u16, u32)) -> Option<bool> {
+        let Some(verdicts) = &self.verdicts else { return Some(true) };
+        let (place, allowed) = verdicts.place(series);
+        let known = place.load(Relaxed);
+        if known & !DENIED == allowed {
+            return Some(known == allowed);
+        }
+        let has = self.rights.has_series(series.0, series.1)?;
+        place.store(if has { allowed } else { allowed | DENIED }, Relaxed);
+        Some(has)
+    }
+
+    /// How many of the first slots of a producer may be taken, or why the first one is refused.
+    #[inline(never)]
+    pub(super) fn admit(&mut self, slots: &[Slot]) -> Result<usize, Refusal> {
+        let Some(verdicts) = &self.verdicts else { return Ok(slots.len()) };
+        let differences = slots.iter().fold(0, |all, slot| {
+            let (place, allowed) = verdicts.place(slot::series_of(slot));
+            all | place.load(Relaxed) ^ allowed
+        });
+        if differences == 0 {
+            return Ok(slots.len());
+        }
+        for (at, tick) in slots.iter().enumerate().filter(|(_, it)| !slot::is_control(it)) {
+            match self.has_series(slot::series_of(tick)) {
+                Some(true) => {}
+                _ if at > 0 => return Ok(at),
+                Some(false) => return Err(self.rights.deny()),
+                // The producer sends it again.
+                None => return Err(Refusal::UnknownSymbol),
+            }
+        }
+        Ok(slots.len())
+    }
+}

@@ -1,0 +1,62 @@
+//! The certificate authority of a firm.
+
+use super::{edit, give_files, key, put};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
+use zepto_tests::harness::Site;
+
+pub struct Authority {
+    pub pem: String,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+impl Authority {
+    pub fn new(name: &str) -> Self {
+        let (mut params, key) = (CertificateParams::default(), KeyPair::generate().expect("a key"));
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, name);
+        let pem = params.self_signed(&key).expect("a certificate").pem();
+        Self { pem, issuer: Issuer::new(params, key) }
+    }
+
+    /// A certificate that ends when a year begins, and its key.
+    pub fn issue(&self, names: &[&str], year: i32) -> String {
+        let names = Vec::from_iter(names.iter().map(|name| (*name).to_owned()));
+        let mut params = CertificateParams::new(names).expect("valid names");
+        params.not_after = date_time_ymd(year, 1, 1);
+        let key = KeyPair::generate().expect("a key");
+        params.signed_by(&key, &self.issuer).expect("a certificate").pem() + &key.serialize_pem()
+    }
+
+    /// Writes the certificate of the nodes.
+    pub fn issue_to_nodes(&self, site: &Site, year: i32) {
+        put(&site.path().join("nodes.pem"), &self.issue(&["nodes.test", host(site)], year));
+    }
+
+    /// Writes the secret file of a client.
+    pub fn issue_to(&self, site: &Site, name: &str, year: i32, trusted: &str) {
+        put(&key(site, name), &(self.issue(&[&format!("{name}.test")], year) + trusted));
+    }
+
+    /// Lets the nodes of a protected cluster use TLS.
+    pub fn equip(&self, site: &mut Site, mode: &str) {
+        put(&site.path().join("ca.pem"), &self.pem);
+        self.issue_to_nodes(site, 2200);
+        edit(site, "add nodes --role node --certificate nodes.test").code(0);
+        give_files(
+            site,
+            &[("tls-cert", "nodes.pem"), ("tls-key", "nodes.pem"), ("tls-ca", "ca.pem")],
+        );
+        site.nodes.iter_mut().for_each(|node| node.more.insert(0, format!("--tls-mode={mode}")));
+    }
+
+    /// Adds an identity with a certificate.
+    pub fn add(&self, site: &Site, name: &str, rights: &str) {
+        edit(site, &format!("add {name} --certificate {name}.test --role {rights}")).code(0);
+        self.issue_to(site, name, 2100, &self.pem);
+    }
+}
+
+/// The IP address of the nodes.
+pub fn host(site: &Site) -> &str {
+    site.nodes[0].address.split(':').next().expect("a host")
+}

@@ -1,0 +1,127 @@
+//! TLS for requests, lanes and the admin server, also with other programs as clients.
+
+use super::certificates::{Authority, host};
+use super::{Firm, add, edit, key, put};
+use std::fs;
+use std::process::Command;
+use zepto_tests::harness::faults::Fault;
+use zepto_tests::harness::{Ended, Process, SOON, eventually, system};
+
+#[test]
+fn wrong_certificates_are_refused_with_their_reason() {
+    let (own, foreign) = (Authority::new("own"), Authority::new("foreign"));
+    let mut firm = Firm::with(1, |site| {
+        site.add_disks();
+        own.equip(site, "accept");
+        own.add(site, "ann", "reader");
+    });
+    assert_eq!(firm.run("ann", "whoami --json").code(0).json()["name"], "ann");
+    let (runtime, open) = firm.connect("ann");
+    let both = own.pem.clone() + &foreign.pem;
+    for (text, code, words) in [
+        (own.issue(&["ann.test"], 2020) + &own.pem, 2, "expired"),
+        (own.issue(&["ann.test"], 2100), 2, "lacks the certificate of an authority"),
+        (own.issue(&["bob.test"], 2100) + &own.pem, 1, "no identity has the certificate"),
+        (own.issue(&["*.test"], 2100) + &own.pem, 1, "no identity has the certificate"),
+        (foreign.issue(&["ann.test"], 2100) + &both, 1, "UnknownCA"),
+        (foreign.issue(&["ann.test"], 2100) + &foreign.pem, 1, "not from a trusted authority"),
+    ] {
+        put(&key(&firm.0, "other"), &text);
+        firm.run("other", "whoami").code(code).reports(&[words]);
+    }
+    firm.0.nodes[0].disk().faults.set(Fault::ClockAhead, 100 * 365 * 86_400);
+    eventually("the connection ends", SOON, || runtime.block_on(open.whoami()).err());
+    firm.run("ann", "whoami").code(1).reports(&["CertificateExpired"]);
+    put(&firm.0.path().join("nodes.pem"), &own.issue(&["elsewhere.test"], 2200));
+    firm.wait_logged("the earlier certificates stay in use", 1);
+    firm.0.end([0], rustix::process::Signal::KILL);
+    firm.0.start([0]);
+    firm.0.wait_calm();
+    firm.run("ann", "whoami").code(1).reports(&["not valid for name"]);
+}
+
+#[test]
+fn certificates_and_their_authority_change_under_load() {
+    let (old, new) = (Authority::new("old"), Authority::new("new"));
+    let mut firm = Firm::with(3, |site| {
+        site.is_apart = system::can_run_apart();
+        old.equip(site, "require");
+        edit(site, "remove root").code(0);
+        old.add(site, "root", "admin");
+        old.add(site, "gate", "producer --symbols LOAD*");
+    });
+    firm.run("node", "whoami").code(1).reports(&["requires TLS"]);
+    firm.under_load("gate", |firm| {
+        let [nodes, trusted] = ["nodes.pem", "ca.pem"].map(|name| firm.0.path().join(name));
+        let good = fs::read_to_string(&nodes).unwrap();
+        let bad = [
+            (good[..good.len() / 3].to_owned(), "a damaged one"),
+            (old.issue(&["nodes.test"], 2020), "expired"),
+            (new.issue(&["nodes.test"], 2200), "not from a trusted authority"),
+            (new.pem.clone() + &good, "not that of the first certificate"),
+            (old.issue(&["nodes.test"], 2200), "not valid for name"),
+        ];
+        for (text, words) in bad {
+            put(&nodes, &text);
+            firm.wait_logged(words, 1);
+            firm.run("root", "whoami").code(0).reports(&["the earlier certificates stay in use"]);
+        }
+        let both = old.pem.clone() + &new.pem;
+        put(&nodes, &good);
+        put(&trusted, &both);
+        firm.wait_logged("the certificates have changed", 1);
+        ["root", "gate"].iter().for_each(|name| new.issue_to(&firm.0, name, 2100, &both));
+        new.issue_to_nodes(&firm.0, 2200);
+        firm.wait_logged("the certificates have changed", 2);
+        put(&trusted, &new.pem);
+        firm.wait_logged("closing connections and lanes", 2);
+        firm.0.wait_calm();
+    });
+    firm.write("large.csv", &["ES", "NQ"], 100_000);
+    firm.run("root", "feed large.csv").code(0);
+    assert_eq!(firm.run("root", "replay ES NQ --csv").code(0).stdout.lines().count(), 200_001);
+}
+
+#[test]
+fn curl_and_openssl_need_a_login_and_tls_1_3() {
+    let own = Authority::new("own");
+    let firm = Firm::with(1, |site| {
+        own.equip(site, "accept");
+        own.add(site, "grafana", "monitor");
+        add(site, "prometheus", "monitor");
+        add(site, "ann", "reader --table 1");
+        let admin = format!("--admin={}:23999", host(site));
+        site.nodes[0].more.push(admin);
+    });
+    let outside = |program, line: String| -> Ended {
+        let mut command = Command::new(program);
+        command.args(line.split_whitespace()).current_dir(firm.0.path());
+        let mut process = Process::spawn(command);
+        process.close_stdin();
+        process.wait(SOON)
+    };
+    let admin = format!("{}:23999", host(&firm.0));
+    let text = |name| fs::read_to_string(key(&firm.0, name)).unwrap();
+    for (page, login, status) in [
+        ("readyz", String::new(), "200"),
+        ("healthz", String::new(), "200"),
+        ("metrics", String::new(), "401"),
+        ("other", String::new(), "401"),
+        ("status", "-u prometheus:wrong".into(), "401"),
+        ("status", format!("-u prometheus:{}", text("prometheus")), "200"),
+        ("metrics", format!("--oauth2-bearer {}", text("prometheus")), "200"),
+        ("metrics", format!("--oauth2-bearer {}", text("ann")), "403"),
+        ("metrics", "--cert ./grafana.key".into(), "200"),
+        ("readyz", "--tls-max 1.2".into(), "000"),
+    ] {
+        let flags = "-s --noproxy * --cacert ca.pem -o /dev/null -w %{http_code}";
+        let ended = outside("curl", format!("{flags} {login} https://{admin}/{page}"));
+        assert_eq!(ended.stdout, status, "{page} {login}");
+    }
+    for at in [&admin, &firm.0.nodes[0].address] {
+        let line = format!("s_client -brief -verify_return_error -CAfile ca.pem -connect {at}");
+        outside("openssl", format!("{line} -cert grafana.key"))
+            .reports(&["TLSv1.3", "Verification: OK"]);
+        outside("openssl", format!("{line} -tls1_2")).code(1);
+    }
+}
