@@ -47,7 +47,8 @@ start unshare --mount sh -c 'mount --bind boot /proc/sys/kernel/random/boot_id &
 table=0
 for _ in 1 2 3 4 5 6 7 8 9; do
     for key in noise tls; do
-        feed $key $((++table)) | grep -oP '"ticks_per_s":\K[0-9]+' >>$key.rates
+        table=$((table + 1))
+        feed $key $table | grep -oP '"ticks_per_s":\K[0-9]+' >>$key.rates
     done
 done
 stop
