@@ -153,6 +153,10 @@ fn files_of_one_command_do_not_replace_each_other() {
 fn interrupted_replace_keeps_the_old_ticks_and_can_be_repeated() {
     let mut site = journaled(1, "");
     load(&site, DAY_1, &[]);
+    // A feed syncs the journal before its first row, where it must not hang. So this one syncs the
+    // record of settled ticks, which follows them within a second.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    assert_eq!(load(&site, DAY_1, SKIP), "stored_before 2");
     let corrected = rows(&site, "corrected", "1,A,trade,20 2,A,trade,21");
     interrupt(&mut site, &corrected, REPLACE, 4);
     site.feed(&corrected).wait(LONG).code(1).reports(&["interrupted", "--overlap replace"]);

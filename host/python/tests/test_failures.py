@@ -150,10 +150,10 @@ def test_retention_becomes_warnings(cluster):
 
 def test_reader_with_a_certificate_neither_writes_nor_deletes(cluster, tmp_path):
     def issue(name, *more):
-        command = "openssl req -x509 -newkey ed25519 -nodes -keyout - -subj".split()
-        made = subprocess.run([*command, f"/CN={name}", *more], check=True, capture_output=True)
+        command = ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", "-"]
+        made = subprocess.check_output([*command, "-subj", f"/CN={name}", *more])
         (file := tmp_path / name).touch(0o600)
-        file.write_bytes(made.stdout)
+        file.write_bytes(made)
         return file
 
     ca = issue("ca")

@@ -77,8 +77,8 @@ macro_rules! targets {
 
 targets! {
     fn arbitrary_chunk_decodes_or_fails() = "chunk";
-    fn arbitrary_config_parses_or_fails() = "config";
     fn arbitrary_access_file_parses_or_fails() = "access";
+    fn arbitrary_config_parses_or_fails() = "config";
     fn arbitrary_credentials_stay_in_their_profile() = "credentials";
     fn arbitrary_csv_lines_are_counted() = "csv";
     fn arbitrary_dbn_records_are_counted() = "dbn";

@@ -130,6 +130,14 @@ fn bytes_of_history_are_stable() {
 }
 
 #[test]
+fn claims_are_read_back() {
+    let claim = Command::Claim { id: zepto_core::ProducerId(7), identity: "feed".into() };
+    let claimed = after(topology(), [Command::Upgrade { version: Version::ROLES }, claim]);
+    assert_ne!(claimed.claims, topology().claims);
+    assert_eq!(decode(&encode(&claimed).unwrap()).unwrap().claims, claimed.claims);
+}
+
+#[test]
 fn bytes_of_holes_are_stable() {
     let (node, incarnation, partition) = (NodeId(1), Incarnation(3), PartitionId(1));
     let copy = OfferedCopy { partition, base_epoch: Epoch(7), end: 9, settled: 2 };
