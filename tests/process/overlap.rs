@@ -5,10 +5,11 @@ use rustix::process::Signal;
 use serde_json::Value;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use zepto_tests::harness::data::{self, HEADER, START_NS};
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{LONG, Process, Site};
+use zepto_tests::harness::{LONG, Process, Site, pause};
 
 const SKIP: &[&str] = &["--overlap", "skip"];
 const REPLACE: &[&str] = &["--overlap", "replace"];
@@ -155,7 +156,7 @@ fn interrupted_replace_keeps_the_old_ticks_and_can_be_repeated() {
     load(&site, DAY_1, &[]);
     // A feed syncs the journal before its first row, where it must not hang. So this one syncs the
     // record of settled ticks, which follows them within a second.
-    std::thread::sleep(std::time::Duration::from_secs(2));
+    pause(Duration::from_secs(2));
     assert_eq!(load(&site, DAY_1, SKIP), "stored_before 2");
     let corrected = rows(&site, "corrected", "1,A,trade,20 2,A,trade,21");
     interrupt(&mut site, &corrected, REPLACE, 4);
