@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures a lane between two machines beside ucx_perftest. Run it on both, with the address of the
-# first one. It uses the ports PORT (13337) to PORT + 3, and UCX's variables; see docs/ucx.md.
+# first one. It uses the ports PORT (13337) to PORT + 3, and UCX's variables; see docs/reference/ucx.md.
 #   benches/rdma.sh serve ADDRESS
 #   benches/rdma.sh measure ADDRESS
 set -euo pipefail

@@ -88,6 +88,7 @@ shows "$(dpkg-deb --field "$package" Version)" dpkg-parsechangelog -l "$doc"/cha
 shows 'Apache Software Foundation' zgrep -m 1 'Apache Software Foundation' "$doc/notices.gz"
 shows zp_plan_begin grep -m 1 zp_plan_begin "$root/usr/include/zepto_plugin.h"
 shows '# Writing plugins' head -n 1 "$doc/docs/writing-plugins.md"
+shows '# Configuration' head -n 1 "$doc/docs/reference/configuration.md"
 for setting in After=.*remote-fs RequiresMountsFor=.*/snapshots StartLimitIntervalSec=0 \
     RestartPreventExitStatus=2 LimitMEMLOCK=infinity; do
     shows = grep "^$setting" "$root/usr/lib/systemd/system/zepto-host.service"

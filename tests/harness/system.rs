@@ -79,7 +79,7 @@ pub fn is_over_ucx() -> bool {
 }
 
 /// Whether a line of a node's log is an error. What UCX says about shared memory without TCP is
-/// expected, see docs/ucx.md.
+/// expected, see docs/reference/ucx.md.
 pub fn is_error(line: &str) -> bool {
     let lacks_tcp = || std::env::var_os("UCX_TLS").is_some_and(|transports| transports == "shm");
     line.contains("ERROR") && !(line.contains("no peer failure handler") && lacks_tcp())

@@ -1,4 +1,4 @@
-//! `docs/configuration.md` has the keys, defaults, flags and variables of the program.
+//! `docs/reference/configuration.md` has the keys, defaults, flags and variables of the program.
 //!
 //! The program itself lists its keys, in the error about an unknown one. No node is started.
 
@@ -22,7 +22,7 @@ struct Row {
 
 fn page() -> String {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    fs::read_to_string(top.join("docs/configuration.md")).expect("the page")
+    fs::read_to_string(top.join("docs/reference/configuration.md")).expect("the page")
 }
 
 /// The rows of all tables of keys. A heading in backticks names the table of the rows below it.

@@ -3,7 +3,7 @@
 //! Each block of shell commands runs in bash beside a cluster of three nodes with journals, whose
 //! addresses replace those of the page. A command that would start a node only prints its
 //! configuration. Other programs (compilers, package managers, Kubernetes) are stand-ins that do
-//! nothing.
+//! nothing. `demo`, which may never end, only parses its flags.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -44,6 +44,7 @@ const STAND_INS: &[&str] = &[
 const ZEPTO_HOST: &str = r#"#!/bin/sh
 case "$1" in
     --*) set -- "$@" --print-config ;;
+    demo) set -- "$@" --help ;;
 esac
 output=$("$PROGRAM" "$@" 2>&1)
 code=$?
@@ -56,12 +57,18 @@ fn top() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// README comes first, because the other pages use the file that it creates.
+/// The guide to feeds comes first, because other pages use its file and its tick.
 fn pages() -> Vec<PathBuf> {
-    let entries = fs::read_dir(top().join("docs")).expect("the pages");
-    let mut pages: Vec<PathBuf> = entries.map(|entry| entry.expect("a page").path()).collect();
+    let mut pages = vec![top().join("README.md")];
+    for folder in ["docs", "docs/reference", "docs/dev"] {
+        let entries = fs::read_dir(top().join(folder)).expect("the pages");
+        pages.extend(entries.map(|entry| entry.expect("a page").path()));
+    }
+    pages.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
+    // It starts its own nodes; `host/python/tests/test_manual.py` runs it.
+    pages.retain(|page| !page.ends_with("getting-started.md"));
     pages.sort();
-    pages.insert(0, top().join("README.md"));
+    pages.sort_by_key(|page| !page.ends_with("docs/feeds.md"));
     pages
 }
 

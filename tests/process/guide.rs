@@ -1,6 +1,6 @@
-//! Compiles the C and C++ of `docs/c-and-cpp.md` and of README, and runs it against real nodes.
+//! Compiles the C and C++ of the guide and its reference, and runs it against real nodes.
 //!
-//! The blocks of one page and language are the body of one `main`. Its output must be that of the
+//! The blocks of one language are the body of one `main`. Its output must be that of the
 //! `// prints:` comments, and the ticks that it stores must be complete. No program gets another
 //! address than those of this test's nodes.
 
@@ -14,8 +14,8 @@ use zepto_tests::harness::{Host, LONG, Process};
 
 /// The year 2000. An earlier time was not set, or is not in nanoseconds.
 const EARLIEST_NS: u64 = 946_684_800_000_000_000;
-/// README leaves these out.
-const README_INCLUDES: &str = "#include <zepto.hpp>\n#include <chrono>\n#include <iostream>\n";
+/// The reference continues the program of the guide.
+const PAGES: [&str; 2] = ["docs/c-and-cpp.md", "docs/reference/c-and-cpp.md"];
 
 /// The blocks of a page in one language, one after another.
 fn blocks(page: &str, language: &str) -> String {
@@ -80,15 +80,11 @@ fn documented_programs_work() {
     let nodes = [("127.0.0.1:9000", &open), ("10.0.0.1:9000", &secured)];
 
     for language in ["cpp", "c"] {
-        let code = blocks("docs/c-and-cpp.md", language);
+        let code = PAGES.map(|page| blocks(page, language)).concat();
         let comments = code.lines().filter_map(|line| line.split_once("// prints: "));
         let expected: Vec<&str> = comments.map(|(_, text)| text).collect();
         let printed = output(directory, &format!("guide.{language}"), &code, &nodes);
         assert_eq!(printed.lines().collect::<Vec<_>>(), expected);
-    }
-    let readme = blocks("README.md", "cpp");
-    if !readme.is_empty() {
-        output(directory, "readme.cpp", &format!("{README_INCLUDES}{readme}"), &nodes);
     }
 
     let ticks = ticks(&open);

@@ -3,7 +3,7 @@
 //! [subscriber] has got it. Apart from that one, it uses only commands, signals and files.
 //!
 //! A seed fixes the steps, but not the timing of the nodes: a failure may need several runs.
-//! `docs/testing.md` has the environment variables that choose seeds and operations.
+//! `docs/dev/testing.md` has the environment variables that choose seeds and operations.
 
 mod account;
 mod corrections;

@@ -5,6 +5,7 @@
 
 mod layers;
 mod manifests;
+mod manual;
 mod promises;
 mod text;
 mod tree;

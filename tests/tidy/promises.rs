@@ -4,7 +4,10 @@ use crate::none;
 use crate::tree::{File, files, top};
 
 /// The texts that name tests.
-const PROMISES: &[&str] = &["docs/testing.md", "docs/metrics.md"];
+const PROMISES: &[&str] =
+    &["docs/dev/testing.md", "docs/dev/guarantees.md", "docs/reference/metrics.md"];
+/// Below this heading, promises stand beside their tests, and not in the guide.
+const DETAILS: &str = "## Detailed promises\n";
 /// A word in backticks with so many underscores is the name of a test.
 const SENTENCE: usize = 2;
 
@@ -75,14 +78,17 @@ fn promises(text: &str) -> Vec<(&str, String)> {
 
 /// Promises for which `testing` names no test, and its items that belong to no promise.
 fn untested(guarantees: &str, testing: &str) -> Vec<String> {
-    let (promised, tested) = (promises(guarantees), promises(testing));
+    let (_, details) = testing.split_once(DETAILS).expect("the heading of the details");
+    let promised = [promises(guarantees), promises(details)].concat();
+    let tested = promises(testing);
     let has_tests = |title: &str| {
         let item = tested.iter().find(|item| item.0 == title);
         let tests = item.and_then(|item| item.1.split_once("* Tests:"));
         tests.is_some_and(|(_, list)| quoted(list).any(|(_, word)| is_test(word) || is_place(word)))
     };
     let bare = promised.iter().filter(|(title, _)| !has_tests(title));
-    let bare = bare.map(|(title, _)| format!("docs/testing.md: name the tests of {title:?}"));
+    let bare =
+        bare.map(|(title, _)| format!("docs/dev/guarantees.md: name the tests of {title:?}"));
     let stale = tested.iter().filter(|(title, _)| promised.iter().all(|item| item.0 != *title));
     let stale = stale.map(|(title, _)| format!("docs/guarantees.md: no promise {title:?}"));
     bare.chain(stale).collect()
@@ -93,17 +99,19 @@ fn every_promise_has_tests() {
     let files = files();
     let guarantees = text_of(&files, "docs/guarantees.md");
     assert!(promises(guarantees).len() > 10, "promises are items with a bold title");
-    none(&untested(guarantees, text_of(&files, "docs/testing.md")));
+    none(&untested(guarantees, text_of(&files, "docs/dev/guarantees.md")));
 }
 
 #[test]
 fn a_promise_without_tests_is_a_violation() {
     let guarantees = "1. **A.** a\n* **B.** b\n* **C.** c\n";
     let testing = "* **A.** How.\n  * Tests: the\n    `a_is_kept`\n\
-        * **B.** By `host/b`.\n  * Tests: none\n* **E.** How.\n  * Tests: `e_is_kept`\n";
+        * **B.** By `host/b`.\n  * Tests: none\n* **E.** How.\n  * Tests: `e_is_kept`\n\
+        ## Detailed promises\n* **F.** f\n* **G.** g\n  * Tests: `g_is_kept`\n";
     let expected = [
-        "docs/testing.md: name the tests of \"B.\"",
-        "docs/testing.md: name the tests of \"C.\"",
+        "docs/dev/guarantees.md: name the tests of \"B.\"",
+        "docs/dev/guarantees.md: name the tests of \"C.\"",
+        "docs/dev/guarantees.md: name the tests of \"F.\"",
         "docs/guarantees.md: no promise \"E.\"",
     ];
     assert_eq!(untested(guarantees, testing), expected);
@@ -165,13 +173,13 @@ fn metrics(text: &str) -> impl Iterator<Item = &str> {
 fn dashboard_and_alerts_use_documented_metrics() {
     let files = files();
     let text = |path: &str| text_of(&files, path);
-    let documented: Vec<&str> = metrics(text("docs/metrics.md")).collect();
+    let documented: Vec<&str> = metrics(text("docs/reference/metrics.md")).collect();
     for path in ["packaging/monitoring/alerts.yml", "packaging/monitoring/grafana.json"] {
         let used: Vec<&str> = metrics(text(path)).collect();
         assert!(!used.is_empty(), "{path} shows nothing");
         let unknown = |name: &&&str| !documented.contains(&name.trim_end_matches("_bucket"));
         let unknown: Vec<_> = used.iter().filter(unknown).collect();
-        assert!(unknown.is_empty(), "{path}: docs/metrics.md does not have {unknown:?}");
+        assert!(unknown.is_empty(), "{path}: docs/reference/metrics.md does not have {unknown:?}");
     }
 }
 

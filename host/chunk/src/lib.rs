@@ -1,4 +1,4 @@
-//! Ticks in compressed columns, as files and fills have them. `docs/journal-format.md` has the
+//! Ticks in compressed columns, as files and fills have them. `docs/dev/journal-format.md` has the
 //! bytes.
 //!
 //! An [`Encoder`] cuts ticks of a store into chunks. A [`Chunk`] decodes one, and its outline

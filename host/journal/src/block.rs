@@ -1,4 +1,4 @@
-//! The blocks of a log. `docs/journal-format.md` has their bytes.
+//! The blocks of a log. `docs/dev/journal-format.md` has their bytes.
 //!
 //! A file has blocks from the position in its name on. Checksums are seeded with stream and
 //! position, so what is left of an earlier use of the file never passes.

@@ -2,8 +2,8 @@
 //!
 //! Each request makes a new page from the same numbers as the status. Every family is there from
 //! the start, also without samples. Structs of counters describe their own numbers; this file adds
-//! the numbers that have labels or are computed. `docs/metrics.md` lists all of them, and a test
-//! compares both.
+//! the numbers that have labels or are computed. `docs/reference/metrics.md` lists all of them,
+//! and a test compares both.
 
 pub(crate) mod format;
 mod history;

@@ -154,7 +154,7 @@ fn families(page: &str) -> BTreeMap<String, Family> {
     families
 }
 
-/// The families as rows of the table in `docs/metrics.md`.
+/// The families as rows of the table in `docs/reference/metrics.md`.
 fn table(families: &BTreeMap<String, Family>) -> String {
     let row = |(name, family): (&String, &Family)| {
         let labels: Vec<String> = family.labels.iter().map(|label| format!("`{label}`")).collect();
@@ -188,14 +188,14 @@ async fn metrics_page_matches_its_documentation() {
     for (name, family) in families(&get(admin(&first), "/metrics").await.1) {
         seen.get_mut(&name).expect("every node has every family").labels.extend(family.labels);
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/metrics.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
     let text = std::fs::read_to_string(&path).expect("the documentation");
     let start = text.find("| `").expect("the table");
     let rows = table(&seen);
     if std::env::var_os("ZEPTO_METRICS").is_some_and(|value| value == "write") {
         std::fs::write(&path, text[..start].to_owned() + &rows).expect("written");
     } else {
-        let hint = "ZEPTO_METRICS=write with this test updates docs/metrics.md";
+        let hint = "ZEPTO_METRICS=write with this test updates docs/reference/metrics.md";
         assert_eq!(text[start..], rows, "{hint}");
     }
     second.stop().await;
@@ -319,10 +319,10 @@ async fn invalid_requests_are_refused() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = node("a", &dir, Vec::new()).await;
     let address = admin(&node);
-    let (code, text) = get(address, "/").await;
+    let (code, text) = get(address, "/other").await;
     assert_eq!(
         (code, text.as_str()),
-        (404, "the pages are /metrics, /healthz, /readyz, /status\n")
+        (404, "the pages are /, /metrics, /healthz, /readyz, /status\n")
     );
     let cases = [
         ("POST /metrics HTTP/1.1\r\nHost: z\r\nContent-Length: 3\r\n\r\nabc".to_owned(), 405),
