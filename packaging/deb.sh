@@ -75,7 +75,7 @@ END
     cat <<END
 Depends: adduser, ${libraries#shlibs:Depends=}
 Suggests: ca-certificates, libucx0 (>= 1.12)
-Description: partitioned, replicated, in-memory tick store with a journal
+Description: partitioned, replicated tick store with a journal
  Several nodes form one cluster, which stores the ticks of trading and other time-series systems.
  This package has the program zepto-host, which runs a node and manages a cluster, a systemd service
  for a node, and libzepto with its headers for programs in C and C++.

@@ -99,7 +99,7 @@ impl Net {
         let listen = format!("{}:9000", address(number));
         let mut arguments = vec!["run", "--node-id", name, "--data-dir", &data_dir];
         arguments.extend(["--listen", &listen, "--insecure-bind", "--profile", "fast"]);
-        arguments.extend(["--announce", "--exit-with-stdin"]);
+        arguments.extend(["--announce", "--exit-with-stdin", "--admin=0.0.0.0:9900"]);
         if let Some(seed) = seed {
             arguments.extend(["--seed", seed]);
         }
@@ -288,6 +288,28 @@ fn queries_are_exact_across_machines() {
     // A client also gets the answer from a node on another machine.
     let arguments = ["query", "summary", "--at", world.at("b"), "--json"];
     assert_eq!(world.net.run("c", &arguments, SOON).code(0).json(), expected);
+}
+
+#[test]
+fn open_admin_port_shows_the_cluster_and_no_ticks() {
+    let Some(net) = Net::new(false) else { return };
+    let directory = tempfile::tempdir().expect("a directory");
+    let _node = net.node("a", &directory, None);
+    for (from, at) in [("b", address(0)), ("a", "127.0.0.1".into())] {
+        let get = |route: &str| {
+            let mut curl = Command::new("ip");
+            curl.args(["netns", "exec", &net.namespace(from), "curl", "-s", "--noproxy", "*"]);
+            curl.args(["-H", "Host: localhost", &format!("{at}:9900/page/{route}?symbol=ES")]);
+            Process::spawn(curl).wait(SOON).code(0)
+        };
+        assert_eq!(get("cluster").json()["node"], "a");
+        for route in ["symbols", "ticks", "bars", "book"] {
+            assert!(
+                get(route).stdout.contains("need the login of a reader"),
+                "{route} from {from}"
+            );
+        }
+    }
 }
 
 /// Only the majority acknowledges ticks meanwhile.

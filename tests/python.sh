@@ -34,7 +34,8 @@ if [ "${ZEPTO_WHEEL:-}" = maturin ]; then
     CARGO_PROFILE_DEV_DEBUG=0 packaging/wheel.sh --profile dev --to "$work"
     wheel=("$work"/*-abi3-manylinux*.whl)
 else
-    PYO3_NO_PYTHON=1 cargo build -q --profile ci --workspace --lib --bins --test process --locked
+    [ -n "${ZEPTO_IS_BUILT:-}" ] ||
+        PYO3_NO_PYTHON=1 cargo build -q --profile ci --workspace --lib --bins --test process --locked
     mkdir "$work/files"
     cp -r host/python/zepto_client "$work/files"
     strip -o "$work/files/zepto_client/_native.abi3.so" "$target/ci/libzepto_python.so"

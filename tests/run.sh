@@ -11,7 +11,7 @@
 # and iptables for the tests with network namespaces. As root on a machine with apt, it installs
 # missing packages; elsewhere it lists them in one line. Where micromamba is, it installs
 # cargo-nextest, cargo-deny, SeaweedFS, Prometheus and Go. Python needs version 3.11 or later
-# with venv.
+# with venv. The web page needs Chromium, and Node.js 20 or later.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source tests/steps.sh
@@ -84,7 +84,7 @@ dependencies() {
 check_format() { step format cargo fmt --all --check; }
 
 lint() {
-    step lint cargo clippy --profile ci --workspace --all-targets --locked --keep-going -- -D warnings
+    step lint nice cargo clippy --profile ci --workspace --all-targets --locked --keep-going -- -D warnings
 }
 
 # Builds the programs and native plugins that tests run, with all tests or some: build [TARGETS...]
@@ -105,7 +105,7 @@ unoptimised() {
 run_quick() {
     check_format
     step tidy cargo test -p zepto-tidy --locked -q
-    [ ${#broken[@]} -eq 0 ] || return 0
+    [ ! -e "$work/broken" ] || return 0
     lint
     build --test simulation --test process
     export ZEPTO_SIM_SCHEDULES=10 ZEPTO_SEEDS=10 ZEPTO_SIM_NODE_HOURS=100
@@ -120,9 +120,14 @@ run_all() {
     step dependencies dependencies
     step packages packaging/test.sh
     if are_plugins_unchanged; then skips+=(--skip "$plugin_test"); else compare_plugins; fi
-    lint
     step test tests --tests -- "${skips[@]}"
-    step python tests/python.sh
+    # The next steps leave a core idle. They must not call cargo build, which would wait for this.
+    lint >"$work/lint" &
+    ZEPTO_IS_BUILT=1 step python tests/python.sh
+    provide "chromium=chromium" "npm=npm"
+    step web tests/web.sh
+    wait $!
+    cat "$work/lint"
     step examples cargo test --profile ci --workspace --doc --locked
 }
 

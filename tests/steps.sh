@@ -10,7 +10,6 @@ chmod 755 "$work"
 mkdir -m 1777 "$work/tmp"
 export TMPDIR=$work/tmp
 : >"$work/all"
-broken=()
 
 # Installs the packages whose commands or files are missing: provide COMMAND=PACKAGES...
 provide() {
@@ -45,8 +44,9 @@ borrow() {
 
 # Sets `spent` to the processor seconds of all children that have ended.
 count_processor() {
-    times >"$work/times"
-    spent=$(LC_ALL=C awk -F'[ms ]+' 'NR == 2 { printf "%d", 60 * ($1 + $3) + $2 + $4 }' "$work/times")
+    local file=$work/times-$BASHPID
+    times >"$file"
+    spent=$(LC_ALL=C awk -F'[ms ]+' 'NR == 2 { printf "%d", 60 * ($1 + $3) + $2 + $4 }' "$file")
 }
 
 # Runs a step and shows its output. A failure does not end the script: step NAME COMMAND...
@@ -56,14 +56,14 @@ step() {
     echo "== $name: $*"
     count_processor
     before=$spent
-    if ! "$@" 2>&1 | tee "$work/step"; then
+    if ! "$@" 2>&1 | tee "$work/step-$name"; then
         result=FAILED
-        broken+=("$name")
+        printf ' %s' "$name" >>"$work/broken"
         # A step that fails without a failed test counts as one failure.
-        grep -qE '^test result: FAILED' "$work/step" ||
-            echo 'test result: FAILED. 0 passed; 1 failed;' >>"$work/step"
+        grep -qE '^test result: FAILED' "$work/step-$name" ||
+            echo 'test result: FAILED. 0 passed; 1 failed;' >>"$work/step-$name"
     fi
-    cat "$work/step" >>"$work/all"
+    flock "$work/all" cat "$work/step-$name" >>"$work/all"
     count_processor
     echo "== $name: $result in $((SECONDS - begun)) s, $((spent - before)) s of the processor" |
         tee -a "$work/steps"
@@ -113,9 +113,9 @@ sum_up() {
     count_processor
     echo "== in all: $SECONDS s, $spent s of the processor"
     failures "$work/all"
-    [ ${#broken[@]} -eq 0 ] || echo "failed steps: ${broken[*]}"
+    [ ! -e "$work/broken" ] || echo "failed steps:$(cat "$work/broken")"
     awk '/^test result:/ { passed += $4; failed += $6 }
          /^([0-9]+ failed, )?[0-9]+ passed.* in [0-9.]+s/ { passed += $2 == "failed," ? $3 : $1 }
          END { printf "%d passed, %d failed\n", passed, failed }' "$work/all"
-    [ ${#broken[@]} -eq 0 ]
+    [ ! -e "$work/broken" ]
 }

@@ -106,7 +106,8 @@ fn run(disk: &SimDisk, rng: &mut Rng) -> Histories {
 
 fn check(node: &mut Node, histories: &Histories, is_power_cut: bool, when: &str) {
     assert_eq!(node.journal.damage(), [""; 0], "{when}");
-    let is_whole = node.journal.lives().iter().all(|life| life.condition == Condition::Whole);
+    let is_whole =
+        node.journal.incarnations().iter().all(|record| record.condition == Condition::Whole);
     assert!(is_whole || is_power_cut, "{when}");
     for (&partition, history) in histories {
         let first = if is_power_cut { history.synced } else { history.written };

@@ -58,7 +58,7 @@ fn file(disk: &SimDisk, ending: &str) -> String {
 #[track_caller]
 fn assert_whole(mut next: Node, node: &mut Node, when: &str) {
     assert_eq!(next.journal.damage(), [""; 0], "{when}");
-    assert_eq!(next.journal.lives()[0].condition, Condition::Whole, "{when}");
+    assert_eq!(next.journal.incarnations()[0].condition, Condition::Whole, "{when}");
     assert_eq!(next.holdings(), node.holdings(), "{when}");
 }
 
@@ -193,7 +193,7 @@ fn kill_while_lost_files_are_written_again_is_never_silent() {
             disk.plan(None);
             disk.reopen();
             let next = start(&disk, 2).unwrap();
-            let first = next.journal.lives()[0];
+            let first = next.journal.incarnations()[0];
             if !was_killed || first.incarnation.0 == 1 && first.condition != Condition::Damaged {
                 assert_whole(next, &mut node, &format!("call {calls}"));
             }
@@ -225,7 +225,7 @@ fn files_that_were_moved_away_from_a_running_node_are_not_whole() {
     (0..2).for_each(|_| add_ticks(&mut node));
     disk.remove(&file(&disk, ".blocks")).unwrap();
     names.iter().for_each(|name| disk.rename(&format!("away-{name}"), name).unwrap());
-    assert_eq!(start(&disk, 2).unwrap().journal.lives()[0].condition, Condition::Damaged);
+    assert_eq!(start(&disk, 2).unwrap().journal.incarnations()[0].condition, Condition::Damaged);
 }
 
 /// Also if the first start that sees it is killed.
@@ -245,7 +245,7 @@ fn copied_or_remounted_journal_is_whole_only_after_a_stop() {
             disk.plan(None);
             disk.reopen();
             let mut next = start(&disk, 3).unwrap();
-            assert_eq!(next.journal.lives()[0].condition, condition, "call {calls}");
+            assert_eq!(next.journal.incarnations()[0].condition, condition, "call {calls}");
             assert_eq!(next.holdings(), node.holdings());
             if has_started {
                 break;
@@ -319,7 +319,7 @@ fn backup_that_is_copied_over_a_journal_destroys_no_later_file() {
         let mixed = Backup::from_iter(disk.backup().into_iter().chain(old));
         disk.put_back(mixed.clone());
         let next = start(&disk, 3).unwrap();
-        assert_eq!(next.journal.lives()[0].condition, Condition::Damaged);
+        assert_eq!(next.journal.incarnations()[0].condition, Condition::Damaged);
         let now = disk.backup();
         for (name, bytes) in mixed.iter().filter(|(name, _)| name.contains('.')) {
             assert_eq!(now.get(&format!("damaged-{name}")), Some(bytes), "{name}");

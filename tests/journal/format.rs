@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use zepto_core::time::Nanos;
-use zepto_core::topology::journals::{Condition, Life};
+use zepto_core::topology::journals::{Condition, IncarnationRecord};
 use zepto_core::{Epoch, Incarnation, PartitionId, Tick};
 use zepto_journal::{CopyState, Disk, Folder, Format, Record};
 use zepto_store::ReadError;
@@ -75,8 +75,8 @@ fn journal_of_format_1_is_replayed_to_the_same_ticks() {
         }
         let mut node = Node::start(Arc::new(Folder::new(copy.path())), (2, 1), shards).unwrap();
         assert_eq!(node.journal.damage(), [""; 0]);
-        let life = Life { incarnation: Incarnation(1), condition: Condition::Whole };
-        assert_eq!(node.journal.lives()[0], life);
+        let record = IncarnationRecord { incarnation: Incarnation(1), condition: Condition::Whole };
+        assert_eq!(node.journal.incarnations()[0], record);
         let holdings: Vec<_> = partitions().map(|partition| node.holding(partition)).collect();
         assert_eq!(holdings, Vec::from_iter(partitions().map(|one| written.holding(one))));
         let sizes = holdings.iter().map(|holding| (holding.last, holding.ticks.len()));

@@ -43,9 +43,9 @@ fn flipped_bit_costs_one_chunk_at_most_and_is_never_forgotten() {
     let costs = (0..bytes.len()).map(|place| {
         let (disk, mut node) = running();
         flip(&disk, &name, place);
-        let costs = [2, 3, 4].map(|life| {
-            let shards = 1 << (place >> (life - 2) & 1);
-            let mut next = Node::start(Arc::new(disk.clone()), (life, 0), shards).unwrap();
+        let costs = [2, 3, 4].map(|incarnation| {
+            let shards = 1 << (place >> (incarnation - 2) & 1);
+            let mut next = Node::start(Arc::new(disk.clone()), (incarnation, 0), shards).unwrap();
             next.work();
             missing(&mut next, &node.holdings())
         });

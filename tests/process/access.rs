@@ -2,6 +2,7 @@
 
 mod audit;
 pub mod certificates;
+pub mod page;
 mod revocation;
 mod table;
 mod tls;
@@ -19,6 +20,7 @@ use zepto_client::message::{ReadAnswer, ReadRequest, Request, Response};
 use zepto_client::{
     Client, ClientError, ClientOptions, ClusterSecret, ProducerOptions, Refusal, Tick, ask_once,
 };
+use zepto_core::topology::deletions::UNCOUNTED;
 use zepto_core::topology::writers::{Scope, WriterStep};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{Part, Question, Step, Wanted};
@@ -245,7 +247,11 @@ fn restricted_reader_learns_nothing_of_other_symbols() {
     assert_eq!(own(firm.run("ann", "status --json")), 0);
     let denial = |symbol| firm.run("ann", &format!("query last {symbol}")).code(1).stderr;
     assert_eq!(denial("HIDDEN2").replace("HIDDEN2", "NEVER"), denial("NEVER"));
-    firm.run("ann", "query last ESH5 --table 1").code(1).reports(&["\"ann\"", "table 1"]);
+    for query in ["last ESH5", "count", "summary"] {
+        firm.run("ann", &format!("query {query} --table 1"))
+            .code(1)
+            .reports(&["\"ann\"", "table 1"]);
+    }
 
     // A program of her own tries ids, at the owners and through another node.
     let (runtime, client) = firm.connect("ann");
@@ -401,4 +407,16 @@ fn producer_of_a_listed_user_gets_shared_memory() {
         drop(pipe);
         feed.wait(SOON).code(0);
     }
+}
+
+#[test]
+fn deletion_counts_no_hidden_ticks() {
+    let firm = Firm::with(1, |site| add(site, "ann", "reader --symbols ES*"));
+    firm.write("a.csv", &["ES1", "ES2", "HIDDEN"], 3);
+    for line in ["feed a.csv", "delete ES1 --yes", "delete ES2 HIDDEN --yes"] {
+        firm.run("root", line).code(0);
+    }
+    let answer = firm.ask("ann", &Request::DeletionsAfter { after: 0, applied: 0 });
+    let Ok(Response::DeletionsAfter(all)) = answer else { panic!("{answer:?}") };
+    assert_eq!(Vec::from_iter(all.iter().map(|(_, it)| it.ticks)), [3, UNCOUNTED]);
 }

@@ -391,8 +391,8 @@ fn replica_that_is_ahead_of_its_next_owner_keeps_its_history() {
     write!(pipe, "{}{rows}", data::HEADER).expect("a pipe");
     site.until("the first ticks", |site| (ticks(site, "1") == 1_000).then_some(()));
     // Node b misses the last ticks of c, which loses its disk.
-    let life = |site: &Site| site.status(1)?["members"][2]["incarnation"].as_u64();
-    let (before, first) = (copied(&site), life(&site));
+    let incarnation = |site: &Site| site.status(1)?["members"][2]["incarnation"].as_u64();
+    let (before, first) = (copied(&site), incarnation(&site));
     site.nodes[1].disk().faults.set(Fault::ShardsHang, 1);
     pause(Duration::from_millis(300));
     write!(pipe, "{rows}").expect("a pipe");
@@ -400,7 +400,7 @@ fn replica_that_is_ahead_of_its_next_owner_keeps_its_history() {
     site.end([2], Signal::KILL);
     std::fs::remove_dir_all(site.path().join("c/journal")).expect("a folder");
     site.start([2]);
-    site.until("the failover", |site| life(site).filter(|it| Some(*it) > first));
+    site.until("the failover", |site| incarnation(site).filter(|it| Some(*it) > first));
     site.nodes[1].disk().faults.clear();
     drop(pipe);
     feed.wait(LONG).code(0);

@@ -3,10 +3,10 @@
 use crate::journal::{found, journaled, small};
 use crate::threads::threads;
 use core::time::Duration;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use tokio::runtime::Runtime;
 use zepto_client::{Client, ClientOptions, Durability, Kind, ProducerOptions, Tick, TickProducer};
-use zepto_core::limits::LANES_PER_SHARD_MAX;
+use zepto_core::limits::{LANES_PER_SHARD_MAX, PRODUCERS_PER_SHARD_MAX};
 use zepto_core::version::Version;
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::{Host, SOON, eventually, pause, skipped, system};
@@ -206,4 +206,24 @@ fn prefaulted_node_has_its_memory_before_the_ticks() {
     (0..1_000).for_each(|_| send(&mut producer, symbol, 1..=2_000));
     let after = resident_kib(&node, "RssAnon");
     assert!(before > 240 << 10 && after < before + (16 << 10), "{before} and {after} KiB");
+}
+
+#[test]
+fn replica_has_room_for_the_producers_of_all_owners() {
+    const PRODUCERS: u64 = PRODUCERS_PER_SHARD_MAX as u64 + 100;
+    let mut site = found(small(2), "shards = 1\n");
+    let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
+    wait_newest(&runtime, &client);
+    let names = Vec::from_iter((0..32).map(|number| format!("S{number}")));
+    let ids = runtime.block_on(client.intern(&names, SOON)).unwrap();
+    let send_one = |(time, id): (u64, &u32)| {
+        let options = ProducerOptions { lane_slots: 64, ..ProducerOptions::default() };
+        send(&mut client.producer(options), *id, [time]);
+    };
+    (1..=PRODUCERS).zip(ids.iter().cycle()).for_each(send_one);
+    site.end(site.all(), Signal::KILL);
+    site.start(site.all());
+    site.wait_calm();
+    (1..).zip(&ids).for_each(send_one);
+    assert_eq!(site.summary(1).unwrap()["total_ticks"], PRODUCERS + 32);
 }

@@ -302,9 +302,28 @@ fn books_behind_a_deleted_or_replaced_part_warn() {
                 true => drop(desk.run("delete A --from @00:02 --to @00:03 --yes").code(0)),
                 false => desk.feed_text("part.csv", &csv(WIDE, "00:02,9,7,10,1,8,1,11,1"), replace),
             }
-            assert_eq!(desk.rows("query quotes A --to @00:03").len(), 1 + usize::from(!deletes));
+            let before = desk.rows("query quotes A --to @00:02.000000001");
+            assert_eq!(before.len(), 1 + usize::from(!deletes));
             for query in ["book A", "quotes A", "ohlcv A --price mid", "trades A --with-quotes"] {
                 desk.run(&format!("query {query}")).code(0).reports(&["a deleted part"]);
+            }
+        }
+    }
+}
+
+/// The rows that repeat a quote have no ticks.
+#[test]
+fn book_warns_from_the_end_of_a_replaced_part_on() {
+    let whole = csv("bid,ask", "00:01,1,9 00:02,2,8 00:03,2,8 00:04,2,8 00:08,3,8");
+    let desk = Desk::with(&csv("price,size", "00:05,9,1"));
+    desk.feed_text("next.csv", &csv("bid,ask", "10:00,4,7"), "--order forward");
+    for part in ["00:02,5,6 00:03,5,6", "00:03,5,6"] {
+        desk.feed_text("whole.csv", &whole, "--overlap replace");
+        assert_eq!(desk.rows("query book A --to @09:00"), ["bid,1,3,0,", "ask,1,8,0,"]);
+        desk.feed_text("part.csv", &csv("bid,ask", part), "--overlap replace");
+        for query in ["book A", "quotes A", "trades A --with-quotes"] {
+            for to in ["@00:06", "@09:00"] {
+                desk.run(&format!("query {query} --to {to}")).code(0).reports(&["a deleted part"]);
             }
         }
     }

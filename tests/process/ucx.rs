@@ -33,16 +33,10 @@ fn demo(tls: &str, more: &[&str]) -> Value {
 }
 
 #[test]
-fn demo_over_ucx_loses_nothing() {
-    for tls in UCX_TLS {
-        assert_eq!(demo(tls, &["--ticks", "300000"])["acked"], json!(300_000), "over {tls}");
-    }
-}
-
-#[test]
 fn failover_over_ucx_loses_nothing() {
     for tls in UCX_TLS {
-        let report = demo(tls, &["--kill"]);
+        let report = demo(tls, &["--kill", "--ticks", "300000"]);
+        assert_eq!(report["acked"], json!(300_000), "over {tls}");
         assert!(report["failover_ms"].is_number(), "over {tls}: {report}");
     }
 }

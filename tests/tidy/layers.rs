@@ -38,6 +38,7 @@ const ORDER: &[&str] = &[
     "zepto-arrow",
     "zepto-export",
     "zepto-load",
+    "zepto-web",
     "zepto-node",
     "zepto-console",
     "zepto-demo",
@@ -154,8 +155,14 @@ fn an_edge_that_goes_up_or_sideways_or_nowhere_is_a_violation() {
 }
 
 /// The programs and libraries that only parse, call the client and format.
-const FRONT_ENDS: [&str; 5] =
-    ["host/cli/src/", "host/capi/src/", "host/console/src/", "host/demo/src/", "host/python/src/"];
+const FRONT_ENDS: [&str; 6] = [
+    "host/cli/src/",
+    "host/capi/src/",
+    "host/console/src/",
+    "host/demo/src/",
+    "host/python/src/",
+    "host/web/src/",
+];
 /// What a file has that builds messages, or takes them apart.
 const MESSAGES: [&str; 7] = [
     "Request::",

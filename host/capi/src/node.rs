@@ -8,7 +8,7 @@ use crate::sigpipe;
 use crate::status::*;
 use crate::text::{zepto_str, zepto_text};
 use ::zepto_node::config::Config;
-use ::zepto_node::plugins::preset::{self, Place};
+use ::zepto_node::plugins::preset::{self, Environment};
 use ::zepto_node::{CoreSet, Node, StartError};
 use core::time::Duration;
 use std::panic::resume_unwind;
@@ -122,7 +122,7 @@ fn open(toml: &str, polled: bool) -> Result<zepto_node, Failure> {
     }
     (config.embedded, config.polled) = (true, polled);
     let var = |name: &str| std::env::var(name).ok();
-    preset::apply(&mut config, &Place::of_process(&var)).map_err(Failure::invalid)?;
+    preset::apply(&mut config, &Environment::of_process(&var)).map_err(Failure::invalid)?;
     config.check().map_err(Failure::invalid)?;
     let others = config.cores.as_ref().map(CoreSet::beside).transpose();
     let runtime = runtime_on(others.map_err(Failure::invalid)?)?;

@@ -12,7 +12,7 @@ use zepto_core::size::Size;
 use zepto_host::command::Command as Tool;
 use zepto_host::plugin::PluginFlags;
 use zepto_node::config::{Config, CoreList, ProfileName, TlsMode};
-use zepto_node::plugins::preset::{self, Place};
+use zepto_node::plugins::preset::{self, Environment};
 
 /// A cluster host with WebAssembly plugins that keeps market ticks
 #[derive(Debug, Parser)]
@@ -80,7 +80,7 @@ pub struct RunArgs {
     /// Address that other nodes connect to [default: the listen address]
     #[arg(long, value_name = "ADDR")]
     advertise: Option<String>,
-    /// Address of the admin HTTP server (/metrics, /healthz, /readyz, /status), such as
+    /// Address of the web page and of /metrics, /healthz, /readyz and /status, such as
     /// 127.0.0.1:9900, or off [default: off]
     #[arg(long, value_name = "ADDR")]
     admin: Option<String>,
@@ -237,7 +237,7 @@ impl RunArgs {
             config.node_id = rustix::system::uname().nodename().to_string_lossy().into_owned();
         }
         let var = |name: &str| std::env::var(name).ok();
-        let preset = preset::apply(&mut config, &Place::of_process(&var));
+        let preset = preset::apply(&mut config, &Environment::of_process(&var));
         preset.map_err(|error| usage(error.to_string()))?;
         if config.data_dir.as_os_str().is_empty() {
             let name = &config.node_id;

@@ -13,6 +13,20 @@ impl Client {
         answer!(self.ask(Request::Whoami(Role::Monitor)).await?, Response::Whoami(it) => *it)
     }
 
+    /// Denies a table that summaries would leave out. It passes if no node answers soon.
+    #[doc(hidden)]
+    pub async fn check_table(&self, table: u16) -> Result<(), ClientError> {
+        if self.inner.seeds.secret.is_some()
+            && let Ok(Whoami { name, restriction, .. }) =
+                self.within(self.timeout.min(3 * LOG_TRY)).whoami().await
+            && !restriction.has_table(table)
+        {
+            let why = format!("denied: the identity {name:?} lacks the right to table {table}");
+            return Err(ClientError::Denied(why));
+        }
+        Ok(())
+    }
+
     /// Fails early for a job whose later steps a node would deny. It passes if none answers soon.
     #[doc(hidden)]
     pub async fn check_role(&self, needed: Role) -> Result<(), ClientError> {

@@ -32,18 +32,18 @@ const POLLED_AT_ONCE: u64 = 4;
 static ALL: AtomicU64 = AtomicU64::new(0);
 static PUSHED: AtomicU64 = AtomicU64::new(0);
 
-/// Counts its owner.
+/// Adds one to a counter until it is dropped.
 #[derive(Debug)]
-struct Counted(&'static AtomicU64);
+struct CounterGuard(&'static AtomicU64);
 
-impl Counted {
+impl CounterGuard {
     fn among(count: &'static AtomicU64) -> Self {
         count.fetch_add(1, Relaxed);
         Self(count)
     }
 }
 
-impl Drop for Counted {
+impl Drop for CounterGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Relaxed);
     }
@@ -69,7 +69,7 @@ pub struct Subscription {
     polled: Polled,
     runtime: Handle,
     waker: Waker,
-    _counted: Counted,
+    _counted: CounterGuard,
 }
 
 #[derive(Debug)]
@@ -78,7 +78,7 @@ struct Pushed {
     subscriber: Mutex<Subscriber>,
     /// Why no ticks come.
     interruption: Option<String>,
-    _counted: Counted,
+    _counted: CounterGuard,
 }
 
 #[derive(Debug)]
@@ -131,7 +131,7 @@ impl Client {
             None => polled.poll().await.map(|_| Waker::new(None))?,
         };
         let runtime = self.inner.runtime.clone();
-        Ok(Subscription { pushed, polled, runtime, waker, _counted: Counted::among(&ALL) })
+        Ok(Subscription { pushed, polled, runtime, waker, _counted: CounterGuard::among(&ALL) })
     }
 }
 
@@ -191,10 +191,10 @@ impl Subscription {
             _ => {}
         }
         let Some(text) = pushed.interruption.clone() else { return Ok(Vec::new()) };
-        let Some((life, from)) = pushed.subscriber().unsupported_at() else {
+        let Some((base_epoch, from)) = pushed.subscriber().unsupported_at() else {
             return Err(ClientError::Refused { reason: Refusal::Offline, text });
         };
-        (self.pushed, self.polled.base_epoch, self.polled.from) = (None, Some(life), from);
+        (self.pushed, self.polled.base_epoch, self.polled.from) = (None, Some(base_epoch), from);
         Ok(Vec::new())
     }
 }
@@ -225,7 +225,7 @@ impl Pushed {
         let begun = client.subscriber(options).await;
         let subscriber = begun.inspect_err(|error| tracing::debug!(%error, "a subscription polls"));
         let subscriber = Mutex::new(subscriber.ok()?);
-        Some(Self { subscriber, interruption: None, _counted: Counted::among(&PUSHED) })
+        Some(Self { subscriber, interruption: None, _counted: CounterGuard::among(&PUSHED) })
     }
 
     fn subscriber(&mut self) -> &mut Subscriber {
@@ -241,10 +241,12 @@ impl Polled {
         self.pause = RETRY_INTERVAL;
         let query =
             SeriesQuery::Since { life: self.base_epoch, from: self.from, limit: self.limit };
-        let PartialResult::Since { ticks, life, next } = self.selection.ask(query).await? else {
+        let PartialResult::Since { ticks, life: base_epoch, next } =
+            self.selection.ask(query).await?
+        else {
             return Err(mismatch());
         };
-        (self.base_epoch, self.from) = (Some(life), next);
+        (self.base_epoch, self.from) = (Some(base_epoch), next);
         self.pause = if ticks.is_empty() { idle_pause() } else { Duration::ZERO };
         Ok(self.selection.ticks(&ticks))
     }

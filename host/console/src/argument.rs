@@ -11,6 +11,7 @@ use jiff::fmt::temporal::Pieces;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 use zepto_abi::Kind;
+pub use zepto_client::query::show_kind;
 use zepto_core::limits::TABLES_MAX;
 use zepto_store::query::{KIND_NAMES, KindSet};
 
@@ -189,11 +190,6 @@ pub fn parse_kinds(text: &str) -> Result<KindSet, String> {
 /// Which names exist.
 pub fn parse_kind(text: &str) -> Result<u8, String> {
     parse_kinds(text)?.single().ok_or_else(|| "name a single kind".to_owned())
-}
-
-/// A kind's name, or its number.
-pub fn show_kind(kind: u8) -> String {
-    KIND_NAMES.get(usize::from(kind)).map_or_else(|| kind.to_string(), |name| (*name).to_owned())
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use core::time::Duration;
 use std::io::Write as _;
 
 use crate::failure::Failure;
-pub use zepto_core::text::{bytes, count, counted};
+pub use zepto_core::text::{bytes, count, counted, shell_word};
 use zepto_core::topology::MemberState;
 
 /// Decimals of a price times a size.

@@ -11,7 +11,9 @@ use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::history::{HistoryStep, Keep};
 use zepto_core::topology::jobs::{JobId, Obstacle, Plan, PlannedMove, Purpose, Role};
-use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
+use zepto_core::topology::journals::{
+    Condition, IncarnationRecord, JournalStep, Offer, OfferedCopy,
+};
 use zepto_core::topology::restores::{RestoreEnd, RestorePart, RestoreStep};
 use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_core::topology::snapshots::SnapshotStep;
@@ -171,10 +173,11 @@ fn deletion() -> Deletion {
 fn of_journals() -> Vec<(Command, &'static str)> {
     let (node, incarnation) = (NodeId(7), Incarnation(300));
     let conditions = [Condition::Damaged, Condition::Short, Condition::Whole];
-    let lives = conditions.map(|condition| Life { incarnation, condition }).into();
+    let incarnations =
+        conditions.map(|condition| IncarnationRecord { incarnation, condition }).into();
     let (partition, base_epoch) = (PartitionId(3), Epoch(4));
     let copies = vec![OfferedCopy { partition, base_epoch, end: 6, settled: 5 }];
-    let offer = JournalStep::Offer { node, incarnation, offer: Offer { lives, copies } };
+    let offer = JournalStep::Offer { node, incarnation, offer: Offer { incarnations, copies } };
     let create = JournalStep::Create { cluster: 300, bits: 12, copies: 2 };
     let changes = vec![AssignmentChange { partition, epoch: Epoch(9), what: ChangeKind::Release }];
     let holed = vec![HoledCopy { partition, ticks: 2, settled: 5 }];

@@ -46,7 +46,7 @@ struct Waiting {
 }
 
 /// A place in the queue of waiters.
-struct Place<'a, T> {
+struct Registration<'a, T> {
     slot: &'a Slot<T>,
     number: Option<u64>,
 }
@@ -124,7 +124,7 @@ impl<T> Receiver<T> {
     /// # Errors
     /// All senders were dropped.
     pub async fn wait(&mut self) -> Result<(), Closed> {
-        let mut place = Place { slot: &self.slot, number: None };
+        let mut place = Registration { slot: &self.slot, number: None };
         let seen = poll_fn(|context| place.poll(self.seen, context)).await?;
         drop(place);
         self.seen = seen;
@@ -132,7 +132,7 @@ impl<T> Receiver<T> {
     }
 }
 
-impl<T> Place<'_, T> {
+impl<T> Registration<'_, T> {
     fn poll(&mut self, seen: u64, context: &Context<'_>) -> Poll<Result<u64, Closed>> {
         let mut waiting = self.slot.waiting.locked();
         if waiting.version > seen {
@@ -148,7 +148,7 @@ impl<T> Place<'_, T> {
     }
 }
 
-impl<T> Drop for Place<'_, T> {
+impl<T> Drop for Registration<'_, T> {
     fn drop(&mut self) {
         if let Some(number) = self.number {
             self.slot.waiting.locked().wakers.remove(&number);

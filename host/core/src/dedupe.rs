@@ -6,7 +6,7 @@
 //! completes it, if both are less than 2^31 apart.
 
 use crate::defect::Defect;
-use crate::limits::{PARTITION_BITS_MAX, PRODUCERS_PER_SHARD_MAX};
+use crate::limits::{PARTITION_BITS_MAX, PRODUCERS_PER_SHARD_MAX, REMEMBERED_PRODUCERS_MAX};
 use crate::time::Nanos;
 use core::time::Duration;
 use hashbrown::HashMap;
@@ -56,6 +56,8 @@ pub struct Sequences {
     seen: Nanos,
     /// The producer is only known from a journal, so it counts as idle. `seen` gives its order.
     is_replayed: bool,
+    /// It has sent to this shard itself, not only through an owner.
+    is_direct: bool,
     /// Number of lanes in which the producer is bound now.
     lanes: u32,
     /// The producer's current lane: the newest one that introduced it.
@@ -71,11 +73,21 @@ impl Sequences {
             producer,
             seen,
             is_replayed: false,
+            is_direct: false,
             lanes: 0,
             session: 0,
             token: Epoch(0),
             pages: Vec::new(),
         }
+    }
+
+    /// Sorts the one first that was seen longest ago.
+    fn age_order(&self) -> impl Ord + use<> {
+        (self.lanes > 0, !self.is_replayed, self.seen)
+    }
+
+    fn is_idle(&self, now: Nanos) -> bool {
+        self.lanes == 0 && (self.is_replayed || now.since(self.seen) >= Producers::IDLE)
     }
 
     /// The last accepted sequences that are not zero.
@@ -156,7 +168,10 @@ impl Sequences {
 pub struct Producers {
     index: HashMap<u64, u32, foldhash::fast::FixedState>,
     slots: Vec<Option<Sequences>>,
+    /// Those that may send to this shard. From so many on, idle ones make room.
     max: usize,
+    /// All, with those that it knows only as a replica.
+    capacity: usize,
     /// Those that are never forgotten.
     pinned: BTreeSet<ProducerId>,
 }
@@ -178,8 +193,14 @@ impl Producers {
             index: HashMap::with_hasher(hasher),
             slots: Vec::new(),
             max,
+            capacity: max,
             pinned: BTreeSet::new(),
         }
+    }
+
+    /// Makes room for the producers of several owners. Earlier programs refuse their indexes.
+    pub fn widen(&mut self) {
+        self.capacity = REMEMBERED_PRODUCERS_MAX;
     }
 
     /// Sets the producers that are never forgotten, however long they are idle.
@@ -192,6 +213,32 @@ impl Producers {
     /// # Errors
     /// `LimitReached` if producers that are in use take all places.
     pub fn bind(&mut self, producer: ProducerId, now: Nanos) -> Result<u32, Refusal> {
+        let is_own = |one: &&Sequences| one.is_direct && !one.is_idle(now);
+        if self.index_of(producer).is_none()
+            && self.slots.iter().flatten().filter(is_own).count() >= self.max
+        {
+            return Err(Refusal::LimitReached);
+        }
+        // The other half is for owners, which cannot take back the ticks that they have stored.
+        let index = self.bind_within(self.max.max(self.capacity / 2), producer, now)?;
+        self.get_mut(index).into_iter().for_each(|one| one.is_direct = true);
+        Ok(index)
+    }
+
+    /// The same for a producer that an owner has accepted.
+    ///
+    /// # Errors
+    /// As for [`Self::bind`].
+    pub fn bind_replicated(&mut self, producer: ProducerId, now: Nanos) -> Result<u32, Refusal> {
+        self.bind_within(self.capacity, producer, now)
+    }
+
+    fn bind_within(
+        &mut self,
+        room: usize,
+        producer: ProducerId,
+        now: Nanos,
+    ) -> Result<u32, Refusal> {
         if let Some(&index) = self.index.get(&producer.0) {
             if let Some(Some(sequences)) = self.slots.get_mut(index as usize) {
                 (sequences.seen, sequences.is_replayed) = (now, false);
@@ -199,7 +246,7 @@ impl Producers {
             }
             return Ok(index);
         }
-        let index = self.free_place(now).ok_or(Refusal::LimitReached)?;
+        let index = self.free_place(room, now).ok_or(Refusal::LimitReached)?;
         self.index.insert(producer.0, index);
         self.slots[index as usize] = Some(Sequences { lanes: 1, ..Sequences::new(producer, now) });
         Ok(index)
@@ -208,7 +255,7 @@ impl Producers {
     /// Puts a producer from a journal at an index, in place of the one that was there. Returns its
     /// sequences, which are empty; `None` if there is no such index.
     pub fn replay(&mut self, index: u32, producer: ProducerId) -> Option<&mut Sequences> {
-        let place = Some(index as usize).filter(|place| *place < self.max)?;
+        let place = Some(index as usize).filter(|place| *place < REMEMBERED_PRODUCERS_MAX)?;
         if self.slots.len() <= place {
             self.slots.resize_with(place + 1, || None);
         }
@@ -226,7 +273,7 @@ impl Producers {
     pub fn by_age(&self) -> Vec<(u32, &Sequences)> {
         let all = (0..).zip(&self.slots).filter_map(|(index, slot)| Some((index, slot.as_ref()?)));
         let mut all: Vec<_> = all.collect();
-        all.sort_by_key(|(_, one)| (one.lanes > 0, !one.is_replayed, one.seen));
+        all.sort_by_key(|(_, one)| one.age_order());
         all
     }
 
@@ -286,22 +333,24 @@ impl Producers {
         self.index.is_empty()
     }
 
-    fn free_place(&mut self, now: Nanos) -> Option<u32> {
+    fn free_place(&mut self, room: usize, now: Nanos) -> Option<u32> {
         if let Some(index) = self.slots.iter().position(Option::is_none) {
             return Some(index as u32);
         }
-        if self.slots.len() < self.max {
+        if self.slots.len() >= self.max
+            && let Some(idle) = self.longest_idle(now)
+        {
+            return self.index.remove(&idle.0);
+        }
+        (self.slots.len() < room).then(|| {
             self.slots.push(None);
-            return Some(self.slots.len() as u32 - 1);
-        }
-        let (index, oldest) =
-            self.by_age().into_iter().find(|(_, one)| !self.pinned.contains(&one.producer))?;
-        let is_idle = oldest.is_replayed || now.since(oldest.seen) >= Self::IDLE;
-        let index = Some(index as usize).filter(|_| oldest.lanes == 0 && is_idle)?;
-        if let Some(old) = self.slots[index].take() {
-            self.index.remove(&old.producer.0);
-        }
-        Some(index as u32)
+            self.slots.len() as u32 - 1
+        })
+    }
+
+    fn longest_idle(&self, now: Nanos) -> Option<ProducerId> {
+        let may_go = |one: &&Sequences| one.is_idle(now) && !self.pinned.contains(&one.producer);
+        Some(self.slots.iter().flatten().filter(may_go).min_by_key(|one| one.age_order())?.producer)
     }
 }
 
@@ -368,5 +417,20 @@ mod tests {
         assert_eq!(producers.bind(ProducerId(3), Nanos(1)), Err(Refusal::LimitReached));
         assert_eq!(producers.bind(ProducerId(3), day), Ok(idle));
         assert_eq!(producers.bind(ProducerId(1), day), Ok(kept));
+    }
+
+    #[test]
+    fn producers_of_other_owners_take_no_place_of_own_ones() {
+        let mut producers = Producers::new(2);
+        producers.widen();
+        assert!((1..=5).all(|id| producers.bind_replicated(ProducerId(id), Nanos(0)).is_ok()));
+        let own = [6, 7, 8, 1].map(|id| producers.bind(ProducerId(id), Nanos(0)).is_ok());
+        assert_eq!(own, [true, true, false, true]);
+        producers.unbind(3, Nanos(0));
+        assert_eq!(
+            producers.bind_replicated(ProducerId(9), Nanos(0).after(Producers::IDLE)),
+            Ok(3)
+        );
+        assert_eq!(producers.index_of(ProducerId(4)), None);
     }
 }

@@ -40,7 +40,7 @@ pub const FEED_NUMBERS_MAX: usize = 1 << 17;
 /// Restores that the control log remembers, so that no snapshot returns twice.
 pub const RESTORES_KEPT_MAX: usize = 100;
 /// Starts of a node that its journal remembers. A copy that served before them counts as lost.
-pub const LIVES_MAX: usize = 4096;
+pub const JOURNAL_INCARNATIONS_MAX: usize = 4096;
 /// Symbols that one deletion names.
 pub const DELETED_SYMBOLS_MAX: usize = INTERN_BATCH_MAX;
 /// Deletions that the control log remembers.
@@ -149,8 +149,10 @@ pub const SHM_HANDSHAKES_MAX: usize = 16;
 pub const SHARD_COMMANDS_MAX: usize = 1024;
 /// Producers that one lane may carry.
 pub const PRODUCERS_PER_LANE_MAX: u32 = 256;
-/// Producers whose sequences one shard remembers.
+/// Producers that send to one shard, or have done so lately.
 pub const PRODUCERS_PER_SHARD_MAX: usize = 1024;
+/// Producers whose sequences one shard remembers. A replica has those of all its owners.
+pub const REMEMBERED_PRODUCERS_MAX: usize = 8 * PRODUCERS_PER_SHARD_MAX;
 /// Names of producers. Shards never forget these producers.
 pub const PRODUCER_NAMES_MAX: usize = PRODUCERS_PER_SHARD_MAX / 2;
 /// Bytes of such a name.
@@ -505,7 +507,7 @@ const _: () = {
     assert!(APPEND_BYTES_MAX + LOG_ENTRY_BYTES_MAX < LOG_MESSAGE_BYTES_MAX);
     assert!(LOG_MESSAGE_BYTES_MAX < PAYLOAD_BYTES_MAX as usize);
     assert!(FEED_NUMBERS_MAX * 16 + FEED_POSITIONS_MAX * 64 < LOG_ENTRY_BYTES_MAX);
-    assert!((1 << PARTITION_BITS_MAX) * 33 + LIVES_MAX * 11 < LOG_ENTRY_BYTES_MAX);
+    assert!((1 << PARTITION_BITS_MAX) * 33 + JOURNAL_INCARNATIONS_MAX * 11 < LOG_ENTRY_BYTES_MAX);
     assert!(4 * ((1 << PARTITION_BITS_MAX) + DELETED_SYMBOLS_MAX) < DELETION_WORDS_MAX);
     assert!(SNAPSHOT_CHUNK_BYTES < LOG_ENTRY_BYTES_MAX);
     assert!(SYMBOLS_MAX as usize * SYMBOL_NAME_BYTES_MAX <= u32::MAX as usize);

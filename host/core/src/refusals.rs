@@ -65,6 +65,11 @@ impl Refusals {
         }
     }
 
+    /// Adds other counts.
+    pub fn merge(&mut self, other: &Self) {
+        self.0.iter_mut().zip(other.0).for_each(|(count, more)| *count += more);
+    }
+
     /// The count of one reason.
     pub fn of(&self, reason: Refusal) -> u64 {
         self.0.get(place_of(reason.code())).copied().unwrap_or_default()

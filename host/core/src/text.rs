@@ -1,4 +1,4 @@
-//! Numbers in messages for people.
+//! Numbers and names in messages for people.
 
 use bytesize::ByteSize;
 
@@ -27,4 +27,13 @@ pub fn counted(number: u64, noun: &str) -> String {
 /// Bytes in the largest binary unit that leaves at least one: `12.3 MiB`.
 pub fn bytes(number: u64) -> String {
     ByteSize(number).display().iec().to_string()
+}
+
+/// A name as one word of a command that people copy into a shell.
+pub fn shell_word(name: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:,+@".contains(c);
+    match !name.is_empty() && name.chars().all(is_plain) {
+        true => name.into(),
+        false => format!("'{}'", name.replace('\'', r"'\''")),
+    }
 }

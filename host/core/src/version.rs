@@ -66,8 +66,11 @@ impl Version {
     pub const BLANK: Self = Self(23);
     /// Since this version, nodes check roles, and the log keeps to which identity a feed belongs.
     pub const ROLES: Self = Self(24);
+    /// Since this version, nodes tell their recent rates and the grants of their plugins, and
+    /// replicas remember more producers than one owner takes.
+    pub const ACTIVITY: Self = Self(25);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::ROLES;
+    pub const NEWEST: Self = Self::ACTIVITY;
 
     /// The version after this one.
     #[must_use]

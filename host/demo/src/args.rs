@@ -20,6 +20,7 @@ const KILL_NODES_MIN: u16 = 3;
 #[command(after_help = "\
 Examples:
   zepto-host demo
+  zepto-host demo --serve
   zepto-host demo --nodes 5 --ticks 10000000 --symbols 5000 --seed 7
   zepto-host demo --input crypto-2024-08-08.csv.zst --json
   zepto-host demo --kill
@@ -45,6 +46,9 @@ The nodes keep their journals in the temporary directory. With --kill=all, all o
 with SIGKILL after half of the rows, and restart at once. No acknowledged tick is sent again, so the
 checks prove that the journals had them. Of the three times, only refilled_ms is measured.")]
 pub struct DemoArgs {
+    /// Keep the nodes running with live ticks until Ctrl-C, and print the address of their web page
+    #[arg(long, conflicts_with_all = ["ticks", "symbols", "input", "kill"])]
+    pub serve: bool,
     /// Number of nodes
     #[arg(
         long,
@@ -101,7 +105,7 @@ pub struct DemoArgs {
     /// Keep the logs and data directories of the nodes, and print where they are
     #[arg(long)]
     pub keep: bool,
-    /// Print the result as one JSON object on the last line
+    /// Print the result as one JSON object on the last line; with --serve, the nodes
     #[arg(long)]
     pub json: bool,
     /// The cluster secret

@@ -48,6 +48,7 @@ pub(super) struct Cluster {
     transport: Option<String>,
     secret_file: Option<PathBuf>,
     copies: u8,
+    has_pages: bool,
 }
 
 /// Name and address of a node.
@@ -70,6 +71,7 @@ impl Cluster {
             transport: args.transport.clone(),
             secret_file: args.secret.secret_file.clone(),
             copies: args.copies(),
+            has_pages: args.serve,
         })
     }
 
@@ -99,8 +101,14 @@ impl Cluster {
         let name = name_of(others.len());
         let (mut child, log) = self.spawn(&name, ANY_PORT, &others)?;
         let output = child.stdout.take();
-        let node =
-            Node { name: name.clone(), address: String::new(), child, log, is_victim: false };
+        let node = Node {
+            name: name.clone(),
+            address: String::new(),
+            admin: None,
+            child,
+            log,
+            is_victim: false,
+        };
         self.nodes().push(node);
         self.await_serving(&name, output).await
     }
@@ -131,6 +139,17 @@ impl Cluster {
     pub(super) async fn restart(&self, name: &str) -> Result<(), Failure> {
         let output = self.respawn(name, ANY_PORT, self.members())?;
         self.await_serving(name, output).await
+    }
+
+    /// The same at its old address, without waiting: the node may need others that are still down.
+    pub(super) fn restart_in_place(&self, name: &str, address: String) -> Result<(), Failure> {
+        let output = self.respawn(name, &address, self.members())?;
+        self.with(name, |node| {
+            node.address = address;
+            // The node fails if it cannot announce itself.
+            node.child.stdout = output;
+        });
+        Ok(())
     }
 
     /// Restarts all nodes after they have ended, at the addresses that the producer knows. None
@@ -181,7 +200,10 @@ impl Cluster {
         };
         let announcement: Announcement = serde_json::from_str(&line)
             .map_err(|error| Failure::failed(&doing, format!("it announced {line:?}: {error}")))?;
-        self.with(name, |node| node.address = announcement.address);
+        self.with(name, |node| {
+            node.address = announcement.address;
+            node.admin = announcement.admin;
+        });
         Ok(())
     }
 
@@ -215,6 +237,10 @@ impl Cluster {
         // The nodes share this machine, and each would choose shards for all of its cores.
         command.args(["--shards", "1"]);
         command.args(["--journal", "on"]);
+        if self.has_pages {
+            let earlier = self.with(name, |node| node.admin.clone()).flatten();
+            command.args(["--admin", earlier.as_deref().unwrap_or(ANY_PORT)]);
+        }
         if let Some(memory) = &self.memory {
             command.args(["--memory", memory]);
         }

@@ -4,6 +4,7 @@
 //! the answers of every node with its own tally, reads every row back, and stops the nodes. With
 //! `--kill`, one node is lost during the feed and returns, or all of them. Every wait has a
 //! deadline. If a node ends unexpectedly, the demo fails with the name of the node.
+//! With `--serve`, it verifies nothing, and runs until it is interrupted.
 
 #![forbid(unsafe_code)]
 
@@ -13,11 +14,13 @@ mod crash;
 mod display;
 mod form;
 mod kill;
+mod market;
 mod node;
 mod outage;
 mod outcome;
 pub mod report;
 pub mod rows;
+mod serve;
 pub mod tally;
 mod verify;
 
@@ -150,6 +153,9 @@ async fn start_and_verify(
         if let Some((name, address)) = cluster.members().last() {
             display.node(number, &format!("{name} serves at {address}"));
         }
+    }
+    if args.serve {
+        match serve::serve(args, cluster, display).await? {}
     }
     tokio::select! {
         exit = cluster.first_exit() => Err(exit),

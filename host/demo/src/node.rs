@@ -20,9 +20,11 @@ pub(super) struct Node {
     pub(super) name: String,
     /// Empty until it serves.
     pub(super) address: String,
+    /// The address of its web page, if it has one.
+    pub(super) admin: Option<String>,
     pub(super) child: Child,
     pub(super) log: PathBuf,
-    /// The demo has killed or paused this node, so its end is not a failure.
+    /// The node was killed or paused on purpose, so its end is not a failure.
     pub(super) is_victim: bool,
 }
 

@@ -63,8 +63,9 @@ impl Shared {
         found.check_node(&own.node)?;
         found.check_cluster(own.cluster)?;
         // Its ticks were not replayed, as when a volume is mounted after the start.
-        let last = found.lives.last().map(|life| life.incarnation);
-        if last.is_some_and(|last| own.lives.iter().all(|life| life.incarnation != last)) {
+        let last = found.incarnations.last().map(|record| record.incarnation);
+        if last.is_some_and(|last| own.incarnations.iter().all(|record| record.incarnation != last))
+        {
             return Err(JournalError::Foreign("another start of this node".into()));
         }
         Ok(found == *own)

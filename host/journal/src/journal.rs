@@ -9,7 +9,7 @@ use crate::error::{JournalError, Result};
 use crate::inventory::Inventory;
 use crate::manifest::Manifest;
 use crate::names::{Format, Kind, Stream};
-use crate::next_root::{judged_lives, next_root};
+use crate::next_root::{judged_incarnations, next_root};
 use crate::position::Positions;
 use crate::recorder::Recorder;
 use crate::recover::{Found, Recovered};
@@ -29,7 +29,7 @@ use zepto_core::controllers::full_disk::Space;
 use zepto_core::dedupe::Producers;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
-use zepto_core::topology::journals::Life;
+use zepto_core::topology::journals::IncarnationRecord;
 use zepto_store::Store;
 
 /// Whose journal it is, and its limits.
@@ -103,13 +103,13 @@ impl Journal {
         let root = next_root(found, setup, &shards, goes_on);
         if found.root.is_none() {
             // From now on, files without a root are damage.
-            Root { shards: 0, lives: Vec::new(), ..root.clone() }.write(&*disk)?;
+            Root { shards: 0, incarnations: Vec::new(), ..root.clone() }.write(&*disk)?;
         }
         if let Some(old) = found.root.as_ref().filter(|_| goes_on) {
             // The positions that have shown this are replaced next.
-            let lives = judged_lives(old, &shards);
-            if (&lives, root.format) != (&old.lives, old.format) {
-                Root { lives, format: root.format, ..old.clone() }.write(&*disk)?;
+            let incarnations = judged_incarnations(old, &shards);
+            if (&incarnations, root.format) != (&old.incarnations, old.format) {
+                Root { incarnations, format: root.format, ..old.clone() }.write(&*disk)?;
             }
         }
         let is_copy = shards.iter().any(|shard| shard.is_copy);
@@ -158,8 +158,8 @@ impl Journal {
     }
 
     /// The incarnations whose ticks the journal has, for the offer of the node.
-    pub fn lives(&self) -> Vec<Life> {
-        self.shared.root.locked().lives.clone()
+    pub fn incarnations(&self) -> Vec<IncarnationRecord> {
+        self.shared.root.locked().incarnations.clone()
     }
 
     /// What was wrong with files at the start.

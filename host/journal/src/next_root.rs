@@ -6,26 +6,26 @@ use crate::names::Stream;
 use crate::recover::{Found, Recovered};
 use crate::root::Root;
 use std::collections::BTreeSet;
-use zepto_core::limits::LIVES_MAX;
-use zepto_core::topology::journals::{Condition, Life};
+use zepto_core::limits::JOURNAL_INCARNATIONS_MAX;
+use zepto_core::topology::journals::{Condition, IncarnationRecord};
 
 /// The earlier incarnations, each with what the files still have of it.
-pub(crate) fn judged_lives(old: &Root, shards: &[Recovered]) -> Vec<Life> {
-    let mut lives = old.lives.clone();
+pub(crate) fn judged_incarnations(old: &Root, shards: &[Recovered]) -> Vec<IncarnationRecord> {
+    let mut incarnations = old.incarnations.clone();
     for shard in shards {
-        for life in lives.iter_mut().filter(|_| shard.is_unmeasured) {
-            life.condition = Condition::Damaged;
+        for record in incarnations.iter_mut().filter(|_| shard.is_unmeasured) {
+            record.condition = Condition::Damaged;
         }
-        match lives.last_mut() {
+        match incarnations.last_mut() {
             _ if !shard.damaged.is_empty() => {
-                lives.iter_mut().for_each(|life| life.condition = Condition::Damaged);
+                incarnations.iter_mut().for_each(|record| record.condition = Condition::Damaged);
             }
             Some(last) if shard.is_copy => last.condition = Condition::Damaged,
             Some(last) if shard.is_short => last.condition = last.condition.min(Condition::Short),
             _ => {}
         }
     }
-    lives
+    incarnations
 }
 
 /// The generations and shards whose files may have ticks that the replay has not brought back.
@@ -54,9 +54,10 @@ fn streams(found: &Found) -> impl Iterator<Item = Stream> {
 /// The root of this incarnation. Unless it `goes_on`, it begins a generation.
 pub(crate) fn next_root(found: &Found, setup: &Setup, shards: &[Recovered], goes_on: bool) -> Root {
     let old = found.root.clone().unwrap_or_default();
-    let mut lives = judged_lives(&old, shards);
-    lives.push(Life { incarnation: setup.incarnation, condition: Condition::Whole });
-    lives.drain(..lives.len().saturating_sub(LIVES_MAX));
+    let mut incarnations = judged_incarnations(&old, shards);
+    incarnations
+        .push(IncarnationRecord { incarnation: setup.incarnation, condition: Condition::Whole });
+    incarnations.drain(..incarnations.len().saturating_sub(JOURNAL_INCARNATIONS_MAX));
     let newest = streams(found).map(|stream| stream.generation).fold(old.generation, u64::max);
     let generation = match goes_on {
         true => old.generation,
@@ -69,7 +70,7 @@ pub(crate) fn next_root(found: &Found, setup: &Setup, shards: &[Recovered], goes
         bits: setup.bits,
         generation,
         shards: shards.len() as u16,
-        lives,
+        incarnations,
         boot: found.boot.clone(),
         is_stopped: false,
         damaged: damaged.collect(),

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use zepto_core::dedupe::Producers;
+use zepto_core::limits::{PRODUCERS_PER_SHARD_MAX, REMEMBERED_PRODUCERS_MAX};
 use zepto_store::Store;
 
 /// What is in the folder of a journal. Reading it changes no file.
@@ -204,11 +205,15 @@ fn merge(all: &mut Producers, more: Producers) {
         *all = more;
         return;
     }
+    // Only a journal that has more is sure to be of a cluster version that allows more.
+    let has_more = all.len().max(more.len()) > PRODUCERS_PER_SHARD_MAX;
+    let mut indexes =
+        0..if has_more { REMEMBERED_PRODUCERS_MAX } else { PRODUCERS_PER_SHARD_MAX } as u32;
     for (_, sequences) in more.by_age().into_iter().rev() {
         let producer = sequences.producer();
         let target = match all.index_of(producer) {
             Some(index) => all.get_mut(index),
-            None => (0..)
+            None => indexes
                 .find(|index| all.get_mut(*index).is_none())
                 .and_then(|free| all.replay(free, producer)),
         };

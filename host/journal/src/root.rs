@@ -7,7 +7,7 @@ use crate::names::{Format, ROOT, Stream};
 use crate::sealed::{Unsealed, seal, unseal};
 use serde::{Deserialize, Serialize};
 use zepto_core::limits::{PARTITION_BITS_MAX, SHARDS_MAX};
-use zepto_core::topology::journals::Life;
+use zepto_core::topology::journals::IncarnationRecord;
 
 /// The fields never change within a format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub(crate) struct Root {
     /// Shards of the generation; zero until a first one is complete.
     pub shards: u16,
     /// The incarnations whose ticks the files have, the oldest first.
-    pub lives: Vec<Life>,
+    pub incarnations: Vec<IncarnationRecord>,
     /// The boot id of the machine during the last of them; empty if it was unknown.
     pub boot: String,
     /// Whether the last of them has synced everything and stopped.

@@ -74,7 +74,7 @@ impl Salvage {
     }
 
     /// Replays the files of one shard into an empty store with 2^`bits` partitions. Returns the
-    /// damage that may have cost ticks, and the index of the control log up to which each copy
+    /// damage with possible data loss, and the index of the control log up to which each copy
     /// has carried out the deletions.
     ///
     /// # Errors

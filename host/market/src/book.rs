@@ -172,6 +172,10 @@ impl Book {
         self.is_known == [true; 2] || self.may_lack_side
     }
 
+    pub(crate) fn entries(&self) -> usize {
+        self.orders.len() + self.sides.iter().map(Levels::len).sum::<usize>()
+    }
+
     pub(crate) fn lose_beginning(&mut self) {
         (self.is_known, self.may_lack_side) = ([false; 2], false);
     }

@@ -53,6 +53,11 @@ impl Builder {
         self.apply(time_ns, tick, changed)
     }
 
+    /// The orders, levels and waiting ticks that it holds in memory.
+    pub fn entries(&self) -> usize {
+        self.book.entries() + self.early.len()
+    }
+
     /// The book so far.
     #[inline]
     pub(crate) fn book(&self) -> &Book {
@@ -69,12 +74,21 @@ impl Builder {
         if self.early.is_empty() { Ok(()) } else { self.release(time_ns.checked_sub(1), changed) }
     }
 
+    /// Takes note that no further tick comes up to a time, which is included.
+    #[inline]
+    pub(crate) fn pass_holes(&mut self, last_ns: u64) {
+        if self.holes.as_mut().is_some_and(|holes| holes.end_before(last_ns)) {
+            self.book.lose_beginning();
+        }
+    }
+
     /// The book after all ticks up to a time, which is included.
     ///
     /// # Errors
     /// The ticks give no book.
     pub fn end(mut self, last_ns: u64, changed: &mut impl FnMut(&Book)) -> Result<Book, BookError> {
         self.release(Some(last_ns), changed)?;
+        self.pass_holes(last_ns);
         if self.book.changed_ns.is_some() {
             changed(&self.book);
         }

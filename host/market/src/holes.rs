@@ -24,11 +24,21 @@ pub struct Hole {
     pub kinds: KindSet,
     /// Ticks with lower sequences are *old*: they were stored before it.
     pub sequence: u64,
+    /// Whether it has deleted nothing. Then only new ticks in its times break a book.
+    pub is_empty: bool,
+    /// Whether the next ticks are old ones that do not begin a book. Their file then goes on, and
+    /// may have rows before them that needed no tick.
+    pub is_continued: bool,
 }
 
 impl Hole {
     fn concerns(&self, book: Option<BookKind>) -> bool {
         self.kinds.intersects(BookKind::changes(book).union(KindSet::of(Kind::CLEAR)))
+    }
+
+    /// Whether old ticks cannot continue a book whose last tick has this sequence.
+    fn breaks_after(&self, last: u64) -> bool {
+        !self.is_empty || (self.sequence..NO_TICK).contains(&last)
     }
 }
 
@@ -41,6 +51,8 @@ pub(crate) struct Holes {
     /// Those that the book has reached and not left, and the highest of their sequences.
     open: Vec<Hole>,
     open_sequence: u64,
+    /// Those that are continued, and whose end is still to come; the latest end first.
+    continued: Vec<Hole>,
     /// The time and the sequence of the last tick.
     last: (u64, u64),
     /// No order of the last snapshot is known to be older.
@@ -52,10 +64,13 @@ impl Holes {
     pub fn new(mut all: Vec<Hole>) -> Option<Self> {
         all.sort_unstable_by_key(|hole| Reverse(hole.first_ns));
         let (ahead, open, last) = (all.len(), Vec::new(), (0, NO_TICK));
+        let mut continued = Vec::from_iter(all.iter().copied().filter(|hole| hole.is_continued));
+        continued.sort_unstable_by_key(|hole| Reverse(hole.last_ns));
         (ahead > 0).then_some(Self {
             all,
             ahead,
             open,
+            continued,
             open_sequence: 0,
             last,
             snapshot_from_ns: 0,
@@ -69,7 +84,8 @@ impl Holes {
         while let Some(&hole) = self.all[..self.ahead].last().filter(|it| it.first_ns <= time_ns) {
             // New ticks around times that are still empty may be a copy of the old ones.
             let is_passed = before != NO_TICK && time_ns > hole.last_ns;
-            is_broken |= (before < hole.sequence || is_passed) && hole.concerns(book);
+            is_broken |=
+                (before < hole.sequence || is_passed) && !hole.is_empty && hole.concerns(book);
             self.ahead -= 1;
             self.open.push(hole);
             self.open_sequence = self.open_sequence.max(hole.sequence);
@@ -77,10 +93,18 @@ impl Holes {
         if tick.sequence < self.open_sequence {
             self.open.retain(|hole| before_ns <= hole.last_ns);
             self.open_sequence = self.open.iter().map(|hole| hole.sequence).max().unwrap_or(0);
-            is_broken |=
-                self.open.iter().any(|it| tick.sequence < it.sequence && it.concerns(book));
+            is_broken |= self.open.iter().any(|it| {
+                tick.sequence < it.sequence && it.breaks_after(before) && it.concerns(book)
+            });
         }
         is_broken
+    }
+
+    /// Whether the book of the last tick is no longer that of a time, though no tick has come.
+    pub fn end_before(&mut self, time_ns: u64) -> bool {
+        let (last_ns, last) = self.last;
+        let ended = core::iter::from_fn(|| self.continued.pop_if(|hole| hole.last_ns < time_ns));
+        ended.filter(|hole| last_ns <= hole.last_ns && hole.breaks_after(last)).count() > 0
     }
 
     /// Whether a tick shows that its snapshot may have lost orders, which keep their old times.
@@ -93,6 +117,7 @@ impl Holes {
         };
         self.all.iter().any(|hole| {
             tick.sequence < hole.sequence
+                && !hole.is_empty
                 && hole.kinds.contains(Kind::OTHER)
                 && hole.first_ns <= effective_ns(tick)
                 && self.snapshot_from_ns <= hole.last_ns

@@ -234,6 +234,7 @@ impl Join {
     #[inline(always)]
     fn quote_at(&mut self, time_ns: u64) -> Result<(Quote, bool), BookError> {
         self.builder.release_before(time_ns, &mut |_| ())?;
+        self.builder.pass_holes(time_ns.saturating_sub(1));
         let book = self.builder.book();
         Ok((book.quote(), book.has_beginning() || book.changed_ns().is_none()))
     }

@@ -31,6 +31,10 @@ pub(crate) struct Levels {
 }
 
 impl Levels {
+    pub fn len(&self) -> usize {
+        self.prices.len()
+    }
+
     /// The lowest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = Level> + '_ {
         self.prices.iter().map(|&price| {

@@ -269,7 +269,8 @@ proptest! {
             Tick { sequence: time, ..price(time, kinds[of], at, size) }
         }));
         let holes = Vec::from_iter(deleted.iter().map(|&(first_ns, length)| {
-            Hole { first_ns, last_ns: first_ns + length, kinds: KindSet::ALL, sequence: 30 }
+            let (last_ns, kinds) = (first_ns + length, KindSet::ALL);
+            Hole { first_ns, last_ns, kinds, sequence: 30, is_empty: false, is_continued: false }
         }));
         let is_gone = |time| holes.iter().any(|it| (it.first_ns..=it.last_ns).contains(&time));
         let mut check = |book: &Book| {

@@ -46,10 +46,11 @@ const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// Whether a cluster version has something, and the command that lets a shard use it.
 type Feature = (fn(Version) -> bool, fn() -> AgentCommand);
 
-const FEATURES: [Feature; 3] = [
+const FEATURES: [Feature; 4] = [
     (Version::keeps_returns, || ShardCommand::AskForRoom),
     (Version::has_chunks, || ShardCommand::FillWithPages),
     (Version::has_lean_lanes, || ShardCommand::SyncApart),
+    (Version::remembers_more_producers, || ShardCommand::RememberMoreProducers),
 ];
 
 /// The replication task.

@@ -121,6 +121,7 @@ impl Service {
                 Response::Version { cluster: log()?.state().version(), program: Version::NEWEST }
             }
             Request::Status => Response::Status(Box::new(self.observer.status(joined()?))),
+            Request::Activity => Response::Activity(Box::new(self.observer.activity(joined()?))),
             Request::Commit => {
                 Response::Commit { node: joined()?.node, commit: self.observer.commit.clone() }
             }

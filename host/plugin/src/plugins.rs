@@ -222,6 +222,12 @@ impl Plugins {
         self.handles.values().map(|handle| handle.report.borrow().clone()).collect()
     }
 
+    /// The grants of each plugin, as in a configuration.
+    pub fn grants(&self) -> BTreeMap<String, Vec<String>> {
+        let texts = |plugin: &PluginConfig| plugin.grants.iter().map(ToString::to_string).collect();
+        self.started.iter().map(|plugin| (plugin.name.clone(), texts(plugin))).collect()
+    }
+
     /// The nodes that discovery has found, maybe with this one; `None` without a discovery plugin.
     pub fn nodes(&self) -> Option<watch::Receiver<Arc<Vec<Discovered>>>> {
         self.discovery().map(|handle| handle.nodes.clone())

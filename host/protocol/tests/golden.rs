@@ -34,7 +34,7 @@ use zepto_store::reading::{
     Block, BlockSeries, ColumnSet, Count, Cursor, End, Page, Part, Question, Step, StepError,
     StoredChunk, Wanted,
 };
-use zepto_store::subscription::{Interest, Place, Terms};
+use zepto_store::subscription::{self, Interest, ShardRequest};
 
 const NODE: NodeId = NodeId(300);
 const INCARNATION: Incarnation = Incarnation(1_797_559_474_164);
@@ -502,9 +502,16 @@ fn of_scans() -> (Vec<Request>, Vec<Response>) {
         ReadRequest::Step(Step { question, index: 309, parts, cursor, rows_max: 310 })
     };
     let interest = Interest { table: 2, kinds, from_ns: 300, symbols_from: Some(301) };
-    let (life, past_end, symbols) = (end.life, Some(304), vec![305]);
-    let places = vec![Place { partition: PARTITION, life, next: 303, past_end, symbols }];
-    let (node, incarnation, terms) = (NodeId(1), Incarnation(2), Terms { interest, places });
+    let (base_epoch, past_end, symbols) = (end.life, Some(304), vec![305]);
+    let cursors = vec![subscription::Cursor {
+        partition: PARTITION,
+        base_epoch,
+        next: 303,
+        past_end,
+        symbols,
+    }];
+    let (node, incarnation, terms) =
+        (NodeId(1), Incarnation(2), ShardRequest { interest, cursors });
     let subscribe = SubscribeRequest {
         node,
         incarnation,
@@ -607,6 +614,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_history(),
             of_chunks(),
             of_roles(),
+            of_activity(),
         ])
         .collect()
 }
@@ -766,6 +774,17 @@ fn of_roles() -> (Vec<Request>, Vec<Response>) {
     (vec![Request::Whoami(Role::Reader), step], vec![Response::Whoami(Box::new(whoami))])
 }
 
+fn of_activity() -> (Vec<Request>, Vec<Response>) {
+    use zepto_protocol::message::{Activity, ActivitySample};
+    let activity = Activity {
+        samples: vec![ActivitySample { age_ms: 1, appended: 2, refused: 3 }],
+        refusals: [("a".into(), 4)].into(),
+        grants: [("b".into(), vec!["c".into()])].into(),
+        commit: Some("d".into()),
+    };
+    (vec![Request::Activity], vec![Response::Activity(Box::new(activity))])
+}
+
 fn of_writers() -> (Vec<Request>, Vec<Response>) {
     use zepto_core::topology::writers::{Scope, Writer, WriterStep};
     let numbers = || [(PARTITION, 6)].into();
@@ -817,8 +836,8 @@ fn requests_keep_their_access() {
     };
     assert_eq!(
         group(Access::Read),
-        "Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps HashAt \
-         HistoryStatus Jobs Journal Leader Loads Outlook Ping Placement PlacementNews Plugins \
+        "Activity Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps \
+         HashAt HistoryStatus Jobs Journal Leader Loads Outlook Ping Placement PlacementNews Plugins \
          Query Read ReadAt \
          Recovery Retention SecondCluster SnapshotList Status Version Whoami Writers"
     );

@@ -18,7 +18,7 @@ use zepto_core::slot::Control;
 use zepto_core::{Epoch, NodeId, PartitionId, ProducerId};
 use zepto_journal::Recorder;
 use zepto_store::cold::Bounds;
-use zepto_store::subscription::Terms;
+use zepto_store::subscription::ShardRequest;
 use zepto_transport::Transport;
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link, Opened};
 
@@ -34,7 +34,7 @@ pub enum ShardCommand<T: Transport> {
     /// Sends ticks to a replica that [`Shard::requests`] named.
     ReplicaLane(Opened<T>),
     /// Sends settled ticks to a subscriber.
-    Subscriber(LaneSender<T>, Terms, Option<Guard>),
+    Subscriber(LaneSender<T>, ShardRequest, Option<Guard>),
     /// Takes no more ticks for these partitions. Once their replicas have confirmed everything,
     /// answers with those that took none since. If that takes over a second, thaws them instead.
     Freeze(Vec<PartitionId>, Reply<Vec<PartitionId>>),
@@ -59,6 +59,8 @@ pub enum ShardCommand<T: Transport> {
     FillWithPages,
     /// All members can report syncs apart from writes.
     SyncApart,
+    /// All members remember the producers of several owners.
+    RememberMoreProducers,
     /// Quiet lanes of producers may rest.
     RestLanes,
     /// Looks at the resting lanes, too: supervisors have ended some.
@@ -183,6 +185,7 @@ impl<T: Transport> Shard<T> {
             ShardCommand::AskForRoom => self.replica_lanes.begin_asking(),
             ShardCommand::FillWithPages => self.replica_lanes.pages = Some(self.fetcher.size),
             ShardCommand::SyncApart => self.replica_lanes.sync = Control::SyncApart,
+            ShardCommand::RememberMoreProducers => self.ledger.producers.widen(),
             ShardCommand::RestLanes => self.producer_lanes.may_rest = true,
             ShardCommand::RouseLanes => self.producer_lanes.rouse_ended(),
             ShardCommand::Thaw(partitions) => self.ledger.thaw(&partitions),

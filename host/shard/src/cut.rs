@@ -67,7 +67,7 @@ pub fn hold<'a>(
 }
 
 /// The ends of a view as a scan keeps them.
-pub fn with_lives(view: &View, ends: &[(PartitionId, u64)]) -> Vec<End> {
+pub fn with_base_epochs(view: &View, ends: &[(PartitionId, u64)]) -> Vec<End> {
     let end = |&(partition, sequence): &(PartitionId, u64)| {
         Some(End { partition, life: view.placement().assignment(partition)?.base_epoch, sequence })
     };
@@ -87,13 +87,13 @@ pub fn read<'a>(
 ) -> Result<Result<Page, StepError>, ReadError> {
     let placement = view.placement();
     reading::read_among(step, visible, |part| {
-        let End { partition, life, .. } = part.end;
+        let End { partition, life: base_epoch, .. } = part.end;
         let moved = StepError::Moved(partition);
         let Some(assignment) = placement.assignment(partition) else { return Err(moved) };
         let mut deletions = placement.deletions.after(step.index);
-        if assignment.base_epoch > life {
+        if assignment.base_epoch > base_epoch {
             Err(StepError::BeganAgain(partition))
-        } else if assignment.base_epoch < life || assignment.owner() != Some(me) {
+        } else if assignment.base_epoch < base_epoch || assignment.owner() != Some(me) {
             Err(moved)
         } else if deletions.any(|(_, deletion)| deletes_from(deletion, &step.question, part)) {
             Err(StepError::Deleted)

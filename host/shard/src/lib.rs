@@ -82,7 +82,7 @@ use syncs::Syncs;
 use zepto_core::copying::CopyProgress;
 use zepto_core::counters::ShardCounters;
 use zepto_core::dedupe::Producers;
-use zepto_core::limits::PRODUCERS_PER_SHARD_MAX;
+use zepto_core::limits::REMEMBERED_PRODUCERS_MAX;
 use zepto_core::time::Nanos;
 use zepto_core::topology::AssignmentChange;
 use zepto_core::view::{Destination, View};
@@ -269,7 +269,7 @@ impl<T: Transport> Shard<T> {
     fn release_producers(&mut self, now: Nanos) {
         if now.since(self.released) >= RELEASE_EVERY {
             self.released = now;
-            let mut active = [false; PRODUCERS_PER_SHARD_MAX];
+            let mut active = [false; REMEMBERED_PRODUCERS_MAX];
             self.producer_lanes
                 .all()
                 .flat_map(ProducerLane::bound)

@@ -14,7 +14,7 @@ use super::terms::{LaneEnd, LaneOrigin};
 use core::time::Duration;
 use std::collections::VecDeque;
 use zepto_core::defect::Defect;
-use zepto_core::limits::{LANE_BATCH, LANE_OPEN_TIMEOUT_MS, PRODUCERS_PER_SHARD_MAX};
+use zepto_core::limits::{LANE_BATCH, LANE_OPEN_TIMEOUT_MS, REMEMBERED_PRODUCERS_MAX};
 use zepto_core::slot::{self, Control, Slot};
 use zepto_core::time::Nanos;
 use zepto_core::topology::{Member, MemberState};
@@ -320,7 +320,7 @@ impl<X: Transport> OwnerLane<X> {
         Ok(match slot::control_of(slot).map_err(|_| LaneEnd::BadControl)? {
             Control::BindProducer { index, producer } => {
                 let place = index as usize;
-                if place >= PRODUCERS_PER_SHARD_MAX {
+                if place >= REMEMBERED_PRODUCERS_MAX {
                     return Err(LaneEnd::BadControl);
                 }
                 if self.producers.len() <= place {
@@ -333,7 +333,7 @@ impl<X: Transport> OwnerLane<X> {
                 if producer == NO_PRODUCER {
                     return Ok(Step::Done);
                 }
-                match ledger.producers.bind(producer, now) {
+                match ledger.producers.bind_replicated(producer, now) {
                     Ok(bound) => {
                         self.producers[place] = bound;
                         Step::Done

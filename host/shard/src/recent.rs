@@ -3,7 +3,7 @@
 //! This queue only saves time. It may lose any tick, for a subscriber that misses one gets it from
 //! the store.
 
-use crate::run::{Place, Run};
+use crate::run::{Run, Target};
 use std::collections::VecDeque;
 use zepto_core::PartitionId;
 use zepto_core::limits::LANE_SLOTS;
@@ -45,7 +45,7 @@ impl Recent {
         if self.watches.is_empty() {
             return;
         }
-        for (slot, &Place { partition, sequence, .. }) in run.slots.iter().zip(&*run.places) {
+        for (slot, &Target { partition, sequence, .. }) in run.slots.iter().zip(&*run.places) {
             if self.watches.get(partition.0 as usize).is_some_and(|watch| *watch != Watch::Nobody) {
                 self.push_watched(partition, sequence, *slot);
             }

@@ -15,7 +15,7 @@ const RUN_SLOTS: usize = 64;
 
 /// Where a tick goes.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Place {
+pub(super) struct Target {
     /// `None` for a control record, and until the series of a tick is found.
     pub series: Option<SeriesIndex>,
     /// That of the series.
@@ -28,18 +28,18 @@ pub(super) struct Place {
 #[repr(C, align(64))]
 pub(super) struct RunBuffer {
     slots: [Slot; RUN_SLOTS],
-    places: [Place; RUN_SLOTS],
+    places: [Target; RUN_SLOTS],
 }
 
 /// Copies of consecutive slots. A control record ends a run, because it may remove series.
 pub(super) struct Run<'a> {
     pub slots: &'a mut [Slot],
-    pub places: &'a mut [Place],
+    pub places: &'a mut [Target],
 }
 
 impl RunBuffer {
     pub fn new() -> Box<Self> {
-        Box::new(Self { slots: [Slot::default(); _], places: [Place::default(); _] })
+        Box::new(Self { slots: [Slot::default(); _], places: [Target::default(); _] })
     }
 
     /// The first slots of a range: at least one.

@@ -36,7 +36,7 @@ enum Piece {
 /// The place of a series in the queue. It may be too early, because new ticks do not move it back:
 /// it is checked when its turn comes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct QueueKey {
     piece: Piece,
     /// Pieces with only wrong times go first. They would otherwise outlast all others.
     is_right: bool,
@@ -45,7 +45,7 @@ pub(crate) struct Place {
     number: u32,
 }
 
-impl Place {
+impl QueueKey {
     fn age(self) -> (bool, u64, u32) {
         (self.is_right, self.time_ns, self.number)
     }
@@ -55,9 +55,9 @@ impl Place {
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     is_used: bool,
-    places: BTreeSet<(Place, u32)>,
+    places: BTreeSet<(QueueKey, u32)>,
     /// The unsettled piece at which the next check begins.
-    next_try: Option<(Place, u32)>,
+    next_try: Option<(QueueKey, u32)>,
 }
 
 impl Queue {
@@ -68,7 +68,7 @@ impl Queue {
     /// Adds a series, unless it has a place.
     pub(crate) fn add(&mut self, index: usize, tail: &mut Tail) {
         if self.is_used && tail.place.is_none() {
-            self.set(index, tail, Some(Place::default()));
+            self.set(index, tail, Some(QueueKey::default()));
         }
     }
 
@@ -80,21 +80,21 @@ impl Queue {
         self.add(index, tail);
     }
 
-    pub(crate) fn set(&mut self, index: usize, tail: &mut Tail, place: Option<Place>) {
+    pub(crate) fn set(&mut self, index: usize, tail: &mut Tail, place: Option<QueueKey>) {
         if let Some(before) = core::mem::replace(&mut tail.place, place) {
             self.places.remove(&(before, index as u32));
         }
         self.places.extend(place.map(|place| (place, index as u32)));
     }
 
-    fn first(&self, piece: Piece) -> Option<(Place, u32)> {
-        let first = self.places.range((Place { piece, ..Place::default() }, 0)..).next();
+    fn first(&self, piece: Piece) -> Option<(QueueKey, u32)> {
+        let first = self.places.range((QueueKey { piece, ..QueueKey::default() }, 0)..).next();
         first.copied().filter(|(place, _)| place.piece == piece)
     }
 
     /// The series whose turn it is. If unsettled ticks take up the whole limit, the other series
     /// keep their newest ticks, unless memory `is_short`.
-    fn next(&self, is_short: bool) -> Option<(Place, u32)> {
+    fn next(&self, is_short: bool) -> Option<(QueueKey, u32)> {
         let segment = self.first(Piece::Segment);
         let may_empty = segment.is_some() || is_short || self.first(Piece::Unsettled).is_none();
         let rest = self.first(Piece::Rest).filter(|_| may_empty);
@@ -150,7 +150,7 @@ impl Store {
     }
 
     /// The true place of a series; `None` if it has no rows.
-    fn place_of(&self, index: usize) -> Option<Place> {
+    fn place_of(&self, index: usize) -> Option<QueueKey> {
         let cursor = &self.cursors[index];
         let series = cursor.series()?;
         let right_ns = self.expiry.now_ns.saturating_add(WRONG_AFTER_NS);
@@ -175,6 +175,6 @@ impl Store {
         };
         let is_settled = end <= self.shared.watermark(PartitionId(cursor.partition));
         let piece = if is_settled { piece } else { Piece::Unsettled };
-        time.map(|(is_right, time_ns)| Place { piece, is_right, time_ns, number })
+        time.map(|(is_right, time_ns)| QueueKey { piece, is_right, time_ns, number })
     }
 }

@@ -25,8 +25,8 @@ use crate::{ReadError, StoreReader, range, scan};
 
 /// Rows that a step looks at, for each row that its block may have: few may be of the right kinds.
 const LOOKED_AT_PER_ROW: usize = 16;
-/// Rows that are counted in the time of looking at one.
-const COUNTED_PER_LOOK: u64 = 16;
+/// The cost ratio: reading one row takes as long as counting this many.
+const READ_TO_COUNT_COST: u64 = 16;
 
 /// What a scan returns of each series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +62,7 @@ pub struct Question {
 pub struct End {
     /// The partition.
     pub partition: PartitionId,
-    /// Its base epoch. Sequences count from there.
+    /// Its base epoch. Sequences count from there. Stored cuts and programs have this name.
     pub life: Epoch,
     /// The first sequence beyond the cut.
     pub sequence: u64,
@@ -406,7 +406,7 @@ impl Reading {
                 ticks
             }
         };
-        self.looks_left = self.looks_left.saturating_sub((counted / COUNTED_PER_LOOK) as usize);
+        self.looks_left = self.looks_left.saturating_sub((counted / READ_TO_COUNT_COST) as usize);
         Ok(None)
     }
 

@@ -36,14 +36,14 @@ pub struct Interest {
 
 /// How far a subscriber is in a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct Cursor {
     /// The partition.
     pub partition: PartitionId,
     /// Its base epoch. Sequences count from there.
-    pub life: Epoch,
+    pub base_epoch: Epoch,
     /// The subscriber has had all its ticks below this sequence.
     pub next: u64,
-    /// The end of a cut, until the subscriber has been told that it has [`Note::Passed`] it.
+    /// The end of a cut, until the subscriber has had its [`ControlRecord::Passed`].
     pub past_end: Option<u64>,
     /// The named symbols, in order.
     pub symbols: Vec<u32>,
@@ -51,66 +51,66 @@ pub struct Place {
 
 /// What a subscriber asks one shard for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Terms {
+pub struct ShardRequest {
     /// Which ticks.
     pub interest: Interest,
     /// Of which partitions, in order.
-    pub places: Vec<Place>,
+    pub cursors: Vec<Cursor>,
 }
 
-impl Place {
+impl Cursor {
     /// Where a subscriber begins: at the end of a cut, or with the past before it.
     pub fn first(
-        End { partition, life, sequence }: End,
+        End { partition, life: base_epoch, sequence }: End,
         has_past: bool,
         symbols: Vec<u32>,
     ) -> Self {
         let past_end = (has_past && sequence > 1).then_some(sequence);
-        Self { partition, life, next: if has_past { 1 } else { sequence }, past_end, symbols }
+        Self { partition, base_epoch, next: if has_past { 1 } else { sequence }, past_end, symbols }
     }
 }
 
 impl Interest {
-    /// Whether a tick of a place is wanted.
+    /// Whether a tick of a cursor is wanted.
     #[inline]
-    pub fn wants(&self, place: &Place, tick: &Tick) -> bool {
+    pub fn wants(&self, cursor: &Cursor, tick: &Tick) -> bool {
         self.kinds.contains(tick.kind)
             && tick.event_time_ns >= self.from_ns
-            && self.has_series(place, tick.table, tick.symbol)
+            && self.has_series(cursor, tick.table, tick.symbol)
     }
 
-    /// Whether a place may still want some of these ticks.
-    fn may_want(&self, place: &Place, ticks: &Bounds) -> bool {
+    /// Whether a cursor may still want some of these ticks.
+    fn may_want(&self, cursor: &Cursor, ticks: &Bounds) -> bool {
         let (key, (low, high)) = (|symbol: &u32| (self.table, *symbol), ticks.series);
-        let named = place.symbols.get(place.symbols.partition_point(|it| key(it) < low));
+        let named = cursor.symbols.get(cursor.symbols.partition_point(|it| key(it) < low));
         named.into_iter().chain(&self.symbols_from).any(|it| key(it) <= high)
             && low.0 <= self.table
             && ticks.times.1 >= self.from_ns
-            && ticks.sequences.1 >= place.next
+            && ticks.sequences.1 >= cursor.next
     }
 
     #[inline]
-    fn has_series(&self, place: &Place, table: u16, symbol: u32) -> bool {
+    fn has_series(&self, cursor: &Cursor, table: u16, symbol: u32) -> bool {
         table == self.table
             && (self.symbols_from.is_some_and(|from| symbol >= from)
-                || place.symbols.binary_search(&symbol).is_ok())
+                || cursor.symbols.binary_search(&symbol).is_ok())
     }
 }
 
-impl Terms {
-    /// Whether places and symbols are in order, in a cluster with this many partitions.
+impl ShardRequest {
+    /// Whether cursors and symbols are in order, in a cluster with this many partitions.
     pub fn are_valid(&self, partitions: usize) -> bool {
-        self.places.is_sorted_by(|a, b| a.partition < b.partition)
-            && self.places.iter().all(|place| {
-                (place.partition.0 as usize) < partitions
-                    && place.symbols.is_sorted_by(|a, b| a < b)
+        self.cursors.is_sorted_by(|a, b| a.partition < b.partition)
+            && self.cursors.iter().all(|cursor| {
+                (cursor.partition.0 as usize) < partitions
+                    && cursor.symbols.is_sorted_by(|a, b| a < b)
             })
     }
 }
 
 /// A record about a partition, between the ticks of a subscriber's lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Note {
+pub enum ControlRecord {
     /// Retention has dropped ticks that were not sent. It comes before the cursor passes the first
     /// of them: another copy may have dropped fewer, and would not tell.
     Dropped {
@@ -121,21 +121,21 @@ pub enum Note {
     },
     /// The partition has begun again, with this base epoch. Its ticks follow from the first one on.
     Began(Epoch),
-    /// All ticks below this sequence were sent, which is at least [`Place::past_end`].
+    /// All ticks below this sequence were sent, which is at least [`Cursor::past_end`].
     Passed(u64),
     /// The next ticks cannot be read from the disk. The shard keeps trying, and ends the wait with
-    /// a tick or another note. An older subscriber opens a new lane, and so reports an
+    /// a tick or another record. An older subscriber opens a new lane, and so reports an
     /// interruption, too.
     Unreadable,
 }
 
-impl Note {
-    /// The note as a slot.
+impl ControlRecord {
+    /// The record as a slot.
     pub fn slot(self, partition: PartitionId) -> Slot {
         let (flags, sequence, symbol) = match self {
             Self::Dropped { symbol: Some(symbol), sequence } => (1, sequence, symbol),
             Self::Dropped { symbol: None, sequence } => (2, sequence, 0),
-            Self::Began(life) => (3, life.0, 0),
+            Self::Began(base_epoch) => (3, base_epoch.0, 0),
             Self::Passed(next) => (4, next, 0),
             Self::Unreadable => (5, 0, 0),
         };
@@ -143,17 +143,17 @@ impl Note {
         slot::slot_of(&Tick { sequence, symbol, kind, flags, user, ..Tick::default() })
     }
 
-    /// The note in a control slot; `None` if this version does not know it.
+    /// The record in a control slot; `None` if this version does not know it.
     pub fn of(slot: &Slot) -> Option<(PartitionId, Self)> {
         let Tick { sequence, symbol, flags, user, .. } = slot::tick_of(slot);
-        let note = match flags {
+        let record = match flags {
             1 | 2 => Self::Dropped { symbol: (flags == 1).then_some(symbol), sequence },
             3 => Self::Began(Epoch(sequence)),
             4 => Self::Passed(sequence),
             5 => Self::Unreadable,
             _ => return None,
         };
-        Some((PartitionId(user[0].try_into().ok()?), note))
+        Some((PartitionId(user[0].try_into().ok()?), record))
     }
 }
 
@@ -171,7 +171,7 @@ pub struct Past {
 pub struct ColdPast {
     view: ColdView,
     interest: Interest,
-    place: Place,
+    cursor: Cursor,
 }
 
 impl ColdPast {
@@ -180,40 +180,44 @@ impl ColdPast {
     /// # Errors
     /// They are damaged, or cannot be read.
     pub fn read(&self, limit: usize) -> Result<NewTicks, ReadError> {
-        let Self { view, interest, place } = self;
+        let Self { view, interest, cursor } = self;
         let may_have = |node: &Node<'_>| {
-            interest.may_want(place, node.bounds()) && node.may_have(&interest.kinds)
+            interest.may_want(cursor, node.bounds()) && node.may_have(&interest.kinds)
         };
-        view.first_ticks(limit, may_have, |tick| interest.wants(place, tick))
+        view.first_ticks(limit, may_have, |tick| interest.wants(cursor, tick))
     }
 }
 
 impl Store {
     /// The read of what a subscriber wants next below `end`, if that has left the memory.
-    pub fn cold_past(&self, (interest, place): (&Interest, &Place), end: u64) -> Option<ColdPast> {
+    pub fn cold_past(
+        &self,
+        (interest, cursor): (&Interest, &Cursor),
+        end: u64,
+    ) -> Option<ColdPast> {
         let series = ((interest.table, 0), (interest.table, u32::MAX));
         let view = ColdView::of(
-            &self.cold(place.partition)?,
+            &self.cold(cursor.partition)?,
             series,
-            place.next..end,
+            cursor.next..end,
             &Patience::Endless,
         )?;
-        Some(ColdPast { view, interest: *interest, place: place.clone() })
+        Some(ColdPast { view, interest: *interest, cursor: cursor.clone() })
     }
 
-    /// Puts into `slots` what a subscriber wants from its place on and below `end`: first a
-    /// note for each series that has dropped some of it, then ticks in order of sequence. It reads
-    /// about `rows` sequences. Where the partition has more series than that, it reads up to
-    /// `rows_max`, to make up for them. Of a [cold past](Self::cold_past), it has only the notes.
+    /// Puts into `slots` what a subscriber wants from its cursor on and below `end`: first a
+    /// record for each series that has dropped some of it, then ticks in order of sequence. It
+    /// reads about `rows` sequences. Where the partition has more series than that, it reads up to
+    /// `rows_max`, to make up for them. Of a [cold past](Self::cold_past), it has no ticks.
     pub fn read_past(
         &self,
-        (interest, place): (&Interest, &Place),
+        (interest, cursor): (&Interest, &Cursor),
         end: u64,
         (rows, rows_max): (usize, usize),
         slots: &mut Vec<Slot>,
     ) -> Past {
         slots.clear();
-        let local = self.partitions.get(place.partition.0 as usize);
+        let local = self.partitions.get(cursor.partition.0 as usize);
         let Some((local, partition)) = local.and_then(|it| Some((it, it.shared.as_ref()?))) else {
             return Past { next: end, work: 1 };
         };
@@ -221,18 +225,18 @@ impl Store {
             Some(_) => partition.all_series(),
             None => {
                 let find = |symbol: &u32| partition.find(interest.table, *symbol);
-                place.symbols.iter().filter_map(find).collect()
+                cursor.symbols.iter().filter_map(find).collect()
             }
         };
-        let (from, mut work) = (place.next, all.len() + 1);
+        let (from, mut work) = (cursor.next, all.len() + 1);
         let is_older = |series: &Arc<Series>| series.view(from).first_time().is_some();
         let forgotten = local.forgotten_below.checked_sub(1).filter(|last| {
             // The series of the subscriber were not among the removed ones if they are all older.
-            let is_known = || all.len() == place.symbols.len() && all.iter().all(is_older);
+            let is_known = || all.len() == cursor.symbols.len() && all.iter().all(is_older);
             *last >= from && (interest.symbols_from.is_some() || !is_known())
         });
         all.retain(|series| {
-            interest.has_series(place, series.table, series.symbol)
+            interest.has_series(cursor, series.table, series.symbol)
                 && series.end(self.cursors[series.index as usize].staged) > from
         });
         let dropped = |series: &Series, view: &ReadView| {
@@ -240,20 +244,20 @@ impl Store {
             let is_early = || view.first_time().is_some_and(|first| first < interest.from_ns);
             series.expired_below().checked_sub(1).filter(|last| *last >= from && !is_early())
         };
-        let note = |symbol, last: Option<u64>| {
-            last.map(|sequence| Note::Dropped { symbol, sequence }.slot(place.partition))
+        let record = |symbol, last: Option<u64>| {
+            last.map(|sequence| ControlRecord::Dropped { symbol, sequence }.slot(cursor.partition))
         };
-        slots.extend(note(None, forgotten));
+        slots.extend(record(None, forgotten));
         let mut first = end;
         for series in &all {
             let view = series.view(end);
-            slots.extend(note(Some(series.symbol), dropped(series, &view)));
+            slots.extend(record(Some(series.symbol), dropped(series, &view)));
             first = first.min(first_candidate(&view, from, interest.from_ns).unwrap_or(end));
         }
-        if from.max(1) < self.border(place.partition) {
+        if from.max(1) < self.border(cursor.partition) {
             return Past { next: from, work };
         }
-        let notes = slots.len();
+        let records = slots.len();
         let window = first..end.min(first.saturating_add(rows.max(work).min(rows_max) as u64));
         for series in all.iter().filter(|_| !window.is_empty()) {
             let view = series.view(window.end);
@@ -270,7 +274,7 @@ impl Store {
                 }
             });
         }
-        slots[notes..].sort_by_key(|slot| slot[0]);
+        slots[records..].sort_by_key(|slot| slot[0]);
         Past { next: window.end, work }
     }
 }

@@ -6,7 +6,7 @@ use zepto_core::limits::{SEGMENT_ROWS_MAX, SEGMENT_ROWS_MIN};
 
 use crate::StoreError;
 use crate::budget::Budget;
-use crate::oldest::Place;
+use crate::oldest::QueueKey;
 use crate::pause::pause;
 use crate::row::SEQUENCE;
 use crate::segment::{Pushed, Segment, SegmentWriter, most_bytes};
@@ -22,7 +22,7 @@ pub(crate) struct Tail {
     /// Bytes of the earlier segments, which are full.
     pub(crate) full_bytes: u64,
     /// Its place in the queue of retention by bytes.
-    pub(crate) place: Option<Place>,
+    pub(crate) place: Option<QueueKey>,
     /// Staged rows that are already in columns. Not zero only after a move that was refused
     /// halfway.
     pub(crate) moved: u32,

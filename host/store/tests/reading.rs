@@ -6,7 +6,7 @@ use zepto_core::hash::partition_of;
 use zepto_core::slot;
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{ColumnSet, End, Part, Question, Step, StepError, Wanted, read};
-use zepto_store::subscription::{Interest, Note, Place};
+use zepto_store::subscription::{ControlRecord, Cursor, Interest};
 use zepto_store::{Retention, Store, StoreConfig, StoreReader, open};
 
 const PARTITION: PartitionId = PartitionId(0);
@@ -78,21 +78,21 @@ impl Filled {
         Ok(page.done == 0)
     }
 
-    /// All slots of a subscriber from its place on.
-    fn past(&self, interest: &Interest, mut place: Place, rows: usize) -> Vec<slot::Slot> {
+    /// All slots of a subscriber from its cursor on.
+    fn past(&self, interest: &Interest, mut cursor: Cursor, rows: usize) -> Vec<slot::Slot> {
         let (end, mut all, mut slots) = (self.ticks.len() as u64 + 1, Vec::new(), Vec::new());
-        while place.next < end {
-            let past = self.store.read_past((interest, &place), end, (rows, rows), &mut slots);
-            assert!(past.next > place.next);
-            place.next = past.next;
+        while cursor.next < end {
+            let past = self.store.read_past((interest, &cursor), end, (rows, rows), &mut slots);
+            assert!(past.next > cursor.next);
+            cursor.next = past.next;
             all.extend(&slots);
         }
         all
     }
 }
 
-fn place(next: u64, symbols: Vec<u32>) -> Place {
-    Place { partition: PARTITION, life: EPOCH, next, past_end: None, symbols }
+fn cursor(next: u64, symbols: Vec<u32>) -> Cursor {
+    Cursor { partition: PARTITION, base_epoch: EPOCH, next, past_end: None, symbols }
 }
 
 /// Ticks of four symbols whose times rise, repeat, and fall back by up to `late`.
@@ -144,10 +144,10 @@ proptest! {
         filled.append(ticks);
         let symbols_from = has_later.then(|| symbol(3));
         let interest = Interest { table: 0, kinds, from_ns, symbols_from };
-        let place = place(next, vec![symbol(0), symbol(2)]);
-        let is_wanted = |tick: &&Tick| tick.sequence >= next && interest.wants(&place, tick);
+        let cursor = cursor(next, vec![symbol(0), symbol(2)]);
+        let is_wanted = |tick: &&Tick| tick.sequence >= next && interest.wants(&cursor, tick);
         let expected: Vec<_> = filled.ticks.iter().filter(is_wanted).map(slot::slot_of).collect();
-        prop_assert_eq!(filled.past(&interest, place, rows), expected);
+        prop_assert_eq!(filled.past(&interest, cursor, rows), expected);
     }
 }
 
@@ -177,10 +177,10 @@ fn dropped_ticks_are_noted_once_also_when_their_series_is_gone() {
     assert_eq!(filled.store.expire(base + 1_000), 50);
     assert_eq!(filled.reader.counters().series, 1);
     let interest = Interest { table: 0, kinds: KindSet::ALL, from_ns: 0, symbols_from: None };
-    let note = Note::Dropped { symbol: None, sequence: 50 };
-    assert_eq!(filled.past(&interest, place(50, vec![symbol(0)]), 9), [note.slot(PARTITION)]);
-    assert_eq!(Note::of(&note.slot(PARTITION)), Some((PARTITION, note)));
-    assert!(filled.past(&interest, place(51, vec![symbol(0)]), 9).is_empty());
+    let record = ControlRecord::Dropped { symbol: None, sequence: 50 };
+    assert_eq!(filled.past(&interest, cursor(50, vec![symbol(0)]), 9), [record.slot(PARTITION)]);
+    assert_eq!(ControlRecord::of(&record.slot(PARTITION)), Some((PARTITION, record)));
+    assert!(filled.past(&interest, cursor(51, vec![symbol(0)]), 9).is_empty());
 }
 
 #[test]

@@ -11,7 +11,9 @@ use zepto_core::recovery::holes::{HoledCopy, Mended};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::history::{HistoryStep, Keep};
-use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
+use zepto_core::topology::journals::{
+    Condition, IncarnationRecord, JournalStep, Offer, OfferedCopy,
+};
 use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_core::topology::writers::{Scope, WriterStep};
 use zepto_core::topology::{
@@ -84,11 +86,12 @@ pub(crate) fn restarted() -> Topology {
 }
 
 fn offer(holed: Vec<HoledCopy>) -> Command {
-    let life = |number, condition| Life { incarnation: Incarnation(number), condition };
+    let record =
+        |number, condition| IncarnationRecord { incarnation: Incarnation(number), condition };
     let copy =
         |id| OfferedCopy { partition: PartitionId(id), base_epoch: Epoch(4), end: 9, settled: 5 };
-    let lives = vec![life(1, Condition::Short), life(2, Condition::Whole)];
-    let offer = Offer { lives, copies: vec![copy(3), copy(4)] };
+    let incarnations = vec![record(1, Condition::Short), record(2, Condition::Whole)];
+    let offer = Offer { incarnations, copies: vec![copy(3), copy(4)] };
     let step = JournalStep::offering((NodeId(1), Incarnation(2)), offer, holed, Version::NEWEST);
     Command::Journal(Box::new(step))
 }

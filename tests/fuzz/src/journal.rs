@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zepto_core::Incarnation;
 use zepto_core::hash::mix;
 use zepto_core::lock::Lock;
-use zepto_core::topology::journals::{Condition, Life, OfferedCopy};
+use zepto_core::topology::journals::{Condition, IncarnationRecord, OfferedCopy};
 use zepto_journal::{Disk, DiskFile, Format, Found, Journal, JournalError, Setup};
 use zepto_store::{ColdImage, StoreConfig};
 
@@ -117,8 +117,8 @@ fn start(
         }
         copies.extend(parts.recorder.offer(store));
     }
-    let is_whole = |life: &Life| life.condition == Condition::Whole;
-    Ok((copies, journal.lives().iter().rev().take(2).all(is_whole)))
+    let is_whole = |record: &IncarnationRecord| record.condition == Condition::Whole;
+    Ok((copies, journal.incarnations().iter().rev().take(2).all(is_whole)))
 }
 
 fn sealed(format: Format, value: &[u8]) -> Vec<u8> {

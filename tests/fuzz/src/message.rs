@@ -73,6 +73,7 @@ fn requests() -> Vec<Request> {
         Request::Ping,
         Request::Status,
         Request::Commit,
+        Request::Activity,
         Request::Placement { after: 7, wait_ms: 1000 },
         Request::Intern { names: vec!["A".into(), "spot:BTCUSDT".into()] },
         Request::Query(Query { ask: QueryKind::Summary, partial: true }),
@@ -183,7 +184,7 @@ fn requests() -> Vec<Request> {
 
 fn read_requests() -> [ReadRequest; 5] {
     let (node, incarnation, nonce) = (NodeId(3), Incarnation(1 << 50), 1 << 100);
-    let ([_, terms], (step, _)) = (crate::reading::terms(), crate::reading::steps().remove(1));
+    let ([_, terms], (step, _)) = (crate::reading::requests(), crate::reading::steps().remove(1));
     let (shard, slots, is_shared) = (1, 64, true);
     let subscribe = SubscribeRequest { node, incarnation, shard, slots, nonce, is_shared, terms };
     [

@@ -1,4 +1,4 @@
-//! Scans and subscriptions: what a store does with the step or the terms of a client, and what a
+//! Scans and subscriptions: what a store does with the step or the request of a client, and what a
 //! client does with the page of a node.
 
 use zepto_client::message::{VERSION, decode, encode};
@@ -8,12 +8,12 @@ use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{self, ColumnSet, End, Page, Part, Question, Step, StepError, Wanted};
-use zepto_store::subscription::{Interest, Place, Terms};
+use zepto_store::subscription::{Cursor, Interest, ShardRequest};
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
 
 use crate::Target;
 
-/// The target. Each part of a step and each place of some terms may read the whole store.
+/// The target. Each part of a step and each cursor of a request may read the whole store.
 pub const TARGET: Target =
     Target { name: "reading", run, seeds, bytes_fixed: 32 << 20, bytes_per_byte: 32 << 10 };
 
@@ -49,7 +49,7 @@ pub(crate) fn store() -> (Store, StoreReader) {
     (store, reader)
 }
 
-/// Decodes any bytes as a step, as terms and as a page.
+/// Decodes any bytes as a step, as a request and as a page.
 pub fn run(input: &[u8]) {
     let input = [&[VERSION], input].concat();
     if let Ok(step) = decode::<Step>(&input)
@@ -59,8 +59,10 @@ pub fn run(input: &[u8]) {
         assert!(page.done as usize <= step.parts.len());
         assert_eq!(decode::<Page>(&encode(&page)), Ok(page));
     }
-    if let Some(terms) = decode::<Terms>(&input).ok().filter(|terms| terms.are_valid(2)) {
-        terms.places.iter().for_each(|place| read_past(&terms.interest, place));
+    if let Some(request) =
+        decode::<ShardRequest>(&input).ok().filter(|request| request.are_valid(2))
+    {
+        request.cursors.iter().for_each(|cursor| read_past(&request.interest, cursor));
     }
     if let Ok(page) = decode::<Page>(&input)
         && progress(Wanted::Ticks(ColumnSet::ALL)).0.advance(&page)
@@ -73,18 +75,18 @@ fn read(step: &Step) -> Result<Page, StepError> {
     STORE.with(|(_, reader)| reading::read(step, |_| Ok((reader, EPOCH))).expect("in memory"))
 }
 
-/// The slots fit the terms, and the place advances.
-fn read_past(interest: &Interest, place: &Place) {
+/// The slots fit the request, and the cursor advances.
+fn read_past(interest: &Interest, cursor: &Cursor) {
     STORE.with(|(store, _)| {
-        let Some(end) = store.watermark(place.partition).filter(|end| place.next < *end) else {
+        let Some(end) = store.watermark(cursor.partition).filter(|end| cursor.next < *end) else {
             return;
         };
         let mut slots = Vec::new();
-        let past = store.read_past((interest, place), end, (ROOM, ROOM), &mut slots);
-        assert!(place.next < past.next && past.next <= end && slots.len() <= ROOM);
+        let past = store.read_past((interest, cursor), end, (ROOM, ROOM), &mut slots);
+        assert!(cursor.next < past.next && past.next <= end && slots.len() <= ROOM);
         for tick in slots.iter().map(zepto_core::slot::tick_of) {
-            assert!(interest.wants(place, &tick), "{tick:?}");
-            assert!((place.next..past.next).contains(&tick.sequence), "{tick:?}");
+            assert!(interest.wants(cursor, &tick), "{tick:?}");
+            assert!((cursor.next..past.next).contains(&tick.sequence), "{tick:?}");
         }
     });
 }
@@ -121,21 +123,21 @@ pub(crate) fn steps() -> Vec<(Step, Page)> {
     steps
 }
 
-/// Terms for all symbols, and for named ones.
-pub(crate) fn terms() -> [Terms; 2] {
+/// Requests for all symbols, and for named ones.
+pub(crate) fn requests() -> [ShardRequest; 2] {
     [Some(0), None].map(|symbols_from| {
-        let place = |partition| {
+        let cursor = |partition| {
             let symbols = (0..SYMBOLS).filter(|symbol| partition_of(0, *symbol, 1) == partition);
             let symbols = symbols.filter(|_| symbols_from.is_none()).collect();
-            Place { partition, life: EPOCH, next: 5, past_end: Some(50), symbols }
+            Cursor { partition, base_epoch: EPOCH, next: 5, past_end: Some(50), symbols }
         };
         let interest = Interest { table: 0, kinds: KindSet::TRADES, from_ns: 10, symbols_from };
-        Terms { interest, places: [0, 1].map(PartitionId).map(place).into() }
+        ShardRequest { interest, cursors: [0, 1].map(PartitionId).map(cursor).into() }
     })
 }
 
 fn seeds() -> Vec<Vec<u8>> {
     let steps = steps().into_iter().flat_map(|(step, page)| [encode(&step), encode(&page)]);
-    let all = steps.chain(terms().map(|terms| encode(&terms)));
+    let all = steps.chain(requests().map(|request| encode(&request)));
     all.map(|message| message[1..].to_vec()).collect()
 }

@@ -1,6 +1,6 @@
 //! The lane to a subscriber, into which a node may write any slots.
 //!
-//! The input's first byte chooses the terms. The rest are slots.
+//! The input's first byte chooses the request. The rest are slots.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use zepto_client::subscriber::{Event, Lanes, Receiver, WantedLane};
 use zepto_core::slot::{self, Slot};
 use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId, Tick};
-use zepto_store::subscription::Note;
+use zepto_store::subscription::ControlRecord;
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Silent};
 use zepto_transport::{Heap, LaneSpec, Sender};
 
@@ -58,10 +58,10 @@ impl Lanes for Filled {
 /// Passes any bytes to a subscriber. Its events end, and it catches up at most once.
 pub fn run(input: &[u8]) {
     let Some((choice, input)) = input.split_first() else { return };
-    let terms = crate::reading::terms()[usize::from(choice % 2)].clone();
+    let request = crate::reading::requests()[usize::from(choice % 2)].clone();
     let lanes =
         Filled { slots: slots_of(input).take(SLOTS as usize).collect(), opened: Vec::new() };
-    let (mut receiver, mut ticks) = (Receiver::new(terms, true, lanes), Vec::new());
+    let (mut receiver, mut ticks) = (Receiver::new(request, true, lanes), Vec::new());
     let mut caught_up = 0;
     for _ in 0..16 * SLOTS {
         match VIEW.with(|view| receiver.poll(view, &mut ticks, TICKS_MAX)) {
@@ -76,17 +76,17 @@ pub fn run(input: &[u8]) {
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let notes = [
-        Note::Dropped { symbol: Some(1), sequence: 7 },
-        Note::Dropped { symbol: None, sequence: 8 },
-        Note::Passed(60),
-        Note::Began(Epoch(9)),
+    let records = [
+        ControlRecord::Dropped { symbol: Some(1), sequence: 7 },
+        ControlRecord::Dropped { symbol: None, sequence: 8 },
+        ControlRecord::Passed(60),
+        ControlRecord::Began(Epoch(9)),
     ];
-    let notes = notes.iter().flat_map(|note| [0, 1].map(|id| note.slot(PartitionId(id))));
+    let records = records.iter().flat_map(|record| [0, 1].map(|id| record.slot(PartitionId(id))));
     let tick =
         |symbol| Tick { symbol, sequence: 5 + u64::from(symbol), kind: 1, ..Tick::default() };
     let is_subscribed = |tick: &Tick| VIEW.with(|view| view.partition(0, tick.symbol).0 < 2);
     let ticks = (0..).map(tick).filter(is_subscribed).take(5).map(|tick| slot::slot_of(&tick));
-    let slots: Vec<u8> = ticks.chain(notes).flat_map(bytes_of).collect();
+    let slots: Vec<u8> = ticks.chain(records).flat_map(bytes_of).collect();
     [0, 1].map(|choice| [&[choice][..], &slots].concat()).into()
 }

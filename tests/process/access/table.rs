@@ -20,7 +20,8 @@ use zepto_tests::harness::{SOON, Site, eventually};
 /// The requests that each role adds to those of the one before.
 const TABLE: [&str; 6] = [
     "Ping Leader Version Status Commit SecondCluster Recovery Placement PlacementNews Gaps Emptied \
-     Retention Journal History.Status Balance Jobs Outlook Plugins Loads Snapshot.List Whoami",
+     Retention Journal History.Status Balance Jobs Outlook Plugins Loads Snapshot.List Whoami \
+     Activity",
     "Query Intern Deletions DeletionsAfter Gaps.OfSeries Read.Ends Read.PartialEnds Read.Step \
      Read.Subscribe Read.Find Read.Names Read.List ReadAt",
     "FeedPositions KeepFeedPosition Sync Writers Writer OpenLane.Producer OpenLane.SyncedProducer",

@@ -1,6 +1,7 @@
 //! The content of a cluster, as `zepto-host export` writes it.
 
 use super::account::Ticks;
+use crate::access::page;
 use zepto_console::argument::{parse_time, parse_zone};
 use zepto_tests::harness::Site;
 
@@ -38,5 +39,22 @@ pub fn check_join(site: &Site, node: usize, exported: &Ticks) -> Result<(), Stri
     let times =
         answer["trades"].as_array().expect("trades").iter().map(|it| it["time_ns"].as_u64());
     assert!(times.eq(trades.iter().take(1000).map(|it| Some(it.0))), "the join is wrong: {answer}");
+    Ok(())
+}
+
+/// Checks that the web page has all running nodes and the last exported trades of a symbol, or
+/// tells why it has failed.
+#[track_caller]
+pub fn check_page(site: &Site, node: usize, exported: &Ticks) -> Result<(), String> {
+    let view = page::get(site, node, "root", "cluster")?;
+    let nodes = view["nodes"].as_array().expect("nodes");
+    if nodes.iter().filter(|it| !it["figures"].is_null()).count() != site.running().len() {
+        return Err(format!("it has other nodes: {nodes:?}"));
+    }
+    let Some((symbol, trades)) = exported.iter().next() else { return Ok(()) };
+    let answer = page::get(site, node, "watcher", &format!("ticks?symbol={symbol}"))?;
+    let prices = answer["ticks"].as_array().expect("ticks").iter().map(|it| it["price"].clone());
+    let newest = trades.iter().rev().take(20).map(|it| it.1.to_string());
+    assert!(prices.eq(newest), "the page is wrong: {answer}");
     Ok(())
 }

@@ -112,6 +112,7 @@ impl<'a> Operator<'a> {
             node.more = more.split(' ').map(Into::into).collect();
         }
         self.site.nodes[0].more.insert(0, "--prefault".into());
+        access::page::serve_pages(&mut self.site);
         if self.has_roles {
             self.note("with roles, and TLS between the nodes");
             let authority = Authority::new("firm");
@@ -335,6 +336,10 @@ impl<'a> Operator<'a> {
         // The summary was right, so there is nothing to wait for.
         assert_eq!(self.account.compare_ticks(&exported), Ok(()), "the export is wrong");
         export::check_join(&self.site, node, &exported).map_err(|why| format!("join: {why}"))?;
+        if self.settings.program.is_none() {
+            export::check_page(&self.site, node, &exported)
+                .map_err(|why| format!("page: {why}"))?;
+        }
         let Some(subscriber) = &self.subscriber else { return Ok(()) };
         let split = subscriber.ticks_of_splits().map_err(|why| format!("splits: {why}"))?;
         assert_eq!(account::same(&split, &exported), Ok(()), "the splits are wrong");

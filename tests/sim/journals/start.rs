@@ -93,7 +93,7 @@ impl World {
             parts.complete(store)?;
             copies.extend(parts.recorder.offer(store));
         }
-        let offer = Offer::new(journal.lives(), copies);
+        let offer = Offer::new(journal.incarnations(), copies);
         let id = self.machines[node].id;
         let levels = &mut self.journals.levels;
         let acknowledged = BTreeSet::from_iter(levels.acknowledged_ids());

@@ -47,7 +47,7 @@ pub struct Stored {
     /// The partition.
     pub partition: PartitionId,
     /// Its base epoch.
-    pub life: Epoch,
+    pub base_epoch: Epoch,
     /// Its ticks, by sequence.
     pub ticks: Vec<Tick>,
     /// Whether retention drops ticks.
@@ -152,7 +152,8 @@ impl Scanned {
 
 /// Checks a complete scan in the partitions that have not begun again since.
 pub fn check_scan(Scanned { selection, taken, ticks, .. }: &Scanned, all: &[Stored]) -> Verdict {
-    for stored in all.iter().filter(|stored| stored.life == taken.end(stored.partition).life) {
+    for stored in all.iter().filter(|stored| stored.base_epoch == taken.end(stored.partition).life)
+    {
         taken.check(stored)?;
         let own = ticks.range((stored.partition, 0)..=(stored.partition, u32::MAX));
         let own: Vec<&Tick> = own.flat_map(|(_, ticks)| ticks).collect();

@@ -20,12 +20,12 @@ pub struct Delivered {
     has_past: bool,
     is_caught_up: bool,
     interruption: Option<String>,
-    partitions: BTreeMap<PartitionId, Life>,
+    partitions: BTreeMap<PartitionId, Received>,
 }
 
 /// What has come from a partition since it last began again.
 #[derive(Default)]
-struct Life {
+struct Received {
     is_new: bool,
     /// In order of sequence.
     ticks: Vec<Tick>,
@@ -33,7 +33,7 @@ struct Life {
     drops: BTreeSet<(Option<u32>, usize)>,
 }
 
-impl Life {
+impl Received {
     /// Whether a gap has come between the ticks of its symbol before and after a missing one, which
     /// belongs at this place.
     fn has_gap(&self, symbol: u32, at: usize) -> bool {
@@ -52,7 +52,7 @@ impl Delivered {
             Some(symbols) => symbols.iter().map(|symbol| partition_of(0, *symbol, bits)).collect(),
             None => (0..1 << bits).map(PartitionId).collect::<Vec<_>>(),
         };
-        let partitions = partitions.into_iter().map(|id| (id, Life::default())).collect();
+        let partitions = partitions.into_iter().map(|id| (id, Received::default())).collect();
         let ((taken, has_past), is_caught_up, interruption) = (start, false, None);
         Self { number, selection, taken, bits, has_past, is_caught_up, interruption, partitions }
     }
@@ -71,10 +71,10 @@ impl Delivered {
     }
 
     fn add_gap(&mut self, gap: &Gap) -> Option<()> {
-        let life = self.partitions.get_mut(&PartitionId(gap.partition))?;
+        let received = self.partitions.get_mut(&PartitionId(gap.partition))?;
         match gap.reason {
-            GapReason::Lost => *life = Life { is_new: true, ..Life::default() },
-            GapReason::Dropped => drop(life.drops.insert((gap.symbol, life.ticks.len()))),
+            GapReason::Lost => *received = Received { is_new: true, ..Received::default() },
+            GapReason::Dropped => drop(received.drops.insert((gap.symbol, received.ticks.len()))),
         }
         Some(())
     }
@@ -82,16 +82,16 @@ impl Delivered {
     fn add_tick(&mut self, tick: &Tick) -> Verdict {
         self.selection.check(ORACLE, tick)?;
         let (number, partition) = (self.number, partition_of(0, tick.symbol, self.bits));
-        let life = self.partitions.entry(partition).or_default();
-        let last = life.ticks.last().map_or(0, |last| last.sequence);
+        let received = self.partitions.entry(partition).or_default();
+        let last = received.ticks.last().map_or(0, |last| last.sequence);
         ensure(ORACLE, last < tick.sequence, || {
             format!("subscriber {number} got {tick:?} after sequence {last} of {partition}")
         })?;
-        let is_past = !life.is_new && tick.sequence < self.taken.end(partition).sequence;
+        let is_past = !received.is_new && tick.sequence < self.taken.end(partition).sequence;
         ensure(ORACLE, !is_past || self.has_past && !self.is_caught_up, || {
             format!("subscriber {number} is not in the past, and got {tick:?}")
         })?;
-        life.ticks.push(*tick);
+        received.ticks.push(*tick);
         Ok(())
     }
 
@@ -99,8 +99,8 @@ impl Delivered {
     pub fn at_rest(&self, all: &[Stored]) -> Verdict {
         let number = self.number;
         for stored in all {
-            let Some(life) = self.partitions.get(&stored.partition) else { continue };
-            self.compare(life, stored)?;
+            let Some(received) = self.partitions.get(&stored.partition) else { continue };
+            self.compare(received, stored)?;
         }
         ensure(ORACLE, self.has_past == self.is_caught_up, || {
             format!("subscriber {number} is not told that it has caught up")
@@ -110,25 +110,25 @@ impl Delivered {
         })
     }
 
-    fn compare(&self, life: &Life, stored: &Stored) -> Verdict {
+    fn compare(&self, received: &Received, stored: &Stored) -> Verdict {
         let (number, partition) = (self.number, stored.partition);
         let end = self.taken.end(partition);
-        ensure(ORACLE, life.is_new == (stored.life != end.life), || {
-            let told = if life.is_new { "told" } else { "not told" };
+        ensure(ORACLE, received.is_new == (stored.base_epoch != end.life), || {
+            let told = if received.is_new { "told" } else { "not told" };
             format!("subscriber {number} is {told} that partition {partition} has begun again")
         })?;
-        ensure(ORACLE, stored.drops || life.drops.is_empty(), || {
+        ensure(ORACLE, stored.drops || received.drops.is_empty(), || {
             format!("subscriber {number} is told of retention in partition {partition}")
         })?;
-        if !life.is_new {
+        if !received.is_new {
             self.taken.check(stored)?;
         }
-        life.ticks.iter().try_for_each(|tick| stored.check(ORACLE, tick))?;
-        let from = if self.has_past || life.is_new { 0 } else { end.sequence };
+        received.ticks.iter().try_for_each(|tick| stored.check(ORACLE, tick))?;
+        let from = if self.has_past || received.is_new { 0 } else { end.sequence };
         let due = stored.ticks.iter().filter(|tick| tick.sequence >= from);
         due.filter(|tick| self.selection.has(tick)).try_for_each(|tick| {
-            let found = life.ticks.binary_search_by_key(&tick.sequence, |got| got.sequence);
-            ensure(ORACLE, found.err().is_none_or(|at| life.has_gap(tick.symbol, at)), || {
+            let found = received.ticks.binary_search_by_key(&tick.sequence, |got| got.sequence);
+            ensure(ORACLE, found.err().is_none_or(|at| received.has_gap(tick.symbol, at)), || {
                 format!("subscriber {number} lacks {}", place(tick, stored))
             })
         })

@@ -84,7 +84,7 @@ impl World {
         });
         Some(Asked {
             index: view.index(),
-            ends: cut::with_lives(&view, &ends),
+            ends: cut::with_base_epochs(&view, &ends),
             confirmations: self.ask_copies(node.0 as usize - 1, &shared),
             until: self.now() + ANSWER_WITHIN_NS,
         })

@@ -214,7 +214,7 @@ impl World {
         let content = Content::read(reader_of(process)(partition), partition, self.plan.bits)?;
         let mut stored = Stored {
             partition,
-            life: assignment.base_epoch,
+            base_epoch: assignment.base_epoch,
             ticks: content.ticks,
             drops: self.has_retention(),
             is_whole: !self.has_retention(),

@@ -15,7 +15,7 @@ use zepto_client::subscriber::{Event, Lanes, Receiver, WantedLane};
 use zepto_core::view::View;
 use zepto_core::{NodeId, Tick};
 use zepto_shard::ShardCommand;
-use zepto_store::subscription::{Interest, Place, Terms};
+use zepto_store::subscription::{Cursor, Interest, ShardRequest};
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Silent};
 
 /// Most events that a program takes in one step.
@@ -45,7 +45,7 @@ pub(super) struct Subscribing {
     receiver: Receiver<SimLanes>,
     slots: u32,
     ticks_max: usize,
-    /// Its lanes of which no end is gone, by their places among all lanes.
+    /// Its lanes of which no end is gone, by their indexes among all lanes.
     lanes: Vec<usize>,
     pub delivered: Delivered,
 }
@@ -57,14 +57,14 @@ impl World {
         let has_past = from_ns > 0 || self.rng.chance(500_000);
         let symbols_from = selection.symbols.is_none().then_some(0);
         let interest = Interest { table: 0, kinds, from_ns, symbols_from };
-        let places = taken.cut.ends.iter().filter_map(|end| {
+        let cursors = taken.cut.ends.iter().filter_map(|end| {
             let mut symbols = selection.symbols.clone().unwrap_or_default();
             symbols.retain(|symbol| program.view.partition(0, *symbol) == end.partition);
             let is_wanted = symbols_from.is_some() || !symbols.is_empty();
-            is_wanted.then(|| Place::first(*end, has_past, symbols))
+            is_wanted.then(|| Cursor::first(*end, has_past, symbols))
         });
-        let terms = Terms { interest, places: places.collect() };
-        let receiver = Receiver::new(terms, has_past, SimLanes::default());
+        let request = ShardRequest { interest, cursors: cursors.collect() };
+        let receiver = Receiver::new(request, has_past, SimLanes::default());
         let start = (&taken.cut, has_past);
         let (now, number) = (self.now(), program.number);
         self.trace().note(|| format!("{now:>12} subscriber {number}: {selection:?}, {start:?}"));

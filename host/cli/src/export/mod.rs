@@ -132,7 +132,7 @@ async fn export(
     if missed > 0 {
         let why = format!(
             "the export lacks {} that retention dropped before their symbols were read; read \
-             faster, or begin later with --from",
+             faster, or begin later with --from; or else the identity has lost symbols meanwhile",
             format::counted(missed, "tick")
         );
         return Err(Failure::failed(&doing, why));

@@ -225,6 +225,7 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
 /// Queries a summary or a count of all symbols of the table.
 async fn all_symbols(args: &QueryArgs, client: &Client) -> Result<(), Failure> {
     let table = args.table.table;
+    client.check_table(table).await.map_err(|error| args.failure(&error))?;
     let not_shown = |other: u16, symbols: u64| {
         if other != table && symbols > 0 {
             eprintln!(

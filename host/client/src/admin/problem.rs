@@ -96,8 +96,13 @@ impl Problem {
             .or_else(|| Self::of_losses(gaps, journal))
             .or_else(|| ProblemKind::ShortOfCopies.of(short_of_copies(status)))
             .or_else(|| ProblemKind::NotReady.of(not_ready))
-            .or_else(|| ProblemKind::FullMemory.of(full_memory(status)))
-            .or_else(|| ProblemKind::DamagedJournal.of(damage(journal)))
+            .or_else(|| Self::of_node(status, journal).next())
+    }
+
+    /// What is wrong with the memory and the files of a member. The others do not know of it.
+    pub fn of_node(status: &Status, journal: &JournalStatus) -> impl Iterator<Item = Self> + use<> {
+        let full = ProblemKind::FullMemory.of(full_memory(status));
+        full.into_iter().chain(ProblemKind::DamagedJournal.of(damage(journal)))
     }
 
     /// What both clusters say about a member of the first one that runs in the second.

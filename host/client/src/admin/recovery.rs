@@ -62,7 +62,7 @@ impl Problem {
              node was put back from a backup; move only {dir}/control.redb away, start the node \
              with --seed, and run `zepto-host journal restore {}` on its machine; deletions since \
              that backup are undone, so repeat them, but not the feeds",
-            quoted(dir)
+            text::shell_word(dir)
         );
         Self { kind: ProblemKind::LostTicks, text }
     }
@@ -73,16 +73,8 @@ impl Problem {
             "node {node} has set aside {} that the cluster may lack; to bring them back, run \
              `zepto-host journal restore {}` on its machine",
             text::counted(disk.aside_ticks, "tick"),
-            quoted(&disk.dir)
+            text::shell_word(&disk.dir)
         );
         (disk.aside_ticks > 0).then_some(Self { kind: ProblemKind::LostTicks, text })
-    }
-}
-
-/// A path as one word of a shell.
-fn quoted(path: &str) -> String {
-    match path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
-        true => path.into(),
-        false => format!("'{}'", path.replace('\'', r"'\''")),
     }
 }

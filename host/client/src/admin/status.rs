@@ -3,8 +3,8 @@
 use super::{Problem, ProblemKind, Uploads};
 use crate::ask::{TRY_PAUSES, answer, if_supported};
 use crate::message::{
-    Emptied, Gaps, HistoryStatus, JournalStatus, MemberStatus, Request, Response, RestoreReport,
-    Retention, SecondCluster, Status,
+    Activity, Emptied, Gaps, HistoryStatus, JournalStatus, MemberStatus, Request, Response,
+    RestoreReport, Retention, SecondCluster, Status,
 };
 use crate::placement::ANSWER_WITHIN;
 use crate::{Client, ClientError};
@@ -206,6 +206,12 @@ impl Client {
         deadline: Duration,
     ) -> Result<Status, ClientError> {
         self.at(address).status(deadline).await
+    }
+
+    /// What any member has done in the last minutes; `None` if it runs an older program.
+    pub async fn activity(&self) -> Result<Option<Activity>, ClientError> {
+        let response = if_supported(self.ask(Request::Activity).await)?;
+        response.map(|it| answer!(it, Response::Activity(activity) => *activity)).transpose()
     }
 
     /// Checks that a member answers, even one that has not joined yet.

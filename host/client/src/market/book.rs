@@ -20,15 +20,35 @@ impl Client {
         &self,
         series: impl Into<Series>,
         before: RangeTo<u64>,
-        mut kind: Option<BookKind>,
+        kind: Option<BookKind>,
     ) -> Result<Book, MarketError> {
-        let (series, times) = (series.into(), time_range(before));
+        self.bounded_book(series.into(), before, kind, usize::MAX).await
+    }
+
+    /// The same for a process that has other work. It fails once the book has more orders and
+    /// levels than `most`.
+    #[doc(hidden)]
+    pub async fn bounded_book(
+        &self,
+        series: Series,
+        before: RangeTo<u64>,
+        mut kind: Option<BookKind>,
+        most: usize,
+    ) -> Result<Book, MarketError> {
+        let times = time_range(before);
         let (ticks, end_ns) = ((&series, KindSet::NONE), before.end);
         let (mut scan, holes) = self.scan_book(ticks, (end_ns, end_ns), &mut kind).await?;
         let mut builder = Builder::new(kind).with_holes(holes);
         while let Some(block) = scan.next_block().await? {
             block.ticks().try_for_each(|(_, tick)| builder.add(&tick, &mut |_| ()))?;
             block.recycle();
+            if builder.entries() > most {
+                let most = zepto_core::text::count(most as u64);
+                let text = format!(
+                    "the book has over {most} orders and levels; use `zepto-host query book`"
+                );
+                return Err(ClientError::Failed(text).into());
+            }
         }
         Ok(builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?)
     }
@@ -48,10 +68,13 @@ impl Client {
             *kind = None;
         }
         let from_ns = search.first_ns(from_ns, *kind).await?;
-        let kinds = BookKind::changes(*kind).union(KindSet::of(Kind::CLEAR)).union(more);
-        let selection = search.selection(kinds, TimeRange { from_ns, to_ns });
+        let kinds = BookKind::changes(*kind).union(KindSet::of(Kind::CLEAR));
+        let selection = search.selection(kinds.union(more), TimeRange { from_ns, to_ns });
         let scan = self.uncounted_scan(None, selection).await?;
-        let holes = self.holes(series, &scan).await?;
+        let mut holes = self.holes(series, &scan).await?;
+        for hole in holes.iter_mut().filter(|it| it.last_ns < to_ns && it.kinds.intersects(kinds)) {
+            hole.is_continued = search.is_continued(hole, kinds, *kind).await?;
+        }
         Ok((scan, holes))
     }
 
@@ -65,14 +88,20 @@ impl Client {
         let Some(response) = if_supported(asked)? else { return Ok(Vec::new()) };
         let hole = |(_, deletion): &(u64, Deletion)| {
             let of = &deletion.selector;
-            let is_near = deletion.ticks > 0
-                && of.single.is_none()
+            let is_near = of.single.is_none()
                 && of.has_series(series.table, symbol)
                 && of.last_ns >= times.from_ns
                 && of.first_ns < times.to_ns;
             let sequence = deletion.sequences(view.partition(series.table, symbol))?.end;
             let (first_ns, last_ns, kinds) = (of.first_ns, of.last_ns, of.kinds);
-            is_near.then_some(Hole { first_ns, last_ns, kinds, sequence })
+            is_near.then_some(Hole {
+                first_ns,
+                last_ns,
+                kinds,
+                sequence,
+                is_empty: deletion.ticks == 0,
+                is_continued: false,
+            })
         };
         answer!(response, Response::DeletionsAfter(all) => all.iter().filter_map(hole).collect())
     }
@@ -96,6 +125,26 @@ impl Search<'_> {
         }
         let mut found = self.client.last_ticks(self.selection(kinds, time_range(..to_ns))).await?;
         Ok(found.pop().map(|(_, tick)| tick))
+    }
+
+    /// See [`Hole::is_continued`].
+    async fn is_continued(
+        &self,
+        hole: &Hole,
+        kinds: KindSet,
+        kind: Option<BookKind>,
+    ) -> Result<bool, ClientError> {
+        let later = self.selection(kinds, time_range(hole.last_ns + 1..));
+        let block = self.client.uncounted_scan(None, later).await?.next_block().await?;
+        let mut ticks = block.iter().flat_map(|it| it.ticks()).map(|(_, tick)| tick).peekable();
+        let Some(&first) = ticks.peek().filter(|it| it.sequence < hole.sequence) else {
+            return Ok(false);
+        };
+        let mut builder = Builder::new(kind);
+        let mut same_time = ticks.take_while(|it| it.event_time_ns == first.event_time_ns);
+        let added = same_time.try_for_each(|tick| builder.add(&tick, &mut |_| ()));
+        let book = added.and_then(|()| builder.end(u64::MAX, &mut |_| ()));
+        Ok(!is_of_snapshot(&first) && !book.is_ok_and(|it| it.has_beginning()))
     }
 
     /// The time of the first tick that the book at a time needs.

@@ -24,7 +24,19 @@ impl Client {
         range: impl RangeBounds<u64>,
         count: usize,
     ) -> Result<Vec<Tick>, ClientError> {
-        let (Series { table, symbol, kinds }, times) = (series.into(), time_range(range));
+        let counts = |tick: &Tick| tick.kind != Kind::TRADE || tick.size > 0;
+        self.last_matching(series.into(), time_range(range), count, counts).await
+    }
+
+    /// The same for the ticks that pass a filter.
+    #[doc(hidden)]
+    pub async fn last_matching(
+        &self,
+        Series { table, symbol, kinds }: Series,
+        times: TimeRange,
+        count: usize,
+        filter: fn(&Tick) -> bool,
+    ) -> Result<Vec<Tick>, ClientError> {
         let kinds = kinds.unwrap_or(KindSet::TRADES);
         let selection = Selection { table, kinds, times, ..Selection::of(&*symbol) };
         let mut extent = Extent::of(self, selection).await?;
@@ -38,7 +50,7 @@ impl Client {
             let mut found = VecDeque::new();
             while let Some(block) = extent.next_block().await? {
                 let ticks = block.ticks().map(|(_, tick)| tick);
-                found.extend(ticks.filter(|tick| tick.kind != Kind::TRADE || tick.size > 0));
+                found.extend(ticks.filter(filter));
                 found.drain(..found.len().saturating_sub(wanted));
             }
             found.into_iter().rev().for_each(|tick| all.push_front(tick));

@@ -165,6 +165,6 @@ fn scaled(length_ns: u64, wanted: u64, ticks: u64) -> u64 {
 
 fn overtaken() -> ClientError {
     let text = "retention has dropped ticks before they were read; read faster, or begin at a \
-                later time";
+                later time; or else the identity has lost symbols meanwhile";
     ClientError::Failed(text.into())
 }

@@ -117,6 +117,11 @@ impl Selection {
     }
 }
 
+/// A kind's name, or its number.
+pub fn show_kind(kind: u8) -> String {
+    KIND_NAMES.get(usize::from(kind)).map_or_else(|| kind.to_string(), |name| (*name).to_owned())
+}
+
 pub(crate) fn time_range(range: impl RangeBounds<u64>) -> TimeRange {
     let from_ns = match range.start_bound() {
         Bound::Included(from_ns) => *from_ns,

@@ -187,11 +187,11 @@ impl Subscriber {
         self.ticks_max = ticks_max.max(1);
     }
 
-    /// Life and cursor of the first partition, if its owner runs a program without subscribers.
+    /// The cursor of the first partition, if its owner runs a program without subscribers.
     pub(crate) fn unsupported_at(&mut self) -> Option<(Epoch, u64)> {
         let refusal = self.receiver.lanes().refusal.take();
         refusal.filter(|refusal| matches!(refusal, ClientError::Unsupported(_)))?;
-        self.receiver.places().next().map(|place| (place.life, place.next))
+        self.receiver.cursors().next().map(|cursor| (cursor.base_epoch, cursor.next))
     }
 
     /// Looks once more after the shards know that they must wake this subscriber.
@@ -253,7 +253,7 @@ impl TickSource for Subscriber {
 
 impl fmt::Debug for Subscriber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let partitions = self.receiver.places().count();
+        let partitions = self.receiver.cursors().count();
         f.debug_struct("Subscriber").field("partitions", &partitions).finish_non_exhaustive()
     }
 }

@@ -80,8 +80,8 @@ impl Position {
     /// The base epoch of a partition, and its first sequence that is not delivered.
     pub(super) fn cursor(&self, partition: PartitionId) -> (Epoch, u64) {
         let after = self.cursors.partition_point(|cursor| cursor.partition <= partition);
-        let End { life, sequence, .. } = self.cursors[after.saturating_sub(1)];
-        (life, sequence)
+        let End { life: base_epoch, sequence, .. } = self.cursors[after.saturating_sub(1)];
+        (base_epoch, sequence)
     }
 
     /// Reads what follows the format, and ignores the checksum.
@@ -91,9 +91,9 @@ impl Position {
         let numbers: Vec<u64> =
             words.map(|word| u64::from_str_radix(word, 16).ok()).collect::<Option<_>>()?;
         let [selection, deletions, ref cursors @ .., _] = numbers[..] else { return None };
-        let cursor = |&[partition, life, sequence]: &[u64; 3]| {
+        let cursor = |&[partition, base_epoch, sequence]: &[u64; 3]| {
             let partition = PartitionId(partition.try_into().ok()?);
-            Some(End { partition, life: Epoch(life), sequence })
+            Some(End { partition, life: Epoch(base_epoch), sequence })
         };
         let cursors: Vec<End> = cursors.as_chunks().0.iter().map(cursor).collect::<Option<_>>()?;
         (!cursors.is_empty() && cursors.is_sorted_by(|a, b| a.partition < b.partition))
@@ -105,8 +105,8 @@ impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { origin: Origin { cluster, selection }, deletions, cursors } = self;
         let mut text = format!("{FORMAT}.{cluster:x}.{selection:x}.{deletions:x}");
-        for End { partition, life, sequence } in cursors {
-            write!(text, ".{:x}.{:x}.{sequence:x}", partition.0, life.0)?;
+        for End { partition, life: base_epoch, sequence } in cursors {
+            write!(text, ".{:x}.{:x}.{sequence:x}", partition.0, base_epoch.0)?;
         }
         write!(f, "{text}.{:016x}", digest(&text))
     }

@@ -13,7 +13,7 @@ use zepto_core::symbols::{for_cluster, for_programs};
 use zepto_core::view::{Destination, View};
 use zepto_core::{Epoch, Incarnation, PartitionId, Tick};
 use zepto_store::reading::End;
-use zepto_store::subscription::{Interest, Note, Place, Terms};
+use zepto_store::subscription::{ControlRecord, Cursor, Interest, ShardRequest};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
 
@@ -48,7 +48,7 @@ pub struct WantedLane {
     /// The incarnation of its node.
     pub incarnation: Incarnation,
     /// What it is to send.
-    pub terms: Terms,
+    pub terms: ShardRequest,
     /// Whether the last lane from there has failed, so that the request should pause first.
     pub follows_failure: bool,
 }
@@ -68,7 +68,7 @@ struct Route<T: Transport> {
 /// Takes the ticks of a subscriber from its lanes.
 pub struct Receiver<L: Lanes> {
     lanes: L,
-    cursors: Cursors,
+    delivery: Delivery,
     routes: BTreeMap<Destination, Route<L::Transport>>,
     /// Lanes that were requested so far.
     requested: u64,
@@ -83,40 +83,44 @@ pub struct Receiver<L: Lanes> {
 }
 
 /// What the slots of lanes change.
-struct Cursors {
+struct Delivery {
     interest: Interest,
-    /// By partition: the place, and the number of the lane that serves it.
-    places: Vec<Option<Box<(Place, u64)>>>,
-    /// Places that have not passed the end of their past.
-    in_past: usize,
+    /// By partition: the cursor, and the number of the lane that serves it.
+    cursors: Vec<Option<Box<(Cursor, u64)>>>,
+    /// Cursors that are still catching up.
+    catching_up: usize,
     /// The partitions that wait for the disks of their owners, each with its cursor and its lane.
     unreadable: BTreeMap<PartitionId, (u64, u64)>,
     events: VecDeque<Event>,
 }
 
 impl<L: Lanes> Receiver<L> {
-    /// A receiver that begins at these places. With `reports_past`, it tells when it has passed
-    /// their [`Place::past_end`].
-    pub fn new(Terms { interest, places }: Terms, reports_past: bool, lanes: L) -> Self {
-        let in_past = places.iter().filter(|place| place.past_end.is_some()).count();
-        let events = (reports_past && in_past == 0).then_some(Event::CaughtUp).into_iter();
+    /// A receiver that begins at these cursors. With `reports_past`, it tells when it has passed
+    /// their [`Cursor::past_end`].
+    pub fn new(
+        ShardRequest { interest, cursors }: ShardRequest,
+        reports_past: bool,
+        lanes: L,
+    ) -> Self {
+        let catching_up = cursors.iter().filter(|cursor| cursor.past_end.is_some()).count();
+        let events = (reports_past && catching_up == 0).then_some(Event::CaughtUp).into_iter();
         let mut all = Vec::new();
-        for place in places {
-            let at = place.partition.0 as usize;
+        for cursor in cursors {
+            let at = cursor.partition.0 as usize;
             all.resize(all.len().max(at + 1), None);
-            all[at] = Some(Box::new((place, 0)));
+            all[at] = Some(Box::new((cursor, 0)));
         }
-        let cursors = Cursors {
+        let delivery = Delivery {
             interest,
-            places: all,
-            in_past,
+            cursors: all,
+            catching_up,
             unreadable: BTreeMap::new(),
             events: events.collect(),
         };
         let (routes, followed, offline, turn) = Default::default();
         Self {
             lanes,
-            cursors,
+            delivery,
             routes,
             requested: 0,
             followed,
@@ -132,22 +136,29 @@ impl<L: Lanes> Receiver<L> {
         &mut self.lanes
     }
 
+    /// The name of [`Self::cursors`] in earlier releases.
+    #[doc(hidden)]
+    pub fn places(&self) -> impl Iterator<Item = &Cursor> {
+        self.cursors()
+    }
+
     /// How far the receiver is in each of its partitions.
-    pub fn places(&self) -> impl Iterator<Item = &Place> {
-        self.cursors.places.iter().flatten().map(|served| &served.0)
+    pub fn cursors(&self) -> impl Iterator<Item = &Cursor> {
+        self.delivery.cursors.iter().flatten().map(|served| &served.0)
     }
 
     /// The cursors without the last ticks, and without the events that are still to come.
     pub(super) fn cursors_before(&self, ticks: &[Tick], view: &View) -> Vec<End> {
-        let end = |it: &Place| End { partition: it.partition, life: it.life, sequence: it.next };
-        let mut all: Vec<End> = self.places().map(end).collect();
+        let end =
+            |it: &Cursor| End { partition: it.partition, life: it.base_epoch, sequence: it.next };
+        let mut all: Vec<End> = self.cursors().map(end).collect();
         let find = |all: &[End], id: u32| all.binary_search_by_key(&id, |it| it.partition.0);
         for tick in ticks.iter().rev() {
             if let Ok(at) = find(&all, view.partition(tick.table, for_cluster(tick.symbol)).0) {
                 all[at].sequence = tick.sequence;
             }
         }
-        for event in &self.cursors.events {
+        for event in &self.delivery.events {
             if let Event::Gap(Gap { reason: GapReason::Lost, partition, .. }) = event
                 && let Ok(at) = find(&all, *partition)
             {
@@ -160,8 +171,8 @@ impl<L: Lanes> Receiver<L> {
 
     /// Tells before all else that a partition has begun again.
     pub(super) fn tell_loss(&mut self, partition: PartitionId) {
-        let Cursors { interest, places, events, .. } = &mut self.cursors;
-        if let Some(Some(served)) = places.get(partition.0 as usize) {
+        let Delivery { interest, cursors, events, .. } = &mut self.delivery;
+        if let Some(Some(served)) = cursors.get(partition.0 as usize) {
             losses(interest, &served.0).into_iter().for_each(|gap| events.push_front(gap));
         }
     }
@@ -171,12 +182,12 @@ impl<L: Lanes> Receiver<L> {
     pub fn poll(&mut self, view: &View, ticks: &mut Vec<Tick>, most: usize) -> Option<Event> {
         ticks.clear();
         self.connect(view);
-        while self.cursors.events.is_empty() && ticks.is_empty() && self.take(view, ticks, most) {}
+        while self.delivery.events.is_empty() && ticks.is_empty() && self.take(view, ticks, most) {}
         if !ticks.is_empty() {
             return Some(Event::Ticks);
         }
         self.connect(view);
-        self.cursors.events.pop_front().or_else(|| self.change_of_state())
+        self.delivery.events.pop_front().or_else(|| self.change_of_state())
     }
 
     /// Follows the view, replaces lanes that have ended, and takes those that have opened. Returns
@@ -202,7 +213,7 @@ impl<L: Lanes> Receiver<L> {
     /// Why some partitions get no ticks.
     pub fn failure(&self) -> Option<&String> {
         let of_lane = || self.routes.values().find_map(|it| it.failure.as_ref());
-        let of_disk = (!self.cursors.unreadable.is_empty()).then(|| &*UNREADABLE);
+        let of_disk = (!self.delivery.unreadable.is_empty()).then(|| &*UNREADABLE);
         self.offline.as_ref().or_else(of_lane).or(of_disk)
     }
 
@@ -217,12 +228,12 @@ impl<L: Lanes> Receiver<L> {
     /// later have these terms.
     pub fn narrow(&mut self, view: &View, symbols: &[u32], symbols_from: u32) {
         for &symbol in symbols {
-            let partition = view.partition(self.cursors.interest.table, symbol);
-            if let Some(Some(served)) = self.cursors.places.get_mut(partition.0 as usize) {
+            let partition = view.partition(self.delivery.interest.table, symbol);
+            if let Some(Some(served)) = self.delivery.cursors.get_mut(partition.0 as usize) {
                 served.0.symbols.push(symbol);
             }
         }
-        self.cursors.interest.symbols_from = Some(symbols_from);
+        self.delivery.interest.symbols_from = Some(symbols_from);
     }
 
     /// Replaces all lanes.
@@ -232,9 +243,9 @@ impl<L: Lanes> Receiver<L> {
     }
 
     fn change_of_state(&mut self) -> Option<Event> {
-        let Cursors { places, unreadable, .. } = &mut self.cursors;
+        let Delivery { cursors, unreadable, .. } = &mut self.delivery;
         unreadable.retain(|id, (next, lane)| {
-            served(places, *id, *lane).is_some_and(|it| it.next == *next)
+            served(cursors, *id, *lane).is_some_and(|it| it.next == *next)
         });
         let event = match (self.is_interrupted, self.failure()) {
             (false, Some(why)) => Event::Interrupted(why.clone()),
@@ -248,10 +259,10 @@ impl<L: Lanes> Receiver<L> {
     /// Requests a lane from each owner that has a partition which its lane does not serve.
     fn follow(&mut self, view: &View) {
         (self.followed, self.offline) = (Some(view.index()), None);
-        let mut owned: BTreeMap<Destination, Vec<&mut (Place, u64)>> = BTreeMap::new();
+        let mut owned: BTreeMap<Destination, Vec<&mut (Cursor, u64)>> = BTreeMap::new();
         // The lane of an owner that is gone may still have ticks, which no other node has.
         let mut draining = BTreeSet::new();
-        for served in self.cursors.places.iter_mut().flatten() {
+        for served in self.delivery.cursors.iter_mut().flatten() {
             let partition = served.0.partition;
             match view.destinations().get(usize::from(view.destination(partition))) {
                 Some(from) => owned.entry(*from).or_default().push(served),
@@ -264,25 +275,27 @@ impl<L: Lanes> Receiver<L> {
         self.routes.retain(|from, route| {
             owned.contains_key(from) || route.lane.is_some() && draining.contains(&route.number)
         });
-        for (from, mut places) in owned {
+        for (from, mut cursors) in owned {
             let Some(incarnation) = view.placement().member(from.node).map(|it| it.incarnation)
             else {
                 continue;
             };
             let old = self.routes.get(&from).filter(|route| route.incarnation == incarnation);
-            if old.is_some_and(|old| !old.has_ended && places.iter().all(|it| it.1 == old.number)) {
+            if old.is_some_and(|old| !old.has_ended && cursors.iter().all(|it| it.1 == old.number))
+            {
                 continue;
             }
             let failure = old.and_then(|old| old.failure.clone());
             let follows_failure = old.is_some_and(|old| old.has_ended);
             self.requested += 1;
             let number = self.requested;
-            let places = places.iter_mut().map(|(place, lane)| {
+            let cursors = cursors.iter_mut().map(|(cursor, lane)| {
                 let is_moved = core::mem::replace(lane, number) != 0;
-                place.next += u64::from(is_moved && Defect::CursorLostInFailover.planted());
-                place.clone()
+                cursor.next += u64::from(is_moved && Defect::CursorLostInFailover.planted());
+                cursor.clone()
             });
-            let terms = Terms { interest: self.cursors.interest, places: places.collect() };
+            let terms =
+                ShardRequest { interest: self.delivery.interest, cursors: cursors.collect() };
             let route = Route { number, incarnation, lane: None, failure, has_ended: false };
             self.routes.insert(from, route);
             self.lanes
@@ -295,7 +308,7 @@ impl<L: Lanes> Receiver<L> {
         for is_after_turn in [true, false] {
             for (from, route) in &mut self.routes {
                 if (Some(*from) > self.turn) == is_after_turn
-                    && route.take((*from, view), &mut self.cursors, ticks, most)
+                    && route.take((*from, view), &mut self.delivery, ticks, most)
                 {
                     self.turn = Some(*from);
                     return true;
@@ -322,7 +335,7 @@ impl<T: Transport> Route<T> {
     fn take(
         &mut self,
         (from, view): (Destination, &View),
-        cursors: &mut Cursors,
+        delivery: &mut Delivery,
         ticks: &mut Vec<Tick>,
         most: usize,
     ) -> bool {
@@ -343,9 +356,9 @@ impl<T: Transport> Route<T> {
             Err(error) => Err(ended(&error)),
         };
         let taken = end.and_then(|end| {
-            while lane.consumed() < end && ticks.len() < most && cursors.events.is_empty() {
+            while lane.consumed() < end && ticks.len() < most && delivery.events.is_empty() {
                 let slot = lane.slot(lane.consumed());
-                cursors.take(self.number, &slot, view, ticks).map_err(|why| ended(&why))?;
+                delivery.take(self.number, &slot, view, ticks).map_err(|why| ended(&why))?;
                 lane.consume(1);
             }
             Ok(())
@@ -360,7 +373,7 @@ impl<T: Transport> Route<T> {
     }
 }
 
-impl Cursors {
+impl Delivery {
     /// Takes a slot of a lane.
     #[inline]
     fn take(
@@ -371,61 +384,64 @@ impl Cursors {
         ticks: &mut Vec<Tick>,
     ) -> Result<(), &'static str> {
         if slot::is_control(slot) {
-            let (partition, note) = Note::of(slot).ok_or("it has an unknown record")?;
-            self.note(lane, partition, note);
+            let (partition, record) = ControlRecord::of(slot).ok_or("it has an unknown record")?;
+            self.take_record(lane, partition, record);
             return Ok(());
         }
         let tick = slot::tick_of(slot);
-        if let Some(place) = served(&mut self.places, view.partition(tick.table, tick.symbol), lane)
+        if let Some(cursor) =
+            served(&mut self.cursors, view.partition(tick.table, tick.symbol), lane)
         {
-            place.next = tick.sequence.saturating_add(1);
+            cursor.next = tick.sequence.saturating_add(1);
             ticks.push(Tick { symbol: for_programs(tick.symbol), ..tick });
         }
         Ok(())
     }
 
     #[cold]
-    fn note(&mut self, lane: u64, partition: PartitionId, note: Note) {
-        let Some(place) = served(&mut self.places, partition, lane) else { return };
-        let past_end = place.past_end;
+    fn take_record(&mut self, lane: u64, partition: PartitionId, record: ControlRecord) {
+        let Some(cursor) = served(&mut self.cursors, partition, lane) else { return };
+        let past_end = cursor.past_end;
         self.unreadable.remove(&partition);
-        match note {
-            Note::Unreadable => drop(self.unreadable.insert(partition, (place.next, lane))),
-            Note::Dropped { symbol, .. } => {
-                self.events.push_back(gap(GapReason::Dropped, place, symbol))
+        match record {
+            ControlRecord::Unreadable => {
+                self.unreadable.insert(partition, (cursor.next, lane));
             }
-            Note::Began(life) => {
-                (place.life, place.next, place.past_end) = (life, 1, None);
-                self.events.extend(losses(&self.interest, place));
+            ControlRecord::Dropped { symbol, .. } => {
+                self.events.push_back(gap(GapReason::Dropped, cursor, symbol))
             }
-            Note::Passed(next) => (place.next, place.past_end) = (next, None),
+            ControlRecord::Began(base_epoch) => {
+                (cursor.base_epoch, cursor.next, cursor.past_end) = (base_epoch, 1, None);
+                self.events.extend(losses(&self.interest, cursor));
+            }
+            ControlRecord::Passed(next) => (cursor.next, cursor.past_end) = (next, None),
         }
-        if past_end != place.past_end {
-            self.in_past -= 1;
-            self.events.extend((self.in_past == 0).then_some(Event::CaughtUp));
+        if past_end != cursor.past_end {
+            self.catching_up -= 1;
+            self.events.extend((self.catching_up == 0).then_some(Event::CaughtUp));
         }
     }
 }
 
-fn gap(reason: GapReason, place: &Place, symbol: Option<u32>) -> Event {
-    Event::Gap(Gap { reason, partition: place.partition.0, symbol: symbol.map(for_programs) })
+fn gap(reason: GapReason, cursor: &Cursor, symbol: Option<u32>) -> Event {
+    Event::Gap(Gap { reason, partition: cursor.partition.0, symbol: symbol.map(for_programs) })
 }
 
 /// The gaps of a partition that has begun again.
-fn losses(interest: &Interest, place: &Place) -> Vec<Event> {
+fn losses(interest: &Interest, cursor: &Cursor) -> Vec<Event> {
     match interest.symbols_from {
-        Some(_) => vec![gap(GapReason::Lost, place, None)],
-        None => place.symbols.iter().map(|id| gap(GapReason::Lost, place, Some(*id))).collect(),
+        Some(_) => vec![gap(GapReason::Lost, cursor, None)],
+        None => cursor.symbols.iter().map(|id| gap(GapReason::Lost, cursor, Some(*id))).collect(),
     }
 }
 
-/// The place of a partition, if this lane serves it.
+/// The cursor of a partition, if this lane serves it.
 #[inline]
 fn served(
-    places: &mut [Option<Box<(Place, u64)>>],
+    cursors: &mut [Option<Box<(Cursor, u64)>>],
     partition: PartitionId,
     lane: u64,
-) -> Option<&mut Place> {
-    let (place, serving) = &mut **places.get_mut(partition.0 as usize)?.as_mut()?;
-    (*serving == lane).then_some(place)
+) -> Option<&mut Cursor> {
+    let (cursor, serving) = &mut **cursors.get_mut(partition.0 as usize)?.as_mut()?;
+    (*serving == lane).then_some(cursor)
 }

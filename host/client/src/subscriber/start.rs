@@ -15,7 +15,7 @@ use zepto_core::limits::RPC_LANE_SLOTS;
 use zepto_core::partitions::Partitions;
 use zepto_core::symbols::for_cluster;
 use zepto_store::reading::End;
-use zepto_store::subscription::{Interest, Place, Terms};
+use zepto_store::subscription::{Cursor, Interest, ShardRequest};
 use zepto_transport::waiting::Poller;
 
 /// Slots of a lane for one symbol. A program may have hundreds of such subscribers.
@@ -122,18 +122,18 @@ impl Client {
         };
         let cut = cut_after(&mut owners, &partitions, saved).await?;
         let (has_past, mut lost) = (from_ns.is_some() || saved.is_some(), Vec::new());
-        let places = cut.ends.into_iter().map(|end| {
+        let cursors = cut.ends.into_iter().map(|end| {
             let symbols = named.remove(&end.partition).unwrap_or_default();
-            let mut place = Place::first(end, has_past, symbols);
+            let mut cursor = Cursor::first(end, has_past, symbols);
             match saved.map(|saved| saved.cursor(end.partition)) {
-                Some((life, next)) if life == end.life => place.next = next,
+                Some((base_epoch, next)) if base_epoch == end.life => cursor.next = next,
                 Some(_) => lost.push(end.partition),
                 None => {}
             }
-            place
+            cursor
         });
         let interest = Interest { table, kinds, from_ns: from_ns.unwrap_or(0), symbols_from };
-        let terms = Terms { interest, places: places.collect() };
+        let request = ShardRequest { interest, cursors: cursors.collect() };
         let is_one = ids.len() == 1 && symbols_from.is_none();
         let slots = if is_one { ONE_SYMBOL_SLOTS } else { RPC_LANE_SLOTS as u32 };
         let poller = Poller::new().map_err(|error| {
@@ -148,7 +148,7 @@ impl Client {
         let away = (saved.map_or(cut.index, |saved| saved.deletions), cut.index);
         let deletions =
             Deletions::follow(client.clone(), options, away, Arc::clone(&poller)).await?;
-        let mut receiver = Receiver::new(terms, has_past, opener);
+        let mut receiver = Receiver::new(request, has_past, opener);
         lost.into_iter().rev().for_each(|partition| receiver.tell_loss(partition));
         let mut subscriber =
             Subscriber::new(&client, receiver, poller, prefix, deletions, ticks_max.max(1), origin);

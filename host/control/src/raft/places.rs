@@ -17,11 +17,11 @@ pub(crate) type Logged = BTreeMap<u64, String>;
 
 /// The reported addresses, by voter id.
 #[derive(Debug, Default)]
-pub(crate) struct Places(BTreeMap<u64, Place>);
+pub(crate) struct Places(BTreeMap<u64, ReportedAddress>);
 
 /// The reported address of one peer.
 #[derive(Debug, Default)]
-struct Place {
+struct ReportedAddress {
     address: String,
     /// The address in the log at the time of the report, or empty. If the log changes, it is newer.
     logged_then: String,
@@ -62,8 +62,9 @@ impl Places {
 
     /// All addresses of peers except one, reported addresses first.
     pub fn all_but(&self, id: u64, logged: &Logged) -> Vec<String> {
-        let is_news =
-            |id, place: &Place| place.logged_then == logged.get(id).map_or("", String::as_str);
+        let is_news = |id, place: &ReportedAddress| {
+            place.logged_then == logged.get(id).map_or("", String::as_str)
+        };
         let reported = self.0.iter().filter(|(id, place)| is_news(*id, place));
         let reported = reported.map(|(id, place)| (id, &place.address));
         let mut seen = BTreeSet::new();

@@ -10,7 +10,9 @@ use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::history::{HistoryStep, Keep};
 use zepto_core::topology::jobs::{Plan, PlannedMove, Purpose, Role};
-use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
+use zepto_core::topology::journals::{
+    Condition, IncarnationRecord, JournalStep, Offer, OfferedCopy,
+};
 use zepto_core::topology::strategy::{Call, Change, Choice};
 use zepto_core::topology::{Applied, Command};
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
@@ -82,10 +84,11 @@ fn with_journal_after(between: impl IntoIterator<Item = Command>) -> Topology {
     let (node, incarnation) = (NodeId(1), Incarnation);
     let step = |step| Command::Journal(Box::new(step));
     let restart = |number: u64| {
-        let lives = vec![Life { incarnation: incarnation(1), condition: Condition::Short }];
+        let incarnations =
+            vec![IncarnationRecord { incarnation: incarnation(1), condition: Condition::Short }];
         let (partition, base_epoch) = (PartitionId(1), Epoch(3));
         let copies = vec![OfferedCopy { partition, base_epoch, end: 9, settled: 8 }];
-        let (offer, incarnation) = (Offer { lives, copies }, incarnation(number));
+        let (offer, incarnation) = (Offer { incarnations, copies }, incarnation(number));
         [crate::testing::join("a", number), step(JournalStep::Offer { node, incarnation, offer })]
     };
     let selector = Selector::new(1, Some(vec![2]), 3..=4);

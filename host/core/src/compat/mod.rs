@@ -135,6 +135,11 @@ impl Version {
         self >= Self::BLANK
     }
 
+    /// Whether lanes and journals may have the indexes of more producers than one owner takes.
+    pub fn remembers_more_producers(self) -> bool {
+        self >= Self::ACTIVITY
+    }
+
     /// Whether a program knows denials, claims, and shared memory with a node of another user.
     pub fn knows_roles(self) -> bool {
         self >= Self::ROLES
@@ -145,11 +150,11 @@ impl Offer {
     /// The offer of a journal with holes, for a log that knows of none.
     pub(crate) fn without_holes(mut self, holed: &[HoledCopy]) -> Self {
         if holed.iter().any(|copy| copy.ticks > 0) {
-            self.lives
+            self.incarnations
                 .iter_mut()
                 .rev()
                 .skip(1)
-                .for_each(|life| life.condition = Condition::Damaged);
+                .for_each(|record| record.condition = Condition::Damaged);
         }
         self
     }

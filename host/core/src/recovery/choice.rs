@@ -35,7 +35,7 @@ pub(crate) enum Absent {
 impl Placement {
     /// Gives the partitions without a running copy to eligible holders, where possible. `back` has
     /// just been activated: the partitions that waited for it are among them.
-    pub(crate) fn choose_leaders(
+    pub(crate) fn choose_owners(
         &mut self,
         epoch: Epoch,
         back: Option<NodeId>,

@@ -50,15 +50,15 @@ impl Placement {
     /// The sequence below which a partition still has the ticks that were settled under a base
     /// epoch.
     pub fn shared_below(&self, partition: PartitionId, base_epoch: Epoch) -> Option<u64> {
-        let (mut lives, mut below) =
+        let (mut base_epochs, mut below) =
             ([self.assignment(partition)?.base_epoch, base_epoch], u64::MAX);
         // Both go back to the last base epoch that they have in common.
-        while lives[0] != lives[1] {
-            lives.sort_unstable();
+        while base_epochs[0] != base_epochs[1] {
+            base_epochs.sort_unstable();
             let leader = self
-                .shortened_to(partition, lives[1])
-                .filter(|it| self.journals.has_history && it.base_epoch < lives[1])?;
-            (lives[1], below) = (leader.base_epoch, below.min(leader.settled));
+                .shortened_to(partition, base_epochs[1])
+                .filter(|it| self.journals.has_history && it.base_epoch < base_epochs[1])?;
+            (base_epochs[1], below) = (leader.base_epoch, below.min(leader.settled));
         }
         Some(below)
     }

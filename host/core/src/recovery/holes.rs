@@ -168,7 +168,7 @@ impl Placement {
             }
         }
         let (mut events, mut tally) =
-            (self.choose_leaders(epoch, None, Absent::Awaited), Tally::default());
+            (self.choose_owners(epoch, None, Absent::Awaited), Tally::default());
         self.prefer_offered(epoch, |_| false, &mut tally);
         self.spread(epoch, &mut tally);
         events.extend(tally.events());

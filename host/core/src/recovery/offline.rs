@@ -27,13 +27,19 @@ impl Placement {
             return Forecast::default();
         }
         let mut after = self.clone();
-        after.choose_leaders(Epoch(self.index + 1), None, Absent::GivenUp);
+        after.choose_owners(Epoch(self.index + 1), None, Absent::GivenUp);
         let emptied: Partitions = after.offline().collect();
         let shortened = offline.without(&emptied);
         let ticks = shortened.iter().filter_map(|partition| {
             Some(self.journals.offered(after.assignment(partition)?.owner()?, partition)?.end - 1)
         });
         Forecast { ticks: ticks.fold(0, u64::saturating_add), shortened, emptied }
+    }
+
+    /// Whether a partition has fewer whole copies than declared.
+    pub fn is_short_of_copies(&self, partition: PartitionId) -> bool {
+        self.assignment(partition).is_some_and(|it| it.in_sync().count() < usize::from(self.copies))
+            || self.is_mending(partition)
     }
 
     /// Offline partitions: the owner is gone, and no other member was in sync.
@@ -52,7 +58,7 @@ impl Placement {
             return Err(Refused::Invalid(text));
         }
         self.check_takers()?;
-        let mut events = self.choose_leaders(epoch, None, Absent::GivenUp);
+        let mut events = self.choose_owners(epoch, None, Absent::GivenUp);
         let offline: Vec<PartitionId> = self.offline().collect();
         events.extend(self.reassign_offline(epoch, &offline)?);
         self.give_up_absent_holders(&offline);
@@ -74,7 +80,7 @@ impl Placement {
         gone: NodeId,
         tally: &mut Tally,
     ) -> Vec<Event> {
-        let events = self.choose_leaders(epoch, None, Absent::Awaited);
+        let events = self.choose_owners(epoch, None, Absent::Awaited);
         if !events.is_empty() {
             let left = self.owned_by(gone).count();
             tally.offline = Vec::from_iter((left > 0).then_some((gone, left)));

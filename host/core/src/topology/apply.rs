@@ -308,7 +308,7 @@ impl Placement {
         self.set_state(node, incarnation, &[MemberState::Joining], MemberState::Active)?;
         let mut events = vec![Event::Active(node, incarnation)];
         let mut tally = Tally::default();
-        events.extend(self.choose_leaders(epoch, Some(node), Absent::Awaited));
+        events.extend(self.choose_owners(epoch, Some(node), Absent::Awaited));
         // Other partitions that only an earlier incarnation held have lost their ticks.
         let partitions = self.reset_lost(epoch, node, &mut tally);
         if partitions > 0 {

@@ -16,8 +16,8 @@ use crate::Row;
 use crate::books::Entry;
 use crate::options::Direction;
 
-/// Falls of the time that are more than some late rows.
-const STEPS_ENOUGH: u32 = 64;
+/// The minimum of backward steps in a file that runs backward. Fewer are late rows.
+const BACKWARD_STEPS_MIN: u32 = 64;
 /// The same for a file that is shorter than a sample.
 const STEPS_OF_SHORT_FILE: u32 = 3;
 /// A file runs backward if its times fall more than so many times as often as they rise.
@@ -55,7 +55,7 @@ impl Steps {
 
     /// Whether the times fall too often to be a few late rows.
     fn fall_clearly(&self) -> bool {
-        self.fall() && self.falls >= STEPS_ENOUGH
+        self.fall() && self.falls >= BACKWARD_STEPS_MIN
     }
 }
 

@@ -47,9 +47,9 @@ pub(super) fn order_digest(tick: &Tick) -> u64 {
 }
 
 /// What a tick sets, and when: the time, table, symbol, kind, and the price of a level.
-type Place = (u64, u16, u32, u8, Option<i64>);
+type PriceKey = (u64, u16, u32, u8, Option<i64>);
 
-fn place(tick: &Tick) -> Option<Place> {
+fn place(tick: &Tick) -> Option<PriceKey> {
     let book = BookKind::of(tick).filter(|book| *book != BookKind::Orders)?;
     let price = price_of(tick).filter(|_| book == BookKind::Levels && tick.kind != Kind::CLEAR);
     Some((tick.event_time_ns, tick.table, tick.symbol, tick.kind, price))
@@ -61,7 +61,7 @@ fn place(tick: &Tick) -> Option<Place> {
 pub(super) struct Superseding {
     window: VecDeque<(Tick, bool)>,
     /// For the missing ticks in the window: the last row of these, and of the stored ones.
-    places: BTreeMap<Place, (u64, u64)>,
+    places: BTreeMap<PriceKey, (u64, u64)>,
 }
 
 impl Superseding {

@@ -114,7 +114,7 @@ impl Caller {
     }
 
     /// Denies a request unless the caller has a role.
-    pub(super) fn need(
+    pub fn need(
         &self,
         role: Role,
         request: impl FnOnce() -> String,

@@ -45,6 +45,17 @@ impl Caller {
         if hides { self.hide(&answer?) } else { answer }
     }
 
+    /// Denies a series that the caller does not have, for a request that is no message.
+    pub fn check_series(
+        &self,
+        request: &str,
+        table: u16,
+        symbol: &str,
+    ) -> Result<(), (Refusal, String)> {
+        let lacks = |own| lacking_table(own, table).or_else(|| lacking_symbol(own, symbol));
+        self.restriction().and_then(lacks).map_or(Ok(()), |right| Err(self.deny(request, &right)))
+    }
+
     /// Denies a lane that the caller may not open. Shards check the ticks in it.
     pub fn check_lane(&self, lane: &LaneKind) -> Result<(), (Refusal, String)> {
         let role = match lane {
@@ -75,13 +86,19 @@ impl Caller {
     }
 }
 
+fn lacking_table(own: &Restriction, table: u16) -> Option<String> {
+    (!own.has_table(table)).then(|| format!("the right to table {table}"))
+}
+
+fn lacking_symbol(own: &Restriction, name: &str) -> Option<String> {
+    let shown = &name[..name.floor_char_boundary(SYMBOL_NAME_BYTES_MAX)];
+    (!own.has_symbol(name)).then(|| format!("the right to the symbol {shown:?}"))
+}
+
 /// The table or symbol that a request names beyond a restriction, whether or not it exists.
 fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> Option<String> {
-    let table = |table: u16| (!own.has_table(table)).then(|| format!("the right to table {table}"));
-    let symbol = |name: &String| {
-        let shown = &name[..name.floor_char_boundary(SYMBOL_NAME_BYTES_MAX)];
-        (!own.has_symbol(name)).then(|| format!("the right to the symbol {shown:?}"))
-    };
+    let table = |table| lacking_table(own, table);
+    let symbol = |name: &String| lacking_symbol(own, name);
     match request {
         Request::Query(Query {
             ask: QueryKind::Series { table: of, symbol: name, .. }, ..
@@ -95,7 +112,7 @@ fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> 
             ReadRequest::Subscribe(lane) => {
                 // A subscriber that has lost a symbol must not go on without it.
                 let of = lane.terms.interest.table;
-                let mut ids = lane.terms.places.iter().flat_map(|place| &place.symbols);
+                let mut ids = lane.terms.cursors.iter().flat_map(|cursor| &cursor.symbols);
                 let lacks =
                     |id: &u32| state.and_then(|it| is_within(it, own, (of, *id))) == Some(false);
                 table(of)

@@ -3,7 +3,7 @@
 //! Plugins know all names, and may repeat them. So a restricted caller gets none of their texts.
 
 use super::Caller;
-use zepto_core::topology::deletions::Selector;
+use zepto_core::topology::deletions::{Selector, UNCOUNTED};
 use zepto_core::topology::writers::Scope;
 use zepto_protocol::message::{
     Answer, AnswerBody, Query, QueryKind, ReadAnswer, ReadRequest, Request, Response, Role,
@@ -67,7 +67,17 @@ impl Caller {
                 symbols.retain(|(_, name)| own.has_symbol(name));
             }
             Response::Deletions(known) => known.list.retain_mut(|(_, it)| concerns(it)),
-            Response::DeletionsAfter(all) => all.retain_mut(|(_, it)| concerns(&mut it.selector)),
+            Response::DeletionsAfter(all) => all.retain_mut(|(_, it)| {
+                let is_own = it
+                    .selector
+                    .symbols
+                    .as_ref()
+                    .map_or(own.symbols.is_none(), |ids| ids.iter().all(has_id));
+                if !is_own && it.ticks > 0 {
+                    it.ticks = UNCOUNTED;
+                }
+                concerns(&mut it.selector)
+            }),
             Response::Writers(all) => all.retain(|it| {
                 matches!(it.scope, Scope::Turn(_)) || self.rival(it.producer).is_none()
             }),

@@ -68,12 +68,12 @@ impl Shares {
 }
 
 /// A place of a caller. Its lane ends with the login.
-pub(crate) struct Place {
+pub(crate) struct Permit {
     pub caller: Caller,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Supervisor for Place {
+impl Supervisor for Permit {
     fn has_ended(&self) -> bool {
         self.caller.login.ended.initialized()
     }
@@ -81,10 +81,10 @@ impl Supervisor for Place {
 
 impl Caller {
     /// Takes one of the places of its identity. Nodes have no limit of their own.
-    pub fn take(&self, wanted: Use) -> Result<Place, (Refusal, String)> {
+    pub fn take(&self, wanted: Use) -> Result<Permit, (Refusal, String)> {
         let (all, what) = match wanted {
             _ if self.role() == Role::Node => {
-                return Ok(Place { caller: self.clone(), _permit: None });
+                return Ok(Permit { caller: self.clone(), _permit: None });
             }
             Use::Connection => (CLIENTS_MAX, "connections to this node"),
             Use::DirectQueries => (DIRECT_CONNECTIONS_MAX, "connections for direct queries"),
@@ -97,7 +97,7 @@ impl Caller {
             let right = format!("room for more than {} {what}; close some", all / 2);
             (Refusal::LimitReached, self.deny("connect", &right).1)
         })?;
-        Ok(Place { caller: self.clone(), _permit: Some(permit) })
+        Ok(Permit { caller: self.clone(), _permit: Some(permit) })
     }
 
     /// Whether two callers are the same identity.
@@ -106,7 +106,7 @@ impl Caller {
     }
 
     /// What the shard needs for a lane that has opened; `None` if that must close.
-    fn bind(&self, lane: Use) -> Option<(Box<Place>, Option<Guard>)> {
+    fn bind(&self, lane: Use) -> Option<(Box<Permit>, Option<Guard>)> {
         let place = self.take(lane).ok().filter(|place| !place.has_ended())?;
         let guard = (self.role() < Role::Operator).then(|| Guard {
             rights: Box::new(LaneRights { caller: self.clone(), denial: None }),

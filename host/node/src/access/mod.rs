@@ -17,7 +17,7 @@ mod logins;
 
 pub(crate) use caller::Caller;
 pub use file::{AccessFile, Entry};
-pub(crate) use lanes::{Place, Use, guard_receiver, guard_sender, is_crowding};
+pub(crate) use lanes::{Permit, Use, guard_receiver, guard_sender, is_crowding};
 
 use crate::config::Config;
 use crate::context::Joined;

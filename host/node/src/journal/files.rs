@@ -32,7 +32,7 @@ impl NodeJournal {
                  the node writes their ticks again from memory or other copies; keep clean-up jobs \
                  away from there",
                 text::counted(lost.len() as u64, "file"),
-                self.place.dir.display()
+                self.location.dir.display()
             );
         }
         let is_checked = checked.is_ok();
@@ -42,7 +42,7 @@ impl NodeJournal {
         if let Err(error) = checked.and_then(|()| journal.save_symbols(symbols))
             && !journal.is_full()
         {
-            tracing::warn!("{}", self.place.describe(&error));
+            tracing::warn!("{}", self.location.describe(&error));
         }
         is_checked
     }

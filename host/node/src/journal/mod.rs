@@ -1,7 +1,7 @@
 //! The journal of the node.
 //!
 //! * [`start`]: replays it before the node joins, and offers what it has.
-//! * [`place`]: makes sure that its folder is the one of the last start.
+//! * [`location`]: makes sure that its folder is the one of the last start.
 //! * [`workers`]: the threads that write it.
 //! * [`watch`]: begins it when the cluster switches journals on, and reacts when its disk fails.
 //! * [`sync`]: waits until the ticks of a node, or of the cluster, are on the disks.
@@ -10,8 +10,8 @@
 //! * [`offline`]: reads it without the node. [`restore`] sends a cluster the ticks that it lacks.
 
 mod files;
+mod location;
 pub(crate) mod offline;
-mod place;
 mod report;
 mod restore;
 pub(crate) mod start;
@@ -23,12 +23,12 @@ mod workers;
 use crate::config::{Config, HistoryConfig};
 use crate::context::Local;
 use crate::log::Log;
-use place::Place;
-pub(crate) use place::{FolderGuard, in_memory_warning};
+use location::Location;
+pub(crate) use location::{FolderGuard, in_memory_warning};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::time::Instant;
-use workers::Workers;
+use workers::WorkerThreads;
 use zepto_control::ControlLog;
 use zepto_core::Incarnation;
 use zepto_core::size::Size;
@@ -44,7 +44,7 @@ const LESS_HISTORY: &str = ", add a node, or delete old ticks with `zepto-host h
 
 /// The journal of this node, whether the cluster keeps journals or not.
 pub(crate) struct NodeJournal {
-    place: Place,
+    location: Location,
     name: String,
     incarnation: Incarnation,
     shards: u16,
@@ -58,13 +58,13 @@ pub(crate) struct NodeJournal {
     replayed_ticks: AtomicU64,
     /// The ticks that were set aside at the last check.
     aside_ticks: AtomicU64,
-    workers: Workers,
+    workers: WorkerThreads,
 }
 
 impl NodeJournal {
     pub fn new(config: &Config, local: &Local) -> Self {
         Self {
-            place: Place::new(config),
+            location: Location::new(config),
             name: local.name.clone(),
             incarnation: local.incarnation,
             shards: config.shard_count(),
@@ -75,7 +75,7 @@ impl NodeJournal {
             unbegun: OnceLock::new(),
             replayed_ticks: AtomicU64::new(0),
             aside_ticks: AtomicU64::new(0),
-            workers: Workers::default(),
+            workers: WorkerThreads::default(),
         }
     }
 
@@ -103,7 +103,7 @@ impl NodeJournal {
 
     /// Once the start has locked the folder, it stays locked as long as this lives.
     pub fn guard(&self) -> FolderGuard {
-        self.place.guard()
+        self.location.guard()
     }
 
     /// Whether the next start will find all ticks that this node has acknowledged.
@@ -123,14 +123,14 @@ impl NodeJournal {
         let is_full = self.journal.get().is_some_and(Journal::is_full);
         Some(format!(
             "the journal in {} has failed: {why}; {} its disk, then start the node again",
-            self.place.dir.display(),
+            self.location.dir.display(),
             if is_full { "free space on" } else { "repair" }
         ))
     }
 
     /// The status, without the losses. `is_on` says whether the cluster keeps journals.
     pub fn status(&self, is_on: bool) -> JournalStatus {
-        let (journal, dir) = (self.journal.get(), self.place.dir.display().to_string());
+        let (journal, dir) = (self.journal.get(), self.location.dir.display().to_string());
         let (state, problem) = match self.failure() {
             Some(why) => (JournalState::Failed, Some(why)),
             None if journal.is_some_and(|it| it.is_full() && it.is_at_limit()) => {
@@ -181,7 +181,7 @@ impl NodeJournal {
         journal.interrupt();
         self.workers.end();
         if let Err(error) = journal.close() {
-            let text = self.place.describe(&error);
+            let text = self.location.describe(&error);
             tracing::error!("{text}; its last ticks are lost if the machine loses power now");
         }
     }

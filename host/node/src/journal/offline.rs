@@ -1,6 +1,6 @@
 //! The ticks in the journal of a node that does not run. Reading them changes no file.
 
-use super::place;
+use super::location;
 use crate::config::Config;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,7 +97,7 @@ impl OfflineJournal {
 
     fn open_with(path: &Path, lock: fn(&Folder) -> io::Result<()>) -> Result<Self, String> {
         let default = Config { data_dir: path.into(), ..Config::default() }.journal_dir();
-        let within = place::noted(path).or_else(|| default.is_dir().then_some(default));
+        let within = location::noted(path).or_else(|| default.is_dir().then_some(default));
         let control_log =
             if within.is_some() { path.into() } else { path.join("..") }.join(LOG_FILE);
         let dir = within.unwrap_or_else(|| path.into());

@@ -27,7 +27,7 @@ pub(super) async fn update(own: &NodeJournal, joined: &Joined, full: &mut FullDi
     if let Some(command) = command {
         propose_note(log, command).await;
     }
-    let dir = std::path::absolute(&own.place.dir).unwrap_or_else(|_| own.place.dir.clone());
+    let dir = std::path::absolute(&own.location.dir).unwrap_or_else(|_| own.location.dir.clone());
     let aside_ticks = own.aside_ticks.load(Ordering::Relaxed);
     let report = DiskReport::of(dir.display().to_string(), state, aside_ticks);
     let known = view.placement().recovery.disks.get(&me.id);

@@ -5,7 +5,7 @@
 //! can activate it.
 
 use super::NodeJournal;
-use super::workers::Team;
+use super::workers::Workers;
 use crate::config::Config;
 use crate::context::{Joined, Local};
 use crate::log::Log;
@@ -36,6 +36,19 @@ const OFFER_WITHIN: Duration = Duration::from_secs(30);
 /// Pause before the offer is proposed again.
 const OFFER_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
+/// What a replay needs of its node.
+pub(crate) struct StartingNode<'a> {
+    pub config: &'a Config,
+    pub local: &'a Local,
+    pub log: &'a Log,
+    /// The cluster of the data directory.
+    pub known_cluster: Option<u128>,
+    pub has_new_log: bool,
+    /// Shows the progress.
+    pub condition: &'a Condition,
+    pub failure: &'a NodeFailure,
+}
+
 /// What a starting node has of its journal.
 pub(crate) struct Starting {
     found: Arc<Found>,
@@ -49,10 +62,10 @@ pub(crate) struct Starting {
 }
 
 /// The workers of a journal whose shards have not started yet.
-pub(crate) struct Unstarted(Vec<Team>);
+pub(crate) struct Unstarted(Vec<Workers>);
 
 /// Runs a call that may take long on a thread of its own, which no end of the runtime waits for.
-async fn apart<T: Send + 'static>(
+async fn on_own_thread<T: Send + 'static>(
     failure: &NodeFailure,
     call: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, StartError> {
@@ -66,32 +79,28 @@ impl Starting {
     /// Checks that the journal is not that of another cluster than this one.
     pub fn check_cluster(&self, journal: &NodeJournal, cluster: u128) -> Result<(), StartError> {
         let checked = self.found.check_cluster(cluster);
-        checked.map_err(|error| StartError::Journal(journal.place.describe(&error)))
+        checked.map_err(|error| StartError::Journal(journal.location.describe(&error)))
     }
 }
 
 impl NodeJournal {
-    /// Brings back the ticks of the journal, if there is one. `known` is the cluster of the data
-    /// directory.
-    pub async fn replay(
-        self: &Arc<Self>,
-        (config, local, log): (&Config, &Local, &Log),
-        (known, has_new_log): (Option<u128>, bool),
-        (condition, failure): (&Condition, &NodeFailure),
-    ) -> Result<Starting, StartError> {
+    /// Brings back the ticks of the journal, if there is one.
+    pub async fn replay(self: &Arc<Self>, node: StartingNode<'_>) -> Result<Starting, StartError> {
+        let StartingNode { config, local, log, known_cluster, has_new_log, condition, failure } =
+            node;
         let this = Arc::clone(self);
-        let found = Arc::new(apart(failure, move || this.place.find(&this.name)).await?);
+        let found = Arc::new(on_own_thread(failure, move || this.location.find(&this.name)).await?);
         let mut starting = Starting {
             found: Arc::clone(&found),
             opened: Vec::new(),
             has_new_log,
             memory: Vec::new(),
         };
-        known.map_or(Ok(()), |cluster| starting.check_cluster(self, cluster))?;
+        known_cluster.map_or(Ok(()), |cluster| starting.check_cluster(self, cluster))?;
         if config.prefault {
             condition.wait_for("its memory to be prefaulted");
             let config = config.clone();
-            starting.memory = apart(failure, move || Ok(prefault(&config))).await??;
+            starting.memory = on_own_thread(failure, move || Ok(prefault(&config))).await??;
             condition.wait_for("");
         }
         let Some((cluster, bits)) = found.cluster() else { return Ok(starting) };
@@ -104,9 +113,9 @@ impl NodeJournal {
                 // The manifest may be from before, and retention must not run in the replay.
                 store.0.keep_history();
             }
-            apart(failure, move || {
+            on_own_thread(failure, move || {
                 let recovered = found.replay((shard, this.shards), &mut store.0, wall_ns);
-                Ok((store, recovered.map_err(|error| this.place.refusal(&error))?))
+                Ok((store, recovered.map_err(|error| this.location.refusal(&error))?))
             })
         });
         let replayed = tokio::select! {
@@ -134,11 +143,11 @@ impl NodeJournal {
     ) -> Result<Vec<((Store, StoreReader), Parts)>, StartError> {
         let (stores, recovered): (Vec<_>, Vec<_>) = shards.into_iter().unzip();
         let (this, found) = (Arc::clone(self), Arc::clone(found));
-        let parts = apart(failure, move || this.begin(&found, &setup, recovered)).await?;
+        let parts = on_own_thread(failure, move || this.begin(&found, &setup, recovered)).await?;
         let completed = stores.into_iter().zip(parts).map(|(mut store, mut parts)| {
             let this = Arc::clone(self);
-            apart(failure, move || {
-                parts.complete(&mut store.0).map_err(|error| this.place.describe(&error))?;
+            on_own_thread(failure, move || {
+                parts.complete(&mut store.0).map_err(|error| this.location.describe(&error))?;
                 Ok((store, parts))
             })
         });
@@ -152,16 +161,16 @@ impl NodeJournal {
         setup: &Setup,
         shards: Vec<Recovered>,
     ) -> Result<Vec<Parts>, String> {
-        self.place.make()?;
+        self.location.make()?;
         let opened = Journal::open(found, setup, shards);
-        let (journal, parts) = opened.map_err(|error| self.place.describe(&error))?;
-        self.place.note()?;
+        let (journal, parts) = opened.map_err(|error| self.location.describe(&error))?;
+        self.location.note()?;
         for damage in journal.damage() {
-            let text = self.place.describe(damage);
+            let text = self.location.describe(damage);
             tracing::error!("{text}; what it lacks comes from other nodes, as far as they have it");
         }
         if journal.was_copied() {
-            let text = self.place.describe(&"it was copied from a node that had not stopped");
+            let text = self.location.describe(&"it was copied from a node that had not stopped");
             tracing::warn!("{text}; it may be outdated, so the journals of other nodes go first");
         }
         self.journal.get_or_init(|| journal);
@@ -191,8 +200,8 @@ impl NodeJournal {
         } else {
             let copies = starting.opened.iter();
             let copies = copies.flat_map(|((store, _), parts)| parts.recorder.offer(store));
-            let lives = self.journal.get().map(Journal::lives).unwrap_or_default();
-            let (mut offer, incarnation) = (Offer::new(lives, copies), self.incarnation);
+            let incarnations = self.journal.get().map(Journal::incarnations).unwrap_or_default();
+            let (mut offer, incarnation) = (Offer::new(incarnations, copies), self.incarnation);
             let mut holed = Vec::from_iter(
                 starting
                     .opened
@@ -227,8 +236,8 @@ impl NodeJournal {
             let shard = ShardStart { store, journal: Some((recorder, producers)) };
             (shard, (writer, syncer, checkpointer))
         });
-        let (shards, teams) = split.unzip();
-        Ok((shards, Unstarted(teams)))
+        let (shards, by_shard) = split.unzip();
+        Ok((shards, Unstarted(by_shard)))
     }
 
     /// Gives a control log that went backward the names that only the journal has. Otherwise new
@@ -241,10 +250,10 @@ impl NodeJournal {
         failure: &NodeFailure,
     ) -> Result<bool, StartError> {
         let (this, found, state) = (Arc::clone(self), Arc::clone(found), Arc::clone(log.state()));
-        let names = apart(failure, move || {
+        let names = on_own_thread(failure, move || {
             let name_of = |id| state.symbol_name(id).unwrap_or_default();
             let later = found.later_symbols(state.symbols_len(), name_of);
-            later.map_err(|error| this.place.refusal(&error))
+            later.map_err(|error| this.location.refusal(&error))
         });
         let names = names.await?;
         if names.is_empty() {
@@ -268,12 +277,12 @@ impl NodeJournal {
     /// Starts the threads of a journal that is open.
     pub fn start_workers(
         &self,
-        Unstarted(teams): Unstarted,
+        Unstarted(by_shard): Unstarted,
         (local, joined): (&Local, &Joined),
         failure: &NodeFailure,
     ) -> Result<(), StartError> {
         let Some(journal) = self.journal.get() else { return Ok(()) };
-        let started = self.workers.start(journal, teams, (&joined.shards, &local.env), failure);
+        let started = self.workers.start(journal, by_shard, (&joined.shards, &local.env), failure);
         started.map_err(|error| StartError::system("a thread", error))
     }
 }

@@ -53,7 +53,7 @@ pub(crate) async fn node(
         },
         () = stays_stuck(journal) => Err(refused(Refusal::LimitReached, &format!(
             "the disk of its journal in {} has no room at all; free some MiB there",
-            journal.place.dir.display()
+            journal.location.dir.display()
         ))),
     }
 }

@@ -101,7 +101,7 @@ impl NodeJournal {
         if is_rewriting && !has_room {
             errors.extend(damaged.drain(..).map(|name| format!("{name} is damaged")));
             let why = "its disk has no room to write damaged files again; free space there";
-            errors.push(self.place.describe(&why));
+            errors.push(self.location.describe(&why));
         }
         // An operator clears the record once the ticks are back.
         let view = joined.log.state().view();

@@ -116,15 +116,15 @@ async fn switch_on(
     let (this, setup) = (Arc::clone(own), own.setup(&joined.log, (joined.cluster, bits)));
     let opened = tokio::task::spawn_blocking(move || {
         let empty = (0..this.shards).map(|_| Recovered::default()).collect();
-        this.begin(&this.place.find(&this.name)?, &setup, empty)
+        this.begin(&this.location.find(&this.name)?, &setup, empty)
     });
     let parts = opened.await.map_err(|error| error.to_string())??;
     let split = |Parts { recorder, writer, syncer, checkpointer, .. }| {
         (recorder, (writer, syncer, checkpointer))
     };
-    let (recorders, teams): (Vec<_>, Vec<_>) = parts.into_iter().map(split).unzip();
+    let (recorders, by_shard): (Vec<_>, Vec<_>) = parts.into_iter().map(split).unzip();
     let journal = own.journal.get().ok_or("it is not open")?;
-    let started = own.workers.start(journal, teams, (&joined.shards, env), failure);
+    let started = own.workers.start(journal, by_shard, (&joined.shards, env), failure);
     started.map_err(|error| format!("cannot start a thread: {error}"))?;
     for (port, recorder) in joined.shards.iter().zip(recorders) {
         if !port.send(ShardCommand::Journal(Box::new(recorder))) {

@@ -17,26 +17,26 @@ use zepto_journal::{Checkpointer, Journal, Syncer, Worker, Writer};
 const NICER: i32 = 10;
 
 /// Those who work for one shard.
-pub(super) type Team = (Writer, Syncer, Checkpointer);
+pub(super) type Workers = (Writer, Syncer, Checkpointer);
 
 /// Dropping it tells the threads to end.
 #[derive(Default)]
-pub(super) struct Workers {
+pub(super) struct WorkerThreads {
     stop: Arc<AtomicBool>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
-impl Workers {
+impl WorkerThreads {
     /// Starts the threads of all shards.
     pub fn start(
         &self,
         journal: &Journal,
-        teams: Vec<Team>,
+        by_shard: Vec<Workers>,
         (shards, env): (&[ShardPort], &Arc<dyn Env>),
         failure: &NodeFailure,
     ) -> io::Result<()> {
-        for (shard, (team, port)) in teams.into_iter().zip(shards).enumerate() {
-            let (mut writer, mut syncer, mut checkpointer) = team;
+        for (shard, (workers, port)) in by_shard.into_iter().zip(shards).enumerate() {
+            let (mut writer, mut syncer, mut checkpointer) = workers;
             let (poller, of) = (Arc::clone(port.poller()), (journal, shard, failure));
             journal.on_wake(shard, Worker::Shard, move || poller.ask_for_round());
             self.spawn(of, ("write", Worker::Writer), move || writer.step())?;
@@ -92,7 +92,7 @@ impl Workers {
     }
 }
 
-impl Drop for Workers {
+impl Drop for WorkerThreads {
     fn drop(&mut self) {
         self.tell_to_end();
     }

@@ -3,7 +3,7 @@
 
 use crate::config::Config;
 use crate::context::Local;
-use crate::journal::start::Starting;
+use crate::journal::start::{Starting, StartingNode};
 use crate::log::{ConsensusLink, Log, propose_fixed};
 use crate::membership::fork;
 use crate::membership::join::{Membership, SearchTime, join};
@@ -122,8 +122,16 @@ async fn enter_with(
     joining.log.get_or_init(|| log.clone());
     joining.checked.set(()).map_err(|_| StartError::Log("it was opened twice".into()))?;
     let (journal, failure) = (&observer.journal, tasks.failure());
-    let watching = (&observer.condition, &failure);
-    let starting = journal.replay((config, local, &log), (known, fresh), watching).await?;
+    let node = StartingNode {
+        config,
+        local,
+        log: &log,
+        known_cluster: known,
+        has_new_log: fresh,
+        condition: &observer.condition,
+        failure: &failure,
+    };
+    let starting = journal.replay(node).await?;
     // A node that has a log, or has belonged to a cluster, must not found another one.
     let is_new = fresh && known.is_none();
     let may_found = may_found(local, &joining.founding, &observer.condition, seeds, config.expect);

@@ -1,5 +1,6 @@
 //! What a node reports about itself: status, metrics, health and readiness.
 
+mod activity;
 pub(crate) mod admin;
 pub(crate) mod condition;
 pub(crate) mod disk;
@@ -52,6 +53,7 @@ pub(crate) struct Observer {
     pub second_cluster: Arc<Sighting>,
     /// The commit that the program was built from, if it is known.
     pub commit: Option<String>,
+    samples: Arc<activity::Samples>,
     /// Set once the node is a member.
     member: OnceLock<(Joined, Arc<Snapshots>)>,
     balancer: OnceLock<Arc<Balancer>>,
@@ -71,10 +73,16 @@ impl Observer {
             emptied: Arc::default(),
             second_cluster: Arc::default(),
             commit: config.commit.clone(),
+            samples: Arc::default(),
             member: OnceLock::new(),
             balancer: OnceLock::new(),
             history: OnceLock::new(),
         }
+    }
+
+    /// What the node has as a member, or what it waits for to become one.
+    fn membership(&self) -> Result<&(Joined, Arc<Snapshots>), String> {
+        self.member.get().ok_or_else(|| self.not_ready().unwrap_or_default())
     }
 
     /// The journal as of now.
@@ -101,6 +109,7 @@ impl Observer {
     ) {
         self.balancer.get_or_init(|| Arc::clone(balancer));
         self.member.get_or_init(|| (joined.clone(), Arc::clone(snapshots)));
+        tasks.spawn(Arc::clone(&self.samples).run(joined.clone()));
         tasks.spawn(events::log_balance(joined.log.clone()));
         tasks.spawn(limits::log_refusals(Arc::clone(&self.server), joined.shards.clone()));
         let found = Arc::clone(&self.second_cluster);

@@ -6,6 +6,7 @@ use crate::shards::ShardPort;
 use crate::snapshots::Backlog;
 use crate::transport;
 use std::collections::BTreeMap;
+use zepto_client::admin;
 use zepto_control::ControlLog;
 use zepto_control::raft::PeerRole;
 use zepto_core::NodeId;
@@ -17,6 +18,24 @@ use zepto_protocol::message::{LogCounters, MemberStatus, PluginStatus, Status};
 use zepto_store::StoreCounters;
 
 impl Observer {
+    /// The status with its diagnosis, or what the node waits for to become a member.
+    pub(super) async fn report(&self) -> Result<admin::Report, String> {
+        let (joined, snapshots) = self.membership()?;
+        let (status, emptied) = (self.status(joined), self.emptied.last());
+        let (gaps, restores) = (snapshots.gaps(None), snapshots.list_restores());
+        let journal = Some(self.journal_status());
+        let mut report = admin::Report::with_journal(status, emptied, gaps, &restores, journal);
+        report.commit.clone_from(&self.commit);
+        report.add_uploads(&self.local.peers).await;
+        report.add_history(self.history.get().map(|it| it.status()));
+        report.add_disks(&joined.log.state().view().placement().reported_disks());
+        report.add_second_cluster(self.second_cluster.get());
+        if self.local.secret.is_some() {
+            report.add_access(&self.local.peers).await;
+        }
+        Ok(report)
+    }
+
     /// The status as of now.
     pub(crate) fn status(&self, joined: &Joined) -> Status {
         let state = joined.log.state();
@@ -38,10 +57,7 @@ impl Observer {
             self.member_status(joined, member, share, voters.contains(&member.name))
         });
         let partitions = &placement.assignments;
-        let short = |(id, a): &(u32, &Assignment)| {
-            a.in_sync().count() < usize::from(placement.copies)
-                || placement.is_mending(PartitionId(*id))
-        };
+        let short = |id: &u32| placement.is_short_of_copies(PartitionId(*id));
         let moving = |a: &&Assignment| balance::is_moving(placement, a);
         Status {
             name: self.local.name.clone(),
@@ -55,7 +71,7 @@ impl Observer {
             copies: placement.copies,
             partitions: placement.assignments.len() as u32,
             offline: placement.offline().count() as u32,
-            short_of_copies: (0..).zip(partitions).filter(short).count() as u32,
+            short_of_copies: (0..partitions.len() as u32).filter(short).count() as u32,
             moving: partitions.iter().filter(moving).count() as u32,
             symbols: state.with_topology(|topology| topology.symbols.count()),
             transport: transport::name(&self.local.transports).into(),

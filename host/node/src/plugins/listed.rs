@@ -58,10 +58,10 @@ async fn check(log: &Log, listed: &[Discovered], before: &[(String, u32)]) -> Ve
     let Some(leader) = log.leader().filter(|_| !missing.is_empty()) else { return Vec::new() };
     let (mut known, mut entries) = (Vec::new(), Vec::new());
     for member in &members {
-        known.push(Place::resolve(&member.name, &member.address).await);
+        known.push(Endpoint::resolve(&member.name, &member.address).await);
     }
     for entry in listed {
-        entries.push(Place::resolve(&entry.id, &entry.address()).await);
+        entries.push(Endpoint::resolve(&entry.id, &entry.address()).await);
     }
     let gone = unlisted(&known, &entries, &leader.name);
     let mut pending = Vec::new();
@@ -84,13 +84,13 @@ async fn check(log: &Log, listed: &[Discovered], before: &[(String, u32)]) -> Ve
 }
 
 /// A member, or an entry of discovery.
-struct Place {
+struct Endpoint {
     id: String,
     /// Empty if its host name does not resolve.
     addresses: Vec<SocketAddr>,
 }
 
-impl Place {
+impl Endpoint {
     async fn resolve(id: &str, address: &str) -> Self {
         let addresses = match tokio::time::timeout(RESOLVE_WITHIN, lookup_host(address)).await {
             Ok(Ok(addresses)) => addresses.collect(),
@@ -109,13 +109,13 @@ impl Place {
 }
 
 /// The members that certainly have no entry. `own` is the id of this node.
-fn unlisted<'a>(members: &'a [Place], entries: &[Place], own: &str) -> Vec<&'a str> {
+fn unlisted<'a>(members: &'a [Endpoint], entries: &[Endpoint], own: &str) -> Vec<&'a str> {
     // A list without any other member does not prove that one is gone.
     let mut others = members.iter().filter(|member| member.id != own);
     if !others.any(|member| entries.iter().any(|entry| entry.matches(member))) {
         return Vec::new();
     }
-    let mut gone: Vec<&Place> = members.iter().collect();
+    let mut gone: Vec<&Endpoint> = members.iter().collect();
     for entry in entries {
         // A node may have taken over the address of another. Then the id says which one is meant.
         let named = members.iter().find(|m| m.id == entry.id && m.shares_address(entry));
@@ -140,7 +140,7 @@ mod tests {
             let mut parts = text.split(':');
             let id = parts.next().unwrap().to_owned();
             let address = |port: &str| SocketAddr::from(([10, 0, 0, 1], port.parse().unwrap()));
-            Place { id, addresses: parts.map(address).collect() }
+            Endpoint { id, addresses: parts.map(address).collect() }
         };
         let [members, entries] =
             [members, entries].map(|all| all.split_whitespace().map(place).collect::<Vec<_>>());

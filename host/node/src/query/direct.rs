@@ -5,7 +5,7 @@
 //! sends a request.
 
 use super::owner::{Owner, Scan};
-use crate::access::{Caller, Place, Use};
+use crate::access::{Caller, Permit, Use};
 use crate::context::Joined;
 use crate::shards::port_of;
 use crate::start_error::StartError;
@@ -43,7 +43,7 @@ struct Connection {
     used: Option<Nanos>,
     _place: OwnedSemaphorePermit,
     /// The place among those of its identity.
-    own: Option<Place>,
+    own: Option<Permit>,
 }
 
 /// A read, and whether the replicas have confirmed it.
@@ -123,7 +123,7 @@ impl DirectQueries {
 impl Connection {
     /// Takes a query, and answers it once it is confirmed. Returns how many of the two it did.
     fn serve(&mut self, owner: &Owner, poller: &Arc<Poller>) -> Result<usize, LaneEnd> {
-        if self.own.as_ref().is_some_and(Place::has_ended) {
+        if self.own.as_ref().is_some_and(Permit::has_ended) {
             return Err(LaneEnd::Dropped);
         }
         let mut work = 0;
@@ -153,7 +153,7 @@ impl Connection {
 }
 
 fn begin(
-    (note, own): (&[u8], Option<&Place>),
+    (note, own): (&[u8], Option<&Permit>),
     owner: &Owner,
     poller: &Arc<Poller>,
 ) -> Option<Begun> {

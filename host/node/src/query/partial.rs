@@ -54,6 +54,6 @@ impl Owner {
     pub fn ends_in(&self, view: &View, asked: &Partitions) -> ReadAnswer {
         let mut ends = cut::ends(view, self.me, |id| port_of(&self.shards, id).reader());
         ends.retain(|(partition, _)| asked.contains(*partition));
-        ReadAnswer::Ends { index: view.index(), ends: cut::with_lives(view, &ends) }
+        ReadAnswer::Ends { index: view.index(), ends: cut::with_base_epochs(view, &ends) }
     }
 }

@@ -82,8 +82,8 @@ impl ExpectedSubscribers {
         request: SubscribeRequest,
         caller: Option<&Caller>,
     ) -> Result<(), HandlerError> {
-        let places = request.terms.places.iter();
-        let symbols = places.map(|place| SYMBOLS_PER_PLACE + place.symbols.len()).sum();
+        let cursors = request.terms.cursors.iter();
+        let symbols = cursors.map(|place| SYMBOLS_PER_PLACE + place.symbols.len()).sum();
         let (nonce, mut all) = (request.nonce, self.0.locked());
         let held: usize = all.values().map(|expected| expected.symbols).sum();
         if all.len() >= SUBSCRIBERS_PER_SHARD_MAX

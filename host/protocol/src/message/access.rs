@@ -130,6 +130,7 @@ impl Request {
             | Self::Status
             | Self::Commit
             | Self::SecondCluster
+            | Self::Activity
             | Self::Recovery
             | Self::Placement { .. }
             | Self::PlacementNews { .. }

@@ -43,8 +43,9 @@ pub use snapshots::{
     RestoreReport, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot,
 };
 pub use status::{
-    BudgetCounters, Emptied, Gaps, HeartbeatCounters, LogCounters, MemberStatus, PeerCounters,
-    PluginStatus, SecondCluster, ServerCounters, ShardCounters, Status, StatusWithLosses,
+    Activity, ActivitySample, BudgetCounters, Emptied, Gaps, HeartbeatCounters, LogCounters,
+    MemberStatus, PeerCounters, PluginStatus, SecondCluster, ServerCounters, ShardCounters, Status,
+    StatusWithLosses,
 };
 pub use zepto_store::Retention;
 
@@ -227,6 +228,8 @@ pub enum Request {
     Whoami(Role),
     /// A step of a scan that a node passes on for a reader that has only some series.
     RestrictedStep(Box<(Restriction, zepto_store::reading::Step)>),
+    /// What the node has done in the last minutes.
+    Activity,
 }
 
 impl Request {
@@ -239,6 +242,7 @@ impl Request {
             Self::Verify { .. } | Self::Fetch(_) => Version::CHUNKS,
             Self::History(_) => Version::HISTORY,
             Self::Whoami(_) | Self::RestrictedStep(_) => Version::ROLES,
+            Self::Activity => Version::ACTIVITY,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
             | Self::Copies
@@ -457,6 +461,8 @@ pub enum Response {
     History(HistoryAnswer),
     /// To [`Request::Whoami`].
     Whoami(Box<Whoami>),
+    /// To [`Request::Activity`].
+    Activity(Box<Activity>),
 }
 
 /// A command of an operator about plugins.

@@ -6,7 +6,7 @@ use zepto_core::partitions::Partitions;
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId};
 use zepto_store::reading::{End, Page, Step, StepError, StoredChunk, Wanted};
-use zepto_store::subscription::Terms;
+use zepto_store::subscription::ShardRequest;
 
 /// A request of a reader. It changes nothing in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,5 +95,5 @@ pub struct SubscribeRequest {
     /// Whether the subscriber listens for a lane in shared memory. If not, it connects over TCP.
     pub is_shared: bool,
     /// What the shard is to send.
-    pub terms: Terms,
+    pub terms: ShardRequest,
 }

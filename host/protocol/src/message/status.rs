@@ -1,6 +1,8 @@
 //! The status of a node: its counters, and what it knows about the cluster.
 
+use core::time::Duration;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use zepto_core::counters;
 pub use zepto_core::counters::ShardCounters;
 use zepto_core::text::counted;
@@ -204,6 +206,37 @@ counters! {
         /// Messages about the control log without a usable answer
         pub calls_failed: u64 = Counter "zepto_control_log_calls_failed",
     }
+}
+
+/// What a node has done in the last minutes, and with which program and grants.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Activity {
+    /// Its counters, the oldest first. The last sample is of now.
+    pub samples: Vec<ActivitySample>,
+    /// By reason: the ticks that it has refused since the first sample.
+    pub refusals: BTreeMap<String, u64>,
+    /// By plugin: its grants.
+    pub grants: BTreeMap<String, Vec<String>>,
+    /// The commit that its program was built from, if it is known.
+    pub commit: Option<String>,
+}
+
+impl Activity {
+    /// Time between two samples.
+    pub const SAMPLE_EVERY: Duration = Duration::from_secs(2);
+    /// The samples reach at least this many intervals back, or to the start of the node.
+    pub const SAMPLES: usize = 150;
+}
+
+/// The counters of a node at one time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ActivitySample {
+    /// How long ago that was.
+    pub age_ms: u32,
+    /// Ticks that it has appended as owner.
+    pub appended: u64,
+    /// Ticks that it has refused, also those that their producer sends again.
+    pub refused: u64,
 }
 
 /// Partitions that began empty again, because no copy of their ticks was left.

@@ -143,7 +143,7 @@ impl<T: Transport> ReplicaLane<T> {
         let (begun, keep) = (self.head(), need.keeps());
         let earlier = if fetches {
             let attempt = u64::from(self.number) << 48 ^ begun;
-            Some(Stage::Fetching(Supply::new(attempt, ledger.life(partition), unsettled)))
+            Some(Stage::Fetching(Supply::new(attempt, ledger.base_epoch(partition), unsettled)))
         } else if keep || has_pages {
             Some(Stage::Ending)
         } else {

@@ -101,7 +101,8 @@ impl Supply {
         else {
             return Err(NoPage::End);
         };
-        let is_current = (attempt.1, ledger.life(partition)) == (self.attempt, self.base_epoch);
+        let is_current =
+            (attempt.1, ledger.base_epoch(partition)) == (self.attempt, self.base_epoch);
         let image =
             ledger.store.image(partition, false).filter(|_| is_current).ok_or(NoPage::End)?;
         let new = stored.unwrap_or(0).min(self.frontier).saturating_sub(self.stored);

@@ -301,7 +301,7 @@ impl Ledger {
                 | PartitionRole::Fenced
                 | PartitionRole::Replica
         );
-        let is_same = self.life(partition) == base_epoch;
+        let is_same = self.base_epoch(partition) == base_epoch;
         let next = self.store.next_sequence(partition)?;
         let settled = self.own_watermark(partition).filter(|_| end.is_none());
         let end = end.unwrap_or(next);

@@ -32,7 +32,9 @@ impl Ledger {
         for (partition, loss) in on_record {
             let end = self.store.next_sequence(partition).filter(|end| *end > 1);
             if let Some(end) = end.filter(|_| self.owns(partition)) {
-                self.discarded.entry((partition, self.life(partition))).or_insert((loss, end - 1));
+                self.discarded
+                    .entry((partition, self.base_epoch(partition)))
+                    .or_insert((loss, end - 1));
             }
         }
     }

@@ -221,7 +221,7 @@ impl Ledger {
     ) -> Result<(), Refusal> {
         let epoch = self.epoch(partition);
         let copy = self.journal.as_ref().and_then(|journal| journal.copy(partition)).copied();
-        let (base_epoch, aside) = (self.life(partition), self.partitions[partition].aside);
+        let (base_epoch, aside) = (self.base_epoch(partition), self.partitions[partition].aside);
         let shares = |earlier| {
             self.view.as_ref().and_then(|view| view.placement().shared_below(partition, earlier))
                 >= Some(from)

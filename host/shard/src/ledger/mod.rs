@@ -131,7 +131,7 @@ impl Ledger {
     }
 
     /// The base epoch of a partition in the installed view.
-    pub fn life(&self, partition: PartitionId) -> Epoch {
+    pub fn base_epoch(&self, partition: PartitionId) -> Epoch {
         self.partitions.get(partition).map_or(Epoch(0), |one| one.base_epoch)
     }
 
@@ -239,7 +239,7 @@ impl Ledger {
         last: u64,
         since: Epoch,
     ) {
-        let is_kept = self.life(partition) <= since;
+        let is_kept = self.base_epoch(partition) <= since;
         if !self.owns(partition) || !(is_kept || Defect::ContinuesAfterLoss.planted()) {
             return;
         }
@@ -389,7 +389,7 @@ fn refusal(error: &StoreError) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::{Place, Run};
+    use crate::run::{Run, Target};
     use zepto_core::{Kind, ProducerId, Tick};
     use zepto_store::{Retention, StoreConfig};
 
@@ -425,7 +425,7 @@ mod tests {
             let (series, partition) = ledger.find(&row(symbol, number)).unwrap();
             let slots = &mut [row(symbol, number)];
             let new = ledger.check(&slots[0], partition, Some(Bound { index, lane: 0 }))?;
-            let places = &mut [Place { series: Some(series), partition, sequence: 0 }];
+            let places = &mut [Target { series: Some(series), partition, sequence: 0 }];
             Ok(new
                 .map(|bound| ledger.append_owned(&mut Run { slots, places }, bound, |_, _| true).0))
         };

@@ -23,7 +23,7 @@ use super::ledger::Ledger;
 use super::pace::Pace;
 use super::replica_lane::{Refused, ReplicaLane};
 use super::route::{Route, Targets, is_filling};
-use crate::run::{Place, Run};
+use crate::run::{Run, Target};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_core::balance::is_optional;
@@ -228,7 +228,7 @@ impl<T: Transport> ReplicaLanes<T> {
         else {
             return;
         };
-        for (tick, &Place { partition, sequence, .. }) in run.slots.iter().zip(&*run.places) {
+        for (tick, &Target { partition, sequence, .. }) in run.slots.iter().zip(&*run.places) {
             for lane in self.routes[partition.0 as usize].lanes() {
                 let lane = &mut self.lanes[usize::from(*lane)];
                 lane.bind(partition, ledger.epoch(partition), sequence, ledger);

@@ -14,7 +14,7 @@ const QUIET_PAUSES: u64 = 2;
 /// What the ticks of a partition depend on: its base epoch, and the last deletion.
 pub(super) type Validity = (Epoch, u64);
 
-/// The ticks from the cursor of a place on.
+/// The ticks from a cursor on.
 pub(super) struct Window {
     pub at: u32,
     pub validity: Validity,
@@ -31,7 +31,7 @@ pub(super) struct Windows {
     answer: Option<ColdAnswer<NewTicks>>,
     /// The read, until the node has it.
     pub errand: Option<ColdRead>,
-    /// The places that wait for their turn.
+    /// The cursors that wait for their turn.
     waiting: VecDeque<u32>,
     /// Those of them whose last read has failed. They also wait for the end of the pause.
     retries: VecDeque<u32>,
@@ -39,12 +39,12 @@ pub(super) struct Windows {
     pause: Option<ColdAnswer<NewTicks>>,
     /// The pauses that have ended.
     pauses: u64,
-    /// By place whose last read has failed: their number at its first failure.
+    /// By cursor whose last read has failed: their number at its first failure.
     failures: BTreeMap<u32, u64>,
 }
 
 impl Windows {
-    /// Begins to read a window for a place, or lets it wait.
+    /// Begins to read a window for a cursor, or lets it wait.
     pub fn ask(
         &mut self,
         (at, partition): (u32, PartitionId),
@@ -74,8 +74,8 @@ impl Windows {
         self.answer.is_some() || self.pause.is_some()
     }
 
-    /// A place that has asked, and can go on now.
-    pub fn next_place(&mut self) -> Option<u32> {
+    /// A cursor that has asked, and can go on now.
+    pub fn next_cursor(&mut self) -> Option<u32> {
         let has_ended = |it: &mut ColdAnswer<_>| !matches!(it.try_recv(), Err(TryRecvError::Empty));
         self.pauses += u64::from(self.pause.take_if(has_ended).is_some());
         if !self.is_busy() && !self.retries.is_empty() {
@@ -102,14 +102,14 @@ impl Windows {
 mod tests {
     use super::*;
 
-    /// Asks for a place. If its read begins, it runs, and the lane takes the window.
+    /// Asks for a cursor. If its read begins, it runs, and the lane takes the window.
     fn read(windows: &mut Windows, at: u32, is_sound: bool) -> Option<ColdRead> {
         windows.ask((at, PartitionId(0)), (Epoch(1), 0), move || match is_sound {
             true => Ok(NewTicks { ticks: Vec::new(), next: 2 }),
             false => Err(ReadError::Unreadable("a bad sector".into())),
         });
         let read = windows.errand.take()?;
-        assert_eq!((read.run().is_ok(), windows.next_place()), (is_sound, Some(at)));
+        assert_eq!((read.run().is_ok(), windows.next_cursor()), (is_sound, Some(at)));
         assert_eq!(windows.current.take().unwrap().next.is_some(), is_sound);
         Some(read)
     }
@@ -120,9 +120,9 @@ mod tests {
         let mut pause = [0, 1].map(|at| read(&mut windows, at, false).unwrap()).into_iter().last();
         assert!([0, 1].iter().all(|at| read(&mut windows, *at, false).is_none()));
         for (at, is_told) in [(0, false), (1, true), (0, true)] {
-            assert!(read(&mut windows, 2, true).is_some() && windows.next_place().is_none());
+            assert!(read(&mut windows, 2, true).is_some() && windows.next_cursor().is_none());
             drop(pause);
-            assert_eq!(windows.next_place(), Some(at));
+            assert_eq!(windows.next_cursor(), Some(at));
             pause = read(&mut windows, at, false);
             assert_eq!(windows.keeps_failing(at), is_told);
             assert!(read(&mut windows, at, false).is_none());

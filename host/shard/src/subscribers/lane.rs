@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::{Epoch, PartitionId, Tick};
-use zepto_store::subscription::{Note, Terms};
+use zepto_store::subscription::{ControlRecord, ShardRequest};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneSender;
 
@@ -26,7 +26,7 @@ pub(super) enum Wait {
     Ended,
 }
 
-/// Where a place is after its turn at the store.
+/// Where a cursor is after its turn at the store.
 enum Turn {
     Behind,
     /// The store has no more for it now.
@@ -39,13 +39,13 @@ enum Turn {
 
 pub(super) struct SubscriberLane<X: Transport> {
     sender: LaneSender<X>,
-    terms: Terms,
+    request: ShardRequest,
     guard: Option<Guard>,
     pub cold: Windows,
-    /// The places in which the subscriber is behind, in turn, and by place whether it is.
+    /// The cursors in which the subscriber is behind, in turn, and by cursor whether it is.
     behind: VecDeque<u32>,
     is_behind: Vec<bool>,
-    /// By place and symbol: the last dropped tick that was noted, while the place is behind.
+    /// By cursor and symbol: the last dropped tick that was noted, while the cursor is behind.
     noted: BTreeMap<usize, BTreeMap<Option<u32>, u64>>,
     /// The head of the lane when the subscriber was last told.
     told: u64,
@@ -54,13 +54,13 @@ pub(super) struct SubscriberLane<X: Transport> {
 }
 
 impl<X: Transport> SubscriberLane<X> {
-    pub fn new(sender: LaneSender<X>, terms: Terms, guard: Option<Guard>) -> Self {
-        let places = terms.places.len();
-        let (behind, is_behind) = ((0..places as u32).collect(), vec![true; places]);
+    pub fn new(sender: LaneSender<X>, request: ShardRequest, guard: Option<Guard>) -> Self {
+        let cursors = request.cursors.len();
+        let (behind, is_behind) = ((0..cursors as u32).collect(), vec![true; cursors]);
         let noted = BTreeMap::new();
         Self {
             sender,
-            terms,
+            request,
             guard,
             behind,
             is_behind,
@@ -73,7 +73,7 @@ impl<X: Transport> SubscriberLane<X> {
     }
 
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> {
-        self.terms.places.iter().map(|place| place.partition)
+        self.request.cursors.iter().map(|cursor| cursor.partition)
     }
 
     pub fn is_live(&self, at: usize) -> bool {
@@ -90,30 +90,30 @@ impl<X: Transport> SubscriberLane<X> {
         (0..self.is_behind.len()).for_each(|at| self.fall_behind(at));
     }
 
-    /// Notes that the ticks of a place are readable below a sequence.
+    /// Notes that the ticks of a cursor are readable below a sequence.
     pub fn note_watermark(&mut self, at: usize, watermark: u64) {
-        if self.terms.places[at].next < watermark {
+        if self.request.cursors[at].next < watermark {
             self.fall_behind(at);
         }
     }
 
     /// Sends a tick that has just settled, if it is wanted and due.
     #[inline]
-    pub fn send_live(&mut self, at: usize, life: Epoch, slot: &Slot) {
-        let (place, sequence) = (&self.terms.places[at], slot[0]);
-        let was_sent = sequence < place.next && !Defect::PastAndLiveOverlap.planted();
-        if self.is_behind[at] || place.life != life || was_sent {
+    pub fn send_live(&mut self, at: usize, base_epoch: Epoch, slot: &Slot) {
+        let (cursor, sequence) = (&self.request.cursors[at], slot[0]);
+        let was_sent = sequence < cursor.next && !Defect::PastAndLiveOverlap.planted();
+        if self.is_behind[at] || cursor.base_epoch != base_epoch || was_sent {
             return;
         }
-        let is_wanted = self.terms.interest.wants(place, &slot::tick_of(slot));
+        let is_wanted = self.request.interest.wants(cursor, &slot::tick_of(slot));
         let is_due = match &self.guard {
             Some(guard) if is_wanted => guard.has_series(slot::series_of(slot)),
             _ => Some(is_wanted),
         };
-        if sequence > place.next || is_due.is_none_or(|is_due| is_due && !self.push(slot)) {
+        if sequence > cursor.next || is_due.is_none_or(|is_due| is_due && !self.push(slot)) {
             return self.fall_behind(at);
         }
-        self.terms.places[at].next = sequence + 1;
+        self.request.cursors[at].next = sequence + 1;
     }
 
     #[inline]
@@ -140,7 +140,7 @@ impl<X: Transport> SubscriberLane<X> {
     /// Takes in what has arrived from the subscriber.
     pub fn look(&mut self) -> Wait {
         self.sender.link().receive();
-        self.cold.next_place().into_iter().for_each(|at| self.behind.push_front(at));
+        self.cold.next_cursor().into_iter().for_each(|at| self.behind.push_front(at));
         if self.is_broken || self.sender.is_left() {
             Wait::Ended
         } else if !self.behind.is_empty() && self.has_room() {
@@ -172,7 +172,7 @@ impl<X: Transport> SubscriberLane<X> {
                     if matches!(turn, Turn::Live) {
                         self.noted.remove(&(at as usize));
                     }
-                    recent.watch(self.terms.places[at as usize].partition, true);
+                    recent.watch(self.request.cursors[at as usize].partition, true);
                 }
                 Turn::Behind => self.behind.push_back(at),
             }
@@ -180,7 +180,7 @@ impl<X: Transport> SubscriberLane<X> {
         if self.is_broken { Wait::Ended } else { Wait::Others }
     }
 
-    /// Advances a place; also returns the work.
+    /// Advances a cursor; also returns the work.
     fn catch_up<T: Transport>(
         &mut self,
         at: usize,
@@ -188,42 +188,45 @@ impl<X: Transport> SubscriberLane<X> {
         slots: &mut Vec<Slot>,
         held: &mut Vec<PartitionId>,
     ) -> (usize, Turn) {
-        let Self { sender, terms: Terms { interest, places }, noted, cold, guard, .. } = self;
+        let Self {
+            sender, request: ShardRequest { interest, cursors }, noted, cold, guard, ..
+        } = self;
         let has = |symbol| {
             guard.as_ref().map_or(Some(true), |it| it.has_series((interest.table, symbol)))
         };
         let window = cold.current.take_if(|window| window.at == at as u32);
-        let place = &mut places[at];
-        let (partition, life) = (place.partition, ends.ledger.life(place.partition));
+        let cursor = &mut cursors[at];
+        let (partition, base_epoch) = (cursor.partition, ends.ledger.base_epoch(cursor.partition));
         // Otherwise the view of the shard or that of the subscriber is about to change.
-        let Some((end, watermark)) = ends.of(partition).filter(|_| life >= place.life) else {
+        let Some((end, watermark)) = ends.of(partition).filter(|_| base_epoch >= cursor.base_epoch)
+        else {
             return (1, Turn::Live);
         };
-        if life > place.life {
-            if sender.push(&Note::Began(life).slot(partition)).is_ok() {
-                (place.life, place.next, place.past_end) = (life, 1, None);
+        if base_epoch > cursor.base_epoch {
+            if sender.push(&ControlRecord::Began(base_epoch).slot(partition)).is_ok() {
+                (cursor.base_epoch, cursor.next, cursor.past_end) = (base_epoch, 1, None);
                 noted.remove(&at);
             }
             return (1, Turn::Behind);
         }
-        if let Some(&(_, sequence)) = ends.ledger.discarded.get(&(partition, life))
-            && place.next <= sequence
+        if let Some(&(_, sequence)) = ends.ledger.discarded.get(&(partition, base_epoch))
+            && cursor.next <= sequence
         {
-            let note = Note::Dropped { symbol: None, sequence }.slot(partition);
-            if !send_notes(sender, &[note], noted.entry(at).or_default()) {
+            let record = ControlRecord::Dropped { symbol: None, sequence }.slot(partition);
+            if !send_records(sender, &[record], noted.entry(at).or_default()) {
                 return (1, Turn::Behind);
             }
         }
         // All copies had the ticks of a cut.
-        let end = end.max(place.past_end.unwrap_or(0).min(watermark));
-        let (validity, mut work) = ((life, ends.ledger.deleted(partition)), 1);
+        let end = end.max(cursor.past_end.unwrap_or(0).min(watermark));
+        let (validity, mut work) = ((base_epoch, ends.ledger.deleted(partition)), 1);
         if let Some(mut window) = window.filter(|window| window.validity == validity) {
             let Window { ticks, next: Some(next), .. } = &mut window else {
                 if cold.keeps_failing(window.at)
-                    && sender.push(&Note::Unreadable.slot(partition)).is_ok()
+                    && sender.push(&ControlRecord::Unreadable.slot(partition)).is_ok()
                 {
-                    // A note ends the wait, also if no wanted tick follows.
-                    place.past_end.get_or_insert(end);
+                    // A record ends the wait, also if no wanted tick follows.
+                    cursor.past_end.get_or_insert(end);
                 }
                 held.push(partition);
                 return (work, Turn::Unreadable);
@@ -235,38 +238,38 @@ impl<X: Transport> SubscriberLane<X> {
             while work < PAST_ROWS && ticks.pop_front_if(&mut passes).is_some() {
                 work += 1;
             }
-            place.next = ticks.front().map_or(*next, |tick| tick.sequence);
+            cursor.next = ticks.front().map_or(*next, |tick| tick.sequence);
             cold.current = Some(window).filter(|window| !window.ticks.is_empty());
-        } else if place.next < end {
+        } else if cursor.next < end {
             let room = sender.room() as usize;
             let rows = (PAST_ROWS.min(room), room);
-            let past = ends.ledger.store.read_past((interest, place), end, rows, slots);
+            let past = ends.ledger.store.read_past((interest, cursor), end, rows, slots);
             if guard.is_some() && !keep_own(slots, has) {
                 held.push(partition);
                 return (past.work, Turn::Unreadable);
             }
-            let (notes, ticks) = slots.split_at(slots.partition_point(slot::is_control));
-            if !notes.is_empty() && !send_notes(sender, notes, noted.entry(at).or_default()) {
+            let (records, ticks) = slots.split_at(slots.partition_point(slot::is_control));
+            if !records.is_empty() && !send_records(sender, records, noted.entry(at).or_default()) {
                 return (past.work, Turn::Behind);
             }
-            if let Some(read) = ends.ledger.store.cold_past((interest, place), end) {
+            if let Some(read) = ends.ledger.store.cold_past((interest, cursor), end) {
                 let ticks_max = sender.capacity() as usize / 2;
                 cold.ask((at as u32, partition), validity, move || read.read(ticks_max));
                 return (past.work, Turn::Asked);
             }
             let left_over = ticks.iter().find(|slot| sender.push(slot).is_err());
-            (place.next, work) = (left_over.map_or(past.next, |slot| slot[0]), past.work);
+            (cursor.next, work) = (left_over.map_or(past.next, |slot| slot[0]), past.work);
         }
-        if place.past_end.is_some_and(|past_end| past_end <= place.next) {
-            if sender.push(&Note::Passed(place.next).slot(partition)).is_err() {
+        if cursor.past_end.is_some_and(|past_end| past_end <= cursor.next) {
+            if sender.push(&ControlRecord::Passed(cursor.next).slot(partition)).is_err() {
                 return (work, Turn::Behind);
             }
-            place.past_end = None;
+            cursor.past_end = None;
         }
-        if place.next >= end && place.next < watermark {
+        if cursor.next >= end && cursor.next < watermark {
             held.push(partition);
         }
-        (work, if place.next >= end { Turn::Live } else { Turn::Behind })
+        (work, if cursor.next >= end { Turn::Live } else { Turn::Behind })
     }
 
     /// Tells the subscriber of new slots.
@@ -287,13 +290,16 @@ impl<X: Transport> SubscriberLane<X> {
     }
 }
 
-/// Removes the ticks and notes of the symbols that a subscriber does not have. Returns false if
+/// Removes the ticks and records of the symbols that a subscriber does not have. Returns false if
 /// that is not known of one yet.
 fn keep_own(slots: &mut Vec<Slot>, has: impl Fn(u32) -> Option<bool>) -> bool {
     let mut is_known = true;
     slots.retain(|slot| {
         let is_of_all = slot::is_control(slot)
-            && !matches!(Note::of(slot), Some((_, Note::Dropped { symbol: Some(_), .. })));
+            && !matches!(
+                ControlRecord::of(slot),
+                Some((_, ControlRecord::Dropped { symbol: Some(_), .. }))
+            );
         let has = if is_of_all { Some(true) } else { has(slot::series_of(slot).1) };
         is_known &= has.is_some();
         has == Some(true)
@@ -301,14 +307,16 @@ fn keep_own(slots: &mut Vec<Slot>, has: impl Fn(u32) -> Option<bool>) -> bool {
     is_known
 }
 
-/// Sends the notes of dropped ticks that say something new; returns whether all had room.
-fn send_notes<X: Transport>(
+/// Sends the records of dropped ticks that say something new; returns whether all had room.
+fn send_records<X: Transport>(
     sender: &mut LaneSender<X>,
-    notes: &[Slot],
+    records: &[Slot],
     noted: &mut BTreeMap<Option<u32>, u64>,
 ) -> bool {
-    notes.iter().all(|slot| match Note::of(slot) {
-        Some((_, Note::Dropped { symbol, sequence })) if noted.get(&symbol) < Some(&sequence) => {
+    records.iter().all(|slot| match ControlRecord::of(slot) {
+        Some((_, ControlRecord::Dropped { symbol, sequence }))
+            if noted.get(&symbol) < Some(&sequence) =>
+        {
             let is_sent = sender.push(slot).is_ok();
             noted.extend(is_sent.then_some((symbol, sequence)));
             is_sent

@@ -18,16 +18,16 @@ use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
 use zepto_core::limits::SUBSCRIBERS_PER_SHARD_MAX;
 use zepto_core::slot::Slot;
-use zepto_store::subscription::Terms;
+use zepto_store::subscription::ShardRequest;
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneSender;
 
 /// The subscribers of a shard.
 pub(super) struct Subscribers<X: Transport> {
-    /// A lane keeps its place.
+    /// A lane keeps its index.
     lanes: Vec<Option<SubscriberLane<X>>>,
     count: usize,
-    /// By partition: the lanes that want it, each with the index of its place there.
+    /// By partition: the lanes that want it, each with the index of its cursor there.
     watchers: Vec<Vec<(u32, u32)>>,
     /// The lane that last got ticks from the store.
     turn: usize,
@@ -68,26 +68,26 @@ impl<X: Transport> Subscribers<X> {
         self.count
     }
 
-    /// Takes a lane. One beyond the limit or with invalid terms is dropped, which its subscriber
-    /// notices.
+    /// Takes a lane. One beyond the limit or with an invalid request is dropped, which its
+    /// subscriber notices.
     pub fn add(
         &mut self,
         sender: LaneSender<X>,
-        (terms, guard): (Terms, Option<Guard>),
+        (request, guard): (ShardRequest, Option<Guard>),
         ledger: &mut Ledger,
         of: usize,
     ) {
-        if self.count == SUBSCRIBERS_PER_SHARD_MAX || !terms.are_valid(of) {
+        if self.count == SUBSCRIBERS_PER_SHARD_MAX || !request.are_valid(of) {
             ledger.counters.refused_lanes += 1;
             return;
         }
         let index = self.lanes.iter().position(Option::is_none).unwrap_or(self.lanes.len());
         self.lanes.resize_with(self.lanes.len().max(index + 1), || None);
         self.watchers.resize_with(self.watchers.len().max(of), Vec::new);
-        for (place, at) in terms.places.iter().zip(0..) {
-            self.watchers[place.partition.0 as usize].push((index as u32, at));
+        for (cursor, at) in request.cursors.iter().zip(0..) {
+            self.watchers[cursor.partition.0 as usize].push((index as u32, at));
         }
-        self.lanes[index] = Some(SubscriberLane::new(sender, terms, guard));
+        self.lanes[index] = Some(SubscriberLane::new(sender, request, guard));
         self.count += 1;
     }
 
@@ -147,8 +147,8 @@ impl<X: Transport> Subscribers<X> {
             let is_anyone_live = match ends.of(partition) {
                 Some((_, watermark)) if slot[0] >= watermark => break,
                 Some((end, _)) if slot[0] < end => {
-                    let life = ends.ledger.life(partition);
-                    self.each_watcher(partition, |lane, at| lane.send_live(at, life, slot))
+                    let base_epoch = ends.ledger.base_epoch(partition);
+                    self.each_watcher(partition, |lane, at| lane.send_live(at, base_epoch, slot))
                 }
                 _ => self.each_watcher(partition, SubscriberLane::fall_behind),
             };

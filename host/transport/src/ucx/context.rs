@@ -39,7 +39,7 @@ pub struct Context {
     pub options: UcxOptions,
     pub rdma_devices: BTreeSet<String>,
     process: u32,
-    place: OnceLock<Place>,
+    place: OnceLock<MemoryDomain>,
 }
 
 // SAFETY: several threads may use the context (`workers_shared`).
@@ -49,8 +49,8 @@ unsafe impl Sync for Context {}
 
 /// Identifies processes that can share memory. The first hash is of the kernel's boot id, the
 /// second of the user and of its IPC and user namespaces.
-pub type Place = [u64; 2];
-const NOWHERE: Place = [0; 2];
+pub type MemoryDomain = [u64; 2];
+const NOWHERE: MemoryDomain = [0; 2];
 
 /// Settings for UCX in addition to its environment variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -150,13 +150,13 @@ impl Context {
 
     /// Equal for two processes that can share memory. `NOWHERE`, which matches none, if UCX may
     /// not.
-    pub fn place(&'static self) -> Place {
+    pub fn place(&'static self) -> MemoryDomain {
         let can_share = || Memory::allocate(self, 1).is_ok_and(|memory| memory.segment.is_some());
         *self.place.get_or_init(|| if can_share() { place() } else { NOWHERE })
     }
 
     /// Whether a process at this place can share memory with this process.
-    pub fn can_share_with(&'static self, place: Place) -> bool {
+    pub fn can_share_with(&'static self, place: MemoryDomain) -> bool {
         place == self.place() && place != NOWHERE
     }
 
@@ -200,7 +200,7 @@ fn configure(ucp: &Ucp, options: &UcxOptions) -> Result<sys::Config, UcxError> {
 }
 
 /// The place of this process; `NOWHERE` if it cannot be determined.
-fn place() -> Place {
+fn place() -> MemoryDomain {
     let boot = std::fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     let namespaces = ["/proc/self/ns/ipc", "/proc/self/ns/user"].map(std::fs::read_link);
     let [Ok(memory), Ok(users)] = namespaces else { return NOWHERE };

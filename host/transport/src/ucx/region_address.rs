@@ -5,7 +5,7 @@
 //! a region address has a checksum. This detects damage, not forgery: peers that may open lanes are
 //! trusted.
 
-use super::context::Place;
+use super::context::MemoryDomain;
 use crate::transport::TransportError;
 use zepto_core::hash::digest;
 use zepto_core::limits::UCX_ADDRESS_BYTES_MAX;
@@ -22,7 +22,7 @@ pub struct RegionAddress {
     /// Number of the region in the process that serves it.
     pub number: u64,
     /// Identifies the processes that can share memory with that process.
-    pub place: Place,
+    pub place: MemoryDomain,
     /// Lines of the region.
     pub lines: u64,
     /// Number of the region's System V segment, if it is one.

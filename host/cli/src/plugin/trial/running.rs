@@ -9,7 +9,7 @@ use tokio::runtime;
 use tokio::sync::watch;
 use zepto_client::real::Real;
 use zepto_node::config::Config;
-use zepto_node::plugins::preset::{self, Place};
+use zepto_node::plugins::preset::{self, Environment};
 use zepto_plugin::config::PluginConfig;
 use zepto_plugin::context::Partitions;
 use zepto_plugin::loader::Loader;
@@ -48,7 +48,7 @@ fn configs(args: &TrialArgs, snapshot: &Path) -> Result<Vec<PluginConfig>, Strin
     let mut node = Config { node_id, listen, seeds, plugins: vec![plugin], ..Config::default() };
     node.snapshots.dir = snapshot.parent().map(Path::to_owned);
     let var = |name: &str| std::env::var(name).ok();
-    preset::apply(&mut node, &Place::of_process(&var)).map_err(|error| error.to_string())?;
+    preset::apply(&mut node, &Environment::of_process(&var)).map_err(|error| error.to_string())?;
     Ok(node.plugins)
 }
 

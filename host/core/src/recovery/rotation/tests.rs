@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::recovery::files::{Offer, Writer};
-use crate::topology::journals::{self, Condition, JournalStep, Life, OfferedCopy};
+use crate::topology::journals::{self, Condition, IncarnationRecord, JournalStep, OfferedCopy};
 use crate::topology::{Applied, Command, Topology};
 use crate::version::Version;
 
@@ -43,7 +43,7 @@ impl World {
 
     /// The node starts, and finds its journal in this condition.
     fn start(&mut self, condition: Condition) {
-        let lives = vec![Life { incarnation: self.incarnation, condition }];
+        let incarnations = vec![IncarnationRecord { incarnation: self.incarnation, condition }];
         let assignments = (0..).map(PartitionId).zip(&self.topology.placement.assignments);
         let copies = assignments.map(|(partition, one)| OfferedCopy {
             partition,
@@ -51,7 +51,7 @@ impl World {
             end: 1,
             settled: 1,
         });
-        let offer = journals::Offer { lives, copies: copies.collect() };
+        let offer = journals::Offer { incarnations, copies: copies.collect() };
         let incarnation = Incarnation(self.incarnation.0 + 1);
         let (name, address, zone) = ("a".into(), "h:1".into(), String::new());
         self.apply(Command::Join { name, incarnation, address, shards: 1, weight: 100, zone });

@@ -8,7 +8,7 @@
 
 use super::history::{History, HistoryStep};
 use super::{Event, Member, MemberState, Placement, Refused, Topology};
-use crate::limits::{IN_SYNC_MAX, LIVES_MAX};
+use crate::limits::{IN_SYNC_MAX, JOURNAL_INCARNATIONS_MAX};
 
 use crate::recovery::holes::{HoledCopy, Holes, Mended};
 use crate::recovery::unfinished::Unfinished;
@@ -48,14 +48,14 @@ pub struct Journals {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
     /// The last incarnations that have written the journal, the oldest first.
-    pub lives: Vec<Life>,
+    pub incarnations: Vec<IncarnationRecord>,
     /// The copies, in order of partition.
     pub copies: Vec<OfferedCopy>,
 }
 
 /// An incarnation that has written a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Life {
+pub struct IncarnationRecord {
     /// The incarnation.
     pub incarnation: Incarnation,
     /// How much of what it wrote is still there.
@@ -176,15 +176,18 @@ impl JournalStep {
 
 impl Offer {
     /// The offer of a journal with these incarnations, and copies in any order.
-    pub fn new(lives: Vec<Life>, copies: impl IntoIterator<Item = OfferedCopy>) -> Self {
+    pub fn new(
+        incarnations: Vec<IncarnationRecord>,
+        copies: impl IntoIterator<Item = OfferedCopy>,
+    ) -> Self {
         let mut copies = Vec::from_iter(copies);
         copies.sort_unstable_by_key(|copy| copy.partition);
-        Self { lives, copies }
+        Self { incarnations, copies }
     }
 
     /// How much the journal has of an incarnation, if that has written it.
     pub(crate) fn condition(&self, incarnation: Incarnation) -> Option<Condition> {
-        Some(self.lives.iter().find(|life| life.incarnation == incarnation)?.condition)
+        Some(self.incarnations.iter().find(|record| record.incarnation == incarnation)?.condition)
     }
 
     /// The copy of a partition.
@@ -197,7 +200,7 @@ impl Offer {
         let fits = |copy: &OfferedCopy| {
             placement.assignment(copy.partition).is_some() && (1..=copy.end).contains(&copy.settled)
         };
-        self.lives.len() <= LIVES_MAX
+        self.incarnations.len() <= JOURNAL_INCARNATIONS_MAX
             && self.copies.is_sorted_by(|a, b| a.partition < b.partition)
             && self.copies.iter().all(fits)
     }

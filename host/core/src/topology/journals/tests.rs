@@ -79,9 +79,10 @@ impl Log {
         let base_epoch = self.p().base_epoch;
         self.join(node);
         let incarnation = self.incarnation(node);
-        let lives = (1..incarnation.0).map(|one| Life { incarnation: Incarnation(one), condition });
+        let incarnations = (1..incarnation.0)
+            .map(|one| IncarnationRecord { incarnation: Incarnation(one), condition });
         let copies = vec![OfferedCopy { partition: P, base_epoch, end, settled: end }];
-        let offer = Offer { lives: lives.collect(), copies };
+        let offer = Offer { incarnations: incarnations.collect(), copies };
         let offer = Command::Journal(Box::new(JournalStep::Offer { node, incarnation, offer }));
         self.ok(offer.clone());
         let weighed = Arc::clone(&self.0.placement.recovery);

@@ -1,17 +1,21 @@
 //! The login of the admin server: a key as bearer token or as password, or a certificate.
 
-use super::pages::{PLAIN, answer};
-use crate::access::Access;
-use axum::extract::{Request, State};
-use axum::http::StatusCode;
-use axum::http::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
+use super::pages::{failure, forbidden};
+use super::web::allows_restricted;
+use crate::access::{Access, Caller};
+use axum::extract::{FromRequestParts, Request, State};
+use axum::http::header::{AUTHORIZATION, HOST, HeaderValue, WWW_AUTHENTICATE};
+use axum::http::request::Parts;
+use axum::http::uri::Authority;
+use axum::http::{StatusCode, Version};
 use axum::middleware::Next;
 use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use zepto_rpc::secure::Chain;
+use zepto_protocol::message::Role;
+use zepto_rpc::secure::{Chain, ClusterSecret, Key};
 
 /// The pages that need no login.
 const PROBES: [&str; 2] = ["/healthz", "/readyz"];
@@ -24,10 +28,11 @@ pub(super) struct Visitor {
     pub chain: Option<Chain>,
 }
 
-/// Passes on the requests of identities that have all symbols. A probe tells others no reason.
+/// Passes on the requests of identities. One with only some symbols gets only their ticks. A probe
+/// tells others no reason.
 pub(super) async fn check(
     State(visitor): State<Visitor>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
     let Visitor { access, address, chain } = visitor;
@@ -38,25 +43,100 @@ pub(super) async fn check(
         false => access.web_caller((key.as_deref(), chain), address).await,
     };
     match caller {
-        Ok(caller) if caller.restriction().is_none() => next.run(request).await,
+        Ok(caller) if caller.restriction().is_none() || allows_restricted(request.uri().path()) => {
+            request.extensions_mut().insert(caller);
+            next.run(request).await
+        }
         _ if is_probe => match next.run(request).await {
             failed if failed.status().is_server_error() => {
-                answer(failed.status(), PLAIN, "unavailable; a login shows why\n".into())
+                failure(failed.status(), "unavailable; a login shows why")
             }
             passed => passed,
         },
-        Ok(caller) => {
-            let (_, why) = caller.deny("http", "the right to all symbols; use a monitor");
-            answer(StatusCode::FORBIDDEN, PLAIN, why + "\n")
+        Ok(caller) => forbidden(
+            caller
+                .deny(
+                    "http",
+                    "the right to all symbols, so it has only the view Ticks; use a monitor",
+                )
+                .1,
+        ),
+        Err(why) => challenge(&why),
+    }
+}
+
+/// The admin port of a node that has no identities.
+#[derive(Clone)]
+pub(super) struct OpenPort {
+    pub is_loopback: bool,
+    pub secret: Option<ClusterSecret>,
+}
+
+/// A visitor who may see ticks: an identity from the role reader on, or a user of this machine who
+/// could also query the node.
+pub(super) struct Reader(Option<Caller>);
+
+impl<S: Sync> FromRequestParts<S> for Reader {
+    type Rejection = Response;
+
+    async fn from_request_parts(request: &mut Parts, _: &S) -> Result<Self, Response> {
+        if let Some(caller) = request.extensions.remove::<Caller>() {
+            caller.need(Role::Reader, || "http".into()).map_err(|(_, why)| forbidden(why))?;
+            return Ok(Self(Some(caller)));
         }
-        Err(why) => {
-            let text = format!("{why}; give a key as bearer token or as password\n");
-            let mut response = answer(StatusCode::UNAUTHORIZED, PLAIN, text);
-            let challenge = HeaderValue::from_static("Basic realm=\"zepto\"");
-            response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
-            response
+        let port = request.extensions.get::<OpenPort>();
+        let Some(port) = port.filter(|it| it.is_loopback && is_local(request)) else {
+            return Err(forbidden(
+                "beyond loopback, ticks need the login of a reader; add one with `zepto-host \
+                 access add`, and start the node with --access-file and --tls-cert",
+            ));
+        };
+        let key = request.headers.get(AUTHORIZATION).and_then(key_in).map(|text| Key::new(&text));
+        let is_proved = |secret: &ClusterSecret| {
+            key.is_some_and(|key| secret.key(key.id()).is_some_and(|known| *known == key))
+        };
+        match port.secret.as_ref().is_none_or(is_proved) {
+            true => Ok(Self(None)),
+            false => Err(challenge("ticks need the cluster secret")),
         }
     }
+}
+
+impl Reader {
+    pub fn has_symbol(&self, name: &str) -> bool {
+        self.0.as_ref().and_then(Caller::restriction).is_none_or(|own| own.has_symbol(name))
+    }
+
+    /// Denies a series that it does not have.
+    pub fn check(&self, table: u16, symbol: &str) -> Result<(), String> {
+        let checked = self.0.as_ref().map(|caller| caller.check_series("http", table, symbol));
+        checked.unwrap_or(Ok(())).map_err(|(_, why)| why)
+    }
+}
+
+/// Whether a request has come through no proxy, and names loopback. A web site could point a name
+/// of its own there, and then read the answers.
+fn is_local(Parts { headers, version, .. }: &Parts) -> bool {
+    let host = headers.get(HOST).and_then(|it| Authority::try_from(it.as_bytes()).ok());
+    let is_loopback = |host: &str| {
+        host.eq_ignore_ascii_case("localhost")
+            || host.trim_matches(['[', ']']).parse().is_ok_and(|it: IpAddr| it.is_loopback())
+    };
+    let is_of_proxy =
+        |name: &str| name.contains("forwarded") || matches!(name, "via" | "x-real-ip");
+    // By default nginx adds no header, but speaks HTTP/1.0, which no browser does.
+    *version > Version::HTTP_10
+        && host.is_some_and(|it| is_loopback(it.host()))
+        && !headers.keys().any(|it| is_of_proxy(it.as_str()))
+}
+
+fn challenge(why: &str) -> Response {
+    let text = format!("{why}; give a key as bearer token or as password");
+    let mut response = failure(StatusCode::UNAUTHORIZED, text);
+    response
+        .headers_mut()
+        .insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"zepto\""));
+    response
 }
 
 fn key_in(header: &HeaderValue) -> Option<Vec<u8>> {

@@ -1,4 +1,4 @@
-//! The admin HTTP server: metrics, health, readiness and status for monitoring.
+//! The admin HTTP server: the web page, and metrics, health, readiness and status for monitoring.
 //!
 //! It has its own address, apart from the RPC. It only reads. Without TLS and a login, it
 //! stays on loopback unless configured otherwise. Connections, their time, the size and time of a
@@ -7,18 +7,19 @@
 
 mod login;
 mod pages;
+mod web;
 
 use super::Observer;
 use crate::access::Access;
 use crate::config::{ADMIN_OFF, Config};
 use crate::start_error::StartError;
-use axum::Router;
 use axum::middleware::from_fn_with_state;
+use axum::{Extension, Router};
 use core::time::Duration;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use login::Visitor;
+use login::{OpenPort, Visitor};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -65,7 +66,14 @@ impl Admin {
         let address = listener.local_addr().map_err(failed)?;
         Self::check_address(config, address)?;
         let (stop, stopped) = oneshot::channel();
-        let router = pages::router(Arc::clone(observer));
+        let port = OpenPort {
+            is_loopback: address.ip().is_loopback(),
+            secret: observer.local.secret.clone(),
+        };
+        let mut router = pages::router(Arc::clone(observer));
+        if observer.local.access.is_none() {
+            router = router.layer(Extension(port));
+        }
         let server =
             tokio::spawn(serve(listener, (router, observer.local.access.clone()), stopped));
         tracing::info!(%address, "admin HTTP");

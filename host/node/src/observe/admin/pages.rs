@@ -1,25 +1,23 @@
-//! The four pages of the admin HTTP server, and short texts for all other requests.
+//! The pages of the admin HTTP server for monitoring, and short texts for all other requests.
 
 use crate::observe::Observer;
 use crate::observe::metrics::format::Format;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::{
-    ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderValue,
-    TRANSFER_ENCODING,
+    ACCEPT, ALLOW, CONTENT_LENGTH, HeaderMap, HeaderValue, TRANSFER_ENCODING,
 };
 use axum::http::{Method, StatusCode};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
+use core::fmt::Display;
 use std::sync::Arc;
-use zepto_client::admin::Report;
-use zepto_control::ControlLog;
 use zepto_core::limits::ADMIN_ANSWER_BYTES_MAX;
 
-pub(super) const PLAIN: &str = "text/plain; charset=utf-8";
-const JSON: &str = "application/json";
-const PAGES: &str = "/metrics, /healthz, /readyz, /status";
+const PLAIN: &str = "text/plain; charset=utf-8";
+pub(super) const JSON: &str = "application/json";
+const PAGES: &str = "/, /metrics, /healthz, /readyz, /status";
 
 /// The pages of a node.
 pub(super) fn router(observer: Arc<Observer>) -> Router {
@@ -28,9 +26,10 @@ pub(super) fn router(observer: Arc<Observer>) -> Router {
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
         .route("/status", get(status))
+        .with_state(Arc::clone(&observer))
+        .merge(super::web::router(observer))
         .fallback(async || answer(StatusCode::NOT_FOUND, PLAIN, format!("the pages are {PAGES}\n")))
         .layer(from_fn(check_request))
-        .with_state(observer)
 }
 
 /// Refuses every method except GET and HEAD, and every request with a body.
@@ -54,7 +53,7 @@ async fn metrics(State(observer): State<Arc<Observer>>, headers: HeaderMap) -> R
     let format = Format::of(headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()));
     match observer.metrics() {
         Ok(page) => answer(StatusCode::OK, format.content_type(), format.convert(page)),
-        Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, PLAIN, format!("{error}\n")),
+        Err(error) => failure(StatusCode::INTERNAL_SERVER_ERROR, error),
     }
 }
 
@@ -67,24 +66,10 @@ async fn readyz(State(observer): State<Arc<Observer>>) -> Response {
 }
 
 async fn status(State(observer): State<Arc<Observer>>) -> Response {
-    let Some((joined, snapshots)) = observer.member.get() else {
-        return health_answer("", observer.not_ready());
-    };
-    let (status, emptied) = (observer.status(joined), observer.emptied.last());
-    let (gaps, restores) = (snapshots.gaps(None), snapshots.list_restores());
-    let journal = Some(observer.journal_status());
-    let mut report = Report::with_journal(status, emptied, gaps, &restores, journal);
-    report.commit.clone_from(&observer.commit);
-    report.add_uploads(&observer.local.peers).await;
-    report.add_history(observer.history.get().map(|it| it.status()));
-    report.add_disks(&joined.log.state().view().placement().reported_disks());
-    report.add_second_cluster(observer.second_cluster.get());
-    if observer.local.secret.is_some() {
-        report.add_access(&observer.local.peers).await;
-    }
-    match serde_json::to_string(&report) {
-        Ok(object) => answer(StatusCode::OK, JSON, object + "\n"),
-        Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, PLAIN, format!("{error}\n")),
+    match observer.report().await.map(|report| serde_json::to_string(&report)) {
+        Ok(Ok(object)) => answer(StatusCode::OK, JSON, object + "\n"),
+        Ok(Err(error)) => failure(StatusCode::INTERNAL_SERVER_ERROR, error),
+        Err(why) => unavailable(why),
     }
 }
 
@@ -92,8 +77,20 @@ async fn status(State(observer): State<Arc<Observer>>) -> Response {
 fn health_answer(word: &str, obstacle: Option<String>) -> Response {
     match obstacle {
         None => answer(StatusCode::OK, PLAIN, format!("{word}\n")),
-        Some(why) => answer(StatusCode::SERVICE_UNAVAILABLE, PLAIN, why + "\n"),
+        Some(why) => unavailable(why),
     }
+}
+
+pub(super) fn unavailable(why: impl Display) -> Response {
+    failure(StatusCode::SERVICE_UNAVAILABLE, why)
+}
+
+pub(super) fn forbidden(why: impl Display) -> Response {
+    failure(StatusCode::FORBIDDEN, why)
+}
+
+pub(super) fn failure(status: StatusCode, why: impl Display) -> Response {
+    answer(status, PLAIN, format!("{why}\n"))
 }
 
 pub(super) fn answer(status: StatusCode, content_type: &'static str, body: String) -> Response {
@@ -101,7 +98,13 @@ pub(super) fn answer(status: StatusCode, content_type: &'static str, body: Strin
         let text = format!("the answer is too large: {} bytes\n", body.len());
         return (StatusCode::INTERNAL_SERVER_ERROR, text).into_response();
     }
-    // Caches must not keep the current state.
-    let headers = [(CONTENT_TYPE, content_type), (CACHE_CONTROL, "no-store")];
+    let headers = [
+        ("content-type", content_type),
+        // Caches must not keep the current state.
+        ("cache-control", "no-store"),
+        ("content-security-policy", zepto_web::CONTENT_POLICY),
+        ("cross-origin-resource-policy", "same-origin"),
+        ("x-content-type-options", "nosniff"),
+    ];
     (status, headers, body).into_response()
 }

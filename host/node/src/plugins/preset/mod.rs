@@ -20,14 +20,14 @@ const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const GOSSIP_PORT_ABOVE: u16 = 1000;
 
 /// The environment that presets depend on.
-pub struct Place<'a> {
+pub struct Environment<'a> {
     /// Environment variables.
     pub var: &'a dyn Fn(&str) -> Option<String>,
     /// Where Kubernetes mounts the service account.
     pub service_account: PathBuf,
 }
 
-impl<'a> Place<'a> {
+impl<'a> Environment<'a> {
     /// The environment of this process.
     pub fn of_process(var: &'a dyn Fn(&str) -> Option<String>) -> Self {
         Self { var, service_account: SERVICE_ACCOUNT.into() }
@@ -42,7 +42,7 @@ fn invalid(text: String) -> ConfigError {
 ///
 /// # Errors
 /// What cannot be derived, and how to configure it.
-pub fn apply(config: &mut Config, place: &Place<'_>) -> Result<(), ConfigError> {
+pub fn apply(config: &mut Config, place: &Environment<'_>) -> Result<(), ConfigError> {
     let mut plugins = core::mem::take(&mut config.plugins);
     let applied = plugins.iter_mut().try_for_each(|plugin| {
         // The loader reports a file that cannot be read.
@@ -87,7 +87,7 @@ fn grant(plugin: &mut PluginConfig, texts: &[String]) -> Result<(), ConfigError>
 fn kubernetes(
     config: &mut Config,
     plugin: &mut PluginConfig,
-    place: &Place<'_>,
+    place: &Environment<'_>,
 ) -> Result<(), ConfigError> {
     let mut own = object(plugin)?;
     let host = (place.var)("KUBERNETES_SERVICE_HOST").filter(|host| !host.is_empty());
@@ -256,7 +256,7 @@ mod tests {
             "KUBERNETES_SERVICE_PORT" => Some("6443".to_owned()),
             _ => None,
         };
-        apply(config, &Place { var: &var, service_account: directory.path().into() })
+        apply(config, &Environment { var: &var, service_account: directory.path().into() })
     }
 
     #[test]
@@ -302,7 +302,7 @@ mod tests {
             config.listen = listen.into();
             config.plugins[0].config = json!({"namespace": "trading"});
             let var = |name: &str| (name == "KUBERNETES_SERVICE_HOST").then(|| host.to_owned());
-            apply(&mut config, &Place { var: &var, service_account: "/nowhere".into() })?;
+            apply(&mut config, &Environment { var: &var, service_account: "/nowhere".into() })?;
             Ok::<_, ConfigError>(config.advertise)
         };
         assert_eq!(of_pod("::1", "[::]:9000").unwrap(), "[::1]:0");
@@ -317,7 +317,7 @@ mod tests {
         let error = in_a_pod(&mut config("k8s.wasm", "pod")).unwrap_err().to_string();
         assert!(error.contains("has no ordinal") && error.contains("--plugin-config"), "{error}");
         let none = |_: &str| None;
-        let place = Place { var: &none, service_account: "/nowhere".into() };
+        let place = Environment { var: &none, service_account: "/nowhere".into() };
         let error = apply(&mut config("k8s.wasm", "zepto-0"), &place).unwrap_err().to_string();
         assert!(error.contains("/nowhere/namespace") && error.contains("--grant"), "{error}");
     }
@@ -346,7 +346,7 @@ mod tests {
     fn gossip_addresses_come_from_the_node() {
         let mut config = config("gossip.wasm", "a");
         config.seeds = vec!["127.0.0.1:9001".into(), "127.0.0.1:65000".into()];
-        apply(&mut config, &Place::of_process(&|_| None)).unwrap();
+        apply(&mut config, &Environment::of_process(&|_| None)).unwrap();
         let own = json!({
             "bind": "127.0.0.1:10000", "seeds": ["127.0.0.1:10001", "127.0.0.1:64000"],
         });
@@ -357,7 +357,8 @@ mod tests {
         );
         config.plugins[0].config = Value::Null;
         config.listen = "127.0.0.1:0".into();
-        let error = apply(&mut config, &Place::of_process(&|_| None)).unwrap_err().to_string();
+        let error =
+            apply(&mut config, &Environment::of_process(&|_| None)).unwrap_err().to_string();
         assert!(error.contains("\"bind\""), "{error}");
     }
 }

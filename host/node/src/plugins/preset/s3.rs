@@ -1,6 +1,6 @@
 //! The preset of `s3.wasm`: the URL of a bucket, and the grants to upload there.
 
-use super::{Place, grant, invalid, object};
+use super::{Environment, grant, invalid, object};
 use crate::config::ConfigError;
 use core::time::Duration;
 use serde::Deserialize;
@@ -33,7 +33,7 @@ struct Bucket {
     part_mib: Option<u32>,
 }
 
-pub(super) fn apply(plugin: &mut PluginConfig, place: &Place<'_>) -> Result<(), ConfigError> {
+pub(super) fn apply(plugin: &mut PluginConfig, place: &Environment<'_>) -> Result<(), ConfigError> {
     let (name, own) = (plugin.called(), object(plugin)?);
     if own.contains_key("url") && !plugin.grants.is_empty() {
         return Ok(());
@@ -185,7 +185,7 @@ mod tests {
             let mut pairs = variables.iter().filter_map(|pair| pair.split_once('='));
             pairs.find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
         };
-        apply(&mut plugin, &Place::of_process(&var)).map_err(|error| error.to_string())?;
+        apply(&mut plugin, &Environment::of_process(&var)).map_err(|error| error.to_string())?;
         Ok(plugin)
     }
 

@@ -7,9 +7,9 @@ impl Log {
     fn restart_holed(&mut self, node: NodeId) {
         self.join(node);
         let (incarnation, base_epoch) = (self.incarnation(node), self.p().base_epoch);
-        let life = |one| Life { incarnation: Incarnation(one), condition: Whole };
+        let record = |one| IncarnationRecord { incarnation: Incarnation(one), condition: Whole };
         let copy = OfferedCopy { partition: P, base_epoch, end: 10, settled: 3 };
-        let offer = Offer::new((1..=incarnation.0).map(life).collect(), [copy]);
+        let offer = Offer::new((1..=incarnation.0).map(record).collect(), [copy]);
         let holed = vec![HoledCopy { partition: P, ticks: 4, settled: 10 }];
         let step = JournalStep::offering((node, incarnation), offer, holed, self.0.version);
         self.ok(Command::Journal(Box::new(step)));

@@ -20,8 +20,10 @@ impl Log {
         self.ok(Command::Recovery(Box::new(RecoveryStep::NewLog(node, incarnation))));
         let copy =
             OfferedCopy { partition: P, base_epoch: self.p().base_epoch, end: 20, settled: 1 };
-        let offer =
-            Offer::new(vec![Life { incarnation: Incarnation(1), condition: Whole }], [copy]);
+        let offer = Offer::new(
+            vec![IncarnationRecord { incarnation: Incarnation(1), condition: Whole }],
+            [copy],
+        );
         self.ok(Command::Journal(Box::new(JournalStep::Offer { node, incarnation, offer })));
         self.activate(node);
     }

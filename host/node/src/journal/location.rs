@@ -13,7 +13,7 @@ use zepto_journal::{Folder, Found, JournalError};
 const NOTE: &str = "journal.folder";
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
-pub(super) struct Place {
+pub(super) struct Location {
     pub dir: PathBuf,
     data_dir: PathBuf,
     is_configured: bool,
@@ -43,7 +43,7 @@ pub(crate) fn in_memory_warning(dir: &Path) -> String {
     )
 }
 
-impl Place {
+impl Location {
     pub fn new(config: &Config) -> Self {
         let (dir, data_dir) = (config.journal_dir(), config.data_dir.clone());
         let folder = Arc::new(Folder::new(&dir));

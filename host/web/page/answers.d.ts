@@ -1,0 +1,137 @@
+// The JSON that the crate zepto-web gives the page.
+
+interface Cluster {
+  node: string;
+  copies: number;
+  symbols: number;
+  problems: { text: string; node?: string; is_severe?: boolean }[];
+  nodes: ClusterNode[];
+  rates: Rates;
+  /** Each with its number of partitions. */
+  groups: [Group, number][];
+  jobs: { paused: boolean; jobs: Job[]; moves: Move[] } | { error: string };
+  snapshots: { snapshots: Snapshot[]; restores: Restore[] } | { error: string };
+  uploads: { waiting: Upload[]; unknown: string[] };
+}
+
+interface ClusterNode {
+  member: {
+    name: string;
+    node: number;
+    address: string;
+    state: string;
+    suspect: boolean;
+    zone: string;
+    partitions: number;
+    copies: number;
+    filling: number;
+  };
+  /** Null if the node does not answer. */
+  figures: Figures | null;
+}
+
+/** Bytes in use, and their limit. */
+type Usage = [number, number];
+
+interface Figures {
+  version: string;
+  commit: string | null;
+  leader: boolean;
+  uptime_ms: number;
+  memory: Usage;
+  disk: Usage | null;
+  rate: number | null;
+  refusals: Record<string, number> | null;
+  plugins: NodePlugin[];
+}
+
+interface NodePlugin {
+  name: string;
+  version: string;
+  target: string;
+  state: string;
+  kinds: string[];
+  grants: string[] | null;
+  last_error: string;
+}
+
+interface Rates {
+  time: number[];
+  stored: (number | null)[];
+  refused: (number | null)[];
+}
+
+interface Group {
+  owner: number | null;
+  replicas: number[];
+  filling: number[];
+  state: "complete" | "moving" | "short" | "silent" | "offline";
+}
+
+interface Job {
+  purpose: string;
+  reason: string;
+  state: string;
+  done: number;
+  total: number;
+  error: string;
+  left_s: number | null;
+  ended_ms: number | null;
+}
+
+interface Move {
+  partition: number;
+  from: string;
+  to: string;
+  stage: string;
+  ticks: number;
+  of: number;
+  error: string;
+}
+
+interface Snapshot {
+  name: string;
+  state: string;
+  ticks: number;
+  of: number | null;
+  bytes: number;
+  error: string;
+}
+
+interface Restore {
+  node: string;
+  snapshot: string;
+  partitions: number;
+  error: string;
+}
+
+interface Upload {
+  node: string;
+  plugin: string;
+  snapshots: number;
+  error: string | null;
+}
+
+interface Symbols {
+  names: string[];
+  has_more: boolean;
+}
+
+interface Ticks {
+  ticks: { time: string; kind: string; side: string | null; price: string | null; size: string }[];
+  warning: string | null;
+}
+
+type Bar = { time: number } & Record<"open" | "high" | "low" | "close" | "volume", string>;
+
+type Bars = { bars: Bar[]; seconds: number; is_of_quotes: boolean } | { note: string };
+
+interface Level {
+  price: string;
+  size: string;
+  orders: number | null;
+}
+
+type Book =
+  | { bids: Level[]; asks: Level[]; changed: string | null; has_beginning: boolean }
+  | { note: string };

@@ -1,0 +1,152 @@
+//! Gathers the view of the cluster from all members.
+
+use crate::members::Answers;
+use crate::partitions;
+use crate::rates::Rates;
+use core::time::Duration;
+use futures_util::future::join_all;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+use zepto_client::admin::{ProblemKind, Report};
+use zepto_client::message::{MemberStatus, SnapshotList};
+use zepto_client::{Client, ClientError};
+use zepto_core::text::shell_word;
+use zepto_core::topology::{MemberState, Placement};
+
+/// Time for a member to answer. The page shows the others without it.
+pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+/// How long all visitors get the same view.
+const SHARED_FOR: Duration = Duration::from_secs(1);
+/// How long a list of snapshots is used while none runs and the log is still. To make one, all
+/// members read their folders.
+const SNAPSHOTS_KEPT_FOR: Duration = Duration::from_secs(10);
+/// Of jobs, moves and snapshots, each.
+const ROWS: usize = 4;
+
+/// The view of the cluster that all visitors of a node share.
+#[derive(Debug, Default)]
+pub struct ClusterView {
+    last: Option<(Instant, String)>,
+    rates: Rates,
+    snapshots: SnapshotCache,
+}
+
+impl ClusterView {
+    /// The JSON of the view, if it is new enough to be sent again.
+    pub fn current(&self) -> Option<String> {
+        self.last.as_ref().filter(|(at, _)| at.elapsed() < SHARED_FOR).map(|(_, it)| it.clone())
+    }
+
+    /// Asks the members of a report, and returns the JSON of the new view.
+    pub async fn gather(
+        &mut self,
+        client: &Client,
+        report: &Report,
+        placement: &Placement,
+    ) -> String {
+        let status = &report.status;
+        let asked_ms = Timestamp::now().as_millisecond();
+        let (answers, jobs, snapshots) = tokio::join!(
+            join_all(status.members.iter().map(|it| Answers::ask(client, &status.cluster, it))),
+            jobs(client),
+            self.snapshots.get(client, status.topology_index),
+        );
+        for Answers { status, activity, .. } in answers.iter().flatten() {
+            if let Some((at_ms, activity)) = activity {
+                self.rates.insert((status.node, status.incarnation), *at_ms, activity);
+            }
+        }
+        let members = Vec::from_iter(status.members.iter().zip(answers));
+        let nodes = members.iter().map(|(member, answers)| {
+            let figures = answers.as_ref().map(|it| it.figures(&self.rates, asked_ms));
+            json!({ "member": member, "figures": figures })
+        });
+        let silent = members
+            .iter()
+            .filter(|(_, answers)| answers.is_none())
+            .map(|(it, _)| it.node)
+            .collect();
+        let failure = |error: ClientError| json!({ "error": error.to_string() });
+        let view = json!({
+            "node": status.name,
+            "copies": status.copies,
+            "symbols": status.symbols,
+            "problems": problems(report, &members),
+            "nodes": Vec::from_iter(nodes),
+            "rates": self.rates.columns(asked_ms),
+            "groups": partitions::groups(placement, &silent),
+            "jobs": jobs.unwrap_or_else(failure),
+            "snapshots": snapshots.unwrap_or_else(failure),
+            "uploads": report.uploads,
+        });
+        self.last.insert((Instant::now(), view.to_string())).1.clone()
+    }
+}
+
+/// The running jobs and the newest others, and the moves that have failed or are furthest.
+async fn jobs(client: &Client) -> Result<Value, ClientError> {
+    let mut all = client.jobs(true, ANSWER_WITHIN).await?;
+    let has_ended = |state: &str| !matches!(state, "RUNNING" | "PAUSED");
+    all.jobs.reverse();
+    all.jobs.sort_by_key(|job| has_ended(&job.state));
+    all.jobs.truncate(all.jobs.partition_point(|job| !has_ended(&job.state)).max(ROWS));
+    all.moves.retain(|it| it.stage != "PENDING" || it.failures > 0);
+    all.moves.sort_by_key(|it| core::cmp::Reverse((it.failures, it.ticks)));
+    all.moves.truncate(ROWS);
+    Ok(json!(all))
+}
+
+/// The last list in which nothing ran, with its time and the index of the log.
+#[derive(Debug, Default)]
+struct SnapshotCache(Option<(Instant, u64, Value)>);
+
+impl SnapshotCache {
+    async fn get(&mut self, client: &Client, index: u64) -> Result<Value, ClientError> {
+        if let Some((at, known, list)) = &self.0
+            && *known == index
+            && at.elapsed() < SNAPSHOTS_KEPT_FOR
+        {
+            return Ok(list.clone());
+        }
+        let SnapshotList { snapshots, mut restores } = client.snapshots(ANSWER_WITHIN).await?;
+        restores.retain(|it| it.is_running());
+        let is_still = restores.is_empty() && snapshots.iter().all(|it| it.of.is_none());
+        let newest = Vec::from_iter(snapshots.iter().rev().take(ROWS));
+        let list = json!({ "snapshots": newest, "restores": restores });
+        self.0 = is_still.then(|| (Instant::now(), index, list.clone()));
+        Ok(list)
+    }
+}
+
+/// The problem of `status`, and then those of single members.
+fn problems(report: &Report, members: &[(&MemberStatus, Option<Answers>)]) -> Vec<Value> {
+    use ProblemKind as Kind;
+    let mut all = Vec::from_iter(report.problem.iter().map(|problem| {
+        let is_mild = matches!(
+            problem.kind,
+            Kind::ShortOfCopies | Kind::NotReady | Kind::ManySymbols | Kind::PausedRetention
+        );
+        json!({ "text": problem.text, "is_severe": !is_mild })
+    }));
+    let is_told = |text: &String| report.problem.as_ref().is_some_and(|it| it.text.contains(text));
+    for (MemberStatus { name, address, state, .. }, answers) in members {
+        let texts = match answers {
+            Some(answers) => answers.problems(&shell_word(address)),
+            None if *state == MemberState::Dead => vec![format!(
+                "this node is dead; start it again, or run `zepto-host member remove {}` if it is \
+                 gone for good",
+                shell_word(name)
+            )],
+            None if *state == MemberState::Joining => Vec::new(),
+            None => vec![format!(
+                "this node does not answer; check its process and the network, and try \
+                 `zepto-host status --at {}`",
+                shell_word(address)
+            )],
+        };
+        let texts = texts.iter().filter(|text| *name != report.status.name || !is_told(text));
+        all.extend(texts.map(|text| json!({ "node": name, "text": text })));
+    }
+    all
+}

@@ -1,0 +1,167 @@
+//! The bars, the book and the newest ticks of one symbol. Prices and sizes are exact decimal text.
+
+use jiff::Timestamp;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use zepto_client::market::{BarOptions, BookError, BookKind, Level, MarketError, QuotePrice, word};
+use zepto_client::query::{Bar, Calendar, CalendarError, KindSet, Series, price_of, show_kind};
+use zepto_client::scan::TimeRange;
+use zepto_client::{Client, ClientError, Kind, Tick};
+use zepto_feed::decimal::Units;
+
+const BARS: u64 = 120;
+const TICKS: usize = 20;
+const DEPTH: usize = 10;
+/// Orders and levels of a book. It is built in the memory of a node.
+const BOOK_ENTRIES_MAX: usize = 500_000;
+
+/// The query string of a request about a symbol.
+#[derive(Debug, Deserialize)]
+pub struct SymbolQuery {
+    /// The name.
+    pub symbol: String,
+    /// The table.
+    #[serde(default)]
+    pub table: u16,
+    interval: Option<String>,
+    book: Option<BookName>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum BookName {
+    Top,
+    Levels,
+    Orders,
+}
+
+impl SymbolQuery {
+    fn series(&self, kinds: Option<KindSet>) -> Series {
+        Series { table: self.table, symbol: self.symbol.clone(), kinds }
+    }
+
+    fn book_kind(&self) -> Option<BookKind> {
+        self.book.map(|name| match name {
+            BookName::Top => BookKind::Top,
+            BookName::Levels => BookKind::Levels,
+            BookName::Orders => BookKind::Orders,
+        })
+    }
+
+    /// The calendar of its bars, in UTC.
+    ///
+    /// # Errors
+    /// The interval is no length of a bar.
+    pub fn calendar(&self) -> Result<Calendar, CalendarError> {
+        Calendar::new(self.interval.as_deref().unwrap_or("1m").parse()?, Default::default(), "UTC")
+    }
+
+    /// The newest ticks, and what answers about the symbol may lack.
+    ///
+    /// # Errors
+    /// Those of a query.
+    pub async fn ticks(&self, client: &Client) -> Result<Value, ClientError> {
+        let series = self.series(Some(KindSet::ALL));
+        let gaps = client.check_gaps(Some(&series)).await?;
+        let ticks = client.last_matching(series, TimeRange::ALL, TICKS, |_| true).await?;
+        let warning = gaps.end().await.or(gaps.known);
+        Ok(json!({ "ticks": Vec::from_iter(ticks.iter().rev().map(tick)), "warning": warning }))
+    }
+
+    /// The bars up to the last trade. A symbol with only best prices gets those of its mid price.
+    ///
+    /// # Errors
+    /// Those of a query.
+    pub async fn bars(&self, client: &Client, calendar: Calendar) -> Result<Value, ClientError> {
+        let mut options = BarOptions { limit: Some(BARS), ..BarOptions::default() };
+        let mut last = client.last(self.series(None), ..).await?;
+        if last.is_none() {
+            let quotes = self.series(Some(KindSet::of(Kind::BID).union(KindSet::of(Kind::ASK))));
+            let is_top = |it: &Tick| BookKind::of(it).or(self.book_kind()) == Some(BookKind::Top);
+            last = client.last(quotes, ..).await?.filter(is_top);
+            options.price = Some(QuotePrice::Mid);
+            options.book = Some(BookKind::Top);
+        }
+        let Some(last) = last else {
+            return Ok(
+                json!({ "note": "Bars need trades with a size, or ticks that are best prices." }),
+            );
+        };
+        let length_ns = calendar.length_ns();
+        let from_ns = last.event_time_ns.saturating_sub(length_ns.saturating_mul(BARS - 1));
+        let times = calendar.start_of(from_ns)..;
+        let read = async {
+            client.bars_with(self.series(None), times, calendar, options).await?.all().await
+        };
+        or_note(read.await.map(|bars| {
+            json!({
+                "bars": Vec::from_iter(bars.iter().filter_map(bar)),
+                "seconds": length_ns as f64 / 1e9,
+                "is_of_quotes": options.price.is_some(),
+            })
+        }))
+    }
+
+    /// The best levels of the book.
+    ///
+    /// # Errors
+    /// Those of a scan.
+    pub async fn book(&self, client: &Client) -> Result<Value, ClientError> {
+        let (series, kind) = (self.series(None), self.book_kind());
+        let book = client.bounded_book(series, ..u64::MAX, kind, BOOK_ENTRIES_MAX).await;
+        or_note(book.map(|book| {
+            json!({
+                "bids": Vec::from_iter(book.bids().take(DEPTH).map(level)),
+                "asks": Vec::from_iter(book.asks().take(DEPTH).map(level)),
+                "changed": book.changed_ns().map(time),
+                "has_beginning": book.has_beginning(),
+            })
+        }))
+    }
+}
+
+/// Ticks that give no book are an answer, not a failure of the cluster.
+fn or_note(answer: Result<Value, MarketError>) -> Result<Value, ClientError> {
+    let note = match answer {
+        Ok(answer) => return Ok(answer),
+        Err(MarketError::Client(error)) => return Err(error),
+        Err(MarketError::Book(why @ (BookError::TopOrLevels | BookError::Mixed))) => {
+            format!("Choose the kind of book: {why}.")
+        }
+        Err(why) => format!("There is no book: {why}."),
+    };
+    Ok(json!({ "note": note }))
+}
+
+fn decimal(units: impl TryInto<i128>) -> Option<String> {
+    Some(Units(units.try_into().ok()?).to_string())
+}
+
+fn time(time_ns: u64) -> String {
+    format!("{:.9}", Timestamp::from_nanosecond(time_ns.into()).unwrap_or(Timestamp::MAX))
+}
+
+fn tick(tick: &Tick) -> Value {
+    let kind = match (tick.kind, BookKind::of(tick), word::parts(tick.user[1]).0) {
+        (Kind::OTHER, Some(BookKind::Orders), word::mark::ADD) => "add".into(),
+        (Kind::OTHER, Some(BookKind::Orders), word::mark::MODIFY) => "modify".into(),
+        (Kind::OTHER, Some(BookKind::Orders), word::mark::CANCEL) => "cancel".into(),
+        _ => show_kind(tick.kind),
+    };
+    json!({
+        "time": time(tick.event_time_ns), "kind": kind, "side": word::side_of(tick),
+        "price": price_of(tick).and_then(decimal), "size": decimal(tick.size),
+    })
+}
+
+fn bar(Bar { start_ns, aggregate: all }: &Bar) -> Option<Value> {
+    Some(json!({
+        "time": *start_ns as f64 / 1e9,
+        "open": decimal(all.first?.price), "high": decimal(all.high?), "low": decimal(all.low?),
+        "close": decimal(all.last?.price), "volume": decimal(all.size),
+    }))
+}
+
+fn level(level: Level) -> Value {
+    json!({ "price": decimal(level.price), "size": decimal(level.size), "orders": level.orders })
+}

@@ -1,0 +1,150 @@
+// The page in Chromium. The tests share one cluster, and run in this order.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { demo, open, rows, screenshot, sees, zepto } from "./support.js";
+
+const HEADER = "ts_ns,symbol,kind,price,size\n";
+
+test("the cluster shows its nodes, rates, partitions, plugins and snapshots", async (t) => {
+  const page = await open(t);
+  await sees(page, "#problems", "Healthy");
+  await sees(page, "#totals div", /Ticks a second[1-9]/);
+  const { members, version } = JSON.parse(await zepto("status --json"));
+  for (const { name, address, partitions } of members) {
+    const owns = partitions.toLocaleString("en-US");
+    await sees(
+      page,
+      "#nodes tr",
+      new RegExp(`${name}.*active.* of 1 GiB.*B of .*B${owns}.*${address}${version}`),
+    );
+  }
+  await sees(page, "#map-legend", "4,096 with all copies");
+  await sees(page, "#plugins tr", /static.*running.*node-1, node-2, node-3/);
+  await zepto("snapshot create");
+  await sees(page, "#snapshots li", /ticks.*complete/);
+  await screenshot(page, "cluster");
+});
+
+test("the keyboard finds a symbol, whose ticks are live", async (t) => {
+  const page = await open(t, { colorScheme: "dark" });
+  for (const key of ["Tab", "Tab", "Enter"]) await page.keyboard.press(key);
+  await sees(page, "#symbols a", "PINE");
+  for (const key of ["Tab", "Tab", "o", "a", "Enter"]) await page.keyboard.press(key);
+  await sees(page, "#name", "OAK");
+  await sees(page, "#bars-legend", /close \d+.*volume \d/);
+  await sees(page, "#levels", "Last change");
+  const prices = (await rows(page, "#levels")).map(([, price]) => Number(price));
+  assert.deepEqual(
+    prices,
+    prices.toSorted((a, b) => b - a),
+  );
+  await sees(page, "#newest td");
+  const [[newest]] = await rows(page, "#newest");
+  await page.locator("#newest", { hasNotText: newest }).waitFor();
+  await page.keyboard.press("ArrowDown");
+  await sees(page, "#symbols a:focus", "OAK");
+  await screenshot(page, "ticks");
+});
+
+test("a symbol named <script> stays text, and its numbers stay exact", async (t) => {
+  const name = "<script>alert(1)</script><img src=x> &#+%41";
+  const [price, size] = ["9007199254.740993001", "0.000000001"];
+  await zepto("feed -", `${HEADER}1723161600000000001,${name},trade,${price},${size}\n`);
+  const page = await open(t, { hash: "#ticks" });
+  await page.fill("#search", "<SCRIPT>");
+  await page.getByRole("link", { name }).click();
+  await sees(page, "#name", name);
+  await sees(page, "#newest th", "2024-08-09");
+  assert.deepEqual(await rows(page, "#newest"), [["00:00:00.000000001", "trade", price, size]]);
+  await sees(page, "#bars-legend", `close ${price}`);
+  await sees(page, "#levels", "no quotes");
+  await page.goto(`${demo.nodes[0].page}#ticks?symbol=<img src=y>`);
+  await sees(page, ".failure", 'no symbol "<img src=y>"');
+  assert.equal(await page.locator("main script, main img, #newest:visible").count(), 0);
+  const { headers } = await fetch(demo.nodes[0].page);
+  assert.match(headers.get("content-security-policy"), /^default-src 'none'; script-src 'self';/);
+});
+
+test("the newest ticks include trades without a size", async (t) => {
+  await zepto("feed -", `${HEADER}1723161600000000000,INDEX,trade,5000,0\n`);
+  await sees(await open(t, { hash: "#ticks?symbol=INDEX" }), "#newest td", "5000");
+});
+
+test("quotes that do not say what they are ask for the kind of book", async (t) => {
+  const quotes = ["bid,1.1", "ask,1.4", "bid,1.2"].map(
+    (it, at) => `172316160${at}000000000,FX,${it},5\n`,
+  );
+  await zepto("feed - --table 2", HEADER + quotes.join(""));
+  const page = await open(t, { hash: "#ticks?symbol=FX&table=2" });
+  await sees(page, "#levels", "Choose the kind of book");
+  await page.selectOption("#book", "top");
+  await sees(page, "#bars", /Mid price.*close 1.30/);
+  await sees(page, "#levels td");
+  assert.deepEqual(await rows(page, "#levels"), [
+    ["ask", "1.4", "5"],
+    ["bid", "1.2", "5"],
+  ]);
+  await page.selectOption("#book", "levels");
+  await sees(page, "#levels", "lack the beginning");
+});
+
+test("both views fit a narrow screen, in light and dark", async (t) => {
+  const page = await open(t, { viewport: { width: 360, height: 740 } });
+  const fits = () => page.evaluate(() => document.documentElement.scrollWidth <= innerWidth);
+  const scheme = () => page.evaluate(() => getComputedStyle(document.body).colorScheme);
+  await sees(page, "#nodes td");
+  assert.deepEqual([await fits(), await scheme()], [true, "light"]);
+  await screenshot(page, "narrow-cluster");
+  await page.click("#theme");
+  await page.goto(`${demo.nodes[0].page}#ticks?symbol=ELM`);
+  for (const part of ["#newest td", "#levels td", "#candles"]) await sees(page, part);
+  assert.deepEqual([await fits(), await scheme()], [true, "dark"]);
+  await screenshot(page, "narrow-ticks");
+});
+
+test("a move shows its progress", async (t) => {
+  const page = await open(t);
+  await zepto("rebalance pause");
+  await zepto("weight node-2 50");
+  await sees(page, "#moves", "zepto-host rebalance resume");
+  await zepto("rebalance limit 1KiB");
+  await zepto("rebalance resume");
+  await sees(page, "#moves li:has(.meter)", /\d of \d.*running/);
+  await sees(page, "#map-legend", "moving");
+  await screenshot(page, "move");
+  await zepto("rebalance limit none");
+  await sees(page, "#nodes tr:has-text('node-2') td", /^8(19|20)$/);
+  await sees(page, "#moves li:first-child", "done");
+  await sees(page, "#map-legend", "4,096 with all copies");
+});
+
+test("a killed node is named with its remedy, and its own page marks all figures as old", async (t) => {
+  const [page, own] = [await open(t), await open(t, { node: 2 })];
+  await sees(own, "#problems", "Healthy");
+  process.kill(Number(demo.text.match(/kill -9 (\d+)/)[1]), "SIGKILL");
+  await sees(own, ".failure", /does not answer.*figures below are from \d\d:/);
+  await sees(own, "#overview.stale");
+  assert.equal(await own.isVisible("#problems"), false);
+  await sees(page, "#problems code", "zepto-host member remove node-3");
+  await sees(page, "#nodes tbody tr:first-child", /node-3 *dead–––/);
+  await screenshot(page, "kill");
+  await screenshot(own, "gone");
+  // The demo starts it again.
+  await sees(own, "#overview:not(.stale) #problems", "Healthy");
+  await sees(page, "#totals", /3 of 3Ticks a second[1-9]/);
+});
+
+test("a node that hangs is not taken for one that answers", async (t) => {
+  const page = await open(t, { node: 1, hash: "#ticks?symbol=OAK" });
+  await sees(page, "#newest:not(.stale) td");
+  process.kill(demo.nodes[1].pid, "SIGSTOP");
+  await sees(page, "#newest.stale").finally(() => process.kill(demo.nodes[1].pid, "SIGCONT"));
+  await sees(page, "#newest:not(.stale) td");
+});
+
+test("Ctrl-C ends the demo and its nodes", async () => {
+  demo.process.kill("SIGINT");
+  assert.deepEqual(await demo.exit, [130, null]);
+  for (const { page } of demo.nodes) await assert.rejects(fetch(page));
+});
