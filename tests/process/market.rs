@@ -121,6 +121,23 @@ fn quotes_without_sizes_have_bars() {
 }
 
 #[test]
+fn filled_bars_repeat_the_price_from_before_an_empty_side() {
+    let desk = Desk::with(&csv(
+        "kind,price,size",
+        "00:01,bid,10,1 00:01,ask,12,1 00:30,clear,,0 00:30,bid,9,1 03:05,ask,11,1",
+    ));
+    let bars = |from| {
+        desk.run(&format!(
+            "query ohlcv A --book top --price mid --fill previous --csv --from {from}"
+        ))
+        .code(0)
+        .stdout
+    };
+    assert!(bars("@00:00").lines().skip(3).eq(bars("@02:00").lines().skip(1)));
+    assert!(bars("@02:00").contains("11,11,11,11"));
+}
+
+#[test]
 fn filled_bars_have_no_gaps() {
     let desk = Desk::with(&csv("price,size", "00:10,9,1 02:10,10,1 03:10,11,0 04:10,12,1"));
     let closes = |more| -> Vec<String> {

@@ -101,6 +101,7 @@ fn invitation(args: &DemoArgs, nodes: &[ServingNode]) -> String {
     }
     text += &format!("\nTry in another terminal:\n\n  export ZEPTO_AT={}\n", first.address);
     if let Some(file) = &args.secret.secret_file {
+        let file = std::path::absolute(file).unwrap_or_else(|_| file.clone());
         let file = format::shell_word(&file.to_string_lossy());
         text += &format!("  export ZEPTO_CLUSTER_SECRET_FILE={file}\n");
     }

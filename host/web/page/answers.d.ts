@@ -95,6 +95,8 @@ interface Snapshot {
   ticks: number;
   of: number | null;
   bytes: number;
+  /** The nodes that have it, each with its directory. */
+  stored: [string, string][];
   error: string;
 }
 

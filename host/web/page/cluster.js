@@ -2,7 +2,7 @@
 
 import { drawRates } from "./charts.js";
 import { badge, element, filled, message, show, table } from "./dom.js";
-import { bytes, count, duration, sum, words } from "./format.js";
+import { bytes, count, counted, duration, someOf, sum, words } from "./format.js";
 import { drawMap, partitionsOf } from "./map.js";
 import { poll } from "./poll.js";
 import { drawMoves, drawSnapshots } from "./work.js";
@@ -64,13 +64,17 @@ function drawProblems({ problems, nodes, node: own }) {
 function drawTotals({ nodes, rates, symbols, groups, copies }) {
   const answering = nodes.flatMap(({ figures }) => figures ?? []);
   const disks = answering.flatMap(({ disk }) => disk?.[0] ?? []);
+  const rated = answering.filter(({ rate }) => rate !== null);
+  // Nodes with an older program tell neither.
+  const partly = (/** @type {unknown[]} */ { length }) =>
+    length > 0 && length < answering.length && `on ${counted(length, "node")}`;
   const totals = [
     ["Nodes that answer", count(answering.length), `of ${nodes.length}`],
-    ["Ticks a second", count(rates.stored.at(-1))],
+    ["Ticks a second", count(rates.stored.at(-1)), partly(rated)],
     ["Symbols", count(symbols)],
     ["Partitions", count(partitionsOf(groups)), `× ${copies} ${copies === 1 ? "copy" : "copies"}`],
     ["Memory for ticks", bytes(sum(answering.map(({ memory }) => memory[0])))],
-    ["Journals on disk", disks.length > 0 ? bytes(sum(disks)) : "–"],
+    ["Journals on disk", disks.length > 0 ? bytes(sum(disks)) : "–", partly(disks)],
   ];
   show(
     "totals",
@@ -137,10 +141,6 @@ function drawNodes({ nodes }) {
     ),
   );
 }
-
-/** @param {string[]} names */
-const someOf = (names) =>
-  names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
 
 /** @param {Cluster} cluster */
 function drawRefusals({ nodes }) {

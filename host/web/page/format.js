@@ -47,3 +47,7 @@ export function aligned(column) {
     return most > 0 ? `${whole}.${part.padEnd(most, "0")}` : whole;
   };
 }
+
+/** The first names of a list. @param {string[]} names */
+export const someOf = (names) =>
+  names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");

@@ -24,6 +24,7 @@ let typing = 0;
 export function openTicks(signal) {
   if (!searching) search();
   signal.addEventListener("abort", () => location.hash.startsWith("#ticks") || endSearch());
+  byId("ticks-link").setAttribute("href", location.hash);
   const query = choices();
   const symbol = query.get("symbol");
   for (const link of links()) aim(link);

@@ -1,7 +1,7 @@
 // The lists of long work: moves, snapshots and uploads.
 
 import { badge, element, filled, message, show } from "./dom.js";
-import { bytes, count, counted, dateTime, duration } from "./format.js";
+import { bytes, count, counted, dateTime, duration, someOf } from "./format.js";
 
 /** Other states are those of work in progress. @type {Record<string, string>} */
 const TONES = {
@@ -11,6 +11,7 @@ const TONES = {
   PAUSED: "warn",
   NO_ROOM: "warn",
   CANCELLED: "plain",
+  DELETED: "plain",
   FAILED: "bad",
   ABORTED: "bad",
 };
@@ -77,7 +78,7 @@ export function drawSnapshots({ snapshots: list, uploads }) {
     }),
   );
   if (uploads.unknown.length > 0)
-    rows.push(remark(`Uploads are unknown on ${uploads.unknown.join(", ")}.`));
+    rows.push(remark(`Uploads are unknown on ${someOf(uploads.unknown)}.`));
   if ("error" in list) return show("snapshots", ...rows, remark(`Unknown: ${list.error}`));
   const restores = list.restores.map(({ node, snapshot, partitions, error }) =>
     row({
@@ -87,15 +88,17 @@ export function drawSnapshots({ snapshots: list, uploads }) {
       error,
     }),
   );
-  const snapshots = list.snapshots.map(({ name, state, ticks, of, error, bytes: size }) =>
-    row({
+  const snapshots = list.snapshots.map(({ name, state, ticks, of, error, stored, bytes: size }) => {
+    const nodes = someOf(stored.map(([node]) => node));
+    const detail = `${counted(ticks, "tick")} · ${bytes(size)}${nodes && ` · on ${nodes}`}`;
+    return row({
       title: name,
-      state,
-      detail: `${counted(ticks, "tick")} · ${bytes(size)}`,
+      state: state === "COMPLETE" && !nodes ? "DELETED" : state,
+      detail,
       error,
       progress: of !== null && [ticks, of],
-    }),
-  );
+    });
+  });
   show(
     "snapshots",
     ...rows,

@@ -1,18 +1,17 @@
 //! Gathers the view of the cluster from all members.
 
 use crate::members::Answers;
-use crate::partitions;
 use crate::rates::Rates;
+use crate::{partitions, problems};
 use core::time::Duration;
 use futures_util::future::join_all;
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::Instant;
-use zepto_client::admin::{ProblemKind, Report};
-use zepto_client::message::{MemberStatus, SnapshotList};
+use zepto_client::admin::Report;
+use zepto_client::message::{JobsReport, SnapshotList};
 use zepto_client::{Client, ClientError};
-use zepto_core::text::shell_word;
-use zepto_core::topology::{MemberState, Placement};
+use zepto_core::topology::Placement;
 
 /// Time for a member to answer. The page shows the others without it.
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(2);
@@ -67,17 +66,20 @@ impl ClusterView {
             .filter(|(_, answers)| answers.is_none())
             .map(|(it, _)| it.node)
             .collect();
+        let mut problems = problems::of_members(report, &members);
+        problems.extend(jobs.iter().filter_map(|all| problems::of_jobs(all, placement)));
+        problems.extend(snapshots.iter().filter_map(problems::of_snapshots));
         let failure = |error: ClientError| json!({ "error": error.to_string() });
         let view = json!({
             "node": status.name,
             "copies": status.copies,
             "symbols": status.symbols,
-            "problems": problems(report, &members),
+            "problems": problems,
             "nodes": Vec::from_iter(nodes),
             "rates": self.rates.columns(asked_ms),
             "groups": partitions::groups(placement, &silent),
-            "jobs": jobs.unwrap_or_else(failure),
-            "snapshots": snapshots.unwrap_or_else(failure),
+            "jobs": jobs.map_or_else(failure, |all| json!(all)),
+            "snapshots": snapshots.map_or_else(failure, |all| json!(all)),
             "uploads": report.uploads,
         });
         self.last.insert((Instant::now(), view.to_string())).1.clone()
@@ -85,7 +87,7 @@ impl ClusterView {
 }
 
 /// The running jobs and the newest others, and the moves that have failed or are furthest.
-async fn jobs(client: &Client) -> Result<Value, ClientError> {
+async fn jobs(client: &Client) -> Result<JobsReport, ClientError> {
     let mut all = client.jobs(true, ANSWER_WITHIN).await?;
     let has_ended = |state: &str| !matches!(state, "RUNNING" | "PAUSED");
     all.jobs.reverse();
@@ -94,15 +96,15 @@ async fn jobs(client: &Client) -> Result<Value, ClientError> {
     all.moves.retain(|it| it.stage != "PENDING" || it.failures > 0);
     all.moves.sort_by_key(|it| core::cmp::Reverse((it.failures, it.ticks)));
     all.moves.truncate(ROWS);
-    Ok(json!(all))
+    Ok(all)
 }
 
 /// The last list in which nothing ran, with its time and the index of the log.
 #[derive(Debug, Default)]
-struct SnapshotCache(Option<(Instant, u64, Value)>);
+struct SnapshotCache(Option<(Instant, u64, SnapshotList)>);
 
 impl SnapshotCache {
-    async fn get(&mut self, client: &Client, index: u64) -> Result<Value, ClientError> {
+    async fn get(&mut self, client: &Client, index: u64) -> Result<SnapshotList, ClientError> {
         if let Some((at, known, list)) = &self.0
             && *known == index
             && at.elapsed() < SNAPSHOTS_KEPT_FOR
@@ -112,41 +114,9 @@ impl SnapshotCache {
         let SnapshotList { snapshots, mut restores } = client.snapshots(ANSWER_WITHIN).await?;
         restores.retain(|it| it.is_running());
         let is_still = restores.is_empty() && snapshots.iter().all(|it| it.of.is_none());
-        let newest = Vec::from_iter(snapshots.iter().rev().take(ROWS));
-        let list = json!({ "snapshots": newest, "restores": restores });
+        let snapshots = snapshots.into_iter().rev().take(ROWS).collect();
+        let list = SnapshotList { snapshots, restores };
         self.0 = is_still.then(|| (Instant::now(), index, list.clone()));
         Ok(list)
     }
-}
-
-/// The problem of `status`, and then those of single members.
-fn problems(report: &Report, members: &[(&MemberStatus, Option<Answers>)]) -> Vec<Value> {
-    use ProblemKind as Kind;
-    let mut all = Vec::from_iter(report.problem.iter().map(|problem| {
-        let is_mild = matches!(
-            problem.kind,
-            Kind::ShortOfCopies | Kind::NotReady | Kind::ManySymbols | Kind::PausedRetention
-        );
-        json!({ "text": problem.text, "is_severe": !is_mild })
-    }));
-    let is_told = |text: &String| report.problem.as_ref().is_some_and(|it| it.text.contains(text));
-    for (MemberStatus { name, address, state, .. }, answers) in members {
-        let texts = match answers {
-            Some(answers) => answers.problems(&shell_word(address)),
-            None if *state == MemberState::Dead => vec![format!(
-                "this node is dead; start it again, or run `zepto-host member remove {}` if it is \
-                 gone for good",
-                shell_word(name)
-            )],
-            None if *state == MemberState::Joining => Vec::new(),
-            None => vec![format!(
-                "this node does not answer; check its process and the network, and try \
-                 `zepto-host status --at {}`",
-                shell_word(address)
-            )],
-        };
-        let texts = texts.iter().filter(|text| *name != report.status.name || !is_told(text));
-        all.extend(texts.map(|text| json!({ "node": name, "text": text })));
-    }
-    all
 }

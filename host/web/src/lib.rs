@@ -9,6 +9,7 @@ mod cluster;
 mod files;
 mod members;
 mod partitions;
+mod problems;
 mod rates;
 mod search;
 mod ticks;

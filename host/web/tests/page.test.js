@@ -24,6 +24,9 @@ test("the cluster shows its nodes, rates, partitions, plugins and snapshots", as
   await zepto("snapshot create");
   await sees(page, "#snapshots li", /ticks.*complete/);
   await screenshot(page, "cluster");
+  const { snapshots } = JSON.parse(await zepto("snapshot list --json"));
+  await zepto(`snapshot delete ${snapshots[0].name}`);
+  await sees(page, "#snapshots li", "deleted");
 });
 
 test("the keyboard finds a symbol, whose ticks are live", async (t) => {

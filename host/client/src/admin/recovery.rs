@@ -46,7 +46,9 @@ impl Problem {
             DiskState::Sound => return None,
             DiskState::Forked => return Some(Self::of_fork(node, &disk.dir)),
             DiskState::Full => (ProblemKind::FullDisk, "is full, or at `max_bytes`; free space in"),
-            DiskState::Failed => (ProblemKind::FailedJournal, "has failed; repair that of"),
+            DiskState::Failed => {
+                (ProblemKind::FailedJournal, "has failed; check its free space, or repair that of")
+            }
         };
         let text = format!(
             "the disk of node {node} {what} {}; meanwhile the other nodes take its ticks, if they \

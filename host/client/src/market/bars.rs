@@ -83,7 +83,15 @@ impl Client {
         let mut gaps = fill.map(|fill| Gaps::new(fill, calendar.clone(), times));
         let source = if let Some(price) = price {
             let changes = Changes::begin(self, &series, times, book).await?;
-            Source::Quotes(Box::new(QuoteBars { changes, price, calendar, open: None }))
+            Source::Quotes(Box::new(QuoteBars {
+                client: self.clone(),
+                series,
+                book,
+                changes,
+                price,
+                calendar,
+                open: None,
+            }))
         } else {
             if let Some(gaps) = gaps.as_mut().filter(|it| it.repeats && times.from_ns > 0) {
                 gaps.previous = self.aggregate(series.clone(), ..times.from_ns).await?.last;
@@ -111,6 +119,10 @@ impl BarReader {
                 if gaps.bars.is_empty() && !gaps.has_all {
                     let page = self.source.next_page().await?;
                     gaps.take(self.source.before(), page);
+                }
+                if let (Source::Quotes(bars), true) = (&self.source, gaps.seeks_previous) {
+                    gaps.previous = bars.last_price_before(gaps.times.from_ns).await?;
+                    gaps.seeks_previous = false;
                 }
                 gaps.page()
             }
@@ -167,6 +179,9 @@ fn flat(edge: Edge, count: u64) -> Aggregate {
 
 #[derive(Debug)]
 struct QuoteBars {
+    client: Client,
+    series: Series,
+    book: Option<BookKind>,
     changes: Changes,
     price: QuotePrice,
     calendar: Calendar,
@@ -175,6 +190,17 @@ struct QuoteBars {
 }
 
 impl QuoteBars {
+    /// Reads all earlier quotes. That is needed only if the last of them lacks a side.
+    async fn last_price_before(&self, time_ns: u64) -> Result<Option<Edge>, MarketError> {
+        let mut earlier =
+            Changes::begin(&self.client, &self.series, time_range(..time_ns), self.book).await?;
+        let mut last = None;
+        while let Some(quotes) = earlier.next_page().await? {
+            last = quotes.iter().rev().find_map(|quote| self.price.of(quote)).or(last);
+        }
+        Ok(last)
+    }
+
     async fn next_page(&mut self) -> Result<Option<Vec<Bar>>, MarketError> {
         let Some(quotes) = self.changes.next_page().await? else {
             return Ok(self.open.take().map(|(bar, _)| vec![bar]));
@@ -206,6 +232,8 @@ struct Gaps {
     bars: VecDeque<Bar>,
     has_all: bool,
     previous: Option<Edge>,
+    /// Whether the first bar has to repeat a price that is not known yet.
+    seeks_previous: bool,
     has_begun: bool,
     /// The start of the next bar; `None` while it is unknown, and after the end of time.
     next_ns: Option<u64>,
@@ -221,6 +249,7 @@ impl Gaps {
             bars: VecDeque::new(),
             has_all: false,
             previous: None,
+            seeks_previous: false,
             has_begun: false,
         }
     }
@@ -233,6 +262,8 @@ impl Gaps {
             self.has_begun = true;
             self.previous = self.previous.or(before);
             self.next_ns = self.next_ns.or(self.bars.front().map(|bar| bar.start_ns));
+            let begins_with_gap = self.bars.front().map(|bar| bar.start_ns) != self.next_ns;
+            self.seeks_previous = self.repeats && begins_with_gap && self.previous.is_none();
         }
     }
 

@@ -1,5 +1,5 @@
 //! Binds lanes to the login that has opened them, and gives an identity at most half of each kind
-//! of place that a node has.
+//! of permit that a node has.
 
 use super::Caller;
 use crate::symbols;
@@ -29,7 +29,7 @@ pub(crate) enum Use {
     Subscriber(u16),
 }
 
-/// The free places of an identity.
+/// The free permits of an identity.
 pub(super) struct Shares {
     held: Mutex<BTreeMap<Use, Arc<Semaphore>>>,
     newest: Semaphore,
@@ -67,7 +67,7 @@ impl Shares {
     }
 }
 
-/// A place of a caller. Its lane ends with the login.
+/// A permit of a caller. Its lane ends with the login.
 pub(crate) struct Permit {
     pub caller: Caller,
     _permit: Option<OwnedSemaphorePermit>,
@@ -80,7 +80,7 @@ impl Supervisor for Permit {
 }
 
 impl Caller {
-    /// Takes one of the places of its identity. Nodes have no limit of their own.
+    /// Takes one of the permits of its identity. Nodes have no limit of their own.
     pub fn take(&self, wanted: Use) -> Result<Permit, (Refusal, String)> {
         let (all, what) = match wanted {
             _ if self.role() == Role::Node => {
@@ -107,14 +107,14 @@ impl Caller {
 
     /// What the shard needs for a lane that has opened; `None` if that must close.
     fn bind(&self, lane: Use) -> Option<(Box<Permit>, Option<Guard>)> {
-        let place = self.take(lane).ok().filter(|place| !place.has_ended())?;
+        let permit = self.take(lane).ok().filter(|permit| !permit.has_ended())?;
         let guard = (self.role() < Role::Operator).then(|| Guard {
             rights: Box::new(LaneRights { caller: self.clone(), denial: None }),
             verdicts: self
                 .restriction()
                 .map(|_| self.login.verdicts.get_or_init(Verdicts::default).clone()),
         });
-        Some((Box::new(place), guard))
+        Some((Box::new(permit), guard))
     }
 }
 
@@ -124,11 +124,11 @@ pub(crate) fn guard_receiver(
     lane: LaneReceiver<AnyTransport>,
 ) -> Option<(LaneReceiver<AnyTransport>, Option<Guard>)> {
     let Some(caller) = caller else { return Some((lane, None)) };
-    let (place, guard) = caller.bind(Use::Producer(shard))?;
+    let (permit, guard) = caller.bind(Use::Producer(shard))?;
     if caller.role() < Role::Node {
         caller.note_once("produces");
     }
-    Some((lane.supervised_by(place), guard))
+    Some((lane.supervised_by(permit), guard))
 }
 
 /// The same for a lane from a shard.
@@ -137,17 +137,17 @@ pub(crate) fn guard_sender(
     lane: LaneSender<AnyTransport>,
 ) -> Option<(LaneSender<AnyTransport>, Option<Guard>)> {
     let Some(caller) = caller else { return Some((lane, None)) };
-    caller.bind(Use::Subscriber(shard)).map(|(place, guard)| (lane.supervised_by(place), guard))
+    caller.bind(Use::Subscriber(shard)).map(|(permit, guard)| (lane.supervised_by(permit), guard))
 }
 
-/// Whether an identity has half of so many places for lanes that have not connected yet.
+/// Whether an identity has half of so many permits for lanes that have not connected yet.
 pub(crate) fn is_crowding<'a>(
     caller: Option<&Caller>,
     waiting: impl Iterator<Item = &'a Option<Caller>>,
-    places: usize,
+    permits: usize,
 ) -> bool {
     caller.is_some_and(|own| {
-        own.role() < Role::Node && waiting.flatten().filter(|it| own.is(it)).count() >= places / 2
+        own.role() < Role::Node && waiting.flatten().filter(|it| own.is(it)).count() >= permits / 2
     })
 }
 

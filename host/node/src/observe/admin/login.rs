@@ -53,14 +53,10 @@ pub(super) async fn check(
             }
             passed => passed,
         },
-        Ok(caller) => forbidden(
-            caller
-                .deny(
-                    "http",
-                    "the right to all symbols, so it has only the view Ticks; use a monitor",
-                )
-                .1,
-        ),
+        Ok(caller) => {
+            let (_, why) = caller.deny("http", "the right to all symbols; use a monitor");
+            forbidden(why + ", or the view Ticks of the web page")
+        }
         Err(why) => challenge(&why),
     }
 }
