@@ -119,7 +119,8 @@ impl World {
             }
             Request::Ends { id } => {
                 let process = self.machines[node].process.as_ref()?;
-                let ends = cut::ends(&view, me, reader_of(process));
+                let all = Partitions::all(view.partitions() as u32);
+                let ends = cut::ends(&view, me, &all, reader_of(process));
                 if ends.is_empty() {
                     return Some(Reply::Ends(ends));
                 }

@@ -6,6 +6,7 @@
 use crate::Watermark;
 use std::collections::BTreeMap;
 use zepto_core::defect::Defect;
+use zepto_core::partitions::Partitions;
 use zepto_core::topology::deletions::Deletion;
 use zepto_core::topology::{Assignment, Placement};
 use zepto_core::view::View;
@@ -13,11 +14,12 @@ use zepto_core::{NodeId, PartitionId};
 use zepto_store::reading::{self, End, Page, Part, Question, Step, StepError, Visible};
 use zepto_store::{HeldPartition, ReadError, StoreReader};
 
-/// How far the partitions are that this node owns: all ticks that were acknowledged when the view
-/// became valid are below these sequences.
+/// How far those of some partitions are that this node owns: all ticks that were acknowledged when
+/// the view became valid are below these sequences.
 pub fn ends<'a>(
     view: &View,
     me: NodeId,
+    asked: &Partitions,
     reader_of: impl Fn(PartitionId) -> &'a StoreReader,
 ) -> Vec<(PartitionId, u64)> {
     let end = |partition| {
@@ -30,7 +32,7 @@ pub fn ends<'a>(
         true => assignment.in_sync().last() == Some(me),
         false => assignment.owner() == Some(me),
     };
-    let all = (0..).map(PartitionId).zip(&view.placement().assignments);
+    let all = asked.iter().map_while(|id| Some((id, view.placement().assignment(id)?)));
     let mine = all.filter(|(_, assignment)| tells(assignment));
     mine.filter_map(|(partition, _)| Some((partition, end(partition)?))).collect()
 }

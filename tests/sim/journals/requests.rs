@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use zepto_core::defect::Defect;
 use zepto_core::kinds::KindSet;
+use zepto_core::partitions::Partitions;
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::writers::{Scope, WriterStep};
 use zepto_core::topology::{Applied, Command};
@@ -253,7 +254,8 @@ impl World {
             let view = machine.view.load_full();
             let process = machine.process.as_ref().filter(|_| view.index() == self.log.index());
             let Some(process) = process.filter(|_| self.is_healthy(machine.id)) else { continue };
-            told.push((node, process, cut::ends(&view, machine.id, reader_of(process))));
+            let all = Partitions::all(view.partitions() as u32);
+            told.push((node, process, cut::ends(&view, machine.id, &all, reader_of(process))));
         }
         let ends = told.iter().flat_map(|(.., ends)| ends.iter().copied());
         let cut: BTreeMap<PartitionId, u64> = ends.collect();

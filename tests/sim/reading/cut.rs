@@ -73,8 +73,7 @@ impl World {
 
     fn ask_for_ends(&self, node: zepto_core::NodeId, left: &[PartitionId]) -> Option<Asked> {
         let (process, view) = self.answering(node)?;
-        let mut ends = cut::ends(&view, node, reader_of(process));
-        ends.retain(|(partition, _)| left.contains(partition));
+        let ends = cut::ends(&view, node, &left.iter().copied().collect(), reader_of(process));
         // Like a real node, it asks only where there is another copy.
         let mut shared = cut::to_confirm(&ends);
         shared.retain(|partition| {

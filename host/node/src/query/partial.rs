@@ -52,8 +52,7 @@ impl Owner {
 
     /// The ends of those of some partitions that this node owns in such a view.
     pub fn ends_in(&self, view: &View, asked: &Partitions) -> ReadAnswer {
-        let mut ends = cut::ends(view, self.me, |id| port_of(&self.shards, id).reader());
-        ends.retain(|(partition, _)| asked.contains(*partition));
+        let ends = cut::ends(view, self.me, asked, |id| port_of(&self.shards, id).reader());
         ReadAnswer::Ends { index: view.index(), ends: cut::with_base_epochs(view, &ends) }
     }
 }

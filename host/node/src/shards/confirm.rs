@@ -34,8 +34,7 @@ pub async fn confirmed_ends(
     (view, me): (&View, NodeId),
     asked: &Partitions,
 ) -> Result<Vec<(PartitionId, u64)>, (Refusal, String)> {
-    let mut ends = cut::ends(view, me, |partition| port_of(shards, partition).reader());
-    ends.retain(|(partition, _)| asked.contains(*partition));
+    let ends = cut::ends(view, me, asked, |partition| port_of(shards, partition).reader());
     let placement = view.placement();
     // An eligible holder may lack the last ticks, and use their sequences again.
     let shared = cut::to_confirm(&ends)
