@@ -1,5 +1,7 @@
 //! Books, quotes, their bars, the last ticks and replays, as an analyst asks for them.
 
+mod sources;
+
 use crate::lanes::connect;
 use crate::upgrade::released::THIRD;
 use core::time::Duration;

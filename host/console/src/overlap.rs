@@ -1,11 +1,12 @@
 //! The flag `--overlap`, and the messages about ticks that the cluster had.
 
+use crate::argument::show_time;
 use crate::format::{count, counted};
 use clap::Args;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 use zepto_feed::Flag;
-use zepto_load::overlap::{Counts, Overlap};
+use zepto_load::overlap::{Counts, Mixed, Overlap};
 
 /// The message of a command that waits for its turn.
 pub const WAITS_FOR_TURN: &str =
@@ -40,6 +41,9 @@ pub fn add_json(object: &mut Value, counts: &Counts) {
     object["missing"] = json!(counts.missing);
     object["without_room"] = json!(counts.without_room);
     object["overlapping"] = json!(counts.unchecked.is_none().then_some(counts.overlapping));
+    let book = |it: &Mixed| json!({"symbol": it.symbol, "time_ns": it.time_ns});
+    object["mixed_books"] =
+        json!(counts.mixed.as_ref().map(|all| Vec::from_iter(all.iter().map(book))));
     object["replaced"] = json!(counts.replaced);
 }
 
@@ -103,7 +107,7 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
             counts.concurrent,
             format!(
                 "of another producer arrived in these symbols and times meanwhile; if it sends the \
-                 same rows, let it end and feed with {}",
+                 same rows, let it end and feed with {}; if it sends other quotes, the books mix",
                 Flag::With("overlap", "replace")
             ),
         ),
@@ -111,5 +115,20 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
     let shown = all.iter().filter(|(rows, _)| *rows > 0);
     let shown = shown.map(|(rows, what)| format!("{name}: {} {what}", counted(*rows, "row")));
     let unchecked = |why| format!("{name} was not checked for overlapping or missing ticks: {why}");
-    shown.chain(counts.unchecked.as_ref().map(unchecked)).collect()
+    shown.chain(mixed(name, counts)).chain(counts.unchecked.as_ref().map(unchecked)).collect()
+}
+
+fn mixed(name: &str, counts: &Counts) -> Option<String> {
+    let (Mixed { symbol, time_ns }, others) = counts.mixed.as_ref()?.split_first()?;
+    let others = match others.len() {
+        0 => String::new(),
+        count => format!(" (and in {})", counted(count as u64, "other book")),
+    };
+    Some(format!(
+        "{name}: its quotes mix with those of another source in the book of `{symbol}` at {}\
+         {others}, which now has prices of both and may be wrong; give each source its own symbol \
+         or table, or feed one that covers both with {}",
+        show_time(*time_ns),
+        Flag::With("overlap", "replace")
+    ))
 }

@@ -3,6 +3,7 @@
 //! * [`word`] has the fields in which a tick says what it is.
 //! * A [`Builder`] takes ticks in the order of a scan, and keeps their [`Book`].
 //! * A [`Join`] does the same, and gives each trade its quotes.
+//! * An [`Overlay`] tells whether the ticks of two sources fit together.
 //!
 //! Architecture invariant: the crate does no I/O.
 #![forbid(unsafe_code)]
@@ -13,6 +14,7 @@ mod change;
 mod holes;
 mod join;
 mod levels;
+mod overlay;
 pub mod word;
 
 pub use book::{Book, BookError, BookKind, Quote};
@@ -21,3 +23,4 @@ pub use change::{SnapshotCount, effective_ns, is_of_snapshot};
 pub use holes::Hole;
 pub use join::{Join, JoinOptions, TradePage};
 pub use levels::Level;
+pub use overlay::{Overlay, Source};

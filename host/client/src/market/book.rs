@@ -55,7 +55,8 @@ impl Client {
 
     /// The ticks that give the books from one time to another, with those of some more kinds, and
     /// the deletions among them. It drops a choice of book for which the symbol has no ticks.
-    pub(super) async fn scan_book(
+    #[doc(hidden)]
+    pub async fn scan_book(
         &self,
         (series, more): (&Series, KindSet),
         (from_ns, to_ns): (u64, u64),

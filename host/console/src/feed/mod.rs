@@ -163,6 +163,12 @@ impl Plan {
             let known = pumped.account.accepted + gate.counts.left_out();
             unread = (gate.rows_read + count_rest(&mut *feed)).saturating_sub(known);
         }
+        if matches!(pumped.end, Err(pump::PumpError::Feed(_)))
+            && unacknowledged(&pumped).is_none()
+            && overlap != Overlap::Replace
+        {
+            gate.abandon(cluster, feed.names());
+        }
         watch.gone = gate.counts.gone;
         unfinished(&name, &*feed, say);
         retention::report(&watch, say);

@@ -3,6 +3,7 @@
 //! A file begins with its whole book, where an overlapping one has only a change. The missing ticks
 //! would be stored behind the others of their time, and could undo these.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use zepto_client::market::{BookKind, effective_ns, word};
 use zepto_client::query::price_of;
@@ -62,6 +63,22 @@ pub(super) struct Superseding {
     window: VecDeque<(Tick, bool)>,
     /// For the missing ticks in the window: the last row of these, and of the stored ones.
     places: BTreeMap<PriceKey, (u64, u64)>,
+    /// By the place of a clear, for the times of these ticks.
+    clears: BTreeMap<PriceKey, Clears>,
+}
+
+/// Rows of one symbol and time.
+#[derive(Default)]
+struct Clears {
+    /// That of the last missing tick.
+    missing: u64,
+    /// That of the last clear, and of the last one that comes out as stored.
+    last: u64,
+    stored: u64,
+}
+
+fn place_of_clear(tick: &Tick) -> PriceKey {
+    (tick.event_time_ns, tick.table, tick.symbol, Kind::CLEAR, None)
 }
 
 impl Superseding {
@@ -70,16 +87,42 @@ impl Superseding {
     pub fn push(&mut self, tick: Tick, is_stored: bool) -> Option<(Tick, bool)> {
         match place(&tick) {
             Some(own @ (time_ns, table, symbol, kind, _)) if is_stored => {
-                let all_of = |kind| (time_ns, table, symbol, kind, None);
-                for undoing in [own, all_of(kind), all_of(Kind::CLEAR)] {
+                let whole_side = (time_ns, table, symbol, kind, None);
+                for undoing in [own, whole_side, place_of_clear(&tick)] {
                     self.places.entry(undoing).and_modify(|(_, stored)| *stored = tick.sequence);
                 }
             }
             Some(own) => self.places.entry(own).or_default().0 = tick.sequence,
             None => {}
         }
+        if BookKind::of(&tick) == Some(BookKind::Levels) {
+            self.follow_clears(&tick, is_stored);
+        }
         self.window.push_back((tick, is_stored));
         if self.places.is_empty() || self.window.len() > WINDOW_TICKS { self.pop() } else { None }
+    }
+
+    fn follow_clears(&mut self, tick: &Tick, is_stored: bool) {
+        if !is_stored {
+            self.clears.entry(place_of_clear(tick)).or_default().missing = tick.sequence;
+        }
+        let Some(clears) = self.clears.get_mut(&place_of_clear(tick)) else { return };
+        if tick.kind == Kind::CLEAR {
+            clears.last = tick.sequence;
+        }
+        if is_stored {
+            clears.stored = clears.last;
+        }
+    }
+
+    /// Whether a missing level would outlast a later clear, which is not sent.
+    fn is_cleared(&mut self, tick: &Tick) -> bool {
+        let Entry::Occupied(entry) = self.clears.entry(place_of_clear(tick)) else { return false };
+        let Clears { missing, stored, .. } = *entry.get();
+        if missing == tick.sequence {
+            entry.remove();
+        }
+        stored > tick.sequence && tick.size > 0 && BookKind::of(tick) == Some(BookKind::Levels)
     }
 
     /// The oldest tick.
@@ -90,6 +133,6 @@ impl Superseding {
         if missing == tick.sequence {
             self.places.remove(&own);
         }
-        Some((tick, stored > tick.sequence))
+        Some((tick, self.is_cleared(&tick) || stored > tick.sequence))
     }
 }

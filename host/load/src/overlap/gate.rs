@@ -2,6 +2,7 @@
 
 use super::compare::{Comparison, Equality};
 use super::extent::Extent;
+use super::mixture::{Before, Quoted};
 use super::room::Room;
 use super::scope::InputBooks;
 use super::{Counts, Names, OverlapError, Passed, Replacement, record, review};
@@ -60,6 +61,7 @@ pub struct Gate<'a> {
     extent: Extent,
     /// Their books, for a replacement that could not read them before.
     books: Option<InputBooks>,
+    quoted: Quoted,
     sent: u64,
     passed_ns: Passed,
 }
@@ -132,6 +134,7 @@ impl<'a> Gate<'a> {
             return self.send(sending, names, tick);
         }
         self.passed_ns.add(tick);
+        self.quoted.add_passed(tick);
         Ok(())
     }
 
@@ -152,6 +155,7 @@ impl<'a> Gate<'a> {
         tick: &Tick,
     ) -> Result<(), OverlapError> {
         self.extent.add(tick);
+        self.quoted.add_sent(tick);
         if let Some(books) = &mut self.books {
             books.add(tick);
         }
@@ -197,6 +201,7 @@ impl<'a> Gate<'a> {
         let Some(comparison) = self.comparison.take() else { return Ok(()) };
         comparison.finish(names, |tick, is_stored| {
             self.counts.stored_before += u64::from(is_stored);
+            self.quoted.add_compared(tick)?;
             if is_stored { Ok(()) } else { self.take_missing(sending, names, tick) }
         })?;
         if let Some(room) = self.room.take() {
@@ -238,13 +243,21 @@ impl<'a> Gate<'a> {
         Ok(())
     }
 
+    /// Completes the counts of an input that a malformed row has ended: a later feed passes the
+    /// rows before that one. Call it only when all ticks are acknowledged.
+    pub fn abandon(&mut self, cluster: Blocking<'_>, names: &[String]) {
+        let selections = self.extent.selections(names);
+        let reviewed = cluster.wait(self.review(cluster, names, &selections, None));
+        self.checked(reviewed);
+    }
+
     async fn review(
         &mut self,
         Blocking { client, .. }: Blocking<'_>,
         names: &[String],
         selections: &[Selection],
         replaced: Option<&Cut>,
-    ) -> Result<(), ClientError> {
+    ) -> Result<(), OverlapError> {
         let Some(cut) = &self.cut else { return Ok(()) };
         let passed_ns: BTreeMap<&str, u64> =
             names.iter().map(String::as_str).zip(self.passed_ns.0.iter().copied()).collect();
@@ -264,14 +277,17 @@ impl<'a> Gate<'a> {
             }
         }
         self.counts.gone = self.sent.saturating_sub(stored);
-        if self.skips || replaced.is_some() {
+        if self.skips || replaced.is_some() || !self.quoted.is_empty() {
             self.counts.concurrent = added.saturating_sub(self.sent);
         }
+        let (quoted, before) =
+            (core::mem::take(&mut self.quoted), Before { client, cut, replaced });
+        self.counts.mixed = Some(quoted.check(before, names).await?);
         Ok(())
     }
 
     /// Notes why a check has failed.
-    fn checked<T>(&mut self, result: Result<T, ClientError>) -> Option<T> {
+    fn checked<T>(&mut self, result: Result<T, impl ToString>) -> Option<T> {
         result.inspect_err(|error| self.counts.unchecked = Some(error.to_string())).ok()
     }
 }

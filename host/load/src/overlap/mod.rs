@@ -11,6 +11,7 @@ pub(crate) mod checksums;
 pub(crate) mod compare;
 pub(crate) mod extent;
 pub(crate) mod gate;
+mod mixture;
 pub(crate) mod record;
 mod replace;
 mod review;
@@ -74,10 +75,21 @@ pub struct Counts {
     pub overlapping: u64,
     /// Ticks that other producers have stored in its symbols, kinds and times meanwhile.
     pub concurrent: u64,
-    /// Why the last two are unknown.
+    /// The books in which its ticks do not fit the old ones; `None` if that was not checked.
+    pub mixed: Option<Vec<Mixed>>,
+    /// Why the last three are unknown.
     pub unchecked: Option<String>,
     /// Old ticks that a replacement has deleted.
     pub replaced: u64,
+}
+
+/// A book that is neither that of an input, nor the one that was stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mixed {
+    /// Its symbol.
+    pub symbol: String,
+    /// The first time at which that was found.
+    pub time_ns: u64,
 }
 
 impl Counts {
@@ -103,6 +115,9 @@ pub enum OverlapError {
         "a temporary file for the comparison has failed: {0}; set TMPDIR to a folder with room"
     )]
     Temporary(#[from] std::io::Error),
+    /// The stored ticks give no book.
+    #[error(transparent)]
+    Book(#[from] zepto_market::BookError),
     /// A tick was not taken.
     #[error(transparent)]
     Send(#[from] SendError),
