@@ -99,7 +99,7 @@ impl Interest {
 
 impl ShardRequest {
     /// Whether cursors and symbols are in order, in a cluster with this many partitions.
-    pub fn are_valid(&self, partitions: usize) -> bool {
+    pub fn is_valid(&self, partitions: usize) -> bool {
         self.cursors.is_sorted_by(|a, b| a.partition < b.partition)
             && self.cursors.iter().all(|cursor| {
                 (cursor.partition.0 as usize) < partitions

@@ -59,8 +59,7 @@ pub fn run(input: &[u8]) {
         assert!(page.done as usize <= step.parts.len());
         assert_eq!(decode::<Page>(&encode(&page)), Ok(page));
     }
-    if let Some(request) =
-        decode::<ShardRequest>(&input).ok().filter(|request| request.are_valid(2))
+    if let Some(request) = decode::<ShardRequest>(&input).ok().filter(|request| request.is_valid(2))
     {
         request.cursors.iter().for_each(|cursor| read_past(&request.interest, cursor));
     }

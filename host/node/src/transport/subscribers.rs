@@ -19,8 +19,8 @@ use zepto_transport::mailbox::LaneSender;
 use zepto_transport::{AnyTransport, LaneSpec};
 
 const TOO_MANY: &str = "too many subscribers are connecting; try again";
-/// What a place of a subscriber takes in memory, counted in symbols.
-const SYMBOLS_PER_PLACE: usize = 16;
+/// What a cursor of a subscriber takes in memory, counted in symbols.
+const SYMBOLS_PER_CURSOR: usize = 16;
 
 /// The requests of subscribers that have not connected over TCP yet, by nonce.
 #[derive(Default)]
@@ -54,7 +54,7 @@ impl ExpectedSubscribers {
         (request, caller): (SubscribeRequest, Option<&Caller>),
         partitions: usize,
     ) -> Result<(), HandlerError> {
-        if !request.terms.are_valid(partitions) || request.slots as usize > RPC_LANE_SLOTS {
+        if !request.terms.is_valid(partitions) || request.slots as usize > RPC_LANE_SLOTS {
             return Err(refused(Refusal::Malformed, "the subscription does not fit the cluster"));
         }
         if port.subscribers() >= SUBSCRIBERS_PER_SHARD_MAX {
@@ -83,7 +83,7 @@ impl ExpectedSubscribers {
         caller: Option<&Caller>,
     ) -> Result<(), HandlerError> {
         let cursors = request.terms.cursors.iter();
-        let symbols = cursors.map(|place| SYMBOLS_PER_PLACE + place.symbols.len()).sum();
+        let symbols = cursors.map(|cursor| SYMBOLS_PER_CURSOR + cursor.symbols.len()).sum();
         let (nonce, mut all) = (request.nonce, self.0.locked());
         let held: usize = all.values().map(|expected| expected.symbols).sum();
         if all.len() >= SUBSCRIBERS_PER_SHARD_MAX

@@ -77,7 +77,7 @@ impl<X: Transport> Subscribers<X> {
         ledger: &mut Ledger,
         of: usize,
     ) {
-        if self.count == SUBSCRIBERS_PER_SHARD_MAX || !request.are_valid(of) {
+        if self.count == SUBSCRIBERS_PER_SHARD_MAX || !request.is_valid(of) {
             ledger.counters.refused_lanes += 1;
             return;
         }

@@ -42,7 +42,7 @@ fn invalid(text: String) -> ConfigError {
 ///
 /// # Errors
 /// What cannot be derived, and how to configure it.
-pub fn apply(config: &mut Config, place: &Environment<'_>) -> Result<(), ConfigError> {
+pub fn apply(config: &mut Config, environment: &Environment<'_>) -> Result<(), ConfigError> {
     let mut plugins = core::mem::take(&mut config.plugins);
     let applied = plugins.iter_mut().try_for_each(|plugin| {
         // The loader reports a file that cannot be read.
@@ -50,10 +50,10 @@ pub fn apply(config: &mut Config, place: &Environment<'_>) -> Result<(), ConfigE
         let Some(file) = file else { return Ok(()) };
         let asked = plugin.grants.len();
         match stock::which(file.sha256) {
-            Some("k8s") => kubernetes(config, plugin, place)?,
+            Some("k8s") => kubernetes(config, plugin, environment)?,
             Some("gossip") => gossip(config, plugin)?,
             Some("dns") => dns::apply(config, plugin)?,
-            Some("s3") => s3::apply(plugin, place)?,
+            Some("s3") => s3::apply(plugin, environment)?,
             _ => return Ok(()),
         }
         if plugin.grants.len() > asked {
@@ -87,20 +87,20 @@ fn grant(plugin: &mut PluginConfig, texts: &[String]) -> Result<(), ConfigError>
 fn kubernetes(
     config: &mut Config,
     plugin: &mut PluginConfig,
-    place: &Environment<'_>,
+    environment: &Environment<'_>,
 ) -> Result<(), ConfigError> {
     let mut own = object(plugin)?;
-    let host = (place.var)("KUBERNETES_SERVICE_HOST").filter(|host| !host.is_empty());
+    let host = (environment.var)("KUBERNETES_SERVICE_HOST").filter(|host| !host.is_empty());
     if let Some(host) = &host {
         let ports = ["KUBERNETES_SERVICE_PORT_HTTPS", "KUBERNETES_SERVICE_PORT"];
-        let port = ports.iter().find_map(|name| (place.var)(name));
+        let port = ports.iter().find_map(|name| (environment.var)(name));
         let port: u16 = port.and_then(|port| port.parse().ok()).unwrap_or(443);
         let bracketed = if host.contains(':') { format!("[{host}]") } else { host.clone() };
         own.entry("api").or_insert_with(|| json!(format!("https://{bracketed}:{port}")));
         listen_towards(config, host, port)?;
     }
     if !own.contains_key("namespace") {
-        let path = place.service_account.join("namespace");
+        let path = environment.service_account.join("namespace");
         let read = std::fs::read_to_string(&path);
         let read = read.map_err(|error| not_in_a_pod(&path, &error.to_string()))?;
         own.insert("namespace".into(), json!(read.trim()));
@@ -124,7 +124,7 @@ fn kubernetes(
     if !plugin.grants.is_empty() {
         return Ok(());
     }
-    let files = place.service_account.display();
+    let files = environment.service_account.display();
     grant(
         plugin,
         &[
@@ -317,8 +317,9 @@ mod tests {
         let error = in_a_pod(&mut config("k8s.wasm", "pod")).unwrap_err().to_string();
         assert!(error.contains("has no ordinal") && error.contains("--plugin-config"), "{error}");
         let none = |_: &str| None;
-        let place = Environment { var: &none, service_account: "/nowhere".into() };
-        let error = apply(&mut config("k8s.wasm", "zepto-0"), &place).unwrap_err().to_string();
+        let environment = Environment { var: &none, service_account: "/nowhere".into() };
+        let error =
+            apply(&mut config("k8s.wasm", "zepto-0"), &environment).unwrap_err().to_string();
         assert!(error.contains("/nowhere/namespace") && error.contains("--grant"), "{error}");
     }
 

@@ -33,7 +33,10 @@ struct Bucket {
     part_mib: Option<u32>,
 }
 
-pub(super) fn apply(plugin: &mut PluginConfig, place: &Environment<'_>) -> Result<(), ConfigError> {
+pub(super) fn apply(
+    plugin: &mut PluginConfig,
+    environment: &Environment<'_>,
+) -> Result<(), ConfigError> {
     let (name, own) = (plugin.called(), object(plugin)?);
     if own.contains_key("url") && !plugin.grants.is_empty() {
         return Ok(());
@@ -45,7 +48,7 @@ pub(super) fn apply(plugin: &mut PluginConfig, place: &Environment<'_>) -> Resul
              \"eu-west-1\"}}'"
         ))
     })?;
-    let var = |name: &str| (place.var)(name).filter(|value| !value.is_empty());
+    let var = |name: &str| (environment.var)(name).filter(|value| !value.is_empty());
     let (url, region) = bucket.url(&var).map_err(wrong)?;
     let origin = url.parse::<Target>().map_err(wrong)?.origin;
     plugin.config = json!({
