@@ -108,6 +108,8 @@ fn create_ends_when_its_snapshot_is_deleted() {
     node.run(&["snapshot", "delete", done["name"].as_str().expect("a name")]).code(0);
     creating.signal(Signal::CONT);
     creating.wait(LONG).code(1).reports(&["it was deleted"]);
+    let status = node.run(&["status"]).code(0).stdout;
+    assert!(!status.contains(done["name"].as_str().expect("a name")), "{status}");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::node::Node;
 use core::convert::Infallible;
 use core::time::Duration;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, sleep};
 use zepto_client::producer::IngestError;
 use zepto_client::real::Real;
@@ -120,7 +120,7 @@ async fn send_market(client: &Client, mut market: Vec<Instrument>) -> Result<Inf
         let time_ns = now_ns.saturating_sub(back * PAST_STEP_NS);
         ticks.extend(market.iter_mut().map(|it| it.past_trade(time_ns)));
     }
-    let mut round = 0;
+    let (mut round, mut told) = (0, BTreeSet::new());
     loop {
         now_ns = clock.wall_ns().max(now_ns + 1);
         // The activity rises and falls, so that the chart has something to show.
@@ -137,6 +137,9 @@ async fn send_market(client: &Client, mut market: Vec<Instrument>) -> Result<Inf
         }
         producer.publish();
         producer.poll();
+        for reason in producer.account().refused.into_keys().filter(|it| told.insert(*it)) {
+            eprintln!("demo: the cluster refuses ticks: {reason}");
+        }
         sleep(SEND_EVERY).await;
         round += 1;
     }

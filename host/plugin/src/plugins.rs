@@ -225,7 +225,7 @@ impl Plugins {
     /// The grants of each plugin, as in a configuration.
     pub fn grants(&self) -> BTreeMap<String, Vec<String>> {
         let texts = |plugin: &PluginConfig| plugin.grants.iter().map(ToString::to_string).collect();
-        self.started.iter().map(|plugin| (plugin.name.clone(), texts(plugin))).collect()
+        self.started.iter().map(|plugin| (plugin.called(), texts(plugin))).collect()
     }
 
     /// The nodes that discovery has found, maybe with this one; `None` without a discovery plugin.

@@ -93,7 +93,7 @@ export function drawSnapshots({ snapshots: list, uploads }) {
     const detail = `${counted(ticks, "tick")} · ${bytes(size)}${nodes && ` · on ${nodes}`}`;
     return row({
       title: name,
-      state: state === "COMPLETE" && !nodes ? "DELETED" : state,
+      state,
       detail,
       error,
       progress: of !== null && [ticks, of],

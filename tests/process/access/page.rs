@@ -109,8 +109,8 @@ fn page_names_what_only_another_node_knows() {
     let mut site = Site::new(2, true);
     site.has_history = false;
     site.nodes[0].more.extend(["--partition-bits=4", "--copies=1"].map(Into::into));
-    let more = ["--memory=16MiB", "--plugin=snapshot-veto.wasm", "--grant=snapshot-veto:metric"];
-    site.nodes[1].more.extend(more.map(Into::into));
+    site.nodes[1].more.push("--memory=16MiB".into());
+    site.nodes[1].config = "[[plugins]]\nfile = 'snapshot-veto.wasm'\ngrants = ['metric']\n".into();
     serve_pages(&mut site);
     site.found();
     site.wait_calm();

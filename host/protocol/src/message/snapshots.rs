@@ -234,6 +234,16 @@ impl SnapshotReport {
         self.state == "COMPLETE"
     }
 
+    /// Whether it was completed, and no node that answers has it any more.
+    pub fn is_deleted(&self) -> bool {
+        self.is_complete() && self.stored.is_empty()
+    }
+
+    /// Its state for people, which may also be `DELETED`.
+    pub fn shown_state(&self) -> &str {
+        if self.is_deleted() { "DELETED" } else { &self.state }
+    }
+
     /// Whether it was given up.
     pub fn is_aborted(&self) -> bool {
         self.state == "ABORTED"

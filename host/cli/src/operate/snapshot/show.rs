@@ -18,7 +18,6 @@ pub(super) async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     if all.is_empty() && restores.is_empty() {
         return format::print("there are no snapshots\n");
     }
-    let is_gone = |one: &SnapshotReport| one.is_complete() && one.stored.is_empty();
     let nodes = |one: &SnapshotReport| {
         let mut nodes: Vec<&str> = one.stored.iter().map(|(node, _)| node.as_str()).collect();
         nodes.sort_unstable();
@@ -26,7 +25,7 @@ pub(super) async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     };
     let mut text = Table::of(&all)
         .left("NAME", |one| &*one.name)
-        .left("STATE", |one| if is_gone(one) { "DELETED" } else { &one.state })
+        .left("STATE", |one| one.shown_state())
         .left("TIME", |one| time(one.cut_ms.or(one.begun_ms)))
         .count("TICKS", |one| one.ticks)
         .right("BYTES", |one| format::bytes(one.bytes))
