@@ -270,6 +270,25 @@ fn ctrl_c_leaves_nothing_behind() {
 }
 
 #[test]
+fn closed_terminal_leaves_nothing_behind_unless_it_is_ignored() {
+    for is_ignored in [false, true] {
+        let (inner, directory) = demo(&["--ticks", "1000000000", "--json"]);
+        let mut command = Command::new("env");
+        command.arg(if is_ignored { "--ignore-signal=HUP" } else { "--default-signal=HUP" });
+        command.arg(inner.get_program()).args(inner.get_args()).env("TMPDIR", directory.path());
+        let demo = Process::spawn(command);
+        demo.wait_for("demo: starting", SOON);
+        demo.signal(Signal::HUP);
+        if is_ignored {
+            demo.wait_for(" acknowledged", SOON);
+            demo.signal(Signal::INT);
+        }
+        demo.wait(SOON).code(130);
+        assert_nothing_left(directory.path());
+    }
+}
+
+#[test]
 fn nodes_end_with_killed_demo() {
     let (demo, nodes, _directory) = running();
     demo.signal(Signal::KILL);

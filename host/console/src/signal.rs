@@ -71,6 +71,27 @@ impl Hangups {
     }
 }
 
+/// Ends when the terminal is closed. Under `nohup`, it never ends, and SIGHUP stays ignored.
+///
+/// # Errors
+/// The system refuses the signal handler.
+pub fn terminal_end() -> Result<impl Future<Output = ()>, Failure> {
+    let hangups = (is_hangup_ignored() == Some(false)).then(Hangups::listen).transpose()?;
+    Ok(async {
+        match hangups {
+            Some(mut hangups) => hangups.next().await,
+            None => core::future::pending().await,
+        }
+    })
+}
+
+fn is_hangup_ignored() -> Option<bool> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
+    // SIGHUP is the first signal.
+    Some(u64::from_str_radix(mask.trim(), 16).ok()? & 1 == 1)
+}
+
 /// Waits for the end of standard input, or forever if `wanted` is false. The input is ignored; a
 /// read error counts as the end.
 pub async fn stdin_end(wanted: bool) {

@@ -43,7 +43,7 @@ use verify::{Symbol, TABLE, verify};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::pumped::report_skipped;
-use zepto_console::signal::Signals;
+use zepto_console::signal::{Signals, terminal_end};
 use zepto_feed::{self as feed, Feed, FeedError, GeneratedFeed};
 use zepto_load::overlap::Gate;
 use zepto_load::pump::{self, BATCH_ROWS, Gauges, PumpError, Pumped, Target};
@@ -63,7 +63,7 @@ pub async fn run(args: DemoArgs) -> Result<(), Failure> {
     // Most mistakes are found here, before anything starts.
     args.check()?;
     let feed = open(&args)?;
-    let mut signals = Signals::listen()?;
+    let (mut signals, terminal_end) = (Signals::listen()?, terminal_end()?);
     args.secret.read()?;
     let cluster = Cluster::new(&args)?;
     let display = Display::new(args.nodes.into());
@@ -71,6 +71,7 @@ pub async fn run(args: DemoArgs) -> Result<(), Failure> {
     let result = tokio::select! {
         biased;
         () = signals.next() => Err(Failure::Interrupted),
+        () = terminal_end => Err(Failure::Interrupted),
         result = drive(&args, feed, &cluster, &display, &gauges) => result,
     };
     gauges.stop();
