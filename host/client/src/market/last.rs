@@ -41,12 +41,12 @@ impl Client {
         let selection = Selection { table, kinds, times, ..Selection::of(&*symbol) };
         let mut extent = Extent::of(self, selection).await?;
         let Some(span) = extent.spans.first() else { return Ok(Vec::new()) };
-        let mut left = time_range(span.first_ns..=span.last_ns);
+        let (id, mut left) = (span.id, time_range(span.first_ns..=span.last_ns));
         let mut all = VecDeque::new();
         while all.len() < count && left.last_ns().is_some() {
             let wanted = count - all.len();
             let from_ns = beginning(&mut extent, left, wanted as u64).await?;
-            extent.begin(TimeRange { from_ns, ..left }, None);
+            extent.begin(TimeRange { from_ns, ..left }, id);
             let mut found = VecDeque::new();
             while let Some(block) = extent.next_block().await? {
                 let ticks = block.ticks().map(|(_, tick)| tick);

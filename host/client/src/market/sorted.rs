@@ -1,28 +1,49 @@
-//! Sorts the ticks of a replay's window by time, name and sequence. They stay in their columns.
+//! Sorts the ticks of a replay's window by time, name and sequence.
+//!
+//! A window is larger than the caches of a core. So its ticks stay in their columns, and leave them
+//! in *slices* of time, which are sorted one by one.
 
 use crate::Tick;
 use crate::scan::Block;
+use core::ops::Range;
 
-/// Most ticks that a call gives. They fit the second-level cache.
+/// Most ticks that a call gives.
 const BATCH_TICKS: usize = 2048;
+/// The ticks that a slice is meant to have. They fit the second-level cache.
+const SLICE_TICKS: usize = 8192;
+/// Each slice looks at all runs, so it has at least so many ticks for each.
+const TICKS_PER_RUN: usize = 2;
+/// One of so many times is sampled to find the ends of the slices.
+const SAMPLE_EVERY: usize = 128;
 /// The bits of a time by which one pass of the radix sort orders.
 const DIGIT_BITS: u32 = 10;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Key {
-    time_ns: u64,
-    /// An index of [`Sorted::runs`], and the row in its block.
-    run: u32,
-    row: u32,
+/// The rows of one symbol in one block that no slice has taken yet.
+#[derive(Debug)]
+struct Run {
+    block: usize,
+    symbol: u32,
+    rows: Range<usize>,
 }
 
-/// The ticks of a window, and their order.
+/// A tick of a slice.
+#[derive(Clone, Copy, Debug, Default)]
+struct Key {
+    /// The two highest digits of its time within the slice.
+    digits: u32,
+    index: u32,
+}
+
+/// The ticks of a window, and the order of the next ones.
 #[derive(Debug, Default)]
 pub(super) struct Sorted {
     blocks: Vec<Block>,
-    /// For the rows of each symbol in each block: the index of the block, and the symbol.
-    runs: Vec<(usize, u32)>,
-    keys: Vec<Key>,
+    /// By name.
+    runs: Vec<Run>,
+    /// The last time of each slice that is left. The next one is last.
+    ends_ns: Vec<u64>,
+    slice: Vec<Tick>,
+    order: Vec<Key>,
     spare: Vec<Key>,
     taken: usize,
 }
@@ -30,99 +51,97 @@ pub(super) struct Sorted {
 impl Sorted {
     /// Goes on to the next window.
     pub fn fill(&mut self, blocks: Vec<Block>) {
-        core::mem::replace(&mut self.blocks, blocks).into_iter().for_each(Block::recycle);
         let mut runs = Vec::new();
-        for (index, block) in self.blocks.iter().enumerate() {
+        for (index, block) in blocks.iter().enumerate() {
             let mut from = 0;
             for series in &block.series {
-                runs.push((series, index, from..from + series.rows));
-                from += series.rows;
+                let rows = from..from + series.rows as usize;
+                from = rows.end;
+                runs.push((&series.name, Run { block: index, symbol: series.symbol, rows }));
             }
         }
-        runs.sort_by_key(|(series, ..)| &series.name);
-        self.runs.clear();
-        self.keys.clear();
-        for (run, (series, index, rows)) in (0..).zip(runs) {
-            let times = &self.blocks[index].event_times_ns;
-            let time_ns = |row: u32| times.get(row as usize).copied().unwrap_or(0);
-            self.runs.push((index, series.symbol));
-            self.keys.extend(rows.map(|row| Key { time_ns: time_ns(row), run, row }));
-        }
-        sort(&mut self.keys, &mut self.spare);
-        self.taken = 0;
+        runs.sort_by_key(|(name, _)| *name);
+        self.runs = runs.into_iter().map(|(_, run)| run).collect();
+        self.ends_ns = ends_ns(&blocks, SLICE_TICKS.max(TICKS_PER_RUN * self.runs.len()));
+        self.blocks = blocks;
+        self.next_slice();
     }
 
     /// The event time of the next tick.
     pub fn next_ns(&self) -> Option<u64> {
-        self.keys.get(self.taken).map(|key| key.time_ns)
+        self.order.get(self.taken).map(|key| self.slice[key.index as usize].event_time_ns)
     }
 
     /// Appends the next ticks up to an event time.
     pub fn take(&mut self, last_ns: u64, out: &mut Vec<Tick>) {
-        let keys = &self.keys[self.taken..self.keys.len().min(self.taken + BATCH_TICKS)];
-        let keys = &keys[..keys.partition_point(|key| key.time_ns <= last_ns)];
-        let from = out.len();
-        out.extend(keys.iter().map(|key| {
-            let (index, symbol) = self.runs[key.run as usize];
-            let table = self.blocks[index].table;
-            Tick { event_time_ns: key.time_ns, symbol, table, ..Tick::default() }
-        }));
-        let ticks = &mut out[from..];
-        self.gather(ticks, |block| &block.sequences, |tick| &mut tick.sequence);
-        self.gather(ticks, |block| &block.receive_times_ns, |tick| &mut tick.receive_time_ns);
-        self.gather(ticks, |block| &block.kinds, |tick| &mut tick.kind);
-        self.gather(ticks, |block| &block.flags, |tick| &mut tick.flags);
-        self.gather(ticks, |block| &block.prices, |tick| &mut tick.price);
-        self.gather(ticks, |block| &block.sizes, |tick| &mut tick.size);
-        self.gather(ticks, |block| &block.user[0], |tick| &mut tick.user[0]);
-        self.gather(ticks, |block| &block.user[1], |tick| &mut tick.user[1]);
-        self.taken += keys.len();
+        let tick = |key: &Key| self.slice[key.index as usize];
+        let keys = &self.order[self.taken..self.order.len().min(self.taken + BATCH_TICKS)];
+        let due = keys.partition_point(|key| tick(key).event_time_ns <= last_ns);
+        out.extend(keys[..due].iter().map(tick));
+        self.taken += due;
+        if self.taken == self.order.len() {
+            self.next_slice();
+        }
     }
 
-    /// Fills one field of the next ticks. In such a short loop, the cache misses overlap.
-    fn gather<T: Copy + Default>(
-        &self,
-        ticks: &mut [Tick],
-        column: impl Fn(&Block) -> &[T],
-        field: impl Fn(&mut Tick) -> &mut T,
-    ) {
-        if self.blocks.iter().all(|block| column(block).is_empty()) {
-            return;
+    fn next_slice(&mut self) {
+        self.slice.clear();
+        while self.slice.is_empty()
+            && let Some(end_ns) = self.ends_ns.pop()
+        {
+            for Run { block, symbol, rows } in &mut self.runs {
+                let block = &self.blocks[*block];
+                let times = block.event_times_ns[rows.clone()].iter();
+                let end = rows.start + times.take_while(|time_ns| **time_ns <= end_ns).count();
+                self.slice.extend((rows.start..end).map(|row| block.tick(row, *symbol)));
+                rows.start = end;
+            }
         }
-        for (tick, key) in ticks.iter_mut().zip(&self.keys[self.taken..]) {
-            let values = column(&self.blocks[self.runs[key.run as usize].0]);
-            *field(tick) = values.get(key.row as usize).copied().unwrap_or_default();
-        }
+        sort(&self.slice, &mut self.order, &mut self.spare);
+        self.taken = 0;
     }
 }
 
-/// A stable sort by time: by its two highest digits in the window, and then by comparison among
-/// the keys that share these.
-fn sort(keys: &mut [Key], spare: &mut Vec<Key>) {
-    if keys.is_sorted_by_key(|key| key.time_ns) {
+/// The last times of slices with about so many ticks, from the last slice to the first.
+fn ends_ns(blocks: &[Block], ticks: usize) -> Vec<u64> {
+    let times = blocks.iter().flat_map(|block| &block.event_times_ns);
+    let mut samples = Vec::from_iter(times.step_by(SAMPLE_EVERY).copied().chain([u64::MAX]));
+    samples.sort_unstable();
+    samples.into_iter().rev().step_by(ticks / SAMPLE_EVERY).collect()
+}
+
+/// Finds the stable order of ticks by time: by its two highest digits, and then by comparison among
+/// the ticks that share these.
+fn sort(ticks: &[Tick], order: &mut Vec<Key>, spare: &mut Vec<Key>) {
+    let times = || ticks.iter().map(|tick| tick.event_time_ns);
+    let widen = |(min, max): (u64, u64), time_ns| (min.min(time_ns), max.max(time_ns));
+    let (first_ns, last_ns) = times().fold((u64::MAX, 0), widen);
+    let bits = u64::BITS - last_ns.saturating_sub(first_ns).leading_zeros();
+    let shift = bits.saturating_sub(2 * DIGIT_BITS);
+    let key = |(time_ns, index)| Key { digits: ((time_ns - first_ns) >> shift) as u32, index };
+    order.clear();
+    order.extend(times().zip(0..ticks.len() as u32).map(key));
+    if times().is_sorted() {
         return;
     }
-    let widen = |(min, max): (u64, u64), key: &Key| (min.min(key.time_ns), max.max(key.time_ns));
-    let (first_ns, last_ns) = keys.iter().fold((u64::MAX, 0), widen);
-    let shift = ((last_ns - first_ns).ilog2() + 1).saturating_sub(2 * DIGIT_BITS);
-    let digits = |key: &Key| ((key.time_ns - first_ns) >> shift) as usize;
-    spare.resize(keys.len(), Key::default());
-    distribute(keys, spare, digits);
-    distribute(spare, keys, |key| digits(key) >> DIGIT_BITS);
-    for close in keys.chunk_by_mut(|a, b| digits(a) == digits(b)).filter(|it| it.len() > 1) {
-        close.sort_by_key(|key| key.time_ns);
+    spare.resize(order.len(), Key::default());
+    distribute(order, spare, 0);
+    distribute(spare, order, DIGIT_BITS);
+    for close in order.chunk_by_mut(|a, b| a.digits == b.digits).filter(|it| it.len() > 1) {
+        close.sort_by_key(|key| ticks[key.index as usize].event_time_ns);
     }
 }
 
-/// A counting sort by the lowest digit of a number.
-fn distribute(from: &[Key], to: &mut [Key], number: impl Fn(&Key) -> usize) {
+/// A counting sort by the digit that begins at a bit.
+fn distribute(from: &[Key], to: &mut [Key], bit: u32) {
     const VALUES: usize = 1 << DIGIT_BITS;
-    let (mut places, mut sum) = ([0; VALUES], 0);
-    from.iter().for_each(|key| places[number(key) % VALUES] += 1);
+    let digit = |key: &Key| (key.digits >> bit) as usize % VALUES;
+    let (mut places, mut sum) = ([0u32; VALUES], 0);
+    from.iter().for_each(|key| places[digit(key)] += 1);
     places.iter_mut().for_each(|place| sum += core::mem::replace(place, sum));
     for key in from {
-        let place = &mut places[number(key) % VALUES];
-        to[*place] = *key;
+        let place = &mut places[digit(key)];
+        to[*place as usize] = *key;
         *place += 1;
     }
 }
@@ -130,19 +149,36 @@ fn distribute(from: &[Key], to: &mut [Key], number: impl Fn(&Key) -> usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scan::block_of;
     use proptest::prelude::*;
+    use zepto_core::hash::mix;
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(32))]
+
         #[test]
         fn order_is_that_of_a_stable_sort(
-            times in prop::collection::vec((any::<u64>(), 0..64u32), 0..300), shift in 0..64u32,
+            seed: u64, count in 0..4 * SLICE_TICKS as u64, symbols in 1..40u64, shift in 0..64u64,
         ) {
-            let key = |(row, (time, own))| Key { time_ns: time >> shift.max(own), run: 0, row };
-            let mut found = Vec::from_iter((0..).zip(times).map(key));
-            let mut expected = found.clone();
-            expected.sort_by_key(|key| key.time_ns);
-            sort(&mut found, &mut Vec::new());
-            prop_assert_eq!(found, expected);
+            let tick = |sequence| {
+                let random = mix(seed ^ sequence);
+                let event_time_ns = mix(random) >> shift.max(random % 64);
+                let symbol = ((random >> 8) % symbols) as u32;
+                Tick { sequence, event_time_ns, symbol, size: random, ..Tick::default() }
+            };
+            let name = |symbol: u32| format!("S{symbol}");
+            let mut ticks = Vec::from_iter((0..count).map(tick));
+            ticks.sort_by_key(|it| (it.symbol, it.event_time_ns));
+            let (mut sorted, mut found) = (Sorted::default(), Vec::new());
+            sorted.fill(ticks.chunks(5_000).map(|some| block_of(some, name)).collect());
+            while let Some(next_ns) = sorted.next_ns() {
+                let (before, last_ns) = (found.len(), next_ns.saturating_mul(2));
+                sorted.take(last_ns, &mut found);
+                prop_assert_eq!(found[before].event_time_ns, next_ns);
+                prop_assert!(found[found.len() - 1].event_time_ns <= last_ns);
+            }
+            ticks.sort_by_cached_key(|it| (it.event_time_ns, name(it.symbol)));
+            prop_assert!(found == ticks);
         }
     }
 }

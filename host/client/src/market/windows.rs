@@ -9,6 +9,8 @@ use zepto_core::time_unit::is_nanoseconds;
 /// The ticks that a window is meant to have: at first few, so that the replay begins soon.
 const FIRST_TICKS: u64 = 1 << 14;
 const USUAL_TICKS: u64 = 1 << 18;
+/// With many symbols up to twice as many, because an owner looks each of them up for each window.
+const TICKS_PER_SYMBOL: u64 = 512;
 /// A window with more ticks is read again, shorter.
 const TICKS_MAX: u64 = 1 << 20;
 /// The largest factor from the length of a window to that of the next.
@@ -61,6 +63,7 @@ impl Windows {
 
     async fn read_range(&mut self, mut rest: TimeRange) -> Result<(), ClientError> {
         let (mut length_ns, mut wanted) = (None, FIRST_TICKS);
+        let usual = TICKS_PER_SYMBOL * self.extent.spans.len() as u64;
         while self.left > 0 {
             let spans = self.extent.spans.iter().filter(|span| span.overlaps(rest));
             let bounds = spans.map(|span| (span.first_ns, span.last_ns));
@@ -70,33 +73,19 @@ impl Windows {
             let length = length_ns.unwrap_or_else(|| scaled(last_ns - first_ns, wanted, self.left));
             let to_ns = rest.from_ns.saturating_add(length).min(rest.to_ns);
             let (times, before) = (TimeRange { to_ns, ..rest }, self.left);
-            let times = match self.collect(times, TICKS_MAX).await? {
+            let times = match self.extent.collect(times, TICKS_MAX).await? {
                 Some(blocks) => self.send(blocks, (times, rest)).await.map(|()| times)?,
                 None => self.read_crowded(times, rest).await?,
             };
             if times.to_ns == rest.to_ns {
                 break;
             }
-            wanted = USUAL_TICKS.min(2 * wanted);
+            wanted = usual.clamp(USUAL_TICKS, 2 * USUAL_TICKS).min(2 * wanted);
             let ticks = (before - self.left).max(wanted / GROWTH_MAX);
             length_ns = Some(scaled(times.to_ns - times.from_ns, wanted, ticks));
             rest.from_ns = times.to_ns;
         }
         if self.left > 0 { Err(overtaken()) } else { Ok(()) }
-    }
-
-    /// The blocks of a window, unless they have more than so many ticks.
-    async fn collect(&mut self, times: TimeRange, most: u64) -> Window {
-        self.extent.begin(times, None);
-        let (mut blocks, mut ticks) = (Vec::new(), 0);
-        while let Some(block) = self.extent.next_block().await? {
-            ticks += block.len() as u64;
-            if ticks > most {
-                return Ok(None);
-            }
-            blocks.extend(Some(block).filter(|block| !block.is_empty()));
-        }
-        Ok(Some(blocks))
     }
 
     /// Sends the beginning of a window that has too many ticks, and returns its times.
@@ -117,14 +106,13 @@ impl Windows {
         }
         if short_ns > crowded.from_ns {
             let times = TimeRange { to_ns: short_ns, ..crowded };
-            let blocks = self.collect(times, u64::MAX).await?.unwrap_or_default();
+            let blocks = self.extent.collect(times, u64::MAX).await?.unwrap_or_default();
             return self.send(blocks, (times, rest)).await.map(|()| times);
         }
         // All these ticks have the same time, so they are in order symbol by symbol.
         let times = TimeRange { to_ns: long_ns, ..crowded };
-        let spans = self.extent.spans.iter().filter(|span| span.overlaps(times));
-        for id in Vec::from_iter(spans.map(|span| span.id)) {
-            self.extent.begin(times, Some(id));
+        for id in self.extent.ids(times) {
+            self.extent.begin(times, id);
             while let Some(block) = self.extent.next_block().await? {
                 self.left = self.left.saturating_sub(block.len() as u64);
                 self.hand_over(vec![block]).await?;

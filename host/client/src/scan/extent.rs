@@ -1,8 +1,11 @@
 //! Reads one cut in pieces of time, for the readers that need another order than that of a scan.
 
 use super::pages::Pages;
-use super::{Block, Selection, TimeRange};
+use super::{Block, ColumnSet, Selection, TimeRange};
 use crate::{Client, ClientError};
+use core::sync::atomic::AtomicU64;
+use core::sync::atomic::Ordering::Relaxed;
+use futures_util::future::try_join;
 use zepto_store::reading::{Question, Wanted};
 
 /// A symbol with ticks in the selected times, of any kind.
@@ -28,6 +31,8 @@ pub(crate) struct Extent {
     pub spans: Vec<Span>,
     pub selection: Selection,
     pages: Pages,
+    /// Reads half of the symbols of [`Self::collect`].
+    second: Pages,
 }
 
 impl Extent {
@@ -46,36 +51,80 @@ impl Extent {
                 last_ns: summary.last_time_ns?,
             })
         });
-        Ok(Self { spans: spans.collect(), selection: scan.selection, pages: scan.start })
+        let (second, pages) = (scan.start.clone(), scan.start);
+        Ok(Self { spans: spans.collect(), selection: scan.selection, pages, second })
     }
 
     /// The number of selected ticks in some times. It ends the piece that is being read.
     pub async fn count(&mut self, times: TimeRange) -> Result<u64, ClientError> {
-        self.restart(times, None, Wanted::Count);
-        let mut ticks = 0;
-        while let Some(page) = self.pages.next().await? {
-            ticks += page.counts.values().map(|count| count.ticks).sum::<u64>();
-        }
-        Ok(ticks)
+        let [first, second] = self.halves(times, Wanted::Count);
+        let (first, second) = try_join(count(first), count(second)).await?;
+        Ok(first + second)
     }
 
-    /// Begins to read some times: of one symbol, or of all.
-    pub fn begin(&mut self, times: TimeRange, only: Option<u32>) {
-        self.restart(times, only, Wanted::Chunks(self.selection.columns));
+    /// The blocks of some times, unless they have more than so many ticks. Those of a symbol are in
+    /// order. It ends the piece that is being read.
+    pub async fn collect(
+        &mut self,
+        times: TimeRange,
+        most: u64,
+    ) -> Result<Option<Vec<Block>>, ClientError> {
+        let (columns, ticks) = (self.selection.columns, &AtomicU64::new(0));
+        let has_room = || ticks.load(Relaxed) <= most;
+        let read = |pages| async move {
+            let (pages, mut blocks): (&mut Pages, _) = (pages, Vec::new());
+            while has_room()
+                && let Some(block) = next_block(pages, columns).await?
+            {
+                ticks.fetch_add(block.len() as u64, Relaxed);
+                blocks.extend(Some(block).filter(|block| !block.is_empty()));
+            }
+            Ok::<_, ClientError>(blocks)
+        };
+        let [first, second] = self.halves(times, Wanted::Chunks(columns));
+        let (mut first, second) = try_join(read(first), read(second)).await?;
+        first.extend(second);
+        Ok(has_room().then_some(first))
+    }
+
+    /// Begins to read some times of one symbol.
+    pub fn begin(&mut self, times: TimeRange, id: u32) {
+        self.pages.restart(self.question(times, Wanted::Chunks(self.selection.columns)), &[id]);
     }
 
     /// The next block of the piece, which may be empty.
     pub async fn next_block(&mut self) -> Result<Option<Block>, ClientError> {
-        let page = self.pages.next().await?;
-        page.map(|page| super::decoded(page, self.selection.columns)).transpose()
+        next_block(&mut self.pages, self.selection.columns).await
     }
 
-    fn restart(&mut self, times: TimeRange, only: Option<u32>, wanted: Wanted) {
-        let ids = match only {
-            Some(id) => vec![id],
-            None => self.spans.iter().filter(|it| it.overlaps(times)).map(|it| it.id).collect(),
-        };
-        let Selection { table, kinds, .. } = self.selection;
-        self.pages.restart(Question { table: Some(table), times, kinds, wanted }, &ids);
+    /// The ids of the symbols that may have ticks in some times, by name.
+    pub fn ids(&self, times: TimeRange) -> Vec<u32> {
+        self.spans.iter().filter(|it| it.overlaps(times)).map(|it| it.id).collect()
     }
+
+    /// Two readers of half the symbols each. An owner works for one while the other has its answer.
+    fn halves(&mut self, times: TimeRange, wanted: Wanted) -> [&mut Pages; 2] {
+        let (ids, question) = (self.ids(times), self.question(times, wanted));
+        let (first, second) = ids.split_at(ids.len().div_ceil(2));
+        self.pages.restart(question, first);
+        self.second.restart(question, second);
+        [&mut self.pages, &mut self.second]
+    }
+
+    fn question(&self, times: TimeRange, wanted: Wanted) -> Question {
+        let Selection { table, kinds, .. } = self.selection;
+        Question { table: Some(table), times, kinds, wanted }
+    }
+}
+
+async fn count(pages: &mut Pages) -> Result<u64, ClientError> {
+    let mut ticks = 0;
+    while let Some(page) = pages.next().await? {
+        ticks += page.counts.values().map(|count| count.ticks).sum::<u64>();
+    }
+    Ok(ticks)
+}
+
+async fn next_block(pages: &mut Pages, columns: ColumnSet) -> Result<Option<Block>, ClientError> {
+    pages.next().await?.map(|page| super::decoded(page, columns)).transpose()
 }
