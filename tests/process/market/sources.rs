@@ -2,6 +2,7 @@
 
 use super::{Desk, WIDE, csv};
 use crate::lanes::connect;
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write;
@@ -116,6 +117,40 @@ fn grown_malformed_and_unmarked_files_warn_too() {
                 .contains("`A` at 2024-08-09T10:00:03")
         });
         assert_eq!(warned, Some(files.len() - 1), "{mode}: {files:?}");
+    }
+}
+
+#[test]
+fn file_that_grows_after_its_end_was_replaced_warns_if_the_books_differ() {
+    let desk = Desk::with(&csv("price,size", "00:00,1,1"));
+    let cases = [("", 40), (" --depth", 40), ("", 20), (" --depth", 20)];
+    for (table, (depth, ask)) in (1..).zip(cases) {
+        let feed = |name, rows: &str, mode| {
+            let rows = rows.split(' ').map(|row| format!("{row},1,1,1,99,1")).collect::<Vec<_>>();
+            fs::write(desk.path(name), csv(WIDE, &rows.join(" "))).expect("a file");
+            let flags = format!("--table {table} --overlap {mode}{depth} --json");
+            let told = desk.feeding(&desk.path(name), &flags).code(0).json();
+            told["mixed_books"].as_array().expect("books").len()
+        };
+        let begun = "00:01,10,1,20 00:03,11,1,20 00:05,12,1,20";
+        feed("grows.csv", begun, "append");
+        feed("better.csv", &format!("00:04,12,1,{ask} 00:07,12,1,{ask}"), "replace");
+        let mixed = feed("grows.csv", &format!("{begun} 00:09,13,1,20"), "append");
+        assert_eq!(mixed, usize::from(ask != 20), "{depth} {ask}");
+    }
+}
+
+#[test]
+fn file_that_grows_after_a_deletion_does_not_mix_with_itself() {
+    let mut rows = String::from("00:01,10,20 00:03,11,21 00:05,12,22");
+    let desk = Desk::with(&csv("price,size", "00:00,1,1"));
+    desk.feed_text("grows.csv", &csv("bid,ask", &rows), "--table 0");
+    desk.run("delete A --to @00:02 --yes").code(0);
+    for more in [" 00:05,12,23 00:06,13,23", " 00:07,14,23"] {
+        rows += more;
+        fs::write(desk.path("grows.csv"), csv("bid,ask", &rows)).expect("a file");
+        let told = desk.feeding(&desk.path("grows.csv"), "--json").code(0).json();
+        assert_eq!((&told["deleted_since"], &told["mixed_books"]), (&json!(2), &json!([])));
     }
 }
 

@@ -149,7 +149,7 @@ impl Books {
         } else if self.is_first_edition {
             out.extend(entry.has_event.then_some(*row));
             book.best.change_unmarked(entry, out);
-            true
+            row.event_time_ns == book.last_ns
         } else {
             let is_exact = book.best.change(entry, &mut self.withheld, out);
             if entry.has_event {

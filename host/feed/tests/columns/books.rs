@@ -166,6 +166,15 @@ fn quote_far_out_of_order_is_named() {
     assert!(feed.notes().to_string().starts_with("1 x quote far out of order"));
 }
 
+#[test]
+fn first_edition_names_each_late_quote() {
+    let text = "time,bid,ask\n1723161601,10,20\n1723161603,10,20\n1723161602,10,25\n";
+    let options = Options { direction: Some(Direction::Forward), ..named("", "A") };
+    let mut feed = open(text, &options.in_first_edition()).unwrap();
+    rows(&mut *feed).unwrap();
+    assert!(feed.notes().to_string().starts_with("1 x quote far out of order"));
+}
+
 const WIDE: &str = "time,price,size,bid_px_00,bid_sz_00,ask_px_00,ask_sz_00,bid_px_01,bid_sz_01,\
                     ask_px_01,ask_sz_01\n";
 

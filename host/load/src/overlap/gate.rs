@@ -125,6 +125,11 @@ impl<'a> Gate<'a> {
                 false => self.take_missing(sending, names, tick),
             };
         }
+        // Then the stored ticks no longer give the books of the input.
+        let lacks_rows = self.counts.deleted_since > 0;
+        if lacks_rows {
+            self.quoted.add_compared(tick)?;
+        }
         if tick.sequence < self.passed {
             sending.take(&names.resolve(tick))?;
         } else if self.is_found(names, tick) {
@@ -134,7 +139,9 @@ impl<'a> Gate<'a> {
             return self.send(sending, names, tick);
         }
         self.passed_ns.add(tick);
-        self.quoted.add_passed(tick);
+        if !lacks_rows {
+            self.quoted.add_passed(tick);
+        }
         Ok(())
     }
 

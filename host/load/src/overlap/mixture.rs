@@ -56,7 +56,7 @@ impl Span {
 pub(super) struct Quoted {
     /// By table and [`index_of`].
     spans: Vec<Vec<Span>>,
-    /// The ticks that were compared, by book, time and row. The cluster may have others instead.
+    /// The ticks for which the cluster may have others or none, by book, time and row.
     compared: Sorter<7>,
 }
 
