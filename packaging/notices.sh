@@ -32,4 +32,4 @@ while IFS='|' read -r crate license; do
     done < <(find "$source" -type f -regextype posix-extended ! -name '*.rs' \
         -iregex '.*/(licen[cs]e|copying|copyright|notice)[^/]*' -printf '%P\n' | sort)
 done <<<"$crates"
-[ $# -gt 0 ] || printf '\n======== uPlot, in the web page: MIT\n%s\n' "$(cat host/web/page/uplot/LICENSE)"
+[ $# -gt 0 ] || printf '\n======== uPlot, in the web page: MIT\n%s\n' "$(cat host/server/web/page/uplot/LICENSE)"

@@ -5,7 +5,7 @@
 # With ZEPTO_SCREENSHOTS=DIR, the tests save what they see there.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-web=$PWD/host/web target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+web=$PWD/host/server/web target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 tools=$target/tools/web
 ZEPTO_HOST=$(realpath -m "${ZEPTO_HOST:-$target/ci/zepto-host}")
 ZEPTO_SCREENSHOTS=${ZEPTO_SCREENSHOTS:+$(realpath -m "$ZEPTO_SCREENSHOTS")}

@@ -3,7 +3,7 @@
 #   tests/guest/rdma.sh 1.13|1.22 [SCENARIO...]     all scenarios, or those named:
 #       start transport cluster kills owner cut upgrade
 #   ZEPTO           the zepto-host to test [default: that of the profile ci]
-#   ZEPTO_UCX_TEST  the program of host/transport/tests/ucx [default: cargo builds it]
+#   ZEPTO_UCX_TEST  the program of host/net/transport/tests/ucx [default: cargo builds it]
 #   ZEPTO_UCX       the folder of UCX 1.22 [default: micromamba installs it]
 # Variables that begin with UCX_, and ZEPTO_LOG, apply in the guest.
 set -euo pipefail

@@ -161,7 +161,7 @@ const FRONT_ENDS: [&str; 6] = [
     "host/console/src/",
     "host/demo/src/",
     "host/python/src/",
-    "host/web/src/",
+    "host/server/web/src/",
 ];
 /// What a file has that builds messages, or takes them apart.
 const MESSAGES: [&str; 7] = [

@@ -258,7 +258,7 @@ def test_feed_continues_after_a_bad_line(db, tmp_path):
 
 
 def test_every_flag_in_a_message_of_the_reader_is_an_argument():
-    sources = "".join(file.read_text() for file in (TOP / "host/feed/src").rglob("*.rs"))
+    sources = "".join(file.read_text() for file in (TOP / "host/clients/feed/src").rglob("*.rs"))
     names = {it.replace("-", "_") for it in re.findall(r'Flag::\w+\("([a-z-]+)', sources)}
     arguments = {*ReadOptions.__annotations__, "complete", "again", "overlap"}
     assert len(names) > 10 and names <= arguments

@@ -25,7 +25,7 @@ fn seeds() -> Vec<Vec<u8>> {
     macro_rules! samples {
         ($($name:literal),*) => {
             vec![$(
-                include_bytes!(concat!("../../../host/feed/tests/columns/samples/", $name)).to_vec()
+                include_bytes!(concat!("../../../host/clients/feed/tests/columns/samples/", $name)).to_vec()
             ),*]
         };
     }

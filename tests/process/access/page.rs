@@ -1,4 +1,4 @@
-//! Who sees what on the web page, and its limits. `host/web/tests` looks at it in a browser.
+//! Who sees what on the web page, and its limits. `host/server/web/tests` looks at it in a browser.
 
 use super::certificates::Authority;
 use super::{Firm, SECRET, add, key, put};

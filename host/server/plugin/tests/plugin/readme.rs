@@ -17,7 +17,7 @@ use zepto_plugin::runner::{Delivery, Opening, Runner};
 use zepto_plugin::vet::{Question, vet_plan};
 
 fn top() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
 
 /// One of the page's sources in C.

@@ -89,7 +89,7 @@ fn built(name: &str) -> PathBuf {
 
 #[test]
 fn committed_modules_match_their_sources() {
-    let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins");
+    let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../plugins");
     for (name, config) in PLUGINS {
         let kept = effects(&top.join(format!("{name}/{name}.wasm")), config);
         assert!(kept.iter().any(|line| !line.ends_with(" []")), "{name} does nothing: {kept:?}");

@@ -23,7 +23,7 @@ fn run(name: &str, compiler: &str, flags: &[&str]) -> ([[i32; 3]; 2], Vec<String
     let (top, output) = (Path::new(env!("CARGO_MANIFEST_DIR")), test_directory().join(name));
     let mut command = Command::new(compiler);
     command.args(["-std=c++17", "-O2", "-fno-exceptions", "-fno-rtti"]).args(flags);
-    command.arg("-I").arg(top.join("../../include")).arg("-o").arg(&output);
+    command.arg("-I").arg(top.join("../../../include")).arg("-o").arg(&output);
     let built = command.arg(top.join("tests/plugins/constructed.cpp")).output().unwrap();
     assert!(built.status.success(), "{command:?}: {}", String::from_utf8_lossy(&built.stderr));
     let setting = setting(&[], Limits::default(), &Arc::new(ManualEnv::default()));

@@ -175,7 +175,7 @@ pub fn build(source: &str, target: Target, defines: &[&str]) -> PathBuf {
         }
     };
     command.args(["-std=c11", "-O1", "-Wall", "-Wextra", "-Wno-infinite-recursion"]);
-    command.arg("-I").arg(top.join("../../include"));
+    command.arg("-I").arg(top.join("../../../include"));
     command.args(defines.iter().map(|define| format!("-D{define}")));
     command.arg("-o").arg(&output).arg(top.join("tests/plugins").join(source));
     let built = command.output().unwrap();
@@ -187,7 +187,7 @@ pub fn build(source: &str, target: Target, defines: &[&str]) -> PathBuf {
 /// A committed module.
 pub fn stock_module(name: &str) -> PluginFile {
     let top = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let path = top.join(format!("../../plugins/{name}/{name}.wasm"));
+    let path = top.join(format!("../../../plugins/{name}/{name}.wasm"));
     PluginFile::read(&path).unwrap_or_else(|error| {
         panic!("{}: {error}; plugins/build.sh --write makes it", path.display())
     })

@@ -188,7 +188,7 @@ async fn metrics_page_matches_its_documentation() {
     for (name, family) in families(&get(admin(&first), "/metrics").await.1) {
         seen.get_mut(&name).expect("every node has every family").labels.extend(family.labels);
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/metrics.md");
     let text = std::fs::read_to_string(&path).expect("the documentation");
     let start = text.find("| `").expect("the table");
     let rows = table(&seen);

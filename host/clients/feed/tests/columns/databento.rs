@@ -50,7 +50,7 @@ fn parquet(csv: &str) -> Vec<u8> {
 
 #[test]
 fn all_formats_give_the_ticks_of_dbn() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/data");
     let folders = [folder.read_dir(), folder.join("dbn-samples").read_dir()];
     let [Ok(real), Ok(samples)] = folders else {
         return eprintln!("SKIPPED Databento's formats: there is no {}", folder.display());

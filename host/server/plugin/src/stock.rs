@@ -16,27 +16,27 @@ pub struct Stock {
 
 /// All stock plugins.
 pub const STOCK: &[Stock] = &[
-    Stock { name: "dns", bytes: include_bytes!("../../../plugins/dns/dns.wasm") },
-    Stock { name: "gossip", bytes: include_bytes!("../../../plugins/gossip/gossip.wasm") },
-    Stock { name: "k8s", bytes: include_bytes!("../../../plugins/k8s/k8s.wasm") },
+    Stock { name: "dns", bytes: include_bytes!("../../../../plugins/dns/dns.wasm") },
+    Stock { name: "gossip", bytes: include_bytes!("../../../../plugins/gossip/gossip.wasm") },
+    Stock { name: "k8s", bytes: include_bytes!("../../../../plugins/k8s/k8s.wasm") },
     Stock {
         name: "migrate-family",
-        bytes: include_bytes!("../../../plugins/migrate-family/migrate-family.wasm"),
+        bytes: include_bytes!("../../../../plugins/migrate-family/migrate-family.wasm"),
     },
     Stock {
         name: "migrate-load",
-        bytes: include_bytes!("../../../plugins/migrate-load/migrate-load.wasm"),
+        bytes: include_bytes!("../../../../plugins/migrate-load/migrate-load.wasm"),
     },
     Stock {
         name: "migrate-steady",
-        bytes: include_bytes!("../../../plugins/migrate-steady/migrate-steady.wasm"),
+        bytes: include_bytes!("../../../../plugins/migrate-steady/migrate-steady.wasm"),
     },
-    Stock { name: "s3", bytes: include_bytes!("../../../plugins/s3/s3.wasm") },
+    Stock { name: "s3", bytes: include_bytes!("../../../../plugins/s3/s3.wasm") },
     Stock {
         name: "snapshot-veto",
-        bytes: include_bytes!("../../../plugins/snapshot-veto/snapshot-veto.wasm"),
+        bytes: include_bytes!("../../../../plugins/snapshot-veto/snapshot-veto.wasm"),
     },
-    Stock { name: "static", bytes: include_bytes!("../../../plugins/static/static.wasm") },
+    Stock { name: "static", bytes: include_bytes!("../../../../plugins/static/static.wasm") },
 ];
 
 /// Opens a plugin's file, or a stock module if `path` is only its name and no such file exists.
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn every_committed_module_is_part_of_the_program() {
-        let plugins = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins");
+        let plugins = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../plugins");
         for entry in std::fs::read_dir(&plugins).unwrap() {
             let name = entry.unwrap().file_name().into_string().unwrap();
             let is_module = plugins.join(format!("{name}/{name}.wasm")).exists();

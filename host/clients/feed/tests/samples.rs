@@ -19,7 +19,8 @@ struct Found {
 
 #[test]
 fn samples_have_expected_trades_and_quotes() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data/dbn-samples");
+    let directory =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/data/dbn-samples");
     let Ok(expected) = std::fs::read_to_string(directory.join("expected.json")) else {
         println!("skipped: {} is absent", directory.display());
         return;
