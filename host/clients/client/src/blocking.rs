@@ -1,6 +1,6 @@
 //! The calls of a client for a thread that may block, and that another one can stop.
 
-use crate::sending::{Gauges, STALLED_AFTER};
+use crate::producer::sending::{Gauges, STALLED_AFTER};
 use crate::{Client, ClientError};
 use core::pin::pin;
 use core::time::Duration;

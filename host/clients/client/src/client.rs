@@ -1,14 +1,14 @@
 //! The handle of a cluster, and the options of its calls.
 
-use crate::ask::{LOG_TRY, answer};
-use crate::connect::Connector;
-use crate::follow::Followed;
+use crate::connection::ask::{LOG_TRY, answer};
+use crate::connection::follow::Followed;
+use crate::connection::seeds::Seeds;
 use crate::message::{Request, Response};
 use crate::producer::Producer;
+use crate::producer::connect::Connector;
+use crate::producer::tick_producer::{ProducerOptions, TickProducer};
 use crate::query::{DirectConnections, SymbolIds};
 use crate::real::{Real, random};
-use crate::seeds::Seeds;
-use crate::ticks::{ProducerOptions, TickProducer};
 use crate::{ClientError, Durability};
 use arc_swap::ArcSwap;
 use core::fmt;

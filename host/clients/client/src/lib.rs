@@ -35,43 +35,30 @@
 #![forbid(unsafe_code)]
 
 pub mod admin;
-mod ask;
 #[doc(hidden)]
 pub mod blocking;
 mod client;
-mod connect;
-mod durability;
-mod feeds;
-mod follow;
-mod identity;
+mod connection;
 pub mod market;
 pub mod message;
-mod named;
-mod patterns;
-mod placement;
 pub mod producer;
 pub mod query;
 pub mod scan;
-mod seeds;
-pub mod sending;
-mod subscribe;
 pub mod subscriber;
 mod symbols;
 mod task;
-mod ticks;
-#[doc(hidden)]
-pub mod turn;
-mod ucx;
-mod waiting;
 
 pub use client::{Client, ClientOptions};
-pub use connect::Connector;
-pub use durability::Durability;
-pub use named::ProducerName;
-pub use placement::NodeChange;
-pub use subscribe::Subscription;
+pub use connection::placement::NodeChange;
+pub use producer::connect::Connector;
+pub use producer::durability::Durability;
+pub use producer::named::ProducerName;
+pub use producer::sending;
+pub use producer::tick_producer::{ProducerOptions, TickProducer};
+#[doc(hidden)]
+pub use producer::turn;
+pub use subscriber::series::Subscription;
 pub use subscriber::{Subscriber, SubscriberOptions};
-pub use ticks::{ProducerOptions, TickProducer};
 pub use zepto_core::topology::FeedPosition;
 pub use zepto_core::{Kind, Refusal, Tick};
 /// The name of `ask_part` in the first release.

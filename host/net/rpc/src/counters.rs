@@ -15,12 +15,12 @@ use serde::{Deserialize, Serialize};
 use zepto_core::counters;
 use zepto_core::refusals::{Refusals, place_of};
 
-use crate::budget::ByteBudget;
-use crate::call::{CallError, Outcome, Unknown};
-use crate::close::CloseReason;
+use crate::client::call::{CallError, Outcome, Unknown};
 use crate::config::Config;
-use crate::drain::Load;
+use crate::connection::budget::ByteBudget;
+use crate::connection::close::CloseReason;
 use crate::hello::HelloRefusal;
+use crate::server::drain::Load;
 
 /// A counter that only grows.
 #[derive(Debug, Default)]
@@ -370,7 +370,7 @@ impl Drop for Open {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::call::NotSent;
+    use crate::client::call::NotSent;
 
     #[test]
     fn a_mean_round_trip_starts_at_the_first_and_follows_slowly() {

@@ -110,5 +110,4 @@ pub fn digest(bytes: &[u8]) -> u64 {
 }
 
 #[cfg(test)]
-#[path = "entry_tests.rs"]
 mod tests;

@@ -416,5 +416,4 @@ impl fmt::Debug for Applier {
 }
 
 #[cfg(test)]
-#[path = "state_tests.rs"]
 mod tests;

@@ -1,14 +1,14 @@
 //! What the rest of the node asks of a shard. Commands come over a bounded queue and are obeyed
 //! between two batches.
 
-use super::Shard;
-use super::barriers::Barrier;
-use super::contents::Uncounted;
-use super::fetch::{Draft, Errands, Fetched, PageSize};
-use super::guard::Guard;
-use super::owner_lane::OwnerLane;
-use super::producer_lane::ProducerLane;
-use super::terms::{LaneOrigin, OwnerLaneTerms, ProducerLaneTerms};
+use crate::Shard;
+use crate::contents::Uncounted;
+use crate::fetch::{Draft, Errands, Fetched, PageSize};
+use crate::guard::Guard;
+use crate::ingest::lane::ProducerLane;
+use crate::replicate::barriers::Barrier;
+use crate::replicate::receive::OwnerLane;
+use crate::terms::{LaneOrigin, OwnerLaneTerms, ProducerLaneTerms};
 use std::sync::mpsc::SyncSender;
 use zepto_core::controllers::stop::Last;
 use zepto_core::copying::ContentsOf;

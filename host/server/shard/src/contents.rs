@@ -1,7 +1,7 @@
 //! Counts the ticks of partitions and sums up their checksums, so that two nodes can compare their
 //! copies. Another thread than the shard's reads the ticks.
 
-use super::ledger::Ledger;
+use crate::ledger::Ledger;
 use zepto_core::copying::{Contents, ContentsOf};
 use zepto_core::slot;
 use zepto_store::PartitionImage;

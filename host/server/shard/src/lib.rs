@@ -31,31 +31,18 @@
 #![forbid(unsafe_code)]
 
 mod agent;
-mod backfill;
-mod barriers;
 mod command;
 mod contents;
 pub mod cut;
 pub mod fetch;
 mod guard;
-mod incoming;
+mod ingest;
 mod ledger;
-mod owner_lane;
-mod pace;
-mod producer_lane;
-mod producer_lanes;
-mod recent;
-mod replica_lane;
-mod replica_lanes;
-mod role;
-mod room;
-mod route;
+mod replicate;
 mod run;
-mod saved;
 mod subscribers;
 mod syncs;
 mod terms;
-mod watermarks;
 
 pub use agent::{Agent, AgentCommand};
 pub use command::{Reply, Save, ShardCommand, Watermark};
@@ -64,15 +51,15 @@ pub use guard::{Guard, Rights, Verdicts};
 pub use terms::{OwnerLaneTerms, ProducerLaneTerms};
 
 use arc_swap::{ArcSwap, Cache};
-use barriers::Barriers;
 use core::time::Duration;
 use fetch::Fetcher;
+use ingest::ProducerLanes;
+use ingest::lane::ProducerLane;
 use ledger::Ledger;
-use owner_lane::OwnerLane;
-use producer_lane::ProducerLane;
-use producer_lanes::ProducerLanes;
-use replica_lane::ReplicaLane;
-use replica_lanes::ReplicaLanes;
+use replicate::barriers::Barriers;
+use replicate::receive::OwnerLane;
+use replicate::send::ReplicaLanes;
+use replicate::send::lane::ReplicaLane;
 use run::RunBuffer;
 use std::collections::BTreeSet;
 use std::sync::Arc;

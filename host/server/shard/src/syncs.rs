@@ -1,7 +1,7 @@
 //! Callers that wait until the shard has carried out a view, and has all its ticks on the disk.
 
-use super::command::Reply;
-use super::ledger::Ledger;
+use crate::command::Reply;
+use crate::ledger::Ledger;
 use std::collections::VecDeque;
 
 /// Most callers at a time. With more, the oldest one gets no answer.

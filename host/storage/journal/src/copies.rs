@@ -1,9 +1,9 @@
 //! What the records say about the copies of a shard, apart from their ticks. The recorder and a
 //! replay follow the records in the same way.
 
-use crate::changes::Changes;
+use crate::checkpoint::changes::Changes;
 use crate::cold::Patch;
-use crate::record::Record;
+use crate::format::record::Record;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::hash::partition_of;

@@ -1,24 +1,24 @@
 //! The journal of a running node: how it goes on from what was found, and how it ends.
 
-use crate::aside::AsideFile;
-use crate::block::LogFile;
 use crate::checkpoint::Checkpointer;
+use crate::checkpoint::inventory::Inventory;
 use crate::cold::Evictor;
 use crate::disk::{Disk, Stamp};
 use crate::error::{JournalError, Result};
-use crate::inventory::Inventory;
-use crate::manifest::Manifest;
-use crate::names::{Format, Kind, Stream};
-use crate::next_root::{judged_incarnations, next_root};
-use crate::position::Positions;
-use crate::recorder::Recorder;
-use crate::recover::{Found, Recovered};
-use crate::root::Root;
-use crate::scrub::{Findings, Pace};
+use crate::format::block::LogFile;
+use crate::format::manifest::Manifest;
+use crate::format::names::{Format, Kind, Stream};
+use crate::format::position::Positions;
+use crate::format::root::Root;
+use crate::read::next_root::{judged_incarnations, next_root};
+use crate::read::recover::{Found, Recovered};
+use crate::repair::aside::AsideFile;
+use crate::repair::scrub::{Findings, Pace};
 use crate::shared::{Counters, Log, Shared, Unsynced, Worker};
 use crate::slices::Grain;
-use crate::syncer::Syncer;
-use crate::writer::Writer;
+use crate::write::recorder::Recorder;
+use crate::write::syncer::Syncer;
+use crate::write::writer::Writer;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::Ordering::{Relaxed, Release};

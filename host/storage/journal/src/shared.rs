@@ -1,18 +1,18 @@
 //! What the shards and the workers of a journal share.
 
-use crate::block::LogFile;
+use crate::checkpoint::inventory::Inventory;
 use crate::cold::ColdFiles;
 use crate::copies::listed;
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
-use crate::inventory::Inventory;
-use crate::manifest::Manifest;
-use crate::names::{Format, Stream};
-use crate::position::Positions;
-use crate::root::Root;
-use crate::scrub::Findings;
+use crate::format::block::LogFile;
+use crate::format::manifest::Manifest;
+use crate::format::names::{Format, Stream};
+use crate::format::position::Positions;
+use crate::format::root::Root;
+use crate::format::symbols::SymbolFiles;
+use crate::repair::scrub::Findings;
 use crate::slices::Grain;
-use crate::symbols::SymbolFiles;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, OnceLock};

@@ -17,15 +17,17 @@ use std::sync::Arc;
 use zepto_abi::Tick;
 use zepto_core::fetch::SeriesKey;
 
+use crate::ReadError;
 use crate::cold::walk::{ALL_SERIES, ColdView, Patience};
 use crate::cold::{Cold, Outline};
-use crate::merge::{self, Piece};
 use crate::partition::SeriesList;
 use crate::query::{KindSet, NO_PRICE, Summary, TimeRange, price_of};
-use crate::row::{LONG_BITS, is_long};
-use crate::segment::Segment;
+use crate::read::merge::{self, Piece};
+use crate::read::range;
+use crate::read::scan;
+use crate::series::row::{LONG_BITS, is_long};
+use crate::series::segment::Segment;
 use crate::series::{KeptView, ReadView};
-use crate::{ReadError, range, scan};
 
 /// The ticks of a partition below a sequence.
 #[derive(Debug)]

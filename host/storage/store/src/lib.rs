@@ -17,78 +17,41 @@
 //! `staging`, `cursor`, `arena`, `allocator` and `vectors` contain `unsafe` code.
 #![deny(unsafe_code)]
 
-mod age;
-#[cfg_attr(target_env = "gnu", expect(unsafe_code, reason = "a setting of the C library"))]
-mod allocator;
-mod allowance;
-#[expect(unsafe_code, reason = "memory on huge pages")]
-mod arena;
-mod bars;
-mod block;
-mod budget;
 pub mod cold;
 mod config;
-mod copy;
 mod counters;
-#[expect(unsafe_code, reason = "it points to the staged rows of its series")]
-mod cursor;
-mod delete;
-mod directory;
 mod error;
-mod evict;
-mod extent;
 mod held;
 mod history;
-mod image;
-mod index;
-mod lifecycle;
-mod load;
-mod mask;
-mod merge;
-mod oldest;
+mod memory;
 mod partition;
 mod pause;
-mod prepare;
 pub mod query;
 #[cfg(test)]
 mod race;
-mod range;
-mod reader;
+mod read;
 pub mod reading;
-mod replay;
 mod retention;
-mod room;
-mod row;
-mod rows;
-mod scan;
-#[expect(unsafe_code, reason = "columns that one thread writes and others read")]
-mod segment;
 mod series;
 mod shared;
-mod since;
-mod splice;
-#[expect(unsafe_code, reason = "its slots are a block of the arena")]
-mod staging;
-mod store;
 pub mod subscription;
-mod sums;
-mod tail;
-#[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "instructions of some processors"))]
-mod vectors;
+mod write;
 
-pub use allocator::return_large_blocks;
 pub use config::{Retention, StoreConfig};
-pub use copy::PartitionCopy;
 pub use counters::StoreCounters;
-pub use delete::{Removed, RowFilter};
 pub use error::{ReadError, StoreError};
-pub use extent::Extent;
 pub use held::{Columns, DayDigest, Gathered, HeldPartition, HeldSeries, HeldTicks, Run, Tally};
-pub use image::{ColdImage, Left, PartitionImage, SequencedColumns, SeriesImage, SeriesRows};
-pub use lifecycle::ClosedPartition;
-pub use load::{Load, SAVED_TICK_BYTES};
-pub use mask::Mask;
-pub use prepare::{Prefaulted, Preparer};
-pub use reader::StoreReader;
-pub use store::{SeriesIndex, Store, open};
-pub use vectors::with_new_instructions;
+pub use history::image::{
+    ColdImage, Left, PartitionImage, SequencedColumns, SeriesImage, SeriesRows,
+};
+pub use history::mask::Mask;
+pub use memory::allocator::return_large_blocks;
+pub use memory::prepare::{Prefaulted, Preparer};
+pub use read::extent::Extent;
+pub use read::load::{Load, SAVED_TICK_BYTES};
+pub use read::reader::StoreReader;
+pub use read::vectors::with_new_instructions;
+pub use write::copy::PartitionCopy;
+pub use write::delete::{Removed, RowFilter};
+pub use write::lifecycle::ClosedPartition;
+pub use write::store::{SeriesIndex, Store, open};

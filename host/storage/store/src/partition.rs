@@ -13,9 +13,9 @@ use zepto_core::defect::Defect;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::hash::mix64;
 
-use crate::budget::Budget;
 use crate::cold::Cold;
 use crate::cold::walk::{ColdView, Patience};
+use crate::memory::budget::Budget;
 use crate::series::{ReadView, Series};
 use crate::{ReadError, StoreError};
 

@@ -13,15 +13,17 @@ use zepto_core::defect::Defect;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::{BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 
-use crate::block::BlockBuilder;
-pub use crate::block::{Block, BlockSeries, ColumnSet, StoredChunk};
 use crate::cold::walk::Patience;
-use crate::merge::{self, Piece, Sink};
 use crate::partition::SeriesList;
 use crate::query::{KindSet, Position, Summary, TimeRange};
-use crate::rows::Rows;
+use crate::read::block::BlockBuilder;
+pub use crate::read::block::{Block, BlockSeries, ColumnSet, StoredChunk};
+use crate::read::merge::{self, Piece, Sink};
+use crate::read::range;
+use crate::read::scan;
 use crate::series::ReadView;
-use crate::{ReadError, StoreReader, range, scan};
+use crate::series::rows::Rows;
+use crate::{ReadError, StoreReader};
 
 /// Rows that a step looks at, for each row that its block may have: few may be of the right kinds.
 const LOOKED_AT_PER_ROW: usize = 16;

@@ -12,8 +12,8 @@ use arc_swap::ArcSwapOption;
 use zepto_abi::PartitionId;
 
 use crate::Retention;
-use crate::budget::Budget;
 use crate::counters::Counters;
+use crate::memory::budget::Budget;
 use crate::partition::Partition;
 use crate::pause::pause;
 

@@ -13,9 +13,9 @@ use zepto_core::slot::{self, Slot};
 use crate::cold::Bounds;
 use crate::cold::walk::{ColdView, Node, Patience};
 use crate::query::{KindSet, NewTicks};
+use crate::read::since::first_from;
 use crate::reading::End;
 use crate::series::{ReadView, Series};
-use crate::since::first_from;
 use crate::{ReadError, Store};
 
 /// Segments from before a subscriber's first time that one call passes, in each series.

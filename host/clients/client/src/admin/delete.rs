@@ -1,6 +1,6 @@
 //! Deletes ticks by table, symbol, event time and kind, or one by its sequence.
 
-use crate::ask::{answer, if_supported, impossible, mismatch};
+use crate::connection::ask::{answer, if_supported, impossible, mismatch};
 use crate::message::{DeleteRequest, Deleted, Request, Response};
 use crate::query::{KindSet, check_table, time_range};
 use crate::scan::{self, ColumnSet, Cut, Selection};

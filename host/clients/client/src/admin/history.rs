@@ -1,7 +1,7 @@
 //! History: switching it on, how much the members have, and how long it is kept.
 
 use super::{Operation, Problem, ProblemKind, Report};
-use crate::ask::{answer, if_supported};
+use crate::connection::ask::{answer, if_supported};
 use crate::message::{
     HistoryAnswer, HistoryRequest, HistoryStatus, MemberStatus, MissingTicks, OldTicks, Request,
     Response,

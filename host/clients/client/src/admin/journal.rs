@@ -1,7 +1,7 @@
 //! The journals of the members: their state, switching them on, and verifying them.
 
 use super::Operation;
-use crate::ask::{answer, if_supported};
+use crate::connection::ask::{answer, if_supported};
 use crate::message::{JournalState, JournalStatus, MemberStatus, Request, Response, Verification};
 use crate::{Client, ClientError};
 use core::time::Duration;

@@ -49,7 +49,7 @@ pub use status::{ListedMember, Report};
 pub use uploads::{Backlog, Uploads};
 pub use zepto_core::topology::deploys::{Answer as NodeAnswer, Module, Stage as DeployStage};
 
-use crate::ask::answer;
+use crate::connection::ask::answer;
 use crate::message::{JobsReport, Outlook, PluginRequest, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;

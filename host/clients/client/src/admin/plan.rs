@@ -1,7 +1,7 @@
 //! What would move, how long that would take, and how busy partitions are.
 
 use super::Shortage;
-use crate::ask::{answer, if_supported, impossible};
+use crate::connection::ask::{answer, if_supported, impossible};
 use crate::message::{NamedPlan, NodeLoad, PartitionLoad, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;

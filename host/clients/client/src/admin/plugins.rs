@@ -1,6 +1,6 @@
 //! The plugins of a node, and replacing one on all nodes.
 
-use crate::ask::{TRY_PAUSES, answer, if_supported, impossible, mismatch};
+use crate::connection::ask::{TRY_PAUSES, answer, if_supported, impossible, mismatch};
 use crate::message::{
     DeployAnswer, DeployNode, DeployReport, DeployRequest, ListedPlugin, MemberStatus, ModulePart,
     PluginList, Request, Response,

@@ -1,7 +1,7 @@
 //! The record of losses, and the disks of the members.
 
 use super::{Operation, Problem, ProblemKind};
-use crate::ask::answer;
+use crate::connection::ask::answer;
 use crate::message::{KnownDeletions, RecoveryReport, Request, Response};
 use crate::{Client, ClientError};
 use zepto_core::hash::partition_of;

@@ -1,6 +1,6 @@
 //! Snapshots of the ticks. [`Client::operate`] begins and cancels them.
 
-use crate::ask::{answer, impossible};
+use crate::connection::ask::{answer, impossible};
 use crate::message::{
     Request, Response, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest,
 };

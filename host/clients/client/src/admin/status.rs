@@ -1,12 +1,12 @@
 //! What a member knows about itself and the cluster.
 
 use super::{Problem, ProblemKind, Uploads};
-use crate::ask::{TRY_PAUSES, answer, if_supported};
+use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
+use crate::connection::placement::ANSWER_WITHIN;
 use crate::message::{
     Activity, Emptied, Gaps, HistoryStatus, JournalStatus, MemberStatus, Request, Response,
     RestoreReport, Retention, SecondCluster, Status,
 };
-use crate::placement::ANSWER_WITHIN;
 use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;

@@ -1,7 +1,7 @@
 //! The book at a time, and the search for the first tick that it needs.
 
 use super::{Book, BookKind, MarketError};
-use crate::ask::{answer, if_supported};
+use crate::connection::ask::{answer, if_supported};
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Scan, Selection, TimeRange};
 use crate::{Client, ClientError, Kind, Tick};

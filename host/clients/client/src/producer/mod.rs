@@ -25,13 +25,22 @@
 //! deadlines.
 
 mod account;
+pub(crate) mod connect;
+pub(crate) mod durability;
 mod feed;
 mod marks;
+pub(crate) mod named;
 mod parked;
+pub(crate) mod positions;
 mod refused;
 mod resend;
+pub mod sending;
+pub(crate) mod tick_producer;
 mod tickets;
+#[doc(hidden)]
+pub mod turn;
 mod unconfirmed;
+pub(crate) mod waiting;
 mod window;
 
 pub use account::Account;

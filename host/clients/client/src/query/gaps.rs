@@ -3,7 +3,7 @@
 
 use super::Series;
 use crate::admin::Problem;
-use crate::ask::{answer, if_supported};
+use crate::connection::ask::{answer, if_supported};
 use crate::message::{Gaps, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;

@@ -21,7 +21,7 @@ pub use zepto_store::query::{
     Aggregate, Bar, Edge, KIND_NAMES, KindSet, Position, Summary, price_of,
 };
 
-use crate::ask::{if_supported, impossible};
+use crate::connection::ask::{if_supported, impossible};
 use crate::message::{Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery};
 use crate::{Client, ClientError};
 use core::ops::{Bound, RangeBounds};

@@ -4,7 +4,7 @@
 //! and the client learns the id. The id only chooses the member: the query still has the name, so
 //! a wrong one costs a hop and nothing else.
 
-use crate::ask::{LOG_TRY, answer};
+use crate::connection::ask::{LOG_TRY, answer};
 use crate::message::{Answer, AnswerBody, Query, QueryKind, Request, Response};
 use crate::{Client, ClientError};
 use std::collections::BTreeMap;

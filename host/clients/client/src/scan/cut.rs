@@ -2,7 +2,7 @@
 
 use super::Scan;
 use super::owners::{Failed, Owners, running_owner};
-use crate::ask::impossible;
+use crate::connection::ask::impossible;
 use crate::message::{Missing, ReadAnswer, ReadRequest};
 use crate::query::mismatch;
 use crate::{Client, ClientError};

@@ -4,7 +4,7 @@
 use super::owners::Owners;
 use super::pages::Pages;
 use super::{Count, KindSet, TimeRange};
-use crate::ask::{answer, if_supported};
+use crate::connection::ask::{answer, if_supported};
 use crate::message::{Missing, ReadAnswer, ReadRequest, Request, Response};
 use crate::query::Summaries;
 use crate::{Client, ClientError};

@@ -1,6 +1,6 @@
 //! How a reader reaches owners: directly, or through a member that it can reach.
 
-use crate::ask::{TRY_PAUSES, answer};
+use crate::connection::ask::{TRY_PAUSES, answer};
 use crate::message::{Missing, ReadAnswer, ReadRequest, Request, Response};
 use crate::real::random;
 use crate::{Client, ClientError, Refusal};

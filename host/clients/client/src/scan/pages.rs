@@ -3,7 +3,7 @@
 use super::owners::{Failed, Owners, running_owner};
 use super::{Cut, Progress, Totals, cut};
 use crate::ClientError;
-use crate::ask::impossible;
+use crate::connection::ask::impossible;
 use crate::message::{Missing, ReadAnswer, ReadRequest};
 use crate::query::{Summaries, mismatch};
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! Tells a subscriber of deletions. Each makes a new view, after which a task asks for it.
 
 use super::Event;
-use crate::ask::{TRY_PAUSES, answer, if_supported};
+use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
 use crate::message::{Request, Response};
 use crate::query::KindSet;
 use crate::scan::Symbols;

@@ -21,6 +21,7 @@ mod opener;
 mod position;
 mod prefix;
 mod receiver;
+pub(crate) mod series;
 mod start;
 mod waker;
 
@@ -31,8 +32,8 @@ pub use receiver::{Lanes, Receiver, WantedLane};
 pub use start::SubscriberOptions;
 pub use waker::Waker;
 
+use crate::producer::waiting::waiter;
 use crate::real::Real;
-use crate::waiting::waiter;
 use crate::{Client, ClientError};
 use arc_swap::{ArcSwap, Cache};
 use core::cell::Cell;

@@ -2,8 +2,8 @@
 
 use super::receiver::{Lanes, WantedLane};
 use crate::client::Inner;
-use crate::connect::{RETRY_AFTER, on_new_views};
 use crate::message::SubscribeRequest;
+use crate::producer::connect::{RETRY_AFTER, on_new_views};
 use crate::real::random_128;
 use crate::task::Task;
 use crate::{Client, ClientError};

@@ -5,7 +5,7 @@
 
 use super::SubscriberOptions;
 use crate::ClientError;
-use crate::ask::impossible;
+use crate::connection::ask::impossible;
 use crate::scan::Symbols;
 use core::fmt::{self, Write as _};
 use core::str::FromStr;

@@ -3,7 +3,7 @@
 
 use super::receiver::{Lanes, Receiver};
 use crate::Client;
-use crate::ask::TRY_PAUSES;
+use crate::connection::ask::TRY_PAUSES;
 use crate::task::Task;
 use std::sync::Arc;
 use std::sync::mpsc::{self, sync_channel};

@@ -5,7 +5,7 @@ use super::opener::Opener;
 use super::position::{Origin, other_selection};
 use super::prefix::Prefix;
 use super::{Position, Receiver, Subscriber};
-use crate::ask::impossible;
+use crate::connection::ask::impossible;
 use crate::query::{KindSet, check_table};
 use crate::scan::{Cut, Owners, Symbols, by_partition};
 use crate::{Client, ClientError};

@@ -10,8 +10,8 @@ use zepto_core::lock::Lock;
 
 use super::LaneEnd;
 use super::receiving::{Receiving, encode_credit};
+use crate::connection::outbox::{Class, Hold, OutFrame, Outbox};
 use crate::frame::Kind;
-use crate::outbox::{Class, Hold, OutFrame, Outbox};
 
 /// One lane of a server's connection.
 pub(crate) struct SharedLane {

@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::socket::LaneSocket;
 use super::{FIRST_LANE, LaneEnd, OWN_CONNECTION};
-use crate::call::{CallError, NotSent, Unknown};
+use crate::client::call::{CallError, NotSent, Unknown};
 use crate::client::greet;
 use crate::config::Config;
 use crate::counters::Traffic;

@@ -14,13 +14,13 @@ use super::notes::Notes;
 use super::receiving::{Receiving, encode_credit};
 use super::socket::LaneSocket;
 use super::{FIRST_LANE, LaneEnd, LaneSink, Sending, SendingConnection, SideChannel};
-use crate::call::CallError;
+use crate::client::call::CallError;
 use crate::config::Config;
+use crate::connection::handshake::HandshakeError;
+use crate::connection::wire::Wire;
 use crate::counters::Traffic;
 use crate::frame::{Body, FrameReader, Kind, encode_reason};
-use crate::handshake::HandshakeError;
 use crate::hello::Hello;
-use crate::wire::Wire;
 
 /// Lanes of a connection, with those that have ended since the peer last had room for an answer.
 const LANES_MAX: usize = 4 * SHARDS_MAX as usize;

@@ -31,7 +31,7 @@
 
 use thiserror::Error;
 
-use crate::close::CloseReason;
+use crate::connection::close::CloseReason;
 use crate::frame::{Kind, decode_reason, encode_reason};
 
 pub(crate) mod compat;

@@ -14,7 +14,7 @@ use super::connect::{connect, failed};
 use super::sending::Sending;
 use super::socket::LaneSocket;
 use super::{FIRST_LANE, LaneEnd};
-use crate::call::CallError;
+use crate::client::call::CallError;
 use crate::config::Config;
 use crate::counters::Traffic;
 use crate::frame::{Kind, SLOT_BYTES};

@@ -9,7 +9,7 @@ use tokio::io::unix::AsyncFd;
 
 use super::notes::Notes;
 use super::{LaneEnd, connect};
-use crate::call::CallError;
+use crate::client::call::CallError;
 use crate::config::Config;
 use crate::counters::Traffic;
 

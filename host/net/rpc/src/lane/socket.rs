@@ -14,12 +14,12 @@ use rustix::net::SendFlags;
 use socket2::{SockRef, TcpKeepalive};
 
 use super::{FIRST_LANE, LaneEnd};
-use crate::close::CloseReason;
 use crate::config::Config;
+use crate::connection::close::CloseReason;
+use crate::connection::wire::Wire;
 use crate::counters::Traffic;
 use crate::frame::{Body, FrameReader, HEADER_BYTES, Header, Kind, Unmetered};
 use crate::secure::records::Records;
-use crate::wire::Wire;
 
 /// Most bytes of one read: the largest record. A thread has other lanes, too.
 const READ_BYTES: usize = (64 << 10) + 2;

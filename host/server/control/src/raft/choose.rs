@@ -40,5 +40,4 @@ pub fn choose_voters(members: &[Candidate], current: &BTreeSet<u64>) -> BTreeSet
 }
 
 #[cfg(test)]
-#[path = "choose_tests.rs"]
 mod tests;

@@ -122,5 +122,4 @@ impl Raft {
 }
 
 #[cfg(test)]
-#[path = "places_tests.rs"]
 mod tests;

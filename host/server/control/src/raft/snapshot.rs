@@ -321,5 +321,4 @@ fn malformed(error: impl ToString) -> SnapshotError {
 }
 
 #[cfg(test)]
-#[path = "snapshot_tests.rs"]
 mod tests;

@@ -4,7 +4,7 @@
 
 use super::Caller;
 use crate::config::Config;
-use crate::refusal::refused;
+use crate::service::refusal::refused;
 use core::fmt::Write as _;
 use core::time::Duration;
 use jiff::Timestamp;

@@ -2,7 +2,7 @@
 
 use super::Caller;
 use super::audit::name_of;
-use crate::symbols::is_within;
+use crate::service::symbols::is_within;
 use crate::transport::LaneKind;
 use std::sync::Arc;
 use tokio::time::Instant;

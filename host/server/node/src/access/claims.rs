@@ -6,7 +6,7 @@
 use super::Caller;
 use super::audit::name_of;
 use crate::journal::sync::left;
-use crate::refusal::{catch_up, committed, refused};
+use crate::service::refusal::{catch_up, committed, refused};
 use core::time::Duration;
 use tokio::time::{Instant, sleep};
 use zepto_control::{Command, ControlLog};

@@ -2,7 +2,7 @@
 //! of permit that a node has.
 
 use super::Caller;
-use crate::symbols;
+use crate::service::symbols;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};

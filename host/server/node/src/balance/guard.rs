@@ -4,7 +4,7 @@
 use super::Balancer;
 use crate::log::{Log, propose_fixed, wait};
 use crate::membership::upgrade::known_by;
-use crate::refusal::committed;
+use crate::service::refusal::committed;
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
 use tokio::sync::Mutex;

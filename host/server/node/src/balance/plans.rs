@@ -2,7 +2,7 @@
 
 use super::Balancer;
 use super::question::Occasion;
-use crate::refusal::refused;
+use crate::service::refusal::refused;
 use std::collections::BTreeSet;
 use zepto_control::ControlLog;
 use zepto_core::balance::{Scope, wave};

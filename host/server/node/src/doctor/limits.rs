@@ -2,8 +2,8 @@
 
 use super::{Finding, Level};
 use crate::config::Config;
-use crate::container::{self, BESIDE_TICKS_BYTES};
-use crate::cores::CoreSet;
+use crate::machine::container::{self, BESIDE_TICKS_BYTES};
+use crate::machine::cores::CoreSet;
 use rustix::process::{Resource, getrlimit};
 use std::{fs, thread};
 use zepto_core::limits::CLIENTS_MAX;

@@ -3,7 +3,7 @@
 use super::History;
 use crate::journal::sync::{self, AGAIN_AFTER, STUCK_MAX, left};
 use crate::journal::verify::{missing, unmended};
-use crate::refusal::{catch_up, refused};
+use crate::service::refusal::{catch_up, refused};
 use tokio::time::{Instant, sleep};
 use zepto_control::ControlLog;
 use zepto_core::Refusal;

@@ -1,11 +1,11 @@
-//! The retention of a cluster. A sweep is one ordinary [deletion](crate::delete) for each table
+//! The retention of a cluster. A sweep is one ordinary [deletion](crate::history::delete) for each table
 //! that has old ticks.
 
 use super::History;
-use crate::delete;
+use crate::history::delete;
 use crate::journal::sync::left;
 use crate::log::propose_fixed;
-use crate::refusal::{catch_up, committed, of_member, refused};
+use crate::service::refusal::{catch_up, committed, of_member, refused};
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::BTreeSet;

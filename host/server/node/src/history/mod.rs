@@ -5,6 +5,7 @@
 //! * [`discard`]: gives up damaged ticks.
 //! * [`restart`]: waits for a stopped member instead of copying its ticks.
 
+pub(crate) mod delete;
 mod discard;
 mod keep;
 mod restart;
@@ -13,7 +14,7 @@ mod status;
 use crate::config::Config;
 use crate::context::{Joined, Local};
 use crate::journal::NodeJournal;
-use crate::refusal::{refused, unread};
+use crate::service::refusal::{refused, unread};
 use crate::shards::port_of;
 use crate::tasks::Tasks;
 use core::time::Duration;

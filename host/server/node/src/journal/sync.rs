@@ -2,7 +2,7 @@
 
 use super::NodeJournal;
 use crate::context::Joined;
-use crate::refusal::{catch_up, of_member, refused};
+use crate::service::refusal::{catch_up, of_member, refused};
 use crate::shards::ShardPort;
 use core::time::Duration;
 use futures_util::future::{join_all, try_join_all};

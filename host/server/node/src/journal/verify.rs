@@ -2,7 +2,7 @@
 
 use super::NodeJournal;
 use crate::context::Joined;
-use crate::refusal::refused;
+use crate::service::refusal::refused;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use tokio::time::Instant;

@@ -6,7 +6,7 @@
 
 use crate::heartbeat::opinions::Opinions;
 use crate::log::Log;
-use crate::refusal::{committed, refused};
+use crate::service::refusal::{committed, refused};
 use core::time::Duration;
 use zepto_control::raft::Peer;
 use zepto_control::{Command, ControlLog};

@@ -1,7 +1,7 @@
 //! Log lines about the members and partitions of the cluster.
 
-use crate::emptied::EmptiedPartitions;
 use crate::log::{Log, wait};
+use crate::replication::emptied::EmptiedPartitions;
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use zepto_core::topology::{Member, MemberState};
 use zepto_plugin::vet::Discovered;
 use zepto_protocol::message::Operation;
 
-use crate::operate::operate;
+use crate::service::operate::operate;
 
 /// Time between two checks.
 const CHECK_EVERY: Duration = Duration::from_secs(10);

@@ -1,7 +1,7 @@
 //! The coordinator of a query: which owners it asks, when it asks again, and what a failure means.
 
 use super::gather::{Gathered, Rows};
-use crate::refusal::refused;
+use crate::service::refusal::refused;
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;

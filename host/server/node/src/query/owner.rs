@@ -2,7 +2,7 @@
 //! same epochs.
 
 use crate::context::Joined;
-use crate::refusal::unread;
+use crate::service::refusal::unread;
 use crate::shards::{ShardPort, ask_shards, by_shard, confirm, is_replicated, port_of};
 use core::num::NonZeroU64;
 use std::sync::Arc;

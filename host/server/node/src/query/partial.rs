@@ -5,7 +5,7 @@
 
 use super::owner::Owner;
 use crate::log::Log;
-use crate::refusal::{catch_up, refused};
+use crate::service::refusal::{catch_up, refused};
 use crate::shards::{confirm, port_of};
 use core::time::Duration;
 use futures_util::FutureExt as _;

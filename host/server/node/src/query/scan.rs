@@ -1,9 +1,9 @@
 //! The owner's part of a scan: the ends for its cut, and its pages.
 
 use super::owner::{Owner, until};
-use crate::refusal::{refused, unread};
+use crate::service::refusal::{refused, unread};
+use crate::service::symbols;
 use crate::shards::confirmed_ends;
-use crate::symbols;
 use tokio::time::Instant;
 use zepto_core::Refusal;
 use zepto_core::limits::SCAN_SYMBOLS_MAX;

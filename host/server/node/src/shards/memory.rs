@@ -1,7 +1,7 @@
 //! The thread that prepares the memory of a shard.
 
 use crate::config::Config;
-use crate::cores::CoreSet;
+use crate::machine::cores::CoreSet;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use std::{io, thread};

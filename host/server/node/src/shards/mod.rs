@@ -12,7 +12,7 @@ pub use port::{ShardPort, by_shard, port_of};
 
 use crate::config::{Config, CoreList, IdleConfig};
 use crate::context::Local;
-use crate::cores::CoreSet;
+use crate::machine::cores::CoreSet;
 use crate::start_error::StartError;
 use crate::tasks::{NodeFailure, Tasks};
 use arc_swap::ArcSwap;

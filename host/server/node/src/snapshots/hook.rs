@@ -4,7 +4,7 @@
 use super::kept::Kept;
 use super::part::Work;
 use super::veto;
-use crate::refusal::refused;
+use crate::service::refusal::refused;
 use futures_util::future::join_all;
 use std::path::Path;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Tells the ticks of emptied partitions apart: they are returning, back, or lost.
 
 use super::Snapshots;
-use crate::emptied::report;
 use crate::log::{propose_note, wait};
+use crate::replication::emptied::report;
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;

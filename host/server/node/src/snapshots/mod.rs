@@ -38,10 +38,10 @@ pub use last::Saved;
 
 use crate::config::Config;
 use crate::context::{Joined, Local};
-use crate::emptied::EmptiedPartitions;
 use crate::heartbeat::opinions::Opinions;
 use crate::log::Log;
-use crate::refusal::refused;
+use crate::replication::emptied::EmptiedPartitions;
+use crate::service::refusal::refused;
 use crate::shards::ShardPort;
 use crate::tasks::Tasks;
 use core::time::Duration;

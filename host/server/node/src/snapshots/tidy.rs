@@ -5,7 +5,7 @@ use super::Snapshots;
 use super::folder::saved;
 use super::part::blocking;
 use crate::log::wait;
-use crate::refusal::refused;
+use crate::service::refusal::refused;
 use core::time::Duration;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use super::{check_owner, compat, give_lane};
 use crate::access::{Caller, Use};
 use crate::context::{Joined, Local};
 use crate::log::Log;
-use crate::refusal::refused;
+use crate::service::refusal::refused;
 use crate::shards::ShardPort;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;

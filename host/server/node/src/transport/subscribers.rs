@@ -1,7 +1,7 @@
 //! Opens the lanes from this node's shards to subscribers.
 
 use crate::access::{Caller, Use, guard_sender, is_crowding};
-use crate::refusal::refused;
+use crate::service::refusal::refused;
 use crate::shards::ShardPort;
 use core::time::Duration;
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@
 
 use super::{Draft, PageSize};
 use crate::ledger::Ledger;
-use crate::pace::Pace;
+use crate::replicate::send::pace::Pace;
 use zepto_core::fetch::{Fetch, NoPage, Page, Purpose};
 use zepto_core::limits::FILL_WAITING_MAX;
 use zepto_core::slot::Control;

@@ -2,10 +2,10 @@
 //! track of the ticks that may be unsettled.
 
 use super::super::Identity;
-use super::super::incoming::LapStart;
-use super::super::role::PartitionRole;
 use super::Ledger;
 use super::partitions::Partitions;
+use crate::ledger::role::PartitionRole;
+use crate::replicate::incoming::LapStart;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_core::defect::Defect;

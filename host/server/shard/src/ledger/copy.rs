@@ -2,9 +2,9 @@
 //!
 //! Earlier ticks wait or are stored in their place. None of them count before all have arrived.
 
-use super::super::incoming::{IncomingCopy, Pages};
 use super::super::terms::LaneOrigin;
 use super::{Ledger, refusal};
+use crate::replicate::incoming::{IncomingCopy, Pages};
 use zepto_core::defect::Defect;
 use zepto_core::limits::FIRST_SEQUENCE_MAX;
 use zepto_core::slot::{self, Expired, Slot};
@@ -330,9 +330,9 @@ impl Ledger {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::role::PartitionRole;
     use super::super::tests::{P, row, with_role};
     use super::*;
+    use crate::ledger::role::PartitionRole;
 
     fn lane(number: u32) -> LaneOrigin {
         LaneOrigin { number, node: NodeId(1), incarnation: Incarnation(1) }

@@ -6,10 +6,10 @@
 //! it. [`fate`] decides that.
 
 use super::super::Identity;
-use super::super::incoming::LapStart;
-use super::super::role::PartitionRole;
 use super::Ledger;
 use super::partitions::Gate;
+use crate::ledger::role::PartitionRole;
+use crate::replicate::incoming::LapStart;
 use std::collections::BTreeSet;
 use zepto_core::dedupe::Producers;
 use zepto_core::defect::Defect;
@@ -268,8 +268,8 @@ impl Ledger {
         self.set_epoch(partition, self.epoch(partition));
     }
 
-    /// Cuts off the [tail](crate::incoming::IncomingCopy::tail) of a copy, before a fill changes
-    /// it.
+    /// Cuts off the [tail](crate::replicate::incoming::IncomingCopy::tail) of a copy, before a fill
+    /// changes it.
     pub(super) fn cut_tail(&mut self, partition: PartitionId) -> Result<(), Refusal> {
         if let Some(from) = self.partitions.fill(partition).and_then(|fill| fill.tail) {
             self.cut_back(partition, from)?;

@@ -15,13 +15,14 @@ mod pages;
 mod partitions;
 mod retention;
 mod returns;
+pub(crate) mod role;
 
 pub(super) use append::{Appended, Binding};
 
-use super::incoming::Laps;
-use super::recent::Recent;
-use super::role::PartitionRole;
-use super::terms::LaneEnd;
+use crate::ledger::role::PartitionRole;
+use crate::replicate::incoming::Laps;
+use crate::subscribers::recent::Recent;
+use crate::terms::LaneEnd;
 use partitions::Partitions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -4,9 +4,9 @@
 //! kept like one from a journal, and the next fill goes on after its settled ticks.
 
 use super::super::fetch::Fetched;
-use super::super::incoming::{IncomingCopy, Pages};
-use super::super::role::PartitionRole;
 use super::{Ledger, refusal};
+use crate::ledger::role::PartitionRole;
+use crate::replicate::incoming::{IncomingCopy, Pages};
 use core::ops::Range;
 use zepto_core::defect::Defect;
 use zepto_core::fetch::{Fetch, Purpose, Retained};

@@ -1,8 +1,8 @@
 //! What a shard knows about each partition, apart from its ticks.
 
-use super::super::incoming::{IncomingCopy, LapStart};
-use super::super::role::PartitionRole;
 use super::super::terms::LaneOrigin;
+use crate::ledger::role::PartitionRole;
+use crate::replicate::incoming::{IncomingCopy, LapStart};
 use core::ops::{Index, IndexMut};
 use std::collections::BTreeMap;
 use zepto_core::limits::FILL_WAITING_MAX;

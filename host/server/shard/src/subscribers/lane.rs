@@ -3,7 +3,7 @@
 use super::Ends;
 use super::cold::{Window, Windows};
 use crate::guard::Guard;
-use crate::recent::Recent;
+use crate::subscribers::recent::Recent;
 use std::collections::{BTreeMap, VecDeque};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};

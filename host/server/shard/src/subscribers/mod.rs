@@ -2,17 +2,18 @@
 //!
 //! A subscriber has a cursor in each of its partitions, and a tick is sent only at its cursor. So
 //! no tick is skipped or sent twice, wherever it comes from. Usually it comes from the queue of
-//! [`recent`](crate::recent) ticks, in the round in which it settles. Otherwise the subscriber is
+//! [`recent`](crate::subscribers::recent) ticks, in the round in which it settles. Otherwise the subscriber is
 //! *behind* in this partition, and gets its ticks from the store, a few in each round, until it is
 //! *live* again. That is how it gets the past, and all that a full lane leads to.
 
 mod cold;
 mod lane;
+pub(crate) mod recent;
 
-use super::fetch::{Errand, Errands};
-use super::guard::Guard;
-use super::ledger::Ledger;
-use super::replica_lanes::ReplicaLanes;
+use crate::fetch::{Errand, Errands};
+use crate::guard::Guard;
+use crate::ledger::Ledger;
+use crate::replicate::send::ReplicaLanes;
 use lane::{SubscriberLane, Wait};
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;

@@ -1,7 +1,7 @@
 //! Reads pages and chunks for the readers of a store, on their threads.
 
 use crate::disk::{Disk, unreadable};
-use crate::names::{Format, Kind, Stream, stored};
+use crate::format::names::{Format, Kind, Stream, stored};
 use crate::slices::slice::{Part, Slice};
 use crate::slices::unindexed::Unindexed;
 use core::cell::RefCell;

@@ -2,7 +2,7 @@
 
 use super::slice::Slice;
 use crate::copies::Holes;
-use crate::manifest::SavedFile;
+use crate::format::manifest::SavedFile;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::PartitionId;

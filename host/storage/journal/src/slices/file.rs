@@ -5,8 +5,8 @@
 use super::slice::Slice;
 use crate::copies::CopyState;
 use crate::error::{JournalError, Result};
-use crate::names::Format;
-use crate::sealed::{seal, unseal};
+use crate::format::names::Format;
+use crate::format::sealed::{seal, unseal};
 use serde::{Deserialize, Serialize};
 use zepto_core::PartitionId;
 

@@ -10,8 +10,8 @@
 use super::Grain;
 use super::catalog::Catalog;
 use super::slice::Slice;
-use crate::draft::{AllSeries, Draft};
-use crate::names::{Format, Kind};
+use crate::checkpoint::draft::{AllSeries, Draft};
+use crate::format::names::{Format, Kind};
 use std::collections::BTreeMap;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;

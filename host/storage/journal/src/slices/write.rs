@@ -3,9 +3,9 @@
 use super::catalog::Catalog;
 use super::file::Directory;
 use super::slice::Slice;
-use crate::draft::{AllSeries, Draft};
+use crate::checkpoint::draft::{AllSeries, Draft};
 use crate::error::Result;
-use crate::names::Format;
+use crate::format::names::Format;
 use crate::shared::Shared;
 use core::ops::Range;
 use zepto_chunk::Encoder;

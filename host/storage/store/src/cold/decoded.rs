@@ -7,8 +7,8 @@ use zepto_abi::Tick;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::{CHUNK_TICKS_MAX, SEGMENT_ROWS_MAX};
 
-use crate::rows::{Origin, Rows};
-use crate::segment::OptionalColumns;
+use crate::series::rows::{Origin, Rows};
+use crate::series::segment::OptionalColumns;
 
 const _: () = assert!(CHUNK_TICKS_MAX <= SEGMENT_ROWS_MAX, "sums over a chunk cannot overflow");
 

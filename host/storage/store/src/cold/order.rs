@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use super::ColdRows;
 use super::walk::{BY_TIME, ColdView, Node, Walk};
 use crate::ReadError;
-use crate::merge::{Piece, Sink, Window, give_due};
 use crate::query::{KindSet, Position};
+use crate::read::merge::{Piece, Sink, Window, give_due};
 
 /// Chunks with overlapping times that stay decoded. Further ones are decoded for each turn.
 const OPEN_MAX: usize = 128;

@@ -9,8 +9,8 @@ use super::HeldPartition;
 use super::sweep::{Collector, Swept};
 use crate::cold::{Bounds, ColdRows};
 use crate::query::Summary;
-use crate::rows::Rows;
 use crate::series::ReadView;
+use crate::series::rows::Rows;
 
 /// Reading a series by itself may decode two chunks of others in each slice. That pays from this
 /// many ticks for each slice on.

@@ -10,7 +10,7 @@ use super::sweep::{Collector, Swept};
 use crate::cold::walk::ALL_TIMES;
 use crate::cold::{Bounds, ColdRows};
 use crate::query::Summary;
-use crate::scan::{run_summary, tick_summary};
+use crate::read::scan::{run_summary, tick_summary};
 use crate::series::ReadView;
 
 /// What a series has.

@@ -6,7 +6,7 @@ mod modules;
 
 use crate::context::Joined;
 use crate::journal::sync::left;
-use crate::refusal::{catch_up, committed, refused};
+use crate::service::refusal::{catch_up, committed, refused};
 use modules::Modules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

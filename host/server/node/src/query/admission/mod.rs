@@ -13,7 +13,7 @@ use super::coordinator::Coordinator;
 use super::owner::{Checked, Owner};
 use crate::context::Joined;
 use crate::log::Log;
-use crate::refusal::catch_up;
+use crate::service::refusal::catch_up;
 use crate::shards::ShardPort;
 use core::time::Duration;
 use queue::Queue;

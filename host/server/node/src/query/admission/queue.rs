@@ -3,7 +3,7 @@
 //! A query that would get its permit too late is refused, and learns how long the queue takes. That
 //! happens at once if the pace of the queue is known, and after a second otherwise.
 
-use crate::refusal::refused;
+use crate::service::refusal::refused;
 use core::pin::pin;
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicU32, AtomicU64};

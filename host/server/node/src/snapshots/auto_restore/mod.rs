@@ -13,7 +13,7 @@ pub(super) mod send;
 
 use super::Snapshots;
 use super::leader::propose;
-use crate::refusal::refused;
+use crate::service::refusal::refused;
 use compat::propose_restore;
 use core::time::Duration;
 use zepto_control::{Command, ControlLog};

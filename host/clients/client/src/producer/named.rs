@@ -1,0 +1,189 @@
+//! Producers with a name, which store each tick once also across a crash of their program.
+
+use crate::connection::ask::{TRY_PAUSES, impossible};
+use crate::producer::IngestError;
+use crate::real::random;
+use crate::{Client, ClientError, Durability, ProducerOptions, Refusal, TickProducer};
+use core::time::Duration;
+use tokio::time::{Instant, sleep};
+use zepto_core::topology::Placement;
+use zepto_core::topology::writers::{Scope, Writer, WriterStep};
+use zepto_core::version::Version;
+
+/// Time after which the log tells of a position that is not kept yet.
+const WARN_AFTER: Duration = Duration::from_secs(60);
+
+/// A name that the cluster knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProducerName {
+    /// The name.
+    pub name: String,
+    /// The position at which its next producer would continue.
+    pub position: u64,
+}
+
+impl Client {
+    /// Opens the producer with a name, and fences an earlier one. Send the ticks that your source
+    /// has after [`TickProducer::position`]: **the same ones as before, in the same order**. Owners
+    /// recognise those that they have by their places, not by their values.
+    ///
+    /// The first refused tick ends the producer. Open it again to go on.
+    ///
+    /// ```no_run
+    /// # use zepto_client::*;
+    /// # fn example(runtime: tokio::runtime::Runtime, client: Client, source: &[Tick])
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let minute = std::time::Duration::from_secs(60);
+    /// let opening = client.named_producer("itch", Durability::Replicated, Default::default());
+    /// let mut producer = runtime.block_on(opening)?;
+    /// for (tick, position) in source.iter().zip(1..).skip(producer.position() as usize) {
+    ///     producer.ingest_wait(tick, minute)?;
+    ///     producer.mark(position)?;
+    ///     producer.poll();
+    /// }
+    /// producer.commit(minute)?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// [`ClientError::Unsupported`] if the cluster has no journal, or a node runs an older program.
+    /// [`Durability::Memory`] and [`ProducerOptions::feed`] are refused.
+    pub async fn named_producer(
+        &self,
+        name: &str,
+        durability: Durability,
+        options: ProducerOptions,
+    ) -> Result<TickProducer, ClientError> {
+        if durability == Durability::Memory || options.feed.is_some() || self.given.is_some() {
+            return Err(impossible(
+                "a producer with a name needs the durability \"replicated\" or \"synced\", no \
+                 position of a feed, and a client that follows the cluster"
+                    .into(),
+            ));
+        }
+        let (patient, until) = (self.patient(), Instant::now() + self.timeout);
+        let left = || until.saturating_duration_since(Instant::now());
+        patient.update_view(left()).await?;
+        self.check_journal("a producer with a name").await?;
+        self.allow_time_for(Version::WRITERS).await?;
+        // A partition that gets its first owner later would seem to have lost ticks.
+        let is_placed = |now: &Placement| now.assignments.iter().all(|it| it.owner().is_some());
+        self.wait_until("an owner for each partition", left(), is_placed).await?;
+        let (scope, holder) = (Scope::Name(name.into()), random());
+        let (writer, numbers) = loop {
+            let seen = patient.held_at(&scope, until).await?.unwrap_or_default();
+            let take = WriterStep::Take { scope: scope.clone(), seen };
+            if let Some(held) = patient.step(holder, take, until).await? {
+                break held;
+            }
+        };
+        self.wait_until("the newest placement", left(), |now| now.index >= writer.token.0).await?;
+        let mut named = self.new_producer(durability, options);
+        named.producer.continue_named(&writer, &numbers);
+        Ok(named)
+    }
+
+    /// The names of producers, in order.
+    ///
+    /// # Errors
+    /// The control log cannot be reached, or a node runs an older program.
+    pub async fn producer_names(&self) -> Result<Vec<ProducerName>, ClientError> {
+        let named = |Writer { scope, position, .. }| match scope {
+            Scope::Name(name) => Some(ProducerName { name, position }),
+            Scope::Turn(_) => None,
+        };
+        let writers = self.writers(Instant::now() + self.timeout).await?;
+        let mut names: Vec<_> = writers.into_iter().filter_map(named).collect();
+        names.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(names)
+    }
+
+    /// Forgets a name, and fences its producer. Its ticks stay, and the next producer with the name
+    /// begins at position zero. Returns whether the name was known.
+    ///
+    /// # Errors
+    /// As for [`Self::producer_names`].
+    pub async fn forget_producer(&self, name: &str) -> Result<bool, ClientError> {
+        let (scope, until) = (Scope::Name(name.into()), Instant::now() + self.timeout);
+        let writers = self.writers(until).await?;
+        let Some(writer) = writers.iter().find(|it| it.scope == scope) else { return Ok(false) };
+        self.step(writer.holder, WriterStep::End, until).await.map(|_| true)
+    }
+
+    /// Repeats a step until the log has decided. Returns the position that it has then.
+    pub(crate) async fn keep_position(
+        &self,
+        holder: u64,
+        step: WriterStep,
+    ) -> Result<u64, Refusal> {
+        loop {
+            match self.patient().step(holder, step.clone(), Instant::now() + WARN_AFTER).await {
+                Ok(held) => return held.map(|(writer, _)| writer.position).ok_or(Refusal::Fenced),
+                Err(error) => {
+                    tracing::warn!(%error, "the position of a producer is not kept");
+                    if matches!(error, ClientError::Refused { reason: Refusal::Malformed, .. }) {
+                        return Err(Refusal::LimitReached);
+                    }
+                }
+            }
+            sleep(TRY_PAUSES.longest).await;
+        }
+    }
+}
+
+/// For the producers of [`Client::named_producer`].
+impl TickProducer {
+    /// The position that the cluster has kept, as of the last call that read acknowledgements. All
+    /// ticks before it are synced. Zero for a new name, and without a name.
+    pub fn position(&self) -> u64 {
+        self.producer.position()
+    }
+
+    /// Notes that all ticks of the source up to a position are taken. It returns at once, so call
+    /// it after each message. While the producer is polled, the cluster keeps a mark every two
+    /// seconds.
+    ///
+    /// # Errors
+    /// [`IngestError::Position`], or [`IngestError::Refused`] once the producer has ended.
+    #[inline]
+    pub fn mark(&mut self, position: u64) -> Result<(), IngestError> {
+        self.producer.mark(position)
+    }
+
+    /// Waits until the cluster has kept the last mark.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] if the producer has ended, or has taken ticks since that mark.
+    /// After [`ClientError::NotReady`], the call may be repeated.
+    pub fn commit(&mut self, within: Duration) -> Result<(), ClientError> {
+        let mut kept = self.producer.hurry();
+        if kept == Err(IngestError::Busy) {
+            self.waiting.until(&mut self.producer, within, |producer| {
+                kept = producer.hurry();
+                kept != Err(IngestError::Busy)
+            });
+        }
+        kept.map_err(|error| match error {
+            IngestError::Busy => ClientError::NotReady("the position is not kept yet".into()),
+            IngestError::Refused(reason) => {
+                let text = match reason {
+                    Refusal::Fenced => {
+                        "another process has the name of the producer, or it was forgotten; stop"
+                    }
+                    _ => "the producer has ended; open it again, and go on from its position",
+                };
+                ClientError::Refused { reason, text: text.into() }
+            }
+            _ => impossible(
+                "a commit needs a producer with a name, and a mark after its last tick".into(),
+            ),
+        })
+    }
+
+    /// Why the producer takes no more ticks. After [`Refusal::Fenced`], another process has its
+    /// name. After any other reason, open it again.
+    pub fn ended(&self) -> Option<Refusal> {
+        self.producer.ended()
+    }
+}

@@ -1,0 +1,140 @@
+//! Names and ids of symbols, and sets of them. Nothing here issues an id.
+
+pub(crate) mod patterns;
+
+use crate::connection::ask::{LOG_TRY, answer};
+use crate::message::{ReadAnswer, ReadRequest, Request, Response};
+use crate::query::mismatch;
+use crate::{Client, ClientError, Refusal};
+use core::time::Duration;
+use std::sync::atomic::Ordering;
+use tokio::time::Instant;
+use zepto_core::limits::{INTERN_BATCH_MAX, SCAN_SYMBOLS_MAX, SYMBOL_NAME_BYTES_MAX};
+use zepto_core::symbols::{for_cluster, for_programs};
+
+/// Time for a member to answer, which may have to reach the control log first.
+const ONE_TRY: Duration = LOG_TRY.saturating_mul(3);
+
+/// Some symbols. One name or a list of names converts to it.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum Symbols {
+    /// Every symbol.
+    All,
+    /// The symbols with these names.
+    Named(Vec<String>),
+    /// The symbols whose names begin with this text.
+    Prefix(String),
+}
+
+impl From<&str> for Symbols {
+    fn from(name: &str) -> Self {
+        Self::Named(vec![name.to_owned()])
+    }
+}
+
+impl From<Vec<String>> for Symbols {
+    fn from(names: Vec<String>) -> Self {
+        Self::Named(names)
+    }
+}
+
+impl<const N: usize> From<[&str; N]> for Symbols {
+    fn from(names: [&str; N]) -> Self {
+        Self::Named(names.map(str::to_owned).into())
+    }
+}
+
+impl Client {
+    /// All symbols whose names begin with a prefix, with their ids, sorted by name. A symbol stays
+    /// in the list when its ticks are gone.
+    pub async fn list_symbols(&self, prefix: &str) -> Result<Vec<(u32, String)>, ClientError> {
+        let mut all = Vec::new();
+        self.each_symbol(prefix, (0, None), |id, name| all.push((for_programs(id), name))).await?;
+        all.sort_unstable_by(|a, b| a.1.cmp(&b.1));
+        Ok(all)
+    }
+
+    /// The ids of names; `None` for a name that has none. Unlike [`Client::intern`], it issues
+    /// nothing.
+    pub async fn find_symbols(&self, names: &[String]) -> Result<Vec<Option<u32>>, ClientError> {
+        let mut all = Vec::with_capacity(names.len());
+        for batch in names.chunks(INTERN_BATCH_MAX) {
+            let answer = self.ask_about_symbols(ReadRequest::Find(batch.to_vec())).await?;
+            let ReadAnswer::Find(ids) = answer else { return Err(mismatch()) };
+            self.note_issued(ids.iter().flatten().copied());
+            all.extend(ids.into_iter().map(|id| id.map(for_programs)));
+        }
+        if all.len() == names.len() { Ok(all) } else { Err(mismatch()) }
+    }
+
+    /// The names of ids; `None` for an id that was never issued.
+    pub async fn symbol_names(&self, ids: &[u32]) -> Result<Vec<Option<String>>, ClientError> {
+        let mut all = Vec::with_capacity(ids.len());
+        for batch in ids.chunks(SCAN_SYMBOLS_MAX) {
+            // In programs, zero means that a tick has no symbol.
+            let of_cluster = |id: &u32| if *id == 0 { u32::MAX } else { for_cluster(*id) };
+            let batch: Vec<u32> = batch.iter().map(of_cluster).collect();
+            let answer = self.ask_about_symbols(ReadRequest::Names(batch.clone())).await?;
+            let ReadAnswer::Names(names) = answer else { return Err(mismatch()) };
+            self.note_issued(
+                batch.iter().zip(&names).filter_map(|(id, it)| it.as_ref().map(|_| *id)),
+            );
+            all.extend(names);
+        }
+        if all.len() == ids.len() { Ok(all) } else { Err(mismatch()) }
+    }
+
+    fn note_issued(&self, ids: impl Iterator<Item = u32>) {
+        let issued = ids.max().map_or(0, |id| id.saturating_add(1));
+        self.inner.symbols.fetch_max(issued, Ordering::AcqRel);
+    }
+
+    /// The cluster's ids of names that must exist.
+    pub(crate) async fn known_ids(&self, names: &[String]) -> Result<Vec<u32>, ClientError> {
+        let ids = self.find_symbols(names).await?;
+        let mut unknown = names.iter().zip(&ids).filter(|(_, id)| id.is_none());
+        let Some((name, _)) = unknown.next() else {
+            return Ok(ids.into_iter().flatten().map(for_cluster).collect());
+        };
+        let name: String = name.chars().take(SYMBOL_NAME_BYTES_MAX).collect();
+        let text = match unknown.count() {
+            0 if name.contains(['*', '?']) => {
+                format!("there is no symbol {name:?}; names and prefixes are no patterns")
+            }
+            0 => format!("there is no symbol {name:?}"),
+            more => format!("there is no symbol {name:?}, and {more} more names are unknown"),
+        };
+        Err(ClientError::Refused { reason: Refusal::UnknownSymbol, text })
+    }
+
+    /// Gives the cluster's ids and the names of the symbols with a prefix, from an id on. The ids
+    /// below `issued` are known to exist. Returns the first id that was not looked at.
+    pub(crate) async fn each_symbol(
+        &self,
+        prefix: &str,
+        (mut from, mut issued): (u32, Option<u32>),
+        mut give: impl FnMut(u32, String),
+    ) -> Result<u32, ClientError> {
+        loop {
+            let request = ReadRequest::List { prefix: prefix.to_owned(), from, issued };
+            let answer = self.ask_about_symbols(request).await?;
+            let ReadAnswer::List { symbols, next, issued: known } = answer else {
+                return Err(mismatch());
+            };
+            symbols.into_iter().for_each(|(id, name)| give(id, name));
+            if next >= known {
+                self.note_issued(known.checked_sub(1).into_iter());
+                return Ok(next);
+            } else if next <= from {
+                return Err(mismatch());
+            }
+            (from, issued) = (next, Some(known));
+        }
+    }
+
+    async fn ask_about_symbols(&self, request: ReadRequest) -> Result<ReadAnswer, ClientError> {
+        let until = Instant::now() + self.timeout;
+        let response = self.ask_again(&Request::Read(request), ONE_TRY, until).await?;
+        answer!(response, Response::Read(answer) => answer)
+    }
+}

@@ -1,0 +1,275 @@
+//! The server's side of a connection: admits or refuses requests and lanes.
+//!
+//! Only the connection's task uses it. Every complete request gets an answer. If there is no room
+//! for a payload, the payload is discarded as it arrives, and the request is refused by its id.
+//! Request and lane ids must grow, so a repeated frame is detected and not executed again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use zepto_abi::Refusal;
+
+use crate::connection::budget::Charge;
+use crate::connection::close::CloseReason;
+use crate::connection::duplex::Role;
+use crate::connection::outbox::OutFrame;
+use crate::counters::Traffic;
+use crate::frame::{Body, Frame, Header, Kind, PayloadBudget, encode_reason};
+use crate::lane::compat::SharedLane;
+use crate::lane::{LaneEnd, Receiving};
+use crate::server::handler::Handler;
+use crate::server::session::{CallSlot, Session, Stage};
+
+pub(crate) struct ServerRole<H: Handler> {
+    session: Arc<Session<H>>,
+    tasks: JoinSet<()>,
+    last_request: u64,
+    last_accepted: u64,
+    last_lane: u64,
+    goaway_sent: bool,
+    /// For the request that is being received: its charge, and why its payload is discarded.
+    charge: Option<Charge>,
+    discard_reason: Option<(Refusal, &'static str)>,
+    ended: bool,
+}
+
+impl<H: Handler> ServerRole<H> {
+    pub(crate) fn new(session: Arc<Session<H>>) -> ServerRole<H> {
+        ServerRole {
+            session,
+            tasks: JoinSet::new(),
+            last_request: 0,
+            last_accepted: 0,
+            last_lane: 0,
+            goaway_sent: false,
+            charge: None,
+            discard_reason: None,
+            ended: false,
+        }
+    }
+
+    /// Why new requests are refused now, if they are.
+    fn refusal(&self) -> Option<(Refusal, &'static str)> {
+        if self.goaway_sent || self.session.stage() > Stage::Serving {
+            return Some((Refusal::Draining, "the server is stopping"));
+        }
+        let requests_max = self.session.server.config.requests_per_connection_max;
+        (self.session.admitted() >= requests_max)
+            .then_some((Refusal::Overloaded, "too many requests in flight on this connection"))
+    }
+
+    fn request(&mut self, header: &Header, body: Body, now: Instant) -> Result<(), CloseReason> {
+        let charge = self.charge.take();
+        let discard_reason = self.discard_reason.take();
+        let id = header.id;
+        if id <= self.last_request {
+            let last = self.last_request;
+            return Err(CloseReason::Protocol(format!("request id {id} after id {last}")));
+        }
+        self.last_request = id;
+        self.session.server.tally.requests.one();
+        let payload = match body {
+            Body::Whole(payload) => payload,
+            Body::Discarded => {
+                let (reason, text) =
+                    discard_reason.unwrap_or((Refusal::Overloaded, "no memory for the request"));
+                self.session.refuse(id, reason, text);
+                return Ok(());
+            }
+        };
+        let _arrival = self.session.server.tally.load.arrival();
+        if let Some((reason, text)) = self.refusal() {
+            self.session.refuse(id, reason, text);
+            return Ok(());
+        }
+        self.last_accepted = id;
+        let slot = CallSlot::new(Arc::clone(&self.session), id, charge, now);
+        let deadline = now + self.time_limit(header);
+        self.tasks.spawn(slot.serve(payload, deadline));
+        Ok(())
+    }
+
+    fn time_limit(&self, header: &Header) -> Duration {
+        let asked = Duration::from_millis(u64::from(header.deadline_ms));
+        asked.min(self.session.server.config.request_deadline_max)
+    }
+
+    fn open_lane(&mut self, id: u64, open: &[u8]) -> Result<(), CloseReason> {
+        if id <= self.last_lane {
+            return Err(CloseReason::Protocol(format!("lane id {id} after id {}", self.last_lane)));
+        }
+        self.last_lane = id;
+        let (session, credit) = (Arc::clone(&self.session), Arc::default());
+        let _arrival = self.session.server.tally.load.arrival();
+        let receiving = match self.admit_lane(open, &credit) {
+            Ok(receiving) => receiving,
+            Err((reason, text)) => {
+                let payload = encode_reason(reason.code(), &text);
+                session.send(OutFrame::new(Kind::LaneClose, id, payload));
+                return Ok(());
+            }
+        };
+        session.send(OutFrame::new(Kind::LaneOpened, id, receiving.opened().to_vec()));
+        let lane = Arc::new(SharedLane::new(receiving, credit));
+        session.lanes().insert(id, Arc::clone(&lane));
+        session.server.tally.load.lane_began();
+        self.tasks.spawn(async move {
+            if let Err(end) = lane.return_credit(id, &session.outbox).await {
+                session.end_lane(id, &end);
+            }
+        });
+        Ok(())
+    }
+
+    fn admit_lane(
+        &self,
+        open: &[u8],
+        credit: &Arc<Notify>,
+    ) -> Result<Receiving, (Refusal, String)> {
+        let server = &self.session.server;
+        if self.goaway_sent || self.session.stage() > Stage::Serving {
+            return Err((Refusal::Draining, "the server is stopping".to_owned()));
+        }
+        if self.session.lanes().len() >= server.config.lanes_per_connection_max {
+            return Err((Refusal::LimitReached, "too many lanes on this connection".to_owned()));
+        }
+        let sink = server.handler.open_shared_lane(&self.session.peer, open, Arc::clone(credit))?;
+        Receiving::new(sink).map_err(|text| (Refusal::LimitReached, text))
+    }
+
+    fn lane_data(&self, id: u64, payload: &[u8]) -> Result<(), CloseReason> {
+        let lane = match self.session.lanes().get(&id) {
+            Some(lane) => Arc::clone(lane),
+            // Sent before the peer knew that the lane had ended.
+            None if id <= self.last_lane => return Ok(()),
+            None => return Err(CloseReason::Protocol(format!("lane {id} was never opened"))),
+        };
+        if let Err(end) = lane.data(payload) {
+            self.session.end_lane(id, &end);
+        }
+        Ok(())
+    }
+}
+
+impl<H: Handler> PayloadBudget for ServerRole<H> {
+    fn grow(&mut self, header: &Header, capacity_bytes: usize) -> bool {
+        if header.kind != Kind::Request {
+            // These payloads are small, or limited by the window of a lane.
+            return true;
+        }
+        if let Some(refusal) = self.refusal() {
+            self.discard_reason = Some(refusal);
+        } else {
+            let granted = match &mut self.charge {
+                Some(charge) => charge.raise_to(capacity_bytes),
+                None => {
+                    let budget = &self.session.server.tally.request_budget;
+                    self.charge = budget.charge(capacity_bytes, self.session.role());
+                    self.charge.is_some()
+                }
+            };
+            if granted {
+                return true;
+            }
+            let text = "too many bytes of requests in flight on the server";
+            self.discard_reason = Some((Refusal::Overloaded, text));
+        }
+        self.charge = None;
+        false
+    }
+}
+
+impl<H: Handler> Role for ServerRole<H> {
+    const READS_BEFORE_COMMIT: bool = false;
+    const MAY_PAUSE: bool = true;
+    const PING_AFTER_PERCENT: u32 = 150;
+
+    fn frame(&mut self, frame: Frame, now: Instant) -> Result<(), CloseReason> {
+        let header = frame.header;
+        if header.kind == Kind::Request {
+            return self.request(&header, frame.body, now);
+        }
+        let Body::Whole(payload) = frame.body else {
+            return Err(CloseReason::Protocol("no memory for a frame".to_owned()));
+        };
+        match header.kind {
+            Kind::LaneOpen => self.open_lane(header.id, &payload),
+            Kind::LaneData => self.lane_data(header.id, &payload),
+            Kind::LaneClose => {
+                self.session.remove_lane(header.id, &LaneEnd::closed_by_peer(&payload));
+                Ok(())
+            }
+            // The client only reports why it closes the connection.
+            Kind::GoAway => Ok(()),
+            kind => Err(CloseReason::Protocol(format!("unexpected {kind:?} frame from a client"))),
+        }
+    }
+
+    fn commit(&mut self, _: &mut OutFrame, _: Instant) -> bool {
+        true
+    }
+
+    fn step(&mut self) -> Option<CloseReason> {
+        while let Some(ended) = self.tasks.try_join_next() {
+            if let Err(error) = ended
+                && error.is_panic()
+            {
+                tracing::error!(peer = %self.session.peer.address, %error, "a handler panicked");
+            }
+        }
+        let stage = self.session.stage();
+        if stage == Stage::Serving {
+            return None;
+        }
+        if !std::mem::replace(&mut self.goaway_sent, true) {
+            let payload = encode_reason(Refusal::Draining.code(), "the server is stopping");
+            self.session.send(OutFrame::new(Kind::GoAway, self.last_accepted, payload));
+        }
+        if stage == Stage::Draining {
+            return None;
+        }
+        self.tasks.abort_all();
+        self.session.is_idle().then_some(CloseReason::Finished)
+    }
+
+    fn is_idle(&self) -> bool {
+        self.session.is_idle()
+    }
+
+    fn last_accepted(&self) -> u64 {
+        self.last_accepted
+    }
+
+    fn traffic(&self) -> &Traffic {
+        &self.session.server.tally.traffic
+    }
+
+    fn explain(&self, reason: CloseReason) -> CloseReason {
+        reason
+    }
+
+    fn ended(&mut self, reason: &CloseReason, _: Option<u64>, _: Vec<OutFrame>) {
+        self.ended = true;
+        self.session.server.tally.connection_ended(reason);
+        self.tasks.abort_all();
+        let end = LaneEnd::Connection(reason.clone());
+        let lanes = std::mem::take(&mut *self.session.lanes());
+        for lane in lanes.into_values() {
+            self.session.server.tally.load.lane_ended();
+            lane.close(&end);
+        }
+    }
+}
+
+impl<H: Handler> Drop for ServerRole<H> {
+    /// The runtime dropped the connection's task: the sinks must be notified anyway.
+    fn drop(&mut self) {
+        if !self.ended {
+            let queued = self.session.outbox.close(CloseReason::Stopped);
+            self.ended(&CloseReason::Stopped, None, queued);
+        }
+    }
+}

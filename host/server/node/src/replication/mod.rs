@@ -1,0 +1,346 @@
+//! Connects the shards with the log: opens lanes to replicas, and drives the controller that
+//! proposes changes of copies and owners ([`zepto_core::controllers::replication`]).
+//!
+//! One task per node, for the partitions that the node owns. Lanes never wait for the controller:
+//! a partition that has just come to this node takes no ticks without them.
+
+pub(crate) mod emptied;
+pub(crate) mod fetch;
+
+use crate::balance::contents::{Compared, compare};
+use crate::context::{Joined, Local};
+use crate::log::{Log, wait};
+use crate::shards::{ShardPort, by_shard};
+use crate::tasks::Tasks;
+use crate::transport::OutgoingLanes;
+use core::time::Duration;
+use futures_util::future::{join, select_all};
+use prometheus_client::metrics::histogram::Histogram;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::task::{JoinError, JoinSet};
+use zepto_control::{Command as LogCommand, ControlLog, Outcome, Reason};
+use zepto_core::balance::Guide;
+use zepto_core::controllers::Decision;
+use zepto_core::controllers::comparison::{self, Comparisons};
+use zepto_core::controllers::replication::{
+    Effect, Event, Look, Replication as Controller, switches_max,
+};
+use zepto_core::env::Env;
+use zepto_core::limits::LANE_SLOTS;
+use zepto_core::topology::AssignmentChange;
+use zepto_core::version::Version;
+use zepto_core::view::Destination;
+use zepto_core::{Incarnation, NodeId, PartitionId};
+use zepto_protocol::message::{LanePurpose, LaneRequest};
+use zepto_rpc::Peers;
+use zepto_shard::{AgentCommand, ShardCommand, ShardRequests};
+
+/// Time for the log to decide a proposal.
+const PROPOSE_WITHIN: Duration = Duration::from_secs(2);
+/// Longest time between two steps of the controller.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// Pause between two proposals to drop the same copy.
+const DROP_AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// Pause before the same lane is opened again.
+const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(200);
+
+/// Whether a cluster version has something, and the command that lets a shard use it.
+type Feature = (fn(Version) -> bool, fn() -> AgentCommand);
+
+const FEATURES: [Feature; 4] = [
+    (Version::keeps_returns, || ShardCommand::AskForRoom),
+    (Version::has_chunks, || ShardCommand::FillWithPages),
+    (Version::has_lean_lanes, || ShardCommand::SyncApart),
+    (Version::remembers_more_producers, || ShardCommand::RememberMoreProducers),
+];
+
+/// The replication task.
+pub struct Replication {
+    /// This node.
+    me: NodeId,
+    /// The incarnation of this node.
+    incarnation: Incarnation,
+    /// The log.
+    log: Log,
+    /// This node's shards.
+    shards: Vec<ShardPort>,
+    /// What opens the lanes of each.
+    lanes: Vec<OutgoingLanes>,
+    /// Connections to other nodes.
+    peers: Peers,
+    /// Clocks.
+    env: Arc<dyn Env>,
+    /// For each partition that changed its owner, the seconds in which it took no ticks.
+    switches: Histogram,
+}
+
+/// Lanes that are being opened, or were a moment ago.
+#[derive(Default)]
+struct Opening(BTreeSet<(usize, Destination)>);
+
+impl Opening {
+    /// Allows another attempt to open a lane.
+    fn finish(&mut self, tried: Result<(usize, Destination), JoinError>) {
+        if let Ok(tried) = tried {
+            self.0.remove(&tried);
+        }
+    }
+}
+
+/// Follows what the shards need.
+struct Needs(Vec<watch::Receiver<Arc<ShardRequests>>>);
+
+impl Needs {
+    fn of(shards: &[ShardPort]) -> Self {
+        Self(shards.iter().map(ShardPort::requests).collect())
+    }
+
+    fn newest(&mut self) -> Vec<Arc<ShardRequests>> {
+        self.0.iter_mut().map(|receiver| Arc::clone(&receiver.borrow_and_update())).collect()
+    }
+
+    /// Waits for a change since [`Self::newest`].
+    async fn changed(&mut self) {
+        let changes = self.0.iter_mut().map(|receiver| Box::pin(receiver.changed()));
+        if select_all(changes).await.0.is_err() {
+            // A shard has ended, and the node with it.
+            core::future::pending().await
+        }
+    }
+}
+
+/// Passes the results of comparisons to their controller.
+fn note(comparisons: &mut Comparisons, compared: Result<Vec<Compared>, JoinError>) {
+    match compared {
+        Ok(compared) => {
+            for (partition, epoch, next_owner, outcome) in compared {
+                if let comparison::Outcome::Different(_) = outcome {
+                    tracing::error!(
+                        %partition, node = %next_owner,
+                        "the copy of the next owner differs; it is made again"
+                    );
+                }
+                comparisons.end(partition, epoch, next_owner, outcome);
+            }
+        }
+        Err(error) => tracing::error!(%error, "a comparison of copies failed"),
+    }
+}
+
+impl Replication {
+    /// Starts the task.
+    pub(crate) fn start(
+        local: &Arc<Local>,
+        joined: &Joined,
+        switches: Histogram,
+        tasks: &mut Tasks,
+    ) {
+        let Joined { node: me, log, shards, .. } = joined.clone();
+        let lanes = shards.iter().map(|port| OutgoingLanes::new(local, port)).collect();
+        let (incarnation, env) = (local.incarnation, Arc::clone(&local.env));
+        let task =
+            Self { me, incarnation, log, shards, lanes, peers: local.peers.clone(), env, switches };
+        tasks.spawn(async move {
+            join(task.keep_lanes(), task.control()).await;
+        });
+    }
+
+    /// Opens lanes as soon as the shards need them. Never returns.
+    async fn keep_lanes(&self) {
+        let mut needs = Needs::of(&self.shards);
+        let (mut opening, mut lanes) = (Opening::default(), JoinSet::new());
+        loop {
+            self.open_lanes(&needs.newest(), &mut opening, &mut lanes);
+            tokio::select! {
+                () = needs.changed() => {}
+                Some(tried) = lanes.join_next() => opening.finish(tried),
+            }
+        }
+    }
+
+    /// Reacts to every change of the placement and to the requests of the shards. Never returns.
+    async fn control(&self) {
+        let (state, mut needs) = (self.log.state(), Needs::of(&self.shards));
+        let at_once = switches_max(state.view().partitions());
+        let mut controller = Controller::new(self.me, DROP_AGAIN_AFTER, at_once);
+        let (mut comparisons, mut comparing) = (Comparisons::default(), JoinSet::new());
+        let (mut limit, mut pending) = (0, FEATURES.to_vec());
+        loop {
+            let (index, requests) = (state.index(), needs.newest());
+            pending.retain(|(is_known, command)| {
+                !(is_known(state.version()) && self.shards.iter().all(|port| port.send(command())))
+            });
+            self.set_limit(&mut limit);
+            while let Some(compared) = comparing.try_join_next() {
+                note(&mut comparisons, compared);
+            }
+            self.compare(&mut comparisons, &mut comparing);
+            self.run_controller(&requests, &comparisons, &mut controller).await;
+            if !controller.pause().is_zero() {
+                tokio::time::sleep(controller.pause()).await;
+            }
+            if state.index() != index {
+                continue;
+            }
+            tokio::select! {
+                () = needs.changed() => {}
+                () = wait::for_change(state, index, CHECK_EVERY) => {}
+                Some(compared) = comparing.join_next() => note(&mut comparisons, compared),
+            }
+        }
+    }
+
+    /// Opens the lanes that the shards need, each in its own task.
+    fn open_lanes(
+        &self,
+        requests: &[Arc<ShardRequests>],
+        opening: &mut Opening,
+        lanes: &mut JoinSet<(usize, Destination)>,
+    ) {
+        let view = self.log.state().view();
+        for (shard, needs) in requests.iter().enumerate() {
+            for &(to, incarnation) in &needs.wanted {
+                let Some(member) = view.placement().member(to.node) else { continue };
+                if member.incarnation != incarnation || !opening.0.insert((shard, to)) {
+                    continue;
+                }
+                let request = LaneRequest {
+                    node: to.node,
+                    incarnation,
+                    shard: to.shard,
+                    slots: LANE_SLOTS as u32,
+                    purpose: LanePurpose::Replica { owner: self.me, incarnation: self.incarnation },
+                };
+                let (outgoing, at) = (self.lanes[shard].clone(), member.into());
+                let port = self.shards[shard].clone();
+                lanes.spawn(async move {
+                    match outgoing.open(&at, request).await {
+                        Ok(opened) => drop(port.send(ShardCommand::ReplicaLane(opened))),
+                        Err(error) => {
+                            tracing::debug!(node = %to.node, %error, "no lane to a replica");
+                        }
+                    }
+                    // The shard repeats its request until it has the lane.
+                    tokio::time::sleep(OPEN_AGAIN_AFTER).await;
+                    (shard, to)
+                });
+            }
+        }
+    }
+
+    /// Passes the operator's limit for copies to the shards, each its part.
+    fn set_limit(&self, limit: &mut u64) {
+        let wanted = self.log.state().jobs().map_or(0, |jobs| jobs.bytes_per_s);
+        if core::mem::replace(limit, wanted) != wanted {
+            let part = wanted.div_ceil(self.shards.len() as u64);
+            for port in &self.shards {
+                port.send(ShardCommand::Limit(part));
+            }
+        }
+    }
+
+    /// Begins to compare the copies of partitions that will change their owners.
+    fn compare(&self, comparisons: &mut Comparisons, comparing: &mut JoinSet<Vec<Compared>>) {
+        if self.log.state().jobs().is_none() {
+            return;
+        }
+        let view = self.log.state().view();
+        for question in comparisons.begin(view.placement(), self.me) {
+            let Some(next_owner) = view.placement().member(question.next_owner) else { continue };
+            let (own, peers) = ((self.log.clone(), self.shards.clone()), self.peers.clone());
+            comparing.spawn(compare(own, peers, next_owner.address.clone(), question));
+        }
+    }
+
+    /// Lets the controller decide, and carries out its effects until there are none.
+    async fn run_controller(
+        &self,
+        requests: &[Arc<ShardRequests>],
+        comparisons: &Comparisons,
+        controller: &mut Controller,
+    ) {
+        let found = requests.iter().flat_map(|needs| &needs.changes).copied();
+        let found: Vec<AssignmentChange> = found.chain(comparisons.changes()).collect();
+        let mut step = |event: Event<'_>| {
+            let view = self.log.state().view();
+            controller.step(event, self.env.now(), view.placement())
+        };
+        let (state, now_ms) = (self.log.state(), self.env.wall_ms());
+        let (balancing, jobs) = (state.balancing(), state.jobs());
+        let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms };
+        let (compared, version) = (comparisons.equal(), state.version());
+        let look = Look { found: &found, guide, compared, version };
+        let mut effect = step(Event::Look(&look));
+        let mut freeze = None;
+        while let Some(next) = effect {
+            effect = match next {
+                Effect::Propose(changes) => {
+                    let decision = self.propose(changes).await;
+                    if let (Some((since, count)), Decision::Committed) = (freeze.take(), decision) {
+                        let took = self.env.now().since(since).as_secs_f64();
+                        (0..count).for_each(|_| self.switches.observe(took));
+                    }
+                    step(Event::Decided(decision))
+                }
+                Effect::Freeze(partitions) => {
+                    let since = self.env.now();
+                    let frozen = self.freeze(partitions).await;
+                    freeze = Some((since, frozen.len()));
+                    step(Event::Frozen(&frozen))
+                }
+                Effect::Thaw(partitions) => {
+                    for port in &self.shards {
+                        port.send(ShardCommand::Thaw(partitions.clone()));
+                    }
+                    None
+                }
+            };
+        }
+    }
+
+    async fn propose(&self, changes: Vec<AssignmentChange>) -> Decision {
+        let count = changes.len();
+        let (node, incarnation) = (self.me, self.incarnation);
+        let command = LogCommand::Change { node, incarnation, changes };
+        match self.log.propose(command, PROPOSE_WITHIN).await {
+            Outcome::Committed { .. } => Decision::Committed,
+            // Normal while copies move: the controller repeats the proposal.
+            Outcome::Refused { why: why @ Reason::InFlight(_), .. } => {
+                tracing::debug!(count, %why, "the log refused changes of copies or owners");
+                Decision::NotTaken
+            }
+            Outcome::Refused { why, .. } => {
+                // A node that has left may run for minutes, while its hooks upload.
+                if !matches!(why, Reason::Topology(zepto_core::topology::Refused::Outdated { .. }))
+                {
+                    tracing::info!(count, %why, "the log refused changes of copies or owners");
+                }
+                match why {
+                    Reason::Topology(_) => Decision::Refused,
+                    _ => Decision::NotTaken,
+                }
+            }
+            Outcome::Unknown(why) => {
+                tracing::warn!(count, why, "no answer to changes of copies or owners");
+                Decision::Unknown
+            }
+        }
+    }
+
+    /// Freezes partitions, in all shards at the same time. Returns those whose ticks are confirmed
+    /// by all replicas.
+    async fn freeze(&self, partitions: Vec<PartitionId>) -> BTreeSet<PartitionId> {
+        let mine = self.shards.iter().zip(by_shard(partitions, self.shards.len()));
+        let asked = mine.filter(|(_, mine)| !mine.is_empty());
+        let answers: Vec<_> =
+            asked.map(|(port, mine)| port.ask(|reply| ShardCommand::Freeze(mine, reply))).collect();
+        let mut frozen = BTreeSet::new();
+        for answer in answers {
+            // A shard that did not get the command has frozen nothing.
+            frozen.extend(answer.await.unwrap_or_default());
+        }
+        frozen
+    }
+}

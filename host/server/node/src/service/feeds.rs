@@ -1,0 +1,106 @@
+//! Answers how far feeds and named producers got, and has the control log keep new positions.
+
+use crate::context::Joined;
+use crate::journal::sync;
+use crate::log::Log;
+use crate::service::refusal::{catch_up, committed, refused};
+use core::time::Duration;
+use tokio::time::Instant;
+use zepto_control::{Command, ControlLog};
+use zepto_core::Refusal;
+use zepto_core::topology::writers::{Numbers, Scope, WriterStep};
+use zepto_core::topology::{FeedPosition, Topology};
+use zepto_core::version::Version;
+use zepto_protocol::message::Response;
+use zepto_rpc::{HandlerError, Peers};
+
+/// All positions that were kept before the call.
+pub(crate) async fn positions(log: &Log, within: Duration) -> Result<Response, HandlerError> {
+    if let Some(older) = older_cluster(log, within, Version::keeps_feed_positions).await? {
+        return Ok(older);
+    }
+    let positions = log.state().with_topology(|topology| topology.feeds.iter().copied().collect());
+    Ok(Response::FeedPositions { positions, index: log.state().view().index() })
+}
+
+/// Keeps a position, once its rows are synced: it must still be true after a loss of power.
+pub(crate) async fn keep(
+    (joined, peers): (&Joined, &Peers),
+    position: FeedPosition,
+    until: Instant,
+) -> Result<Response, HandlerError> {
+    if position.rows > 0
+        && sync::cluster((joined, peers), until).await?
+        && joined.log.state().with_topology(|topology| is_overtaken(topology, &position))
+    {
+        let why = "partitions have lost ticks since the feed began, so its earlier position stays";
+        return Err(refused(Refusal::Malformed, why));
+    }
+    let (log, within) = (&joined.log, until.saturating_duration_since(Instant::now()));
+    // This node may learn of an upgrade later than the client.
+    if !log.state().version().keeps_feed_positions()
+        && let Some(older) = older_cluster(log, within, Version::keeps_feed_positions).await?
+    {
+        return Ok(older);
+    }
+    committed(log.propose(Command::KeepFeedPosition { position }, within).await)?;
+    Ok(Response::FeedPositionKept)
+}
+
+/// Whether the sync came after a loss of power that has spared the rows of the kept position. The
+/// next feed continues exactly from that one. From this one, it would have to guess which of the
+/// absent rows were deleted.
+fn is_overtaken(Topology { placement, feeds, .. }: &Topology, position: &FeedPosition) -> bool {
+    !position.is_whole(placement)
+        && feeds.iter().any(|kept| kept.feed == position.feed && kept.is_whole(placement))
+}
+
+/// All writers that were admitted before the call.
+pub(crate) async fn writers(log: &Log, within: Duration) -> Result<Response, HandlerError> {
+    let older = older_cluster(log, within, Version::keeps_writers).await?;
+    let all = || log.state().with_topology(|topology| topology.writers.iter().cloned().collect());
+    Ok(older.unwrap_or_else(|| Response::Writers(all())))
+}
+
+/// Carries out the step of a writer.
+pub(crate) async fn step(
+    (joined, peers): (&Joined, &Peers),
+    holder: u64,
+    step: WriterStep,
+    until: Instant,
+) -> Result<Response, HandlerError> {
+    let (log, state) = (&joined.log, joined.log.state());
+    if !state.version().keeps_writers()
+        && let Some(older) = older_cluster(log, sync::left(until), Version::keeps_writers).await?
+    {
+        return Ok(older);
+    }
+    if matches!(step, WriterStep::Keep { .. }) {
+        sync::cluster((joined, peers), until).await?;
+    }
+    let takes = matches!(step, WriterStep::Take { .. });
+    let index = committed(log.propose(Command::Writer { holder, step }, sync::left(until)).await)?;
+    let applied = state.wait_for(index, sync::left(until)).await;
+    applied.map_err(|error| HandlerError::Unknown(error.to_string()))?;
+    let held = state.with_topology(|topology| {
+        let (writer, numbers) = topology.writers.get(holder)?;
+        Some((writer.clone(), if takes { numbers.clone() } else { Numbers::new() }))
+    });
+    if takes && held.as_ref().is_some_and(|(writer, _)| matches!(writer.scope, Scope::Turn(_))) {
+        // The comparison must see all ticks that earlier holders will ever store.
+        sync::members((joined, peers), index, until).await?;
+    }
+    Ok(Response::Writer(held))
+}
+
+/// Waits until this node knows everything that was decided before the call. If the cluster is too
+/// old, returns its version as the answer.
+async fn older_cluster(
+    log: &Log,
+    within: Duration,
+    is_enough: fn(Version) -> bool,
+) -> Result<Option<Response>, HandlerError> {
+    catch_up(log, within).await?;
+    let (cluster, program) = (log.state().version(), Version::NEWEST);
+    Ok((!is_enough(cluster)).then_some(Response::Version { cluster, program }))
+}

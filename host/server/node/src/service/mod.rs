@@ -1,0 +1,386 @@
+//! Passes the requests of clients and other nodes to the parts of the node that answer them.
+//!
+//! The service starts before the node joins, so that others can see that the node is alive. Until
+//! then it refuses most requests.
+
+pub(crate) mod feeds;
+pub(crate) mod operate;
+pub(crate) mod placement;
+pub(crate) mod reading;
+pub(crate) mod refusal;
+pub(crate) mod symbols;
+
+use crate::access::{self, Caller};
+use crate::balance::{Balancer, contents};
+use crate::context::{Joined, Local};
+use crate::history::History;
+use crate::history::delete;
+use crate::journal::sync;
+use crate::log::Log;
+use crate::membership::admit;
+use crate::membership::start::Joining;
+use crate::observe::Observer;
+use crate::plugins;
+use crate::plugins::deploy::Deployer;
+use crate::query::{DirectQueries, Queries};
+use crate::replication::fetch;
+use crate::service::operate::{decide_alone, operate};
+use crate::service::placement::PlacementAnswers;
+use crate::service::refusal::refused;
+use crate::service::symbols::{existing, intern};
+use crate::shards::retention;
+use crate::snapshots::Snapshots;
+use crate::transport::{IncomingLanes, LaneKind};
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use zepto_control::ControlLog;
+use zepto_core::limits::CHANGES_MAX;
+use zepto_core::version::Version;
+use zepto_core::{NodeId, Refusal};
+use zepto_protocol::message::{self, MessageError, PluginList, Request, Response, Role};
+use zepto_rpc::secure::Key;
+use zepto_rpc::{
+    Admission, Handler, HandlerError, Hello, HelloRefusal, Identity, KeyId, LaneSink, OfferedLane,
+    PeerInfo, Welcome,
+};
+
+/// The parts of a node that exist once it is a member.
+pub(crate) struct Parts {
+    pub joined: Joined,
+    pub lanes: IncomingLanes,
+    pub queries: Arc<Queries>,
+    pub direct: DirectQueries,
+    pub balancer: Arc<Balancer>,
+    pub snapshots: Arc<Snapshots>,
+    pub history: Arc<History>,
+}
+
+/// Dispatches all requests to a node.
+pub(crate) struct Service {
+    pub local: Arc<Local>,
+    pub observer: Arc<Observer>,
+    pub joining: Joining,
+    /// Set once the plugins have started.
+    pub deployer: OnceLock<Arc<Deployer>>,
+    /// Set once the node is a member.
+    pub parts: OnceLock<Parts>,
+    placements: PlacementAnswers,
+}
+
+impl Service {
+    /// The service of a node that has not joined yet.
+    pub fn new(local: Arc<Local>, observer: Arc<Observer>) -> Self {
+        let (joining, deployer, parts, placements) = Default::default();
+        Self { local, observer, joining, deployer, parts, placements }
+    }
+
+    fn parts(&self) -> Result<&Parts, (Refusal, String)> {
+        self.parts.get().ok_or_else(|| (Refusal::NotReady, self.observer.condition.not_joined()))
+    }
+
+    fn deployer(&self) -> Result<&Arc<Deployer>, HandlerError> {
+        self.deployer.get().ok_or_else(|| refused(Refusal::NotReady, "the plugins are starting"))
+    }
+
+    /// The log, once it is open: its peers need it before the node is a member.
+    fn open_log(&self) -> Result<&Log, HandlerError> {
+        let not_open = || refused(Refusal::NotReady, "the control log is not open yet");
+        self.joining.log.get().ok_or_else(not_open)
+    }
+
+    /// Who a peer is; `None` if this node checks no roles.
+    fn caller(&self, peer: &PeerInfo) -> Result<Option<Caller>, (Refusal, String)> {
+        self.local.access.as_ref().map(|access| access.caller(peer)).transpose()
+    }
+
+    /// The same for a peer that may open a lane.
+    fn opener(
+        &self,
+        peer: &PeerInfo,
+        lane: &LaneKind,
+    ) -> Result<Option<Caller>, (Refusal, String)> {
+        self.caller(peer)?.map(|caller| caller.check_lane(lane).map(|()| caller)).transpose()
+    }
+
+    /// The encoded answer to a request that its caller may send.
+    async fn answer(
+        &self,
+        request: Request,
+        caller: Option<&Caller>,
+        deadline: Instant,
+    ) -> Result<Vec<u8>, HandlerError> {
+        let (local, member) = (&self.local, self.parts.get().map(|parts| &parts.joined));
+        let joined = || self.parts().map(|parts| &parts.joined);
+        let log = || joined().map(|joined| &joined.log);
+        let members = || joined().map(|joined| (joined, &local.peers));
+        let left = deadline.saturating_duration_since(Instant::now());
+        let response = match request {
+            // Read.
+            Request::Ping => Response::Pong {
+                node: member.map_or(NodeId(0), |joined| joined.node),
+                incarnation: local.incarnation,
+            },
+            Request::Leader => {
+                let leader = self.joining.log.get().and_then(|log| log.leader());
+                Response::Leader { address: leader.map(|leader| leader.address) }
+            }
+            Request::Version => {
+                Response::Version { cluster: log()?.state().version(), program: Version::NEWEST }
+            }
+            Request::Status => Response::Status(Box::new(self.observer.status(joined()?))),
+            Request::Activity => Response::Activity(Box::new(self.observer.activity(joined()?))),
+            Request::Commit => {
+                Response::Commit { node: joined()?.node, commit: self.observer.commit.clone() }
+            }
+            Request::SecondCluster => {
+                Response::SecondCluster(self.observer.second_cluster.get().map(Box::new))
+            }
+            Request::Placement { after, wait_ms } => {
+                placement::wait(log()?.state(), after, wait_ms, deadline).await;
+                return Ok(self.placements.whole(log()?.state()));
+            }
+            Request::PlacementNews { after, wait_ms } => {
+                placement::wait(log()?.state(), after, wait_ms, deadline).await;
+                return Ok(self.placements.news(log()?.state(), after));
+            }
+            Request::Query(query) => return self.parts()?.queries.answer(query, deadline).await,
+            Request::Read(request) => {
+                return reading::answer(self.parts()?, request, caller, deadline).await;
+            }
+            Request::ReadAt(node, request) => {
+                let here = (self.parts()?, &local.peers);
+                return reading::forward(here, (node, request), caller, deadline).await;
+            }
+            Request::Whoami(_) => {
+                Response::Whoami(Box::new(caller.map_or_else(access::unchecked, Caller::whoami)))
+            }
+            Request::Gaps { series } => Response::Gaps(self.parts()?.snapshots.gaps(series)),
+            Request::Recovery => Response::Recovery(Box::new(self.parts()?.snapshots.recovery())),
+            Request::HashAt(index) => Response::Hash(log()?.state().hash_at(index)),
+            Request::DeletionsAfter { after, applied } => {
+                delete::after(log()?, after, applied, left).await?
+            }
+            Request::Deletions => delete::known(log()?, left).await?,
+            Request::Emptied => Response::Emptied(self.observer.emptied.last()),
+            Request::Retention => Response::Retention(retention(&joined()?.shards)),
+            Request::Journal => Response::Journal(Box::new(self.observer.journal_status())),
+            Request::Verify { begins } => Response::Verification(Box::new(
+                self.observer.journal.verify(joined()?, begins).await?,
+            )),
+            Request::FeedPositions => feeds::positions(log()?, left).await?,
+            Request::Writers => feeds::writers(log()?, left).await?,
+            Request::Balance => {
+                let placement = Box::new(log()?.state().view().placement().clone());
+                Response::Balance { balancing: log()?.state().balancing(), placement }
+            }
+            Request::Jobs { history } => {
+                Response::Jobs(Box::new(self.parts()?.balancer.jobs_report(history).await))
+            }
+            Request::Outlook => Response::Outlook(Box::new(self.parts()?.balancer.outlook())),
+            Request::Plugins => {
+                let (deployer, all) = (self.deployer()?, self.observer.plugin_status());
+                let plugins = all.into_iter().map(|status| deployer.list(status)).collect();
+                Response::Plugins(PluginList { node: local.name.clone(), plugins })
+            }
+            Request::Loads { window_ms, symbols } => {
+                Response::Loads(Box::new(self.parts()?.balancer.load(window_ms, symbols).await))
+            }
+
+            // Write.
+            Request::Intern { names } => {
+                let ids = match caller.filter(|it| it.role() < Role::Producer) {
+                    Some(reader) => existing(log()?, (&names, reader), left).await?,
+                    None => intern(log()?, names, left).await?,
+                };
+                Response::Interned { ids }
+            }
+            Request::KeepFeedPosition(position) => {
+                feeds::keep(members()?, position, deadline).await?
+            }
+            Request::Writer(holder, step) => {
+                feeds::step(members()?, holder, step, deadline).await?
+            }
+            Request::Sync => {
+                Response::Synced { has_journal: sync::cluster(members()?, deadline).await? }
+            }
+
+            // Operate.
+            Request::Operate(what) => operate(log()?, what, local.env.wall_ms(), left).await?,
+            Request::DecideAlone { lost } => decide_alone(self.open_log()?, lost, left).await?,
+            Request::MakePlan { strategy, leave } => {
+                let plan = self.parts()?.balancer.make_plan(strategy.as_deref(), leave).await?;
+                Response::Plan(Box::new(plan))
+            }
+            Request::Plugin(request) => {
+                Response::Plugin(plugins::answer(local.plugins.get(), request).await?)
+            }
+
+            // Peer.
+            Request::Bootstrap { name, claims } => {
+                Response::FoundingState(self.joining.founding.answer(&name, claims))
+            }
+            Request::Join(request) => {
+                let me = member.map(|joined| (joined.node, &joined.opinions));
+                admit::handle_join(self.open_log()?, me, &local.peers, request).await?
+            }
+            // No limit of other requests may delay it.
+            Request::Consensus(message) => {
+                let answer = self.open_log()?.handle(message).await;
+                Response::Consensus(
+                    answer.map_err(|error| HandlerError::Unknown(error.to_string()))?,
+                )
+            }
+            Request::SilenceOf { node, incarnation } => {
+                let silent = joined()?.opinions.silence(node, incarnation, local.env.now());
+                Response::SilenceOf { silent_ms: silent.map(|silent| silent.as_millis() as u64) }
+            }
+            Request::SubQuery(part) => {
+                Response::PartialResult(self.parts()?.queries.answer_part(part, deadline).await?)
+            }
+            Request::RestrictedStep(step) => {
+                return self.parts()?.queries.page(*step, deadline).await;
+            }
+            Request::OfferLane(offer) => {
+                self.parts()?.lanes.accept_offer(offer, caller.cloned()).await?
+            }
+            Request::NoteSecondCluster(second) => {
+                if second.second != joined()?.cluster || second.node != local.name {
+                    return Err(refused(Refusal::Malformed, "it is about another node"));
+                }
+                self.observer.second_cluster.note(*second);
+                Response::SecondCluster(None)
+            }
+            Request::SyncNode { index } => {
+                let own = (joined()?, &*self.observer.journal);
+                Response::Synced { has_journal: sync::node(own, index, deadline).await? }
+            }
+            Request::Cut(request) => delete::cut(joined()?, request, deadline).await?,
+            Request::Fetch(request) => Response::Fetched(fetch::answer(joined()?, request).await),
+            Request::Copies => {
+                let (copies, bytes_per_s) = self.parts()?.balancer.copies().await;
+                Response::Copies { copies, bytes_per_s }
+            }
+            Request::Contents(of) => {
+                if of.len() > CHANGES_MAX {
+                    return Err(refused(Refusal::LimitReached, "too many partitions"));
+                }
+                Response::Contents(contents::read(&joined()?.shards, &of).await)
+            }
+
+            // The group depends on what is inside.
+            Request::DeleteBelow(deletion) => {
+                delete::below(members()?, *deletion, deadline).await?
+            }
+            Request::Delete(request) => delete::delete(members()?, request, deadline).await?,
+            Request::History(request) => {
+                Response::History(self.parts()?.history.answer(request, deadline).await?)
+            }
+            Request::Deploy(request) => {
+                self.deployer()?.answer(joined(), request, deadline).await?
+            }
+            Request::OpenLane(request) => self.parts()?.lanes.expect(request, caller)?,
+            Request::Snapshot(request) => {
+                Response::Snapshot(self.parts()?.snapshots.answer(request).await?)
+            }
+        };
+        Ok(response.encode())
+    }
+}
+
+fn malformed(error: MessageError) -> (Refusal, String) {
+    (Refusal::Malformed, error.to_string())
+}
+
+impl Handler for Service {
+    fn hello(&self, hello: &Hello, _from: SocketAddr) -> Result<Welcome, (HelloRefusal, String)> {
+        let joined = self.parts.get().map(|parts| &parts.joined);
+        let cluster = joined.map(|joined| joined.cluster);
+        let version = joined.map_or(Version::FIRST, |joined| joined.log.state().version());
+        if hello.identity.role == zepto_rpc::Role::Node && hello.version() < version {
+            let text = format!(
+                "the cluster has version {version}, and this node's program knows only version {}: \
+                 install the release that the other nodes have",
+                hello.version()
+            );
+            return Err((HelloRefusal::Version, text));
+        }
+        let known = joined.and_then(|joined| {
+            let view = joined.log.state().view();
+            view.placement().member(hello.identity.node).map(|member| member.incarnation)
+        });
+        zepto_rpc::hello::admit(cluster, known, &hello.identity)?;
+        let index = joined.map_or(0, |joined| joined.log.state().index());
+        let identity = Identity {
+            cluster,
+            node: joined.map_or(NodeId(0), |joined| joined.node),
+            incarnation: self.local.incarnation,
+            role: zepto_rpc::Role::Node,
+            host: self.local.host.clone(),
+            topology_index: index,
+            ..Identity::client(&self.local.name)
+        };
+        Ok(Welcome { identity, extra: Vec::new() })
+    }
+
+    async fn key(&self, id: KeyId) -> Option<Arc<Key>> {
+        self.local.access.as_ref()?.key(id).await
+    }
+
+    fn admit(
+        &self,
+        peer: &PeerInfo,
+        welcome: &mut Welcome,
+    ) -> Result<Admission, (HelloRefusal, String)> {
+        match &self.local.access {
+            Some(access) => access.admit(peer, welcome),
+            None => Ok(Box::pin(core::future::pending())),
+        }
+    }
+
+    fn unproved(&self, from: SocketAddr, why: &str) {
+        self.local.access.iter().for_each(|access| access.note_stranger(from, why));
+    }
+
+    async fn call(
+        &self,
+        peer: Arc<PeerInfo>,
+        request: Vec<u8>,
+        deadline: Instant,
+    ) -> Result<Vec<u8>, HandlerError> {
+        let (request, caller) =
+            (message::decode(&request).map_err(malformed)?, self.caller(&peer)?);
+        let answer = |request| self.answer(request, caller.as_ref(), deadline);
+        match &caller {
+            Some(caller) => caller.call(request, deadline, answer).await,
+            None => answer(request).await,
+        }
+    }
+
+    fn take_lane(&self, peer: &PeerInfo, lane: OfferedLane) {
+        let kind = LaneKind::of(&lane).map_err(malformed);
+        let admitted = kind.and_then(|kind| Ok((self.opener(peer, &kind)?, kind, self.parts()?)));
+        let (caller, kind, Parts { lanes, direct, .. }) = match admitted {
+            Ok(admitted) => admitted,
+            Err((reason, text)) => return lane.refuse(reason, &text),
+        };
+        match kind {
+            LaneKind::Queries => direct.take(lane, caller.as_ref()),
+            LaneKind::Ucx(wanted) => lanes.take_over_ucx(wanted, lane, caller),
+            LaneKind::Subscriber(nonce) => lanes.take_subscriber(nonce, lane, caller.as_ref()),
+            LaneKind::Ticks(request) => lanes.take(&request, lane, caller.as_ref()),
+        }
+    }
+
+    fn open_shared_lane(
+        &self,
+        peer: &PeerInfo,
+        open: &[u8],
+        credit: Arc<Notify>,
+    ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
+        let request: message::LaneRequest = message::decode(open).map_err(malformed)?;
+        let caller = self.opener(peer, &LaneKind::Ticks(request.clone()))?;
+        self.parts()?.lanes.open_shared(&request, credit, caller.as_ref())
+    }
+}

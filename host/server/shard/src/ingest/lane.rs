@@ -1,0 +1,528 @@
+//! A lane from a producer: takes batches, checks every tick, and settles what is safe.
+
+use crate::guard::Guard;
+use crate::ledger::role::PartitionRole;
+use crate::ledger::{Bound, Ledger};
+use crate::replicate::send::ReplicaLanes;
+use crate::run::{Run, RunBuffer};
+use crate::terms::{LaneEnd, ProducerLaneTerms};
+use std::collections::BTreeSet;
+use std::task::Waker;
+use zepto_core::limits::{FIRST_SEQUENCE_MAX, LANE_BATCH, PRODUCERS_PER_LANE_MAX};
+use zepto_core::settle::Settling;
+use zepto_core::slot::{self, Control, Slot};
+use zepto_core::time::Nanos;
+use zepto_core::view::View;
+use zepto_core::{Epoch, PartitionId, ProducerId, Refusal};
+use zepto_transport::Transport;
+use zepto_transport::mailbox::LaneReceiver;
+
+/// A batch waits for the journal as for two more lanes, whose positions are numbers of blocks.
+const WRITTEN: u32 = u32::MAX;
+const SYNCED: u32 = u32::MAX - 1;
+
+pub(crate) struct ProducerLane<X: Transport> {
+    /// Higher than that of every lane that was opened earlier.
+    pub number: u32,
+    /// The slots that were taken when the lane was last asked to rest.
+    taken_before: u64,
+    lane: LaneReceiver<X>,
+    terms: ProducerLaneTerms,
+    guard: Option<Guard>,
+    /// Why its ticks are refused, once it has named the producer of another identity.
+    denial: Option<Refusal>,
+    /// By the lane's index of a producer.
+    bound: Vec<Option<Bound>>,
+    settling: Settling,
+    recheck: Option<Recheck>,
+    /// Partitions whose copies changed while ticks waited for them. Nobody may send these again, so
+    /// the lane itself makes them readable: otherwise a comparison would miss and repeat them.
+    hidden: BTreeSet<PartitionId>,
+    token: Option<Epoch>,
+    /// Once the token is no longer valid: what the lane had bound.
+    fenced: Option<Vec<Option<Bound>>>,
+}
+
+/// Slots to check again before anything settles: this shard may no longer own their partitions, or
+/// replicas may lack their ticks.
+struct Recheck {
+    /// The next slot to check; the last one is below `consumed`.
+    from: u64,
+    uncommitted: BTreeSet<PartitionId>,
+}
+
+/// What happened to a slot.
+enum Step {
+    Done,
+    /// Try again later: the view is old, or the lane of a replica or the list of refusals is full.
+    Wait,
+}
+
+impl<X: Transport> ProducerLane<X> {
+    pub fn new(
+        number: u32,
+        lane: LaneReceiver<X>,
+        terms: ProducerLaneTerms,
+        guard: Option<Guard>,
+    ) -> Self {
+        let (bound, settling) = (Vec::new(), Settling::default());
+        Self {
+            number,
+            taken_before: 0,
+            lane,
+            terms,
+            guard,
+            denial: None,
+            bound,
+            settling,
+            recheck: None,
+            hidden: BTreeSet::new(),
+            token: None,
+            fenced: None,
+        }
+    }
+
+    /// Refuses all further ticks if a view lacks the token of the lane.
+    pub fn install(&mut self, view: &View) {
+        if self.token.is_some_and(|token| !view.placement().tokens.contains_key(&token)) {
+            self.fenced.get_or_insert_default().append(&mut self.bound);
+        }
+    }
+
+    /// Whether the lane is fenced, and has stored ticks that readers do not see.
+    pub fn hides_ticks(&self) -> bool {
+        self.fenced.is_some() && !(self.settling.is_empty() && self.hidden.is_empty())
+    }
+
+    pub fn is_left(&self) -> bool {
+        self.lane.is_left()
+    }
+
+    pub fn set_parked(&mut self, parked: bool) {
+        self.lane.set_parked(parked);
+    }
+
+    /// Lets the lane rest if it waits for nothing, and has had no slot since the last call.
+    pub fn rest_if_quiet(&mut self, rouse: impl FnOnce(u32) -> Waker) -> bool {
+        let before = core::mem::replace(&mut self.taken_before, self.lane.consumed());
+        let is_done = self.settling.is_empty() && self.hidden.is_empty() && self.recheck.is_none();
+        before == self.taken_before && is_done && self.lane.rest(|| rouse(self.number))
+    }
+
+    /// Whether the lane may have work that nobody wakes the shard for.
+    pub fn needs_polling(&self) -> bool {
+        self.lane.needs_polling() || self.recheck.is_some()
+    }
+
+    /// The shard's indices of the producers that this lane has bound.
+    pub fn bound(&self) -> impl Iterator<Item = u32> + '_ {
+        let earlier = self.fenced.iter().flatten();
+        self.bound.iter().chain(earlier).flatten().map(|bound| bound.index)
+    }
+
+    /// Published, taken and settled slots since the lane was opened.
+    pub fn progress(&self) -> (u64, u64, u64) {
+        (self.lane.tail(), self.lane.consumed(), self.lane.settled())
+    }
+
+    /// Takes at most one batch.
+    pub fn drain<T: Transport>(
+        &mut self,
+        buffer: &mut RunBuffer,
+        ledger: &mut Ledger,
+        replica_lanes: &mut ReplicaLanes<T>,
+        now: Nanos,
+    ) -> Result<usize, LaneEnd> {
+        if !self.hidden.is_empty() && self.confirm_hidden(ledger, replica_lanes) {
+            return Ok(1);
+        }
+        let available = self.lane.poll().map_err(LaneEnd::Corrupt)?;
+        if available == 0 {
+            let hung_up = self.lane.is_left();
+            // Everything that the sender published is visible now, so poll once more. Ticks that
+            // wait for replicas still have to become readable.
+            let is_drained = hung_up && self.lane.poll().map_err(LaneEnd::Corrupt)? == 0;
+            return if is_drained && self.settling.is_empty() && self.hidden.is_empty() {
+                Err(LaneEnd::HungUp)
+            } else {
+                Ok(0)
+            };
+        }
+        // Earlier slots are refused before later ones: their sender relies on the order.
+        if !self.continue_recheck(ledger) {
+            return Ok(0);
+        }
+        if ledger.holds_up_new_ticks() || (self.terms.is_synced && ledger.journal.is_none()) {
+            return Ok(0);
+        }
+        let taken = |ledger: &Ledger| ledger.counters.appended + ledger.counters.duplicates;
+        let (first, taken_before) = (self.lane.consumed(), taken(ledger));
+        let end = first + available.min(LANE_BATCH as u64);
+        let mut at = first;
+        while at < end {
+            // A slot that waits is read again in every round.
+            let ahead = if replica_lanes.has_room_for_all(1) { end } else { at + 1 };
+            let mut all = buffer.read(&self.lane, at..ahead, &ledger.store);
+            let run = match self.guard.as_mut().map(|guard| guard.admit(all.slots)) {
+                None => all,
+                Some(Ok(admitted)) => all.part(0..admitted),
+                Some(Err(reason)) => match self.refuse(at, reason, ledger) {
+                    Step::Wait => break,
+                    Step::Done => {
+                        at += 1;
+                        continue;
+                    }
+                },
+            };
+            let run_end = at + run.len() as u64;
+            at += self.take_run(at, run, ledger, replica_lanes, now)? as u64;
+            if at < run_end {
+                break;
+            }
+        }
+        if at > first {
+            self.lane.consume(at - first);
+            self.finish(at, taken(ledger) != taken_before, ledger, replica_lanes);
+        }
+        Ok((at - first) as usize)
+    }
+
+    /// Takes the slots of a run from the index `first` on, until one has to wait. Returns their
+    /// number.
+    fn take_run<T: Transport>(
+        &mut self,
+        first: u64,
+        mut run: Run<'_>,
+        ledger: &mut Ledger,
+        replica_lanes: &mut ReplicaLanes<T>,
+        now: Nanos,
+    ) -> Result<usize, LaneEnd> {
+        let (len, mut done) = (run.len(), 0);
+        let has_room = !ledger.disk_refuses() && replica_lanes.has_room_for_all(len);
+        let is_early = ledger.awaits_symbols();
+        while done < len {
+            let mut refused = None;
+            if is_early && !slot::is_control(&run.slots[done]) {
+                break;
+            }
+            if has_room && let Some(bound) = self.producer_of(&run.slots[done]) {
+                let admits =
+                    |partition, is_open| is_open && replica_lanes.route(partition).is_plain();
+                let (count, stored) = ledger.append_owned(&mut run.part(done..len), bound, admits);
+                replica_lanes.send(&run.part(done..done + count), bound.index, ledger);
+                done += count;
+                if count > 0 && stored.is_ok() {
+                    continue;
+                }
+                refused = stored.err();
+            }
+            let at = first + done as u64;
+            let decided = match refused {
+                Some(reason) => Err(reason),
+                None if slot::is_control(&run.slots[done]) => {
+                    Ok(self.execute(&run.slots[done], ledger, now)?)
+                }
+                None => self.decide(at, run.part(done..done + 1), ledger, replica_lanes),
+            };
+            match decided.unwrap_or_else(|reason| self.refuse(at, reason, ledger)) {
+                Step::Done => done += 1,
+                Step::Wait => break,
+            }
+        }
+        Ok(done)
+    }
+
+    fn producer_of(&self, tick: &Slot) -> Option<Bound> {
+        *self.bound.get(slot::producer_of(tick).0 as usize)?
+    }
+
+    /// Decides about a run of one tick, and appends it if it is new.
+    fn decide<T: Transport>(
+        &mut self,
+        at: u64,
+        mut tick: Run<'_>,
+        ledger: &mut Ledger,
+        replica_lanes: &mut ReplicaLanes<T>,
+    ) -> Result<Step, Refusal> {
+        let (slot, place) = (&tick.slots[0], &mut tick.places[0]);
+        (place.series, place.partition) = match ledger.find(slot) {
+            // The tick may be stored all the same, and its series evicted.
+            Err(Refusal::Overloaded) => (None, ledger.partition_of(slot)),
+            found => found.map(|(series, partition)| (Some(series), partition))?,
+        };
+        let (partition, producer) = (place.partition, self.producer_of(slot));
+        let has_replicas = ledger.role(partition) == PartitionRole::Owner;
+        let lacks_room = ledger.is_full()
+            || has_replicas && replica_lanes.lacks_room(partition, self.terms.memory_only);
+        if lacks_room && ledger.needs_room(slot, partition, producer) {
+            return Ok(self.refuse_for_memory(at, partition, ledger, replica_lanes));
+        }
+        if has_replicas {
+            replica_lanes.admits(partition, self.terms.memory_only)?;
+            if !replica_lanes.has_room(partition, self.terms.is_synced) {
+                return Ok(Step::Wait);
+            }
+        }
+        let Some(bound) = ledger.check(slot, partition, producer)? else {
+            ledger.counters.duplicates += 1;
+            confirm_stored(partition, ledger, replica_lanes);
+            return Ok(Step::Done);
+        };
+        if let (0, stored) = ledger.append_owned(&mut tick, bound, |_, _| true) {
+            return stored.and(Err(Refusal::Overloaded));
+        }
+        replica_lanes.send(&tick, bound.index, ledger);
+        Ok(Step::Done)
+    }
+
+    /// Adds a batch without slots for the hidden partitions that could take a tick now. Returns
+    /// whether there were any.
+    #[cold]
+    fn confirm_hidden<T: Transport>(
+        &mut self,
+        ledger: &mut Ledger,
+        replica_lanes: &mut ReplicaLanes<T>,
+    ) -> bool {
+        if !self.continue_recheck(ledger) {
+            return false;
+        }
+        let mut has_batch = false;
+        self.hidden.retain(|&partition| {
+            let is_ready = match ledger.role(partition) {
+                _ if ledger.is_unreleased(partition) => {
+                    if self.fenced.is_some() {
+                        // Syncs wait for these ticks.
+                        ledger.demand_release(partition);
+                    }
+                    false
+                }
+                PartitionRole::SoleOwner => true,
+                PartitionRole::Owner => {
+                    replica_lanes.admits(partition, true).is_ok()
+                        && replica_lanes.has_room(partition, self.terms.is_synced)
+                }
+                _ => false,
+            };
+            if is_ready {
+                confirm_stored(partition, ledger, replica_lanes);
+                has_batch = true;
+            }
+            !is_ready && may_stay_owner(partition, ledger)
+        });
+        if has_batch {
+            self.finish(self.lane.consumed(), true, ledger, replica_lanes);
+        }
+        has_batch
+    }
+
+    /// If the list of refusals is full, the lane waits until the sender has read some.
+    #[cold]
+    fn refuse(&mut self, at: u64, reason: Refusal, ledger: &mut Ledger) -> Step {
+        let reason = if self.fenced.is_some() { Refusal::Fenced } else { reason };
+        let reason = self.denial.unwrap_or(reason);
+        if self.lane.refuse(at, 1, reason.code()).is_err() {
+            return Step::Wait;
+        }
+        ledger.counters.refused += 1;
+        ledger.counters.refused_by.add(reason.code(), 1);
+        Step::Done
+    }
+
+    /// Refuses a tick that this shard or a replica has no room for, and has each of them count it.
+    #[cold]
+    fn refuse_for_memory<T: Transport>(
+        &mut self,
+        at: u64,
+        partition: PartitionId,
+        ledger: &mut Ledger,
+        replica_lanes: &mut ReplicaLanes<T>,
+    ) -> Step {
+        let step = self.refuse(at, Refusal::Overloaded, ledger);
+        if matches!(step, Step::Done) {
+            ledger.store.count_refused(ledger.store.is_full().into());
+            replica_lanes.count_refused(partition);
+        }
+        step
+    }
+
+    #[cold]
+    fn execute(&mut self, slot: &Slot, ledger: &mut Ledger, now: Nanos) -> Result<Step, LaneEnd> {
+        match slot::control_of(slot) {
+            Ok(_) if self.fenced.is_some() => {}
+            Ok(Control::Token(token)) if self.bound.is_empty() => {
+                let Some(view) = ledger.view.as_ref().filter(|view| view.index() >= token.0) else {
+                    // No tick is taken yet, so a sender that has left needs no answer.
+                    return if self.lane.is_left() { Err(LaneEnd::HungUp) } else { Ok(Step::Wait) };
+                };
+                self.token = Some(token);
+                self.install(view);
+            }
+            Ok(Control::BindProducer { index, producer }) if index < PRODUCERS_PER_LANE_MAX => {
+                self.bind(index as usize, producer, ledger, now);
+            }
+            Ok(Control::Continue { index, partition, last, since })
+                if last <= FIRST_SEQUENCE_MAX =>
+            {
+                if let Some(bound) = self.bound.get(index as usize).copied().flatten() {
+                    ledger.continue_producer(partition, bound, last, since);
+                }
+            }
+            _ => return Err(LaneEnd::BadControl),
+        }
+        Ok(Step::Done)
+    }
+
+    fn bind(&mut self, index: usize, producer: ProducerId, ledger: &mut Ledger, now: Nanos) {
+        if self.bound.len() <= index {
+            self.bound.resize(index + 1, None);
+        }
+        if let Some(old) = self.bound[index] {
+            ledger.producers.unbind(old.index, now);
+        }
+        if let Some(guard) = self.guard.as_mut().filter(|it| !it.rights.has_producer(producer)) {
+            (self.bound[index], self.denial) = (None, Some(guard.rights.deny()));
+            return;
+        }
+        // If there is no room for the producer, its ticks are refused with `UnknownProducer`.
+        self.bound[index] = ledger.producers.bind(producer, now).ok().and_then(|index| {
+            ledger
+                .producers
+                .get_mut(index)?
+                .begin_session(self.token.unwrap_or_default(), self.number);
+            Some(Bound { index, lane: self.number })
+        });
+        if let Some(view) = ledger.view.clone() {
+            ledger.introduce(producer, view.placement());
+        }
+    }
+
+    /// Settles a batch at once, or notes what it waits for.
+    fn finish<T: Transport>(
+        &mut self,
+        end: u64,
+        has_ticks: bool,
+        ledger: &mut Ledger,
+        replica_lanes: &mut ReplicaLanes<T>,
+    ) {
+        let is_synced = self.terms.is_synced;
+        if !ledger.batches_wait() && self.settling.is_empty() {
+            replica_lanes.finish_batch(is_synced).for_each(drop);
+            ledger.store.publish();
+            self.lane.settle(end);
+        } else {
+            let block = ledger.journal.as_mut().filter(|_| has_ticks).map(|journal| {
+                if is_synced { (SYNCED, journal.want_sync()) } else { (WRITTEN, journal.last()) }
+            });
+            let tails = replica_lanes.finish_batch(is_synced).chain(block);
+            self.settling.note(end, tails, ledger.publish());
+            if self.terms.memory_only && self.recheck.is_none() {
+                // The owner has the ticks, which is enough to acknowledge them. Readers wait.
+                self.lane.settle(end);
+            }
+        }
+        self.lane.publish();
+    }
+
+    /// Settles the batches that the replicas and the journal have confirmed.
+    pub fn settle<T: Transport>(
+        &mut self,
+        ledger: &mut Ledger,
+        replica_lanes: &ReplicaLanes<T>,
+    ) -> usize {
+        if !self.continue_recheck(ledger) || self.settling.is_empty() {
+            return 0;
+        }
+        let blocks = ledger.journal.as_ref().map(|journal| (journal.written(), journal.synced()));
+        let (written, synced) = blocks.unwrap_or_default();
+        let acknowledged = |lane| match lane {
+            WRITTEN => written,
+            SYNCED => synced,
+            lane => replica_lanes.acknowledged(lane),
+        };
+        let raise = |partition, to| {
+            if ledger.owns(partition) {
+                ledger.raise(partition, to);
+            }
+        };
+        match self.settling.settled(acknowledged, raise) {
+            Some(end) => {
+                let end = end.max(self.lane.settled());
+                self.lane.settle(end);
+                self.lane.publish();
+                1
+            }
+            None => 0,
+        }
+    }
+
+    /// Refuses unsettled ticks of partitions that are no longer owned, or are uncommitted: such
+    /// ticks may be missing here, or exist only here. Their producer sends them again.
+    pub fn recheck(&mut self, ledger: &Ledger, uncommitted: &BTreeSet<PartitionId>) {
+        let earlier = self.recheck.take().map(|recheck| recheck.uncommitted).unwrap_or_default();
+        let uncommitted = &earlier | uncommitted;
+        self.settling.forget(|partition| {
+            let is_void = !ledger.owns(partition) || uncommitted.contains(&partition);
+            if is_void {
+                self.hidden.insert(partition);
+            }
+            is_void
+        });
+        self.recheck = Some(Recheck { from: self.lane.settled(), uncommitted });
+        self.continue_recheck(ledger);
+    }
+
+    /// Continues a recheck; returns whether no slot is left to check.
+    #[inline]
+    fn continue_recheck(&mut self, ledger: &Ledger) -> bool {
+        self.recheck.is_none() || self.recheck_slots(ledger)
+    }
+
+    #[cold]
+    fn recheck_slots(&mut self, ledger: &Ledger) -> bool {
+        let Some(mut recheck) = self.recheck.take() else { return true };
+        while recheck.from < self.lane.consumed() {
+            let slot = self.lane.slot(recheck.from);
+            let reason = match slot::is_control(&slot) {
+                true => None,
+                false => {
+                    let partition = ledger.partition_of(&slot);
+                    let is_uncommitted = recheck.uncommitted.contains(&partition);
+                    match ledger.owns(partition) {
+                        false => Some(Refusal::NotOwner),
+                        true => is_uncommitted.then_some(Refusal::NotEnoughCopies),
+                    }
+                }
+            };
+            if let Some(reason) = reason
+                && self.lane.refuse(recheck.from, 1, reason.code()).is_err()
+            {
+                self.recheck = Some(recheck);
+                break;
+            }
+            recheck.from += 1;
+        }
+        self.lane.publish();
+        self.recheck.is_none()
+    }
+}
+
+/// Lets the next batch wait for the stored ticks of a partition: its replicas may lack them, and
+/// readers may not see them yet.
+fn confirm_stored<T: Transport>(
+    partition: PartitionId,
+    ledger: &mut Ledger,
+    replica_lanes: &mut ReplicaLanes<T>,
+) {
+    let has_replicas = ledger.role(partition) == PartitionRole::Owner;
+    if has_replicas {
+        replica_lanes.confirm(partition, ledger);
+    }
+    if has_replicas || ledger.journal.is_some() {
+        ledger.mark(partition);
+    }
+}
+
+/// Whether the view still gives a partition to this shard. Another owner shows all that it has.
+fn may_stay_owner(partition: PartitionId, ledger: &Ledger) -> bool {
+    ledger.owns(partition) || ledger.role(partition) == PartitionRole::Fenced
+}

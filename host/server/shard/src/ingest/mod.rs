@@ -1,0 +1,111 @@
+//! The lanes from all producers of a shard.
+//!
+//! A round visits every lane that is awake. Where these are many, quiet ones rest until their
+//! producers signal, which costs such a producer one system call.
+
+pub(crate) mod lane;
+
+use crate::ingest::lane::ProducerLane;
+use crate::ledger::Ledger;
+use crate::replicate::send::ReplicaLanes;
+use crate::run::RunBuffer;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::task::Wake;
+use zepto_core::time::Nanos;
+use zepto_core::view::View;
+use zepto_transport::Transport;
+
+/// So many lanes take a round about as long as its look at the sockets of resting ones.
+const AWAKE_MIN: usize = 8;
+
+pub(crate) struct ProducerLanes<T: Transport> {
+    pub awake: Vec<ProducerLane<T>>,
+    pub may_rest: bool,
+    /// By number. They have no unsettled slot.
+    resting: BTreeMap<u32, ProducerLane<T>>,
+    /// The numbers of those that have work again, each at most once.
+    roused: (Sender<u32>, Receiver<u32>),
+}
+
+struct Rouser(u32, Sender<u32>);
+
+impl Wake for Rouser {
+    fn wake(self: Arc<Self>) {
+        if self.1.send(self.0).is_err() {
+            tracing::debug!("the shard of a resting lane has ended");
+        }
+    }
+}
+
+impl<T: Transport> ProducerLanes<T> {
+    pub fn new() -> Self {
+        Self { awake: Vec::new(), may_rest: false, resting: BTreeMap::new(), roused: channel() }
+    }
+
+    pub fn count(&self) -> usize {
+        self.awake.len() + self.resting.len()
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = &ProducerLane<T>> {
+        self.awake.iter().chain(self.resting.values())
+    }
+
+    pub fn install(&mut self, view: &View) {
+        self.awake.iter_mut().chain(self.resting.values_mut()).for_each(|lane| lane.install(view));
+    }
+
+    /// Takes a batch of ticks from each producer; drops lanes that ended.
+    pub fn drain(
+        &mut self,
+        buffer: &mut RunBuffer,
+        ledger: &mut Ledger,
+        replica_lanes: &mut ReplicaLanes<T>,
+        now: Nanos,
+    ) -> usize {
+        let mut work = 0;
+        while !self.resting.is_empty()
+            && let Ok(number) = self.roused.1.try_recv()
+        {
+            let Some(mut lane) = self.resting.remove(&number) else { continue };
+            lane.set_parked(false);
+            self.awake.push(lane);
+            // The shard may have parked its lanes without this one, and must not sleep now.
+            work += 1;
+        }
+        self.awake.retain_mut(|lane| match lane.drain(buffer, ledger, replica_lanes, now) {
+            Ok(done) => {
+                work += done;
+                true
+            }
+            Err(end) => {
+                ledger.close_lane(&end, lane.bound(), now);
+                let (_, taken, settled) = lane.progress();
+                ledger.counters.slots_taken += taken;
+                ledger.counters.slots_settled += settled;
+                work += 1;
+                false
+            }
+        });
+        work
+    }
+
+    /// Wakes the resting lanes that have to end.
+    pub fn rouse_ended(&mut self) {
+        for (_, mut lane) in self.resting.extract_if(.., |_, lane| lane.is_left()) {
+            lane.set_parked(false);
+            self.awake.push(lane);
+        }
+    }
+
+    /// Lets lanes rest that have had no slot since the last call.
+    /// The round before a sleep never calls it: that has the same time as the round before.
+    pub fn rest_quiet(&mut self) {
+        if self.may_rest && self.count() > AWAKE_MIN {
+            let rouse = |number| Arc::new(Rouser(number, self.roused.0.clone())).into();
+            let quiet = self.awake.extract_if(.., |lane| lane.rest_if_quiet(rouse));
+            self.resting.extend(quiet.map(|lane| (lane.number, lane)));
+        }
+    }
+}

@@ -1,0 +1,590 @@
+//! A lane from an owner whose replica this shard is.
+//!
+//! The replica derives the sequences of a partition from the order in the lane. The fence checks
+//! the epoch at every bind and again with every tick, so a new view takes effect at once. One
+//! cumulative position acknowledges everything below it; refused slots are listed before it passes
+//! them. With a journal, it waits until the slots are written, and a second position says how far
+//! they are synced. For an owner of an earlier release, the first one waits for the sync.
+
+use crate::ledger::role::PartitionRole;
+use crate::ledger::{Appended, Binding, Ledger};
+use crate::replicate::send::lane::NO_PRODUCER;
+use crate::run::{Run, RunBuffer};
+use crate::terms::{LaneEnd, LaneOrigin};
+use core::time::Duration;
+use std::collections::VecDeque;
+use zepto_core::defect::Defect;
+use zepto_core::limits::{LANE_BATCH, LANE_OPEN_TIMEOUT_MS, REMEMBERED_PRODUCERS_MAX};
+use zepto_core::slot::{self, Control, Slot};
+use zepto_core::time::Nanos;
+use zepto_core::topology::{Member, MemberState};
+use zepto_core::view::View;
+use zepto_core::{Epoch, PartitionId, Refusal, fence};
+use zepto_journal::Recorder;
+use zepto_transport::Transport;
+use zepto_transport::mailbox::LaneReceiver;
+
+/// Time for an owner to open its lane. An owner that cannot open it may be unable to report that.
+const OPEN_WITHIN: Duration = Duration::from_millis(2 * LANE_OPEN_TIMEOUT_MS);
+/// No producer has this index.
+const UNBOUND: u32 = u32::MAX;
+
+/// Rows that a record has announced.
+struct AnnouncedRows {
+    partition: PartitionId,
+    left: u32,
+    digest: u64,
+    sum: u64,
+    /// The record was refused, or a row could not be taken: the remaining rows are skipped.
+    void: bool,
+}
+
+/// Slots that are taken, and wait for the journal.
+struct Unwritten {
+    /// The index after them.
+    end: u64,
+    block: u64,
+    /// Whether the block has to be synced.
+    is_synced: bool,
+}
+
+/// What the records of the current batch ask for.
+#[derive(Default)]
+struct Asked {
+    sync_apart: bool,
+    sync: bool,
+    /// The owner may be waiting to answer a reader.
+    confirmation: bool,
+}
+
+pub(crate) struct OwnerLane<X: Transport> {
+    from: LaneOrigin,
+    lane: LaneReceiver<X>,
+    /// When the lane was first polled.
+    since: Option<Nanos>,
+    /// This incarnation of the owner has ended in the log. Some transports never notice.
+    is_owner_gone: bool,
+    /// By partition: how it is bound, or why it is not.
+    partitions: Vec<Result<Binding, Refusal>>,
+    /// By the lane's index of a producer: the shard's index, or [`UNBOUND`].
+    producers: Vec<u32>,
+    rows: Option<AnnouncedRows>,
+    lap: u32,
+    /// The owner asks for room, and stops when this shard is full: what it sends until then is
+    /// taken.
+    asks_for_room: bool,
+    /// The block of the journal that the owner has last asked about (see [`crate::replicate::send::saved`]).
+    syncing: Option<u64>,
+    asked: Asked,
+    unwritten: VecDeque<Unwritten>,
+    /// Syncs to report apart: the index after their slots, and their blocks.
+    unsynced: VecDeque<(u64, u64)>,
+}
+
+enum Step {
+    Done,
+    Refuse(Refusal),
+    /// The refusal is the answer to a question.
+    Answer(Refusal),
+    Wait,
+}
+
+impl<X: Transport> OwnerLane<X> {
+    pub fn new(from: LaneOrigin, lane: LaneReceiver<X>) -> Self {
+        let (partitions, producers) = (Vec::new(), Vec::new());
+        let (since, is_owner_gone, rows, lap) = (None, false, None, 0);
+        Self {
+            from,
+            lane,
+            since,
+            is_owner_gone,
+            partitions,
+            producers,
+            rows,
+            lap,
+            asks_for_room: false,
+            syncing: None,
+            asked: Asked::default(),
+            unwritten: VecDeque::new(),
+            unsynced: VecDeque::new(),
+        }
+    }
+
+    /// Checks in a new view whether the owner's incarnation has ended.
+    pub fn install(&mut self, view: &View) {
+        let ended = |member: &Member| {
+            member.incarnation > self.from.incarnation
+                || member.incarnation == self.from.incarnation && member.state == MemberState::Dead
+        };
+        self.is_owner_gone |= view.placement().member(self.from.node).is_some_and(ended);
+    }
+
+    pub fn number(&self) -> u32 {
+        self.from.number
+    }
+
+    pub fn debug_state(&self) -> String {
+        let (from, lane) = (&self.from, &self.lane);
+        format!("{from:?}: tail {}, taken {}", lane.tail(), lane.consumed())
+    }
+
+    pub fn set_parked(&mut self, parked: bool) {
+        self.lane.set_parked(parked);
+    }
+
+    /// Whether the lane may have work that nobody wakes the shard for.
+    pub fn needs_polling(&self) -> bool {
+        self.lane.needs_polling()
+    }
+
+    /// Empties the socket of a lane that is not drained, which would keep the shard awake.
+    pub fn ignore(&mut self) {
+        self.lane.link().receive();
+    }
+
+    /// The shard's indices of the producers that this lane has bound.
+    pub fn bound(&self) -> impl Iterator<Item = u32> + '_ {
+        self.producers.iter().copied().filter(|index| *index != UNBOUND)
+    }
+
+    /// Takes at most one batch, and acknowledges it.
+    pub fn drain(
+        &mut self,
+        buffer: &mut RunBuffer,
+        ledger: &mut Ledger,
+        now: Nanos,
+    ) -> Result<usize, LaneEnd> {
+        self.allow_overdraft(ledger);
+        let taken = self.take_batch(buffer, ledger, now);
+        ledger.store.set_overdraft(false);
+        taken
+    }
+
+    fn allow_overdraft(&self, ledger: &mut Ledger) {
+        ledger.store.set_overdraft(self.asks_for_room && !Defect::FullReplicaRefuses.planted());
+    }
+
+    fn take_batch(
+        &mut self,
+        buffer: &mut RunBuffer,
+        ledger: &mut Ledger,
+        now: Nanos,
+    ) -> Result<usize, LaneEnd> {
+        let mut available = self.lane.poll().map_err(LaneEnd::Corrupt)?;
+        if available == 0 {
+            if self.is_overdue(now) {
+                return Err(LaneEnd::NotOpened);
+            }
+            if !self.is_owner_gone && !self.lane.is_left() {
+                return Ok(0);
+            }
+            // Everything that has arrived from the sender is visible now, so poll once more.
+            available = self.lane.poll().map_err(LaneEnd::Corrupt)?;
+            if available == 0 {
+                return Err(LaneEnd::HungUp);
+            }
+        }
+        if ledger.waits_for_disk() {
+            return Ok(0);
+        }
+        let first = self.lane.consumed();
+        self.start_lap(first, ledger);
+        // A batch ends with the lap, so that all its ticks belong to the same lap.
+        let lap_ends = (first / self.lane.capacity() + 1) * self.lane.capacity();
+        let end = (first + available.min(LANE_BATCH as u64)).min(lap_ends);
+        let mut at = first;
+        while at < end {
+            let run = buffer.read(&self.lane, at..end, &ledger.store);
+            let run_end = at + run.len() as u64;
+            at += self.take_run(at, run, ledger, now)? as u64;
+            if at < run_end {
+                break;
+            }
+        }
+        if at > first {
+            self.lane.consume(at - first);
+            self.finish_batch(at, ledger);
+        }
+        Ok((at - first) as usize)
+    }
+
+    /// Takes the slots of a run from the index `first` on, until one has to wait. Returns their
+    /// number.
+    fn take_run(
+        &mut self,
+        first: u64,
+        mut run: Run<'_>,
+        ledger: &mut Ledger,
+        now: Nanos,
+    ) -> Result<usize, LaneEnd> {
+        let (len, mut done) = (run.len(), 0);
+        while done < len {
+            let step = if self.rows.is_some() {
+                self.take_row(&run.slots[done], ledger)
+            } else if slot::is_control(&run.slots[done]) {
+                self.execute(&run.slots[done], ledger, now)?
+            } else {
+                let (count, stored) = self
+                    .append(run.part(done..len), ledger)
+                    .unwrap_or_else(|reason| (0, Err(reason)));
+                assert!(count > 0 || stored.is_err(), "a tick is appended or refused");
+                done += count;
+                let Err(reason) = stored else { continue };
+                self.refuse(ledger.partition_of(&run.slots[done]), reason, ledger)
+            };
+            if !self.answer(first + done as u64, step, ledger) {
+                break;
+            }
+            done += 1;
+        }
+        Ok(done)
+    }
+
+    /// Tells the owner what has become of a slot; false if the slot has to wait.
+    fn answer(&mut self, at: u64, step: Step, ledger: &mut Ledger) -> bool {
+        match step {
+            Step::Done => true,
+            Step::Wait => false,
+            Step::Answer(reason) => self.lane.refuse(at, 1, reason.code()).is_ok(),
+            Step::Refuse(reason) => {
+                if self.lane.refuse(at, 1, reason.code()).is_err() {
+                    // The record is executed again later, from the start.
+                    self.rows = None;
+                    return false;
+                }
+                ledger.counters.refused += 1;
+                ledger.counters.refused_by.add(reason.code(), 1);
+                true
+            }
+        }
+    }
+
+    /// Acknowledges the slots below `end`, or notes what they wait for.
+    fn finish_batch(&mut self, end: u64, ledger: &mut Ledger) {
+        let asked = core::mem::take(&mut self.asked);
+        let Some(journal) = &mut ledger.journal else {
+            self.lane.settle(end);
+            return self.lane.publish();
+        };
+        if asked.sync_apart {
+            let block = journal.want_sync();
+            self.unsynced.pop_back_if(|last| last.1 == block);
+            self.unsynced.push_back((end, block));
+        }
+        let (block, is_synced) =
+            if asked.sync { (journal.want_sync(), true) } else { (journal.last(), false) };
+        // So the queue grows only with the blocks.
+        self.unwritten.pop_back_if(|last| (last.block, last.is_synced) == (block, is_synced));
+        self.unwritten.push_back(Unwritten { end, block, is_synced });
+        if !self.settle(ledger) {
+            self.lane.publish();
+            if asked.confirmation {
+                let is_due = self.lane.wakeup_due();
+                self.lane.link().published(is_due);
+            }
+        }
+    }
+
+    /// Acknowledges the slots that the journal has; returns whether there were any.
+    pub fn settle(&mut self, ledger: &Ledger) -> bool {
+        let Some(journal) = &ledger.journal else { return false };
+        let is_done = |first: &mut Unwritten| {
+            first.block <= if first.is_synced { journal.synced() } else { journal.written() }
+        };
+        let done = core::iter::from_fn(|| self.unwritten.pop_front_if(is_done)).last();
+        done.iter().for_each(|done| self.lane.settle(done.end));
+        let is_synced = |first: &mut (u64, u64)| first.1 <= journal.synced();
+        match core::iter::from_fn(|| self.unsynced.pop_front_if(is_synced)).last() {
+            Some((end, _)) => self.lane.publish_synced(end),
+            None if done.is_some() => self.lane.publish(),
+            None => {}
+        }
+        done.is_some()
+    }
+
+    fn is_overdue(&mut self, now: Nanos) -> bool {
+        let since = *self.since.get_or_insert(now);
+        !self.lane.is_open() && now.since(since) > OPEN_WITHIN
+    }
+
+    /// Notes each new lap of the lane: see [`crate::replicate::incoming::LapStarts`].
+    fn start_lap(&mut self, at: u64, ledger: &mut Ledger) {
+        let lap = (at / self.lane.capacity()) as u32;
+        if lap != self.lap || at == 0 {
+            self.lap = lap;
+            ledger.laps.begin(self.from.number, lap);
+        }
+    }
+
+    fn execute(&mut self, slot: &Slot, ledger: &mut Ledger, now: Nanos) -> Result<Step, LaneEnd> {
+        Ok(match slot::control_of(slot).map_err(|_| LaneEnd::BadControl)? {
+            Control::BindProducer { index, producer } => {
+                let place = index as usize;
+                if place >= REMEMBERED_PRODUCERS_MAX {
+                    return Err(LaneEnd::BadControl);
+                }
+                if self.producers.len() <= place {
+                    self.producers.resize(place + 1, UNBOUND);
+                }
+                let old = core::mem::replace(&mut self.producers[place], UNBOUND);
+                if old != UNBOUND {
+                    ledger.producers.unbind(old, now);
+                }
+                if producer == NO_PRODUCER {
+                    return Ok(Step::Done);
+                }
+                match ledger.producers.bind_replicated(producer, now) {
+                    Ok(bound) => {
+                        self.producers[place] = bound;
+                        Step::Done
+                    }
+                    Err(reason) => Step::Refuse(reason),
+                }
+            }
+            Control::BindPartition { partition, epoch, next } => {
+                self.asked.confirmation = true;
+                self.bind(partition, epoch, next, ledger)
+            }
+            Control::BeginFill { partition, epoch, next, unsettled, keep, from, fetches } => {
+                self.begin(partition, epoch, (from, unsettled, next), (keep, fetches), ledger)
+            }
+            Control::Fetch { partition, below, attempt } => {
+                let bound = self.binding_of(partition, ledger);
+                match bound
+                    .and_then(|_| ledger.fetch_below(partition, self.from.number, (below, attempt)))
+                {
+                    Ok(()) => Step::Done,
+                    Err(reason) => self.refuse(partition, reason, ledger),
+                }
+            }
+            Control::Accepted { index, partition, last } => {
+                let producer = self.producer(index);
+                let bound = self.binding_of(partition, ledger);
+                let lane = self.from.number;
+                match bound.and_then(|_| ledger.accepted(partition, lane, producer, last)) {
+                    Ok(()) => Step::Done,
+                    Err(reason) => self.refuse(partition, reason, ledger),
+                }
+            }
+            Control::Rows { partition, count, digest } => {
+                let bound = self.binding_of(partition, ledger);
+                let known = bound.and_then(|_| ledger.is_filled_by(partition, self.from.number));
+                let void = known.is_err();
+                if count > 0 {
+                    let (left, sum) = (count, 0);
+                    self.rows = Some(AnnouncedRows { partition, left, digest, sum, void });
+                }
+                known.map_or_else(|reason| self.refuse(partition, reason, ledger), |()| Step::Done)
+            }
+            Control::Expired { partition, ticks } => {
+                let bound = self.binding_of(partition, ledger);
+                match bound.and_then(|_| ledger.expired(partition, self.from.number, ticks)) {
+                    Ok(()) => Step::Done,
+                    Err(reason) => self.refuse(partition, reason, ledger),
+                }
+            }
+            Control::Unsettled { partition, from } => match self.binding_of(partition, ledger) {
+                Ok(_) => {
+                    ledger.note_commit_watermark(partition, from);
+                    Step::Done
+                }
+                Err(reason) => self.refuse(partition, reason, ledger),
+            },
+            Control::Filled { partition, rows } => {
+                // The copy may be in sync soon, and another one be dropped for it.
+                self.asked.sync |= ledger.is_new_copy(partition)
+                    && self.syncing.is_none()
+                    && ledger.journal.as_ref().is_some_and(Recorder::is_complete)
+                    && !Defect::AdmittedBeforeSynced.planted();
+                let bound = self.binding_of(partition, ledger);
+                match bound.and_then(|_| ledger.end_fill(partition, self.from.number, rows)) {
+                    Ok(()) => Step::Done,
+                    Err(reason) => self.refuse(partition, reason, ledger),
+                }
+            }
+            Control::Room { bytes, refused } => {
+                self.asks_for_room = true;
+                self.allow_overdraft(ledger);
+                // The store counts only what a lack of memory has refused.
+                if ledger.store.is_full() || !ledger.disk_refuses() {
+                    ledger.store.count_refused(refused.into());
+                }
+                if refused > 0 {
+                    ledger.store.make_room_for_copies();
+                }
+                match (ledger.is_full(), ledger.store.has_room_for(bytes)) {
+                    (true, _) => Step::Answer(Refusal::Overloaded),
+                    (false, false) => Step::Answer(Refusal::LimitReached),
+                    (false, true) => Step::Done,
+                }
+            }
+            Control::IsSynced { again } => {
+                let block = self.syncing.get_or_insert(0);
+                let is_synced =
+                    ledger.journal.as_mut().filter(|it| it.is_complete()).is_none_or(|journal| {
+                        if !again && !Defect::AdmittedBeforeSynced.planted() {
+                            *block = journal.want_sync();
+                        }
+                        journal.synced() >= *block
+                    });
+                if is_synced { Step::Done } else { Step::Answer(Refusal::NotReady) }
+            }
+            // The journal was just switched on, and this node has not begun its own.
+            Control::Sync | Control::SyncApart if ledger.journal.is_none() => Step::Wait,
+            Control::SyncApart => {
+                self.asked.sync_apart = true;
+                Step::Done
+            }
+            Control::Sync => {
+                self.asked.sync = true;
+                Step::Done
+            }
+            // Only producers send it.
+            Control::Continue { .. } | Control::Token(_) => return Err(LaneEnd::BadControl),
+        })
+    }
+
+    fn producer(&self, index: u32) -> Option<u32> {
+        self.producers.get(index as usize).copied().filter(|index| *index != UNBOUND)
+    }
+
+    /// Refuses a record, and everything about its partition until it is bound again.
+    #[cold]
+    fn refuse(&mut self, partition: PartitionId, reason: Refusal, ledger: &mut Ledger) -> Step {
+        self.unbind(partition, reason, ledger);
+        Step::Refuse(reason)
+    }
+
+    /// Until the partition is bound again, all its slots are refused for the same reason.
+    fn unbind(&mut self, partition: PartitionId, reason: Refusal, ledger: &mut Ledger) {
+        if let Some(bound) = self.partitions.get_mut(partition.0 as usize) {
+            if bound.is_ok() {
+                ledger.save_commit_watermark(partition);
+            }
+            *bound = Err(reason);
+        }
+    }
+
+    fn bind(
+        &mut self,
+        partition: PartitionId,
+        epoch: Epoch,
+        next: u64,
+        ledger: &mut Ledger,
+    ) -> Step {
+        match fence::check(ledger.epoch(partition), epoch) {
+            // The owner has a newer view. Wait for it: this shard gets views only from the log.
+            Err(Refusal::AheadEpoch) => return Step::Wait,
+            Err(reason) => return self.refuse(partition, reason, ledger),
+            Ok(()) => {}
+        }
+        if !matches!(ledger.role(partition), PartitionRole::Replica | PartitionRole::Filling) {
+            return self.refuse(partition, Refusal::NotOwner, ledger);
+        }
+        // A shorter copy lacks ticks. A longer copy has ticks that the owner never had: those of an
+        // earlier owner that were not acknowledged. Both must be filled again.
+        if ledger.next_of(partition, self.from.number) != Some(next) {
+            return self.refuse(partition, Refusal::OutOfOrder, ledger);
+        }
+        if let Err(reason) = ledger.is_latest(partition, &self.from) {
+            return self.refuse(partition, reason, ledger);
+        }
+        ledger.note_owner(partition, &self.from);
+        self.note_bound(partition, Binding { epoch, next });
+        Step::Done
+    }
+
+    fn note_bound(&mut self, partition: PartitionId, bound: Binding) {
+        let place = partition.0 as usize;
+        if self.partitions.len() <= place {
+            // The ledger knows the partition, so its number is within bounds.
+            self.partitions.resize(place + 1, Err(Refusal::StaleEpoch));
+        }
+        self.partitions[place] = Ok(bound);
+    }
+
+    fn begin(
+        &mut self,
+        partition: PartitionId,
+        epoch: Epoch,
+        (from, unsettled, next): (u64, u64, u64),
+        (keep, fetches): (bool, Option<u64>),
+        ledger: &mut Ledger,
+    ) -> Step {
+        match fence::check(ledger.epoch(partition), epoch) {
+            Err(Refusal::AheadEpoch) => return Step::Wait,
+            Err(reason) => return self.refuse(partition, reason, ledger),
+            Ok(()) => {}
+        }
+        let begun = match (ledger.role(partition), keep) {
+            (PartitionRole::Filling, false) => {
+                ledger.begin_fill(partition, &self.from, (from, unsettled, next), fetches)
+            }
+            (PartitionRole::Replica | PartitionRole::Filling, true) => {
+                ledger.begin_repair(partition, &self.from, next, unsettled)
+            }
+            _ => Err(Refusal::NotOwner),
+        };
+        match begun {
+            Ok(()) => {
+                ledger.note_lap(partition, self.from.number, self.lap, unsettled);
+                self.note_bound(partition, Binding { epoch, next });
+                Step::Done
+            }
+            Err(reason) => self.refuse(partition, reason, ledger),
+        }
+    }
+
+    /// How a partition is bound, if the fence still accepts it.
+    fn binding_of(&self, partition: PartitionId, ledger: &Ledger) -> Result<Binding, Refusal> {
+        let bound = self.partitions.get(partition.0 as usize).copied();
+        let bound = bound.unwrap_or(Err(Refusal::StaleEpoch))?;
+        bound.check(ledger.epoch(partition)).map(|()| bound)
+    }
+
+    /// Checks the first tick of a run, and appends it with those after it that need no decision.
+    fn append(&mut self, mut run: Run<'_>, ledger: &mut Ledger) -> Result<Appended, Refusal> {
+        let (slot, lane) = (&run.slots[0], self.from.number);
+        let partition = ledger.partition_of(slot);
+        let bound = self.binding_of(partition, ledger)?;
+        if ledger.next_of(partition, lane) != Some(bound.next) {
+            return Err(Refusal::OutOfOrder);
+        }
+        let producer = self.producer(slot::producer_of(slot).0).ok_or(Refusal::UnknownProducer)?;
+        if ledger.is_incoming(partition) {
+            ledger.hold(slot, partition, producer)?;
+            ledger.note_lap(partition, lane, self.lap, bound.next);
+            self.note_bound(partition, Binding { next: bound.next + 1, ..bound });
+            return Ok((1, Ok(())));
+        }
+        (run.places[0].series, run.places[0].partition) = (Some(ledger.find(slot)?.0), partition);
+        Ok(ledger.append_replicated(&mut run, producer, &mut self.partitions, (lane, self.lap)))
+    }
+
+    /// Takes one of the announced rows. If a row is invalid, the next record of the partition is
+    /// refused.
+    fn take_row(&mut self, slot: &Slot, ledger: &mut Ledger) -> Step {
+        let Some(rows) = &mut self.rows else { return Step::Done };
+        let partition = rows.partition;
+        rows.left -= 1;
+        rows.sum = rows.sum.wrapping_add(slot::digest(slot));
+        let is_last = rows.left == 0;
+        let fits = !slot::is_control(slot) && ledger.partition_of(slot) == partition;
+        let whole = !is_last || rows.sum == rows.digest;
+        let lane = self.from.number;
+        let taken = match rows.void {
+            true => Ok(()),
+            false if fits && whole => ledger.take_row(slot, partition, lane),
+            false => Err(Refusal::Malformed),
+        };
+        if let Err(reason) = taken {
+            rows.void = true;
+            ledger.cancel_fill(partition, lane);
+            self.unbind(partition, reason, ledger);
+        }
+        if is_last {
+            self.rows = None;
+        }
+        Step::Done
+    }
+}

@@ -1,0 +1,77 @@
+//! What an owner knows about the disk of a replica.
+//!
+//! A new copy is complete only once it is synced. A lane has one position for acknowledgements, so
+//! a record that waited for that would hold up new ticks. The owner asks until the answer is yes.
+//!
+//! Copies that end while others are fetched share a sync, and so an entry of the control log. Every
+//! entry costs all shards and clients time for all partitions.
+
+use core::time::Duration;
+use zepto_core::slot::Control;
+use zepto_core::time::Nanos;
+
+/// Time between two questions about the same slots.
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(1);
+/// Longest time for which a copy waits to share its sync.
+const SHARE_WITHIN: Duration = Duration::from_millis(500);
+
+/// The disk at the other end of one lane.
+#[derive(Debug, Default)]
+pub(crate) struct Saved {
+    /// It has the slots below this one. `None` before the first question: until then, the replica
+    /// acknowledges the end of a fill only once it is synced.
+    pub below: Option<u64>,
+    /// The end of the slots that it is syncing, and the time of the next question about them.
+    syncing: Option<(u64, Nanos)>,
+    /// The slot of the question without an answer.
+    asked: Option<u64>,
+    /// Since when a copy waits for others.
+    sharing: Option<Nanos>,
+}
+
+impl Saved {
+    /// The question for the slot with this index, if one is due. A new sync `may_wait` for more
+    /// copies.
+    pub fn question(&mut self, index: u64, now: Nanos, may_wait: bool) -> Option<Control> {
+        if self.asked.is_some() || self.syncing.is_some_and(|(_, due)| now < due) {
+            return None;
+        }
+        let is_new = self.below.is_some() && self.syncing.is_none();
+        if is_new && may_wait && now.since(*self.sharing.get_or_insert(now)) < SHARE_WITHIN {
+            return None;
+        }
+        self.sharing = None;
+        let end = self.syncing.map_or(index, |(end, _)| end);
+        (self.syncing, self.asked) = (Some((end, now.after(ASK_AGAIN_AFTER))), Some(index));
+        self.below.get_or_insert(0);
+        Some(Control::IsSynced { again: end < index })
+    }
+
+    /// The replica has refused the question.
+    pub fn note_refusal(&mut self) {
+        self.asked = None;
+    }
+
+    /// The replica has acknowledged the slots below this one.
+    pub fn acknowledge(&mut self, position: u64) {
+        if self.asked.take_if(|index| *index < position).is_some() {
+            self.below = self.syncing.take().map(|(end, _)| end);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copies_share_a_sync_until_the_last_one_or_the_deadline() {
+        let (mut saved, start) = (Saved { below: Some(0), ..Saved::default() }, Nanos(1));
+        assert!(saved.question(10, start, true).is_none());
+        assert!(saved.question(20, start, false).is_some());
+        saved.acknowledge(21);
+        assert_eq!(saved.below, Some(20));
+        assert!(saved.question(30, start, true).is_none());
+        assert!(saved.question(40, start.after(SHARE_WITHIN), true).is_some());
+    }
+}

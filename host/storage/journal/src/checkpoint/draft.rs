@@ -1,0 +1,57 @@
+//! A checkpoint that is being written.
+
+use crate::checkpoint::changes::Changes;
+use crate::cold::ColdCopy;
+use crate::error::{JournalError, Result};
+use crate::format::manifest::{Manifest, SavedCopy, SavedFile};
+use crate::format::names::{Format, Kind};
+use crate::shared::{Log, Shared};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::Ordering::Relaxed;
+use xxhash_rust::xxh3::xxh3_64;
+use zepto_core::PartitionId;
+use zepto_store::SeriesImage;
+
+/// The series of each copy, in order of their keys.
+pub(crate) type AllSeries = BTreeMap<PartitionId, Vec<SeriesImage>>;
+
+pub(crate) struct Draft<'a> {
+    pub shared: &'a Shared,
+    pub log: &'a Log,
+    /// The manifest on the disk, and the changes since.
+    pub old: &'a Manifest,
+    pub changes: &'a Changes,
+    /// For the next manifest.
+    pub copies: BTreeMap<PartitionId, SavedCopy>,
+    pub next_file: u64,
+    /// All of them, if the store has history.
+    pub cold: BTreeMap<PartitionId, ColdCopy>,
+}
+
+impl Draft<'_> {
+    /// The end of a copy in the old manifest.
+    pub fn saved_end(&self, partition: PartitionId) -> u64 {
+        self.old.copies.get(&partition).map_or(0, |copy| copy.end)
+    }
+
+    /// Fails if the node stops.
+    pub fn go_on(&self) -> Result<()> {
+        if self.shared.is_stopping.load(Relaxed) { Err(JournalError::Stopped) } else { Ok(()) }
+    }
+
+    /// Writes the next file. It leaves a part of the reserve to the logs and the control log: a
+    /// smaller one after a deletion, which frees no room before its checkpoint.
+    pub fn write(&mut self, format: Format, bytes: &[u8], rows: u64) -> Result<SavedFile> {
+        let Self { shared, log, next_file: number, .. } = *self;
+        let (kind, length) = (Kind::Rows(number, format), bytes.len() as u64);
+        let name = log.stream.name(kind);
+        let left = shared.reserve / if self.changes.has_deletions() { 128 } else { 4 };
+        if shared.free()? < length + left {
+            return Err(JournalError::disk("write", &name)(io::ErrorKind::StorageFull.into()));
+        }
+        log.inventory.add(kind, shared.disk.write(&name, bytes)?);
+        self.next_file += 1;
+        Ok(SavedFile { number, bytes: length, checksum: xxh3_64(bytes), rows })
+    }
+}

@@ -1,0 +1,362 @@
+//! Checkpoints, which bound the log of a shard.
+//!
+//! A checkpoint writes the ticks since the last one from memory. Files are removed only after the
+//! manifest that replaces them is on the disk.
+
+pub(crate) mod changes;
+pub(crate) mod compat;
+pub(crate) mod draft;
+pub(crate) mod inventory;
+pub(crate) mod tidy;
+
+use crate::checkpoint::changes::Changes;
+use crate::checkpoint::compat::Filling;
+use crate::checkpoint::draft::{AllSeries, Draft};
+use crate::cold::{ColdCopy, ColdFiles, News, Patch};
+use crate::copies::{CopyState, Holes, before_holes};
+use crate::error::{JournalError, Result};
+use crate::format::manifest::{Manifest, Retained, SavedCopy, SavedProducer, Ticks};
+use crate::format::names::{Format, Kind, Stream};
+use crate::repair::scrub::{Scrubber, note_damage};
+
+use crate::checkpoint::tidy::{remove_released, tidy};
+use crate::shared::{Log, Shared, Worker};
+use crate::slices::plan::{self, Budget};
+use crate::slices::write::SliceWriter;
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, Release};
+use std::sync::mpsc::{Receiver, SyncSender};
+use zepto_core::PartitionId;
+use zepto_core::defect::Defect;
+use zepto_core::lock::Lock;
+use zepto_core::time::Nanos;
+use zepto_store::cold::{Bounds, Saved};
+use zepto_store::{PartitionImage, SeriesImage};
+
+/// Pause after a checkpoint that has found no room, or has left work.
+const AGAIN_AFTER: Duration = Duration::from_secs(2);
+/// Time without a checkpoint after which its buffers and the spare log are freed, and work
+/// that has found no room is tried again.
+const IDLE_AFTER: Duration = Duration::from_secs(60);
+/// Spans of upkeep in one checkpoint, besides as many ticks as are new.
+const UPKEEP_SPANS: u64 = 4;
+
+/// The state of a shard at a position of its log.
+pub(crate) struct Image {
+    /// Counts the images of an incarnation from one.
+    pub number: u64,
+    pub position: u64,
+    /// That of the log from there on.
+    pub format: Format,
+    pub copies: Vec<(PartitionId, CopyState, PartitionImage)>,
+    pub holes: Holes,
+    pub producers: Vec<SavedProducer>,
+    /// Since the image before, as are the holes that were given up.
+    pub changes: Changes,
+    pub given_up: Vec<(PartitionId, Bounds)>,
+    /// The ticks in the store.
+    pub rows: u64,
+    pub has_retention: bool,
+    /// With history: the bytes for the cache of cold ticks.
+    pub cache_bytes: Option<u64>,
+    pub patches: BTreeMap<PartitionId, Vec<Patch>>,
+}
+
+/// Writes the checkpoints of one shard, and reads its files between them.
+pub struct Checkpointer {
+    shared: Arc<Shared>,
+    shard: usize,
+    images: Receiver<Box<Image>>,
+    news: SyncSender<Vec<News>>,
+    /// The one on the disk.
+    manifest: Manifest,
+    /// Whether the journal still waits for the first checkpoint of this shard.
+    pub(crate) is_first: bool,
+    /// Since that manifest.
+    changes: Changes,
+    filling: Filling,
+    writer: Option<SliceWriter>,
+    scrubber: Scrubber,
+    /// Until when it takes no image.
+    paused: Option<Nanos>,
+    /// When it frees what only the next checkpoint needs.
+    idle: Option<Nanos>,
+    /// Whether upkeep is left, and when it asks for a checkpoint to do that or to convert.
+    has_upkeep: bool,
+    asks: Option<Nanos>,
+    /// That waits until its [room](Self::room) is well above this.
+    too_little: u64,
+}
+
+impl Checkpointer {
+    /// Goes on from a manifest, if the shard has one.
+    pub(crate) fn new(
+        (shared, shard): (Arc<Shared>, usize),
+        (images, news): (Receiver<Box<Image>>, SyncSender<Vec<News>>),
+        manifest: Option<Manifest>,
+    ) -> Result<Self> {
+        let is_first = manifest.is_none();
+        let manifest = manifest.unwrap_or_else(|| Manifest::empty(shared.format()));
+        tidy(&shared, &shared.logs[shard], &manifest, false)?;
+        Ok(Self {
+            has_upkeep: manifest.catalog().is_some_and(|catalog| !catalog.masked.is_empty()),
+            shared,
+            shard,
+            images,
+            news,
+            manifest,
+            is_first,
+            changes: Changes::default(),
+            filling: Filling::new(),
+            writer: None,
+            scrubber: Scrubber::default(),
+            paused: None,
+            idle: None,
+            asks: None,
+            too_little: 0,
+        })
+    }
+
+    /// Writes a checkpoint, if there is an image. Returns the time until the next step; `None`
+    /// until the checkpointer is woken.
+    pub fn step(&mut self, now: Nanos) -> Option<Duration> {
+        match self.try_step(now).and_then(|()| self.look_ahead(now)) {
+            Ok(()) | Err(JournalError::Stopped) => {}
+            Err(error) if error.is_no_room() => {
+                tracing::warn!(%error, "a checkpoint of the journal has found no room");
+                self.shared.checkpoints_failed.fetch_add(1, Relaxed);
+            }
+            Err(error) => self.shared.fail(&error),
+        }
+        if self.shared.failure.get().is_some() {
+            return None;
+        }
+        let scrubs = self.scrubber.step((&self.shared, self.shard), &self.manifest, now);
+        let due = [self.paused, self.idle, self.asks, scrubs].into_iter().flatten().min();
+        due.map(|due| due.since(now))
+    }
+
+    pub(crate) fn try_step(&mut self, now: Nanos) -> Result<()> {
+        let shared = Arc::clone(&self.shared);
+        let log = &shared.logs[self.shard];
+        if self.paused.take_if(|until| now >= *until).is_some() {
+            log.takes_image.store(true, Release);
+            log.wake(Worker::Shard);
+        }
+        let image = self.images.try_recv().ok().filter(|_| shared.failure.get().is_none());
+        let Some(image) = image else { return Ok(()) };
+        let cold = image.cache_bytes.map(|bytes| {
+            shared.cold_files(self.shard, || ColdFiles::new(shared.disk.clone(), bytes, None))
+        });
+        let mut news = Vec::new();
+        let (number, written) = (image.number, self.write(log, *image, &mut news));
+        if cold.is_some() {
+            if self.news.try_send(news).is_err() {
+                tracing::debug!("the shard of a journal has ended");
+            }
+            log.wake(Worker::Shard);
+        }
+        log.has_failed.store(written.is_err(), Relaxed);
+        self.paused = written.is_err().then(|| now.after(AGAIN_AFTER));
+        self.idle = Some(now.after(IDLE_AFTER));
+        log.is_checkpoint_owed.store(written.is_err(), Relaxed);
+        log.limit.store(u64::MAX, Relaxed);
+        log.wake(Worker::Writer);
+        written?;
+        shared.checkpoints.fetch_add(1, Relaxed);
+        log.inventory.note_checkpoint();
+        log.saved_image.store(number, Release);
+        log.takes_image.store(true, Release);
+        log.wake(Worker::Shard);
+        shared.look_at_space()
+    }
+
+    /// Asks for a checkpoint while work is left that may fit, and frees what lies idle.
+    fn look_ahead(&mut self, now: Nanos) -> Result<()> {
+        let (shared, log) = (&self.shared, &self.shared.logs[self.shard]);
+        if let Some(cold) = log.cold.get().filter(|_| shared.failure.get().is_none()) {
+            core::mem::take(&mut *cold.damaged.locked())
+                .iter()
+                .for_each(|name| note_damage(log, name));
+            if cold.take_released() {
+                remove_released(shared, log, &self.manifest)?;
+            }
+        }
+        if self.idle.take_if(|idle| now >= *idle).is_some() {
+            (self.writer, self.too_little) = (None, 0);
+            shared.remove_spare(log)?;
+        }
+        if !self.has_upkeep && self.manifest.format() >= shared.format() {
+            self.asks = None;
+        } else if self.asks.is_none_or(|due| now >= due) {
+            let has_waited = self.asks.replace(now.after(AGAIN_AFTER)).is_some();
+            if (has_waited || !self.has_upkeep) && self.has_more_room()? {
+                log.is_checkpoint_owed.store(true, Relaxed);
+                log.wake(Worker::Shard);
+            } else if !has_waited && !self.has_upkeep {
+                tracing::warn!(
+                    "the journal keeps format 1 until its disk has room for both formats"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// The free bytes for work that can wait. A conversion leaves the whole reserve, so that no
+    /// tick is refused for it. Upkeep frees room, and so goes on when the disk is full.
+    fn room(&self) -> Result<u64> {
+        let kept = match self.manifest.format() {
+            Format::One => self.shared.reserve + self.shared.counters().checkpoint_bytes,
+            Format::Two => self.shared.reserve / 2,
+        };
+        Ok(self.shared.free()?.saturating_sub(kept))
+    }
+
+    fn has_failed(&self) -> bool {
+        self.shared.logs[self.shard].has_failed.load(Relaxed)
+    }
+
+    fn has_more_room(&self) -> Result<bool> {
+        Ok(!self.has_failed() && self.room()? / 3 * 2 > self.too_little)
+    }
+
+    fn write(&mut self, log: &Log, mut image: Image, news: &mut Vec<News>) -> Result<()> {
+        self.changes.extend(core::mem::take(&mut image.changes));
+        log.findings.locked().note_holes(&image.holes, &image.given_up);
+        let (name, shared) = (log.stream.manifest(), Arc::clone(&self.shared));
+        let built = self.build(log, image).and_then(|(manifest, filling, cold)| {
+            let bytes = manifest.seal(&name)?;
+            Ok((shared.disk.prepare(&name, &bytes)?, bytes, manifest, filling, cold))
+        });
+        let (stamp, bytes, manifest, filling, cold) = built.or_else(|error| {
+            // The manifest on the disk is the old one for sure, so the new files are of no use.
+            tidy(&shared, log, &self.manifest, false)?;
+            self.too_little = self.room()?;
+            Err(error)
+        })?;
+        debug_assert!(
+            (self.manifest.position..=log.written.load(Relaxed)).contains(&manifest.position)
+        );
+        log.inventory.forget(|kind| kind == Kind::Manifest);
+        // After an error it may be either one, so no file may be removed any more.
+        let stamp = shared.disk.commit_or_repeat(&name, &bytes, stamp);
+        log.inventory.add(Kind::Manifest, stamp.inspect_err(|error| shared.fail(error))?);
+        log.note_manifest(&manifest);
+        news.extend(cold.into_iter().filter_map(|(id, cold)| self.news_of(&manifest, id, &cold)));
+        (self.manifest, self.filling) = (manifest, filling);
+        let has_deleted = core::mem::take(&mut self.changes).has_deletions();
+        tidy(&shared, log, &self.manifest, !has_deleted && !shared.refuses())?;
+        if self.is_first {
+            shared.note_first_checkpoint()?;
+            self.is_first = false;
+        }
+        Ok(())
+    }
+
+    /// What the next manifest changes for the readers of a copy, if anything.
+    fn news_of(&self, next: &Manifest, partition: PartitionId, cold: &ColdCopy) -> Option<News> {
+        let (log, catalog) = (&self.shared.logs[self.shard], next.catalog()?);
+        let (slices, masks) = (catalog.slices_of(partition), catalog.masks_of(partition));
+        // The holes of a start are mended in memory.
+        let end = before_holes(&catalog.holes, partition, next.copies[&partition].end);
+        let is_known = cold.image.0.as_ref().map_or(slices.is_empty(), |known| {
+            (known.saved.end, &*known.saved.masks, &known.saved.holes) == (end, masks, &cold.holes)
+                && !self.is_first
+                && self.manifest.catalog().is_some_and(|old| old.slices_of(partition) == slices)
+        });
+        let slices = log.cold.get().filter(|_| !is_known)?.slices(log.stream, slices);
+        Some(
+            cold.news(
+                partition,
+                Saved { slices, masks: masks.into(), holes: cold.holes.clone(), end },
+            ),
+        )
+    }
+
+    /// The upkeep of a checkpoint. It gives way if new ticks come faster than they are saved.
+    fn budget(&self, draft: &Draft<'_>, position: u64) -> Result<Budget> {
+        let Shared { grain, interval, .. } = *self.shared;
+        let new =
+            draft.copies.iter().map(|(id, copy)| copy.end.saturating_sub(draft.saved_end(*id)));
+        let ticks = match position - self.manifest.position {
+            _ if self.has_failed() => 0,
+            bytes if bytes / 2 > interval => grain.span,
+            _ => new.fold(UPKEEP_SPANS * grain.span, u64::saturating_add),
+        };
+        Ok(Budget { ticks, bytes: self.room()? })
+    }
+
+    /// Writes the new files, and returns the manifest with them.
+    fn build(
+        &mut self,
+        log: &Log,
+        mut image: Image,
+    ) -> Result<(Manifest, Filling, BTreeMap<PartitionId, ColdCopy>)> {
+        let (has_history, patches, mut cold) =
+            (image.cache_bytes.is_some(), &mut image.patches, BTreeMap::new());
+        let (mut copies, mut series) = (BTreeMap::new(), AllSeries::new());
+        for (partition, state, image) in image.copies {
+            if has_history {
+                let patches = patches.remove(&partition).unwrap_or_default();
+                cold.insert(partition, ColdCopy::new(image.cold.clone(), patches)?);
+            }
+            let retained = Some(Retained::new(image.kept_from, image.forgotten));
+            copies.insert(partition, SavedCopy { state, end: image.end, retained });
+            series
+                .entry(partition)
+                .or_insert(image.into_series())
+                .sort_unstable_by_key(SeriesImage::key);
+        }
+        let (shared, old, changes) = (&*self.shared, &self.manifest, &self.changes);
+        let mut draft = Draft { shared, log, old, changes, copies, next_file: old.next_file, cold };
+        let (ticks, filling) = match &old.ticks {
+            Ticks::Layers(layers) if image.format == Format::One || !self.has_more_room()? => {
+                let (layers, filling) =
+                    compat::write(&mut draft, (layers, &self.filling), series, image.rows)?;
+                (Ticks::Layers(layers), filling)
+            }
+            _ => {
+                let mut catalog = old.catalog().cloned().unwrap_or_default();
+                let budget = self.budget(&draft, image.position)?;
+                let left = plan::choose(&draft, &series, &mut catalog, budget);
+                self.has_upkeep = left.is_some();
+                if !self.has_failed() {
+                    self.too_little = left.unwrap_or(0);
+                }
+                let mut writer = self.writer.take().unwrap_or_else(|| SliceWriter::new(shared));
+                writer.write(&mut draft, series, &mut catalog)?;
+                self.writer = Some(writer);
+                if draft.cold.values().any(|copy| copy.has_new_holes) {
+                    catalog.retired.extend(retire_damaged(shared, log));
+                }
+                catalog.holes =
+                    if Defect::HoleForgotten.planted() { Holes::new() } else { image.holes };
+                (Ticks::Slices(catalog), Filling::new())
+            }
+        };
+        let Draft { mut copies, next_file, cold, .. } = draft;
+        let holed = cold.iter().filter(|(_, copy)| !copy.holes.is_empty());
+        let history = (has_history && matches!(ticks, Ticks::Slices(_)))
+            .then(|| holed.map(|(id, copy)| (*id, copy.holes.clone())).collect());
+        for copy in copies.values_mut() {
+            copy.retained.take_if(|retained| retained.kept_from <= 1 && !image.has_retention);
+        }
+        let Image { position, producers, .. } = image;
+        Ok((Manifest { position, copies, producers, ticks, next_file, history }, filling, cold))
+    }
+}
+
+/// The files of a shard in which a checkpoint has met damage. Those of an earlier generation are
+/// noted in the root.
+fn retire_damaged(shared: &Shared, log: &Log) -> Vec<u64> {
+    let (names, mut own) = (log.cold.get().map(|cold| cold.damaged.locked().clone()), Vec::new());
+    for file in names.iter().flatten().filter_map(|name| Stream::of(name)) {
+        match file {
+            (stream, Kind::Rows(number, _)) if stream == log.stream => own.push(number),
+            (stream, _) => shared.root.locked().damaged.push((stream.generation, stream.shard)),
+        }
+    }
+    own
+}

@@ -1,0 +1,75 @@
+//! The bytes of the root and of manifests. They are small and everything hangs on them, so a file
+//! has them twice, and one flipped bit costs nothing.
+//!
+//! A copy is: `zeptojnl`, the format (4 bytes), the length of the value (8), its xxh3 seeded with
+//! the format (8), and the value in postcard. Numbers are little-endian.
+
+use crate::error::{JournalError, Result};
+use crate::format::names::Format;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+const MAGIC: &[u8; 8] = b"zeptojnl";
+/// The format of a manifest with history, which earlier programs must refuse. Its files have
+/// format 2.
+pub(crate) const WITH_HISTORY: u32 = 3;
+
+/// A value from a file.
+pub(crate) struct Unsealed<T> {
+    pub value: T,
+    pub format: Format,
+    /// What is wrong with the file, if one of its copies is damaged.
+    pub flaw: Option<String>,
+}
+
+pub(crate) fn seal(name: &str, format: Format, value: &impl Serialize) -> Result<Vec<u8>> {
+    seal_as(name, format as u32, value)
+}
+
+pub(crate) fn seal_as(name: &str, format: u32, value: &impl Serialize) -> Result<Vec<u8>> {
+    let body = postcard::to_stdvec(value).map_err(|error| JournalError::damaged(name, error))?;
+    let sum = xxh3_64_with_seed(&body, format.into()).to_le_bytes();
+    let length = (body.len() as u64).to_le_bytes();
+    Ok([&MAGIC[..], &format.to_le_bytes(), &length, &sum, &body].concat().repeat(2))
+}
+
+pub(crate) fn unseal<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<Unsealed<T>> {
+    unseal_with(name, bytes, |_, body| postcard::from_bytes(body))
+}
+
+/// For a value whose fields depend on the format.
+pub(crate) fn unseal_with<T>(
+    name: &str,
+    bytes: &[u8],
+    parse: impl FnOnce(Format, &[u8]) -> postcard::Result<T>,
+) -> Result<Unsealed<T>> {
+    let (first, second) = bytes.split_at(bytes.len() / 2);
+    let Some((format, body)) = copy(bytes).or_else(|| copy(second)) else {
+        return Err(JournalError::damaged(name, "its checksum is wrong"));
+    };
+    let format = match format {
+        1 => Format::One,
+        2 | WITH_HISTORY => Format::Two,
+        later => return Err(JournalError::Format(later)),
+    };
+    let value = parse(format, body).map_err(|error| JournalError::damaged(name, error))?;
+    let flaw =
+        (first != second).then(|| format!("{name} was damaged, and its second copy is used"));
+    Ok(Unsealed { value, format, flaw })
+}
+
+/// Whether both copies are intact.
+pub(crate) fn is_intact(bytes: &[u8]) -> bool {
+    unseal_with("", bytes, |_, _| Ok(())).is_ok_and(|read| read.flaw.is_none())
+}
+
+/// The format and the value of the copy at the start of some bytes, if it is intact.
+fn copy(bytes: &[u8]) -> Option<(u32, &[u8])> {
+    let (format, rest) = bytes.strip_prefix(MAGIC)?.split_first_chunk()?;
+    let (length, rest) = rest.split_first_chunk()?;
+    let (sum, rest) = rest.split_first_chunk()?;
+    let body = rest.get(..usize::try_from(u64::from_le_bytes(*length)).ok()?)?;
+    let format = u32::from_le_bytes(*format);
+    (xxh3_64_with_seed(body, format.into()) == u64::from_le_bytes(*sum)).then_some((format, body))
+}

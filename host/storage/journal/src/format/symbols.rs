@@ -1,0 +1,65 @@
+//! The files `symbols-N`: the names of the symbols, in case the control log is lost or older than
+//! the journal. They may lack the newest ones.
+//!
+//! File N is a sealed list of the names from id N × [`FILE_NAMES`] on.
+
+use crate::disk::{Disk, Stamp};
+use crate::error::Result;
+use crate::format::names::Format;
+use crate::format::sealed::{is_intact, seal, unseal};
+
+/// Names in a file. The last file has fewer, and is replaced when there are more.
+pub(crate) const FILE_NAMES: u32 = 1 << 14;
+
+/// For each file that this incarnation has written or compared: the end of its ids.
+#[derive(Default)]
+pub(crate) struct SymbolFiles(Vec<Option<(u32, Stamp)>>);
+
+fn file_name(number: u32) -> String {
+    format!("symbols-{number}")
+}
+
+impl SymbolFiles {
+    /// Writes the files that lack some of the first `count` names, or are gone.
+    pub fn save(
+        &mut self,
+        disk: &(dyn Disk + 'static),
+        count: u32,
+        name_of: &dyn Fn(u32) -> String,
+    ) -> Result<()> {
+        self.0.resize(count.div_ceil(FILE_NAMES) as usize, None);
+        for (number, saved) in (0..).zip(&mut self.0) {
+            let (name, first) = (file_name(number), number * FILE_NAMES);
+            let end = count.min(first + FILE_NAMES);
+            if let Some((_, stamp)) = saved.filter(|(saved, _)| *saved == end)
+                && disk.find(&name, stamp)?.is_some()
+            {
+                continue;
+            }
+            let bytes = seal(&name, Format::One, &Vec::from_iter((first..end).map(name_of)))?;
+            let is_same = saved.is_none() && disk.read(&name).is_ok_and(|found| found == bytes);
+            let stamp = if is_same { disk.stamp(&name) } else { disk.replace(&name, &bytes) };
+            *saved = Some((end, stamp?));
+        }
+        Ok(())
+    }
+
+    /// Reads the files, and returns those that are damaged. The next save writes them again.
+    pub fn scrub(&mut self, disk: &(dyn Disk + 'static)) -> Result<Vec<String>> {
+        let mut damaged = Vec::new();
+        for (number, saved) in (0..).zip(&mut self.0).filter(|(_, saved)| saved.is_some()) {
+            let name = file_name(number);
+            if !disk.is_sound(&name, is_intact)? {
+                *saved = None;
+                damaged.push(name);
+            }
+        }
+        Ok(damaged)
+    }
+}
+
+/// The names in a file.
+pub(crate) fn read(disk: &(dyn Disk + 'static), number: u32) -> Result<Vec<String>> {
+    let name = file_name(number);
+    Ok(unseal(&name, &disk.read(&name)?)?.value)
+}

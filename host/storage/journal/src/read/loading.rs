@@ -1,0 +1,262 @@
+//! Reads the ticks of a checkpoint into a store.
+//!
+//! A damaged chunk leaves a *hole* in its copy, and costs no other tick. In format 1, a damaged
+//! file costs all its ticks, and nothing tells which ones they were.
+//!
+//! With history, only the ticks that may be unsettled are read. The others are cold.
+
+use crate::checkpoint::compat::Layer;
+use crate::cold::ColdFiles;
+use crate::copies::before_holes;
+use crate::disk::unreadable;
+use crate::error::{JournalError, Result};
+use crate::format::manifest::{Manifest, SavedCopy, SavedFile, Ticks};
+use crate::format::names::{Format, Kind};
+use crate::format::rows::RowsReader;
+use crate::read::reading::{Reading, refused};
+use crate::read::recover::{Found, Recovered};
+use crate::slices::catalog::Catalog;
+use crate::slices::slice::Slice;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use zepto_chunk::Chunk;
+use zepto_core::PartitionId;
+use zepto_core::limits::FILL_RECENT_MAX;
+use zepto_store::cold::{Bounds, Saved};
+
+/// The store of a salvage has no limit that its cache could follow.
+const SALVAGE_CACHE_BYTES: u64 = 64 << 20;
+
+/// What the slices of a catalog are read with, and what they show.
+#[derive(Default)]
+struct Slices {
+    bytes: Vec<u8>,
+    chunk: Chunk,
+    /// What is wrong with files, by their numbers.
+    flaws: BTreeMap<u64, String>,
+    /// Those that have left holes.
+    holed: BTreeSet<u64>,
+}
+
+impl Reading<'_> {
+    /// The copies of the manifest must be open. Files that leave holes are noted in it.
+    pub fn load(&mut self, manifest: &mut Manifest, recovered: &mut Recovered) -> Result<()> {
+        if let Ticks::Layers(layers) = &manifest.ticks {
+            for (layer, file) in layers.iter().flat_map(|it| core::iter::repeat(it).zip(&it.files))
+            {
+                let loaded = self.load_rows((manifest, layer), file);
+                self.note(loaded)?;
+            }
+        }
+        let Ticks::Slices(catalog) = &mut manifest.ticks else { return Ok(()) };
+        let mut slices = Slices::default();
+        let files = manifest.history.is_some().then(|| {
+            let Found { disk, salvaged, .. } = self.found;
+            let cache_bytes = if salvaged.is_some() {
+                SALVAGE_CACHE_BYTES
+            } else {
+                self.replay.store.cache_bytes()
+            };
+            let new = || ColdFiles::new(disk.clone(), cache_bytes, salvaged.clone());
+            recovered.cold.get_or_insert_with(new).clone()
+        });
+        if files.is_some() {
+            self.note_missing(catalog, &mut slices);
+        }
+        for (&partition, copy) in &manifest.copies {
+            if self.replay.is_mine(partition) {
+                let holes = manifest
+                    .history
+                    .as_ref()
+                    .and_then(|all| all.get(&partition))
+                    .cloned()
+                    .unwrap_or_default();
+                let loaded = match &files {
+                    Some(files) => {
+                        self.load_cold((catalog, files), (partition, copy), holes, &mut slices)
+                    }
+                    None => {
+                        self.load_copy(catalog, (partition, copy), &mut 1, &mut slices).map(drop)
+                    }
+                };
+                self.note(loaded)?;
+            }
+        }
+        recovered.holed.extend((!slices.holed.is_empty()).then_some(self.stream.shard));
+        recovered.flawed.extend(slices.flaws.keys().map(|file| Kind::Rows(*file, Format::Two)));
+        recovered.damage.extend(slices.flaws.into_values());
+        catalog.retired.extend(slices.holed);
+        Ok(())
+    }
+
+    /// Notes the files that the folder lacks, without opening any.
+    fn note_missing(&self, catalog: &Catalog, slices: &mut Slices) {
+        let names = BTreeSet::from_iter(&self.found.names);
+        for file in &catalog.files {
+            let name = self.stream.name(Kind::Rows(file.number, Format::Two));
+            if !names.contains(&name) {
+                slices
+                    .flaws
+                    .insert(file.number, JournalError::damaged(&name, "it is missing").to_string());
+            }
+        }
+    }
+
+    /// Gives the slices of a copy to the store, and loads the ticks that a fill may need at once.
+    fn load_cold(
+        &mut self,
+        (catalog, files): (&Catalog, &Arc<ColdFiles>),
+        of @ (partition, copy): (PartitionId, &SavedCopy),
+        holes: Vec<Bounds>,
+        slices: &mut Slices,
+    ) -> Result<()> {
+        let all = || catalog.slices_of(partition).iter().map(|(_, slice)| slice.bounds);
+        let fits =
+            |it: Bounds| (1..=it.range().end.saturating_sub(it.sequences.0)).contains(&it.ticks);
+        if !all().all(fits) || !all().is_sorted_by(|a, b| a.sequences.1 < b.sequences.0) {
+            return Err(JournalError::damaged(&self.stream.manifest(), "its slices overlap"));
+        }
+        let recent = if self.replay.store.is_tight() { 0 } else { FILL_RECENT_MAX };
+        let mut border = copy.state.settled.clamp(copy.end.saturating_sub(recent), copy.end);
+        let ticks = self.load_copy(catalog, of, &mut border, slices)?;
+        let within = |range| Vec::from_iter(holes.iter().filter_map(|hole| hole.within(&range)));
+        self.replay.copies.add_holes(partition, within(border..u64::MAX));
+        let (all, end) = (catalog.slices_of(partition), self.before_holes(partition, copy.end));
+        let mut holes = within(1..border);
+        if self.found.salvaged.is_some() {
+            holes.extend(self.find_holes(all, border, slices)?);
+            self.replay.copies.add_holes(partition, core::mem::take(&mut holes));
+        }
+        let (slices, masks) = (files.slices(self.stream, all), catalog.masks_of(partition).into());
+        self.replay.store.set_saved(partition, Saved { slices, masks, holes, end }, border, ticks);
+        Ok(())
+    }
+
+    /// A sequence, or the first one of an earlier hole. Such holes are mended in memory.
+    fn before_holes(&self, partition: PartitionId, sequence: u64) -> u64 {
+        before_holes(&self.replay.copies.holes, partition, sequence)
+    }
+
+    /// Loads the ticks from a border on, which holes may lower. Returns the number of the others.
+    fn load_copy(
+        &mut self,
+        catalog: &Catalog,
+        of @ (partition, copy): (PartitionId, &SavedCopy),
+        border: &mut u64,
+        Slices { bytes, chunk, flaws, holed }: &mut Slices,
+    ) -> Result<u64> {
+        self.replay
+            .copies
+            .add_holes(partition, catalog.holes.get(&partition).cloned().unwrap_or_default());
+        *border = self.before_holes(partition, *border);
+        let (has_history, mut cold) = (self.replay.copies.history_bits.is_some(), 0u64);
+        for (file, slice) in catalog.slices_of(partition) {
+            if slice.sequences().end <= *border {
+                cold = cold.saturating_add(slice.bounds.ticks);
+                continue;
+            }
+            let name = self.name_of(*file);
+            let (intact, mut holes) = self.read_slice((*file, &name, slice), bytes, flaws)?;
+            holes.retain(|hole| has_history || !is_expired(copy, hole));
+            holed.extend((!holes.is_empty()).then_some(*file));
+            self.replay.copies.add_holes(partition, holes);
+            *border = self.before_holes(partition, *border);
+            let masks = catalog.masks_of(partition).iter();
+            let masks = Vec::from_iter(masks.filter(|mask| mask.touches(&slice.bounds)));
+            let (mut unsorted, of_masks) = (Vec::new(), (&masks[..], *border));
+            for mut chunks in intact {
+                while !chunks.is_empty() {
+                    chunk
+                        .decode(&mut chunks)
+                        .map_err(|error| JournalError::damaged(&name, error))?;
+                    // These chunks may be cut by time.
+                    if has_history || self.found.salvaged.is_some() {
+                        chunk.ticks().for_each(|tick| {
+                            if tick.sequence < *border { cold += 1 } else { unsorted.push(tick) }
+                        });
+                    } else {
+                        let loaded = self.replay.load_slice(of, of_masks, chunk.ticks());
+                        loaded.map_err(|error| refused(&name, error, self.limit))?;
+                    }
+                }
+            }
+            unsorted.sort_by_key(|tick| (tick.table, tick.symbol, tick.sequence));
+            let loaded = self.replay.load_slice(of, of_masks, unsorted.into_iter());
+            loaded.map_err(|error| refused(&name, error, self.limit))?;
+            self.found.done.fetch_add(slice.bytes(), Relaxed);
+        }
+        Ok(cold)
+    }
+
+    /// Reads a slice, and notes what is wrong with it. Returns its intact chunks, and its holes.
+    fn read_slice<'b>(
+        &self,
+        (file, name, slice): (u64, &str, &Slice),
+        bytes: &'b mut Vec<u8>,
+        flaws: &mut BTreeMap<u64, String>,
+    ) -> Result<(Vec<&'b [u8]>, Vec<Bounds>)> {
+        match self
+            .found
+            .disk
+            .read_part(name, (slice.offset, slice.bytes()), bytes)
+            .map_err(|error| unreadable(name, error))
+        {
+            Err(error) if self.goes_on_after(&error) => {
+                bytes.clear();
+                flaws.insert(file, error.to_string());
+            }
+            read => read?,
+        }
+        let (intact, holes) = slice.sort(bytes);
+        if !holes.is_empty() {
+            let is_cut = (bytes.len() as u64) < slice.bytes();
+            let why =
+                if is_cut { "its end is missing" } else { "the checksum of a chunk is wrong" };
+            let flaw = JournalError::damaged(name, why);
+            flaws.entry(file).or_insert(flaw.to_string());
+        }
+        Ok((intact, holes))
+    }
+
+    /// The holes in the cold slices of a copy.
+    fn find_holes(
+        &self,
+        all: &[(u64, Slice)],
+        border: u64,
+        Slices { bytes, flaws, .. }: &mut Slices,
+    ) -> Result<Vec<Bounds>> {
+        let mut holes = Vec::new();
+        for (file, slice) in all.iter().filter(|it| it.1.sequences().end <= border) {
+            holes.extend(self.read_slice((*file, &self.name_of(*file), slice), bytes, flaws)?.1);
+        }
+        Ok(holes)
+    }
+
+    fn name_of(&self, file: u64) -> String {
+        self.found.stored(self.stream.name(Kind::Rows(file, Format::Two)))
+    }
+
+    fn load_rows(&mut self, of: (&Manifest, &Layer), file: &SavedFile) -> Result<()> {
+        let name = self.found.stored(self.stream.name(Kind::Rows(file.number, Format::One)));
+        let bytes = self.found.disk.read(&name)?;
+        if !file.matches(&bytes) {
+            return Err(JournalError::damaged(&name, "its checksum is wrong"));
+        }
+        let damaged = |error| JournalError::damaged(&name, error);
+        let mut reader = RowsReader::new(bytes).map_err(damaged)?;
+        while let Some(ticks) = reader.next().map_err(damaged)? {
+            self.replay.load_rows(of, ticks).map_err(|error| refused(&name, error, self.limit))?;
+        }
+        self.found.done.fetch_add(file.bytes, Relaxed);
+        Ok(())
+    }
+}
+
+/// Whether retention has dropped all of some ticks.
+fn is_expired(copy: &SavedCopy, Bounds { series: (low, high), sequences, .. }: &Bounds) -> bool {
+    copy.retained.as_ref().is_some_and(|retained| {
+        let mut within = retained.firsts.range(low..).take_while(|(series, _)| *series <= high);
+        within.all(|(_, first)| *first > sequences.1)
+    })
+}

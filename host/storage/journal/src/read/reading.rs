@@ -1,0 +1,203 @@
+//! Reads the files of one shard into a store.
+//!
+//! A log ends at its first block that is not intact. That is a *torn end* if the block was never
+//! confirmed: it was not synced and the machine has restarted, or its write has not returned.
+//! Anything else is damage. Nothing is read behind a damaged block, because ticks get their
+//! sequences from their order.
+
+use crate::disk::{retry, unreadable};
+use crate::error::{JournalError, Result};
+use crate::format::block::{self, Blocks};
+use crate::format::manifest::Manifest;
+use crate::format::names::{Kind, Stream};
+use crate::format::position::{Mark, SavedPositions};
+use crate::format::root::Root;
+use crate::format::sealed::Unsealed;
+use crate::read::recover::{Found, Recovered};
+use crate::read::replay::Replay;
+use std::sync::atomic::Ordering::Relaxed;
+use zepto_core::defect::Defect;
+use zepto_store::{Store, StoreError};
+
+/// The error for ticks or records of a file that a store has refused.
+pub(crate) fn refused(name: &str, error: StoreError, limit: u64) -> JournalError {
+    match error {
+        StoreError::Full => JournalError::Memory(limit),
+        error => JournalError::damaged(name, format!("its ticks do not fit together: {error}")),
+    }
+}
+
+/// The reading of one stream.
+pub(crate) struct Reading<'a> {
+    pub found: &'a Found,
+    root: &'a Root,
+    pub stream: Stream,
+    pub replay: Replay<'a>,
+    /// The bytes of the store.
+    pub limit: u64,
+    /// Damage with a loss of ticks.
+    pub damage: Vec<String>,
+    /// Whether each tick of the checkpoint is known to be in the store or in a hole.
+    pub is_loaded: bool,
+}
+
+impl<'a> Reading<'a> {
+    /// The last two arguments are those of [`Found::replay`].
+    pub fn new(
+        found: &'a Found,
+        root: &'a Root,
+        stream: Stream,
+        store: &'a mut Store,
+        shard: (u16, u16),
+        wall_ns: u64,
+    ) -> Self {
+        let limit = store.bytes().1;
+        let replay = Replay::new(store, root.bits, shard, wall_ns);
+        Self { found, root, stream, replay, limit, damage: Vec::new(), is_loaded: false }
+    }
+
+    /// Returns the manifest and the end of the log, unless the manifest is lost.
+    pub fn all(&mut self, recovered: &mut Recovered) -> Result<Option<(Manifest, u64)>> {
+        let log = self.files(recovered)?;
+        let records = self.replay.end();
+        recovered.records =
+            records.map_err(|error| refused(&self.stream.manifest(), error, self.limit))?;
+        Ok(log)
+    }
+
+    fn files(&mut self, recovered: &mut Recovered) -> Result<Option<(Manifest, u64)>> {
+        let manifest = self.manifest();
+        let Some(Unsealed { value: mut manifest, flaw, .. }) = self.note(manifest)? else {
+            return Ok(None);
+        };
+        recovered.damage.extend(flaw);
+        recovered.format = recovered.format.max(manifest.format());
+        self.load(&mut manifest, recovered)?;
+        self.is_loaded = self.damage.is_empty() && manifest.catalog().is_some();
+        let resumed = self.replay.resume(&manifest);
+        let resumed = resumed.map_err(|error| refused(&self.stream.manifest(), error, self.limit));
+        let first = self.stream.name(Kind::Log(manifest.position, manifest.format()));
+        let mut end = (manifest.position, first);
+        let replayed = resumed.and_then(|()| self.log(&mut end));
+        if self.note(replayed)?.is_none() {
+            return Ok(None);
+        }
+        match self.confirmed(recovered) {
+            Ok((confirmed, _)) if confirmed > end.0 => {
+                let why = format!("its last {} bytes cannot be read", confirmed - end.0);
+                self.damage.push(JournalError::damaged(&end.1, why).to_string());
+            }
+            Ok((_, may_be_torn)) => self.note_later_files(end.0, may_be_torn)?,
+            Err(error) if self.found.salvaged.is_some() => {
+                self.damage.push(format!("{error}, so the end of the log may be missing"));
+            }
+            Err(error @ JournalError::Damaged { .. }) => {
+                recovered.is_unmeasured = true;
+                recovered.damage.push(error.to_string());
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(Some((manifest, end.0)))
+    }
+
+    /// The position up to which the log must be there, and whether a power cut may have torn it
+    /// after that. Notes whether more may have been written.
+    fn confirmed(&self, recovered: &mut Recovered) -> Result<(u64, bool)> {
+        let Self { found, root, stream, .. } = *self;
+        let saved = SavedPositions::read(&*found.disk, stream, &found.stored(stream.position()))?;
+        let is_same_boot = !found.boot.is_empty() && found.boot == root.boot;
+        let is_copy = saved.is_copy && !Defect::BackupIsWhole.planted();
+        let is_remounted = saved.is_remounted && !Defect::RemountIsWhole.planted();
+        let has_cache = is_same_boot && !is_remounted && !is_copy;
+        recovered.is_short |= !has_cache && !root.is_stopped;
+        recovered.is_copy |= is_copy && !root.is_stopped;
+        let confirmed = saved.get(if has_cache { Mark::Written } else { Mark::Synced })?;
+        Ok((confirmed, !has_cache && !root.is_stopped && !is_copy))
+    }
+
+    /// A backup that is copied over a journal leaves the later files. They count as damage, since a
+    /// start would otherwise remove them.
+    fn note_later_files(&mut self, end: u64, may_be_torn: bool) -> Result<()> {
+        let Self { found, stream: own, .. } = *self;
+        for name in &found.names {
+            let Some((stream, Kind::Log(start, _))) = Stream::of(name) else { continue };
+            let is_later = match stream == own {
+                true => start > end && (!may_be_torn || found.salvaged.is_some()),
+                // A generation that a start has not completed has no records.
+                false if stream.generation > own.generation && found.salvaged.is_none() => {
+                    start > 0 || found.disk.stamp(name)?.size > 0
+                }
+                false => false,
+            };
+            if is_later {
+                let why = "the files before it are missing, or were replaced by older ones";
+                self.damage.push(JournalError::damaged(name, why).to_string());
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// A node would give up the ticks of a file that it cannot read. A salvage changes nothing.
+    pub fn goes_on_after(&self, error: &JournalError) -> bool {
+        match error {
+            JournalError::Damaged { .. } => true,
+            JournalError::Unreadable { .. } => {
+                self.found.salvaged.is_some() || Defect::UnreadableIsDamaged.planted()
+            }
+            _ => false,
+        }
+    }
+
+    /// Notes damage, after which the reading goes on.
+    pub fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
+        match result {
+            Err(error) if self.goes_on_after(&error) => {
+                self.damage.push(error.to_string());
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
+    fn manifest(&mut self) -> Result<Unsealed<Manifest>> {
+        let name = self.found.stored(self.stream.manifest());
+        let manifest = Manifest::unseal(&name, &self.found.disk.read(&name)?)?;
+        self.replay.begin(&manifest.value).map_err(|error| refused(&name, error, self.limit))?;
+        Ok(manifest)
+    }
+
+    /// Replays the log from a position on, and leaves in `end` where and in which file it ends.
+    fn log(&mut self, end: &mut (u64, String)) -> Result<()> {
+        let files = self.stream.files(&self.found.names);
+        let starts = files.filter_map(|(_, kind)| match kind {
+            Kind::Log(start, format) => Some((start, format)),
+            _ => None,
+        });
+        let (mut starts, mut records) = (Vec::from_iter(starts), Vec::new());
+        starts.sort_unstable();
+        for (start, format) in starts {
+            if start != end.0 {
+                continue;
+            }
+            let name = self.found.stored(self.stream.name(Kind::Log(start, format)));
+            let failed = |error| unreadable(&name, error);
+            end.1.clone_from(&name);
+            let file = retry(|| self.found.disk.open(&name)).map_err(failed)?;
+            if self.found.salvaged.is_none() {
+                // What is read now must still be there after the next loss of power. If a failed
+                // sync has dropped bytes, the disk shows that, and the cache would not.
+                retry(|| file.sync().and_then(|()| file.drop_cache())).map_err(failed)?;
+            }
+            let mut blocks = Blocks::new((self.stream, format), &*file, start).map_err(failed)?;
+            while let Some(body) = blocks.next().map_err(failed)? {
+                let decoded = block::decode(format, body, &mut records);
+                decoded.ok_or_else(|| JournalError::damaged(&name, "a block is malformed"))?;
+                self.replay.block(&records).map_err(|error| refused(&name, error, self.limit))?;
+                self.found.done.fetch_add(blocks.position - end.0, Relaxed);
+                end.0 = blocks.position;
+            }
+        }
+        Ok(())
+    }
+}

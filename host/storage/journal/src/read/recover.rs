@@ -1,0 +1,224 @@
+//! Reads a journal at the start of a node, and finds out how much of it can be believed.
+
+use crate::cold::ColdFiles;
+use crate::copies::Copies;
+use crate::disk::Disk;
+use crate::error::{JournalError, Result};
+use crate::format::manifest::Manifest;
+use crate::format::names::{Format, Kind, ROOT, Stream, stored};
+use crate::format::record::Record;
+use crate::format::root::Root;
+use crate::format::sealed::Unsealed;
+use crate::format::symbols::{self, FILE_NAMES};
+use crate::read::reading::Reading;
+use crate::read::replay::Replay;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use zepto_core::dedupe::Producers;
+use zepto_core::limits::{PRODUCERS_PER_SHARD_MAX, REMEMBERED_PRODUCERS_MAX};
+use zepto_store::Store;
+
+/// What is in the folder of a journal. Reading it changes no file.
+pub struct Found {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) names: Vec<String>,
+    /// `None` if there is no journal, or its root is lost.
+    pub(crate) root: Option<Root>,
+    /// What is wrong with the root.
+    pub(crate) damage: Vec<String>,
+    /// The boot id of the machine; empty if it is unknown.
+    pub(crate) boot: String,
+    /// Bytes that were replayed so far.
+    pub(crate) done: AtomicU64,
+    /// For a [`Salvage`](crate::Salvage): those of the names whose files are set aside.
+    pub(crate) salvaged: Option<BTreeSet<String>>,
+}
+
+/// What a shard has back from the journal, beside the ticks in its store.
+#[derive(Default)]
+pub struct Recovered {
+    pub(crate) producers: Producers,
+    pub(crate) copies: Copies,
+    /// The files of its cold ticks, if it has history.
+    pub(crate) cold: Option<Arc<ColdFiles>>,
+    /// The manifest and the end of the log, if the shard can go on with them.
+    pub(crate) log: Option<(Manifest, u64)>,
+    /// See [`Replay::end`].
+    pub(crate) records: Vec<Record>,
+    /// What is wrong with files.
+    pub(crate) damage: Vec<String>,
+    /// The shards of the journal whose files have lost ticks, and nothing tells which ones.
+    pub(crate) damaged: Vec<u16>,
+    /// Those whose files have left new holes.
+    pub(crate) holed: Vec<u16>,
+    /// The files with slices that are damaged.
+    pub(crate) flawed: BTreeSet<Kind>,
+    /// The newest format of a manifest.
+    pub(crate) format: Format,
+    /// Whether a log may have lost its end.
+    pub(crate) is_short: bool,
+    /// Whether nothing tells how long a log was, so that even synced ticks may be missing.
+    pub(crate) is_unmeasured: bool,
+    /// Whether the files were copied from a node that had not stopped, and may have gone on.
+    pub(crate) is_copy: bool,
+}
+
+impl Found {
+    /// Reads the root of the journal of a node, on a machine with this boot id.
+    ///
+    /// # Errors
+    /// The folder cannot be read, or belongs to another node or to a later release.
+    pub fn read(disk: Arc<dyn Disk>, node: &str, boot: &str) -> Result<Self> {
+        let found = Self::of_any_node(disk, boot)?;
+        found.root.iter().try_for_each(|root| root.check_node(node)).map(|()| found)
+    }
+
+    pub(crate) fn of_any_node(disk: Arc<dyn Disk>, boot: &str) -> Result<Self> {
+        let names = disk.names()?;
+        let exists = names.iter().any(|name| name == ROOT || Stream::of(name).is_some());
+        let (root, damage) = match exists.then(|| Root::read(&*disk)) {
+            None => (None, None),
+            Some(Ok(Unsealed { value, flaw, .. })) => (Some(value), flaw),
+            Some(Err(error @ JournalError::Damaged { .. })) => (None, Some(error.to_string())),
+            Some(Err(error)) => return Err(error),
+        };
+        let (damage, boot) = (Vec::from_iter(damage), boot.to_owned());
+        Ok(Self { disk, names, root, damage, boot, done: AtomicU64::new(0), salvaged: None })
+    }
+
+    /// The name that a file has in the folder.
+    pub(crate) fn stored(&self, name: String) -> String {
+        stored(self.salvaged.as_ref(), name)
+    }
+
+    /// Whether the folder has no trace of a journal.
+    pub fn is_empty(&self) -> bool {
+        self.root.is_none() && self.damage.is_empty()
+    }
+
+    /// The cluster and the bits of its partitions, if there is anything to replay.
+    pub fn cluster(&self) -> Option<(u128, u8)> {
+        self.root.as_ref().filter(|root| root.shards > 0).map(|root| (root.cluster, root.bits))
+    }
+
+    /// Checks that the journal is not that of another cluster.
+    ///
+    /// # Errors
+    /// It is.
+    pub fn check_cluster(&self, cluster: u128) -> Result<()> {
+        self.root.iter().try_for_each(|root| root.check_cluster(cluster))
+    }
+
+    /// Compares the names of the symbols with those of a control log. Returns the names that follow
+    /// its last one, as far as the journal has them.
+    ///
+    /// # Errors
+    /// An id has two names, or the system refuses to read.
+    pub fn later_symbols(
+        &self,
+        known: u32,
+        name_of: impl Fn(u32) -> String,
+    ) -> Result<Vec<String>> {
+        let mut later = Vec::new();
+        for number in 0.. {
+            let names = match symbols::read(&*self.disk, number) {
+                Err(JournalError::Damaged { .. }) => Vec::new(),
+                read => read?,
+            };
+            let is_last = names.len() != FILE_NAMES as usize && number >= known / FILE_NAMES;
+            for (id, own) in (number * FILE_NAMES..).zip(names) {
+                match (id < known).then(|| name_of(id)) {
+                    None => later.push(own),
+                    Some(other) if other != own => {
+                        return Err(JournalError::Renamed { own, other });
+                    }
+                    Some(_) => {}
+                }
+            }
+            if is_last {
+                break;
+            }
+        }
+        Ok(later)
+    }
+
+    /// The bytes that a node with this many shards has to replay, as far as files tell their size.
+    pub fn bytes(&self, shards: u16) -> u64 {
+        let Some(root) = &self.root else { return 0 };
+        let is_current = |name: &&String| {
+            Stream::of(name).is_some_and(|(stream, _)| stream.generation == root.generation)
+        };
+        let size = |name: &String| self.disk.open(name).and_then(|file| file.size()).ok();
+        let bytes: u64 = self.names.iter().filter(is_current).filter_map(size).sum();
+        bytes * u64::from(shards / root.shards.max(1)).max(1)
+    }
+
+    /// The bytes that were replayed so far.
+    pub fn done(&self) -> u64 {
+        self.done.load(Relaxed)
+    }
+
+    /// Replays the ticks of one of `shards` shards into its empty store. `wall_ns` is the time for
+    /// retention by age. The shards may do so at the same time.
+    ///
+    /// # Errors
+    /// The ticks do not fit, or the system refuses to read. Damage is no error.
+    pub fn replay(
+        &self,
+        (shard, shards): (u16, u16),
+        store: &mut Store,
+        wall_ns: u64,
+    ) -> Result<Recovered> {
+        let mut recovered = Recovered::default();
+        let Some(root) = &self.root else { return Ok(recovered) };
+        let common = shards.min(root.shards);
+        for old in (0..root.shards).filter(|old| old % common == shard % common) {
+            let stream = Stream { generation: root.generation, shard: old };
+            let mut reading = Reading::new(self, root, stream, store, (shard, shards), wall_ns);
+            let log = reading.all(&mut recovered)?;
+            let Reading { replay: Replay { producers, mut copies, .. }, damage, is_loaded, .. } =
+                reading;
+            if !damage.is_empty() {
+                if log.is_none() || !is_loaded {
+                    // Any tick may be missing, so no other copy's ticks go behind these.
+                    copies.all.values_mut().for_each(|copy| copy.settled = 1);
+                }
+                recovered.damaged.push(old);
+                recovered.damage.extend(damage);
+            }
+            recovered.log = log.filter(|_| shards == root.shards);
+            recovered.copies.all.extend(copies.all);
+            recovered.copies.holes.extend(copies.holes);
+            recovered.copies.changes = copies.changes;
+            recovered.copies.history_bits = copies.history_bits;
+            merge(&mut recovered.producers, producers);
+        }
+        Ok(recovered)
+    }
+}
+
+/// Adds the producers of another stream, the newest first, as far as there is room.
+fn merge(all: &mut Producers, more: Producers) {
+    if all.is_empty() {
+        *all = more;
+        return;
+    }
+    // Only a journal that has more is sure to be of a cluster version that allows more.
+    let has_more = all.len().max(more.len()) > PRODUCERS_PER_SHARD_MAX;
+    let mut indexes =
+        0..if has_more { REMEMBERED_PRODUCERS_MAX } else { PRODUCERS_PER_SHARD_MAX } as u32;
+    for (_, sequences) in more.by_age().into_iter().rev() {
+        let producer = sequences.producer();
+        let target = match all.index_of(producer) {
+            Some(index) => all.get_mut(index),
+            None => indexes
+                .find(|index| all.get_mut(*index).is_none())
+                .and_then(|free| all.replay(free, producer)),
+        };
+        if let Some(target) = target {
+            sequences.all().for_each(|(partition, last)| target.accept(partition, last));
+        }
+    }
+}

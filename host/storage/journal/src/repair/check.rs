@@ -1,0 +1,73 @@
+//! Checks that the folder of a running journal still has its files, and has lost ones written
+//! again.
+
+use crate::error::{JournalError, Result};
+use crate::format::names::ROOT;
+use crate::format::root::Root;
+use crate::shared::{Shared, Worker};
+use std::io;
+use zepto_core::lock::Lock;
+
+impl Shared {
+    /// See [`Journal::check_files`](crate::Journal::check_files).
+    pub fn check_files(&self, lost: &mut Vec<String>) -> Result<()> {
+        // It also keeps a second check and the stop away.
+        let root = self.root.locked();
+        if !self.is_complete() || root.is_stopped || self.failure.get().is_some() {
+            return Ok(());
+        }
+        let has_root = self.has_root(&root).inspect_err(|error| {
+            if matches!(error, JournalError::Foreign(_) | JournalError::Format(_)) {
+                self.fail(&format!("its folder was replaced, and {error}"));
+            }
+        })?;
+        let disk = &*self.disk;
+        for log in &self.logs {
+            let missing = log.inventory.missing(disk, log.stream, self.has_history())?;
+            for (kind, _) in missing.iter().filter(|it| log.inventory.lose(it.0, it.1)) {
+                lost.push(log.stream.name(*kind));
+                log.wake(Worker::Shard);
+            }
+            if !log.positions.is_there(disk)? {
+                // After an error, marks might go to a file that has lost its name.
+                let restored = log.positions.restore(disk);
+                restored.inspect_err(|error| self.fail_unless_full(error))?;
+                lost.push(log.stream.position());
+            }
+        }
+        if !has_root {
+            root.write(disk).inspect_err(|error| self.fail_unless_full(error))?;
+            lost.push(ROOT.into());
+        }
+        Ok(())
+    }
+
+    pub fn fail_unless_full(&self, error: &JournalError) {
+        if !error.is_no_room() {
+            self.fail(error);
+        }
+    }
+
+    /// Whether the folder has this root. Fails if it has one that must not be overwritten.
+    pub fn has_root(&self, own: &Root) -> Result<bool> {
+        match self.disk.reclaim() {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                return Err(JournalError::Foreign("another process".into()));
+            }
+            claimed => claimed.map_err(JournalError::disk("open", "the folder"))?,
+        }
+        let found = match Root::read(&*self.disk) {
+            Err(JournalError::Damaged { .. }) => return Ok(false),
+            read => read?.value,
+        };
+        found.check_node(&own.node)?;
+        found.check_cluster(own.cluster)?;
+        // Its ticks were not replayed, as when a volume is mounted after the start.
+        let last = found.incarnations.last().map(|record| record.incarnation);
+        if last.is_some_and(|last| own.incarnations.iter().all(|record| record.incarnation != last))
+        {
+            return Err(JournalError::Foreign("another start of this node".into()));
+        }
+        Ok(found == *own)
+    }
+}

@@ -1,0 +1,138 @@
+//! Bars: aggregates over equal intervals of event time. Intervals without ticks have no bar.
+//!
+//! Consecutive rows of one interval are summed by `scan`, which does not read the trades of a full
+//! segment again. A bar is complete when all segments that may have ticks of its interval were
+//! read. In a series that is not in order of time, these are all segments; only as many bars as the
+//! caller wants are kept meanwhile.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU64;
+
+use zepto_core::limits::BARS_MAX;
+
+use crate::ReadError;
+use crate::cold::walk::BY_TIME;
+use crate::query::{Aggregate, Bar, Bars, KindSet, TimeRange};
+use crate::read::scan::{each_run_of, edge_of, run_aggregate};
+use crate::series::ReadView;
+use crate::series::rows::Rows;
+
+/// The first `limit` bars (at least one, at most `BARS_MAX`) of a range.
+pub(crate) fn bars(
+    view: &ReadView,
+    range: TimeRange,
+    interval_ns: NonZeroU64,
+    kinds: &KindSet,
+    limit: usize,
+) -> Result<Bars, ReadError> {
+    let Some(last_ns) = range.last_ns() else { return Ok(Bars::default()) };
+    let limit = limit.clamp(1, BARS_MAX);
+    let mut first = FirstBars { bars: BTreeMap::new(), wanted: limit + 1 };
+    if let Some(cold) = &view.cold {
+        let mut walk = cold.walk((range.from_ns, last_ns), BY_TIME);
+        while let Some(node) = walk.pop().filter(|node| !first.is_beyond(node.bounds().times.0)) {
+            let (start, latest) =
+                (start_of(node.bounds().times.0, interval_ns), node.bounds().times.1);
+            let is_one_bar = *kinds == KindSet::TRADES && latest - start < interval_ns.get();
+            match walk.summary(&node).filter(|_| is_one_bar) {
+                _ if !node.may_have(kinds) => {}
+                Some(summary) => first.add(start, &summary.trades),
+                None => {
+                    for rows in walk.open(&node)? {
+                        each_run_of(rows.rows(), range.from_ns, last_ns, |run| {
+                            first.add_run(run, interval_ns, kinds)
+                        });
+                    }
+                }
+            }
+        }
+    }
+    for rows in view.segments(range.from_ns, last_ns) {
+        if first.is_beyond(rows.time_bounds().0) {
+            if view.ordered {
+                break;
+            }
+            continue;
+        }
+        each_run_of(rows, range.from_ns, last_ns, |run| first.add_run(run, interval_ns, kinds));
+    }
+    for tick in view.staged() {
+        if range.contains(tick.event_time_ns) && kinds.contains(tick.kind) {
+            let mut one = Aggregate::default();
+            one.add(edge_of(tick), tick.size);
+            first.add(start_of(tick.event_time_ns, interval_ns), &one);
+        }
+    }
+    Ok(first.into_bars(limit))
+}
+
+fn start_of(time_ns: u64, interval_ns: NonZeroU64) -> u64 {
+    time_ns - time_ns % interval_ns
+}
+
+/// Collects the first bars by their start.
+struct FirstBars {
+    bars: BTreeMap<u64, Aggregate>,
+    wanted: usize,
+}
+
+impl FirstBars {
+    /// Whether there are enough bars, and none of them can get a tick from this time on.
+    fn is_beyond(&self, time_ns: u64) -> bool {
+        // The last bar only shows that more follow.
+        self.bars.len() == self.wanted
+            && self.bars.last_key_value().is_some_and(|(start, _)| *start <= time_ns)
+    }
+
+    fn add_run(&mut self, run: Rows<'_>, interval_ns: NonZeroU64, kinds: &KindSet) {
+        let (mut from, (earliest, latest)) = (0, run.time_bounds());
+        while let Some(time) = run.times.get(from) {
+            let start = start_of(*time, interval_ns);
+            // Compares lengths, because the end of the last interval does not fit 64 bits.
+            let inside = |time: &u64| start <= *time && *time - start < interval_ns.get();
+            let len = match run.ordered {
+                _ if inside(&earliest) && inside(&latest) => run.len() - from,
+                true => run_len(&run.times[from..], inside),
+                false => run.times[from..].iter().take_while(|time| inside(time)).count(),
+            };
+            let aggregate = run_aggregate(run.slice(from, from + len), kinds);
+            if aggregate.count > 0 {
+                self.add(start, &aggregate);
+            }
+            from += len;
+        }
+    }
+
+    fn add(&mut self, start_ns: u64, aggregate: &Aggregate) {
+        if self.bars.len() == self.wanted
+            && self.bars.last_key_value().is_some_and(|(last, _)| *last < start_ns)
+        {
+            return;
+        }
+        self.bars.entry(start_ns).or_default().merge(aggregate);
+        if self.bars.len() > self.wanted {
+            self.bars.pop_last();
+        }
+    }
+
+    fn into_bars(mut self, limit: usize) -> Bars {
+        let more = if self.bars.len() > limit { self.bars.pop_last() } else { None };
+        let bar = |(start_ns, aggregate)| Bar { start_ns, aggregate };
+        Bars {
+            bars: self.bars.into_iter().map(bar).collect(),
+            next_start_ns: more.map(|(start, _)| start),
+        }
+    }
+}
+
+/// Number of leading times that are inside, if all times inside come first. The steps double before
+/// the bisection, which is cheap for a bar of three ticks and for one of a thousand.
+fn run_len(times: &[u64], inside: impl Fn(&u64) -> bool) -> usize {
+    let mut step = 1;
+    while times.get(step).is_some_and(&inside) {
+        step *= 2;
+    }
+    let from = step / 2;
+    let to = times.len().min(step);
+    from + times[from..to].partition_point(inside)
+}

@@ -1,0 +1,126 @@
+//! Ticks in order of (event time, sequence): pages of a range, and the last tick.
+
+use core::ops::ControlFlow::{Break, Continue};
+
+use zepto_abi::{Kind, Tick};
+use zepto_core::limits::RANGE_ROWS_MAX;
+
+use crate::ReadError;
+use crate::cold::walk::LATEST_FIRST;
+use crate::query::{KindSet, Position, RangePage, TimeRange};
+use crate::read::merge::{self, Piece};
+use crate::read::scan::each_run_of;
+use crate::series::ReadView;
+use crate::series::rows::Rows;
+
+/// Segments that a search may visit without holding up its thread.
+const AT_ONCE_SEGMENTS: usize = 256;
+
+/// The first `limit` ticks (at least one, at most `RANGE_ROWS_MAX`) of the range after a position.
+pub(crate) fn page(
+    view: &ReadView,
+    range: TimeRange,
+    after: Option<Position>,
+    limit: usize,
+) -> Result<RangePage, ReadError> {
+    let (limit, mut ticks) = (limit.clamp(1, RANGE_ROWS_MAX), Vec::new());
+    // One tick more, to know whether another page follows.
+    let read = merge::in_order(view, (range, KindSet::ALL), after, &mut |piece: Piece<'_>| {
+        match piece {
+            Piece::Staged(tick) => ticks.push(*tick),
+            Piece::Rows(rows) => {
+                let these = 0..rows.len().min(limit + 1 - ticks.len());
+                ticks.extend(these.map(|row| rows.tick(row, view.table, view.symbol)));
+            }
+        }
+        if ticks.len() > limit { Break(()) } else { Continue(()) }
+    })?;
+    ticks.truncate(limit);
+    let next = ticks.last().filter(|_| read.is_break()).map(Position::of);
+    Ok(RangePage { ticks, next })
+}
+
+/// The last tick of the given kinds in a range. A search `at_once` stops unless few segments tell
+/// it.
+pub(crate) fn last(
+    view: &ReadView,
+    range: TimeRange,
+    kinds: &KindSet,
+    at_once: bool,
+) -> Result<Option<Tick>, ReadError> {
+    let Some(last_ns) = range.last_ns() else { return Ok(None) };
+    // Without order, even the segments outside the range are visited.
+    if at_once && !view.ordered && view.segments(0, u64::MAX).nth(AT_ONCE_SEGMENTS).is_some() {
+        return Err(ReadError::Stopped);
+    }
+    let mut last = Last { view, times: (range.from_ns, last_ns), kinds, best: None };
+    let wanted =
+        |tick: &&Tick| range.contains(tick.event_time_ns) && last.counts(tick.kind, tick.size);
+    last.best = view.staged().iter().filter(wanted).max_by_key(|tick| Position::of(tick)).copied();
+    for (visited, rows) in view.segments(range.from_ns, last_ns).rev().enumerate() {
+        if at_once && visited == AT_ONCE_SEGMENTS {
+            return Err(ReadError::Stopped);
+        }
+        let is_earlier = last.best.is_some_and(|best| rows.time_bounds().1 < best.event_time_ns);
+        if (is_earlier || last.search(rows)) && view.ordered {
+            break;
+        }
+    }
+    last.search_cold()?;
+    Ok(last.best)
+}
+
+/// The search for the last tick.
+struct Last<'a> {
+    view: &'a ReadView,
+    times: (u64, u64),
+    kinds: &'a KindSet,
+    best: Option<Tick>,
+}
+
+impl Last<'_> {
+    /// A trade of size 0 is none.
+    fn counts(&self, kind: u8, size: u64) -> bool {
+        self.kinds.contains(kind) && (kind != Kind::TRADE || size > 0)
+    }
+
+    fn is_later(&self, position: Position) -> bool {
+        self.best.is_none_or(|best| Position::of(&best) < position)
+    }
+
+    /// Returns whether one of the rows counts.
+    fn search(&mut self, rows: Rows<'_>) -> bool {
+        let mut found = false;
+        each_run_of(rows, self.times.0, self.times.1, |run| {
+            let counted = |row: &usize| self.counts(run.kinds[*row], run.sizes[*row]);
+            let mut kept = (0..run.len()).rev().filter(counted);
+            let row = match run.ordered {
+                true => kept.next(),
+                false => kept.max_by_key(|row| run.position(*row)),
+            };
+            let Some(row) = row else { return };
+            found = true;
+            if self.is_later(run.position(row)) {
+                self.best = Some(run.tick(row, self.view.table, self.view.symbol));
+            }
+        });
+        found
+    }
+
+    fn search_cold(&mut self) -> Result<(), ReadError> {
+        // At the same time, a tick in memory comes after all cold ones.
+        let from_ns = self.best.map_or(Some(self.times.0), |it| it.event_time_ns.checked_add(1));
+        let (Some(cold), Some(from_ns)) = (&self.view.cold, from_ns) else { return Ok(()) };
+        let mut walk = cold.walk((from_ns, self.times.1), LATEST_FIRST);
+        while let Some(node) = walk.pop()
+            && self.is_later(node.bounds().positions().1)
+        {
+            if node.may_have(self.kinds)
+                && let Some(rows) = walk.open(&node)?.pop()
+            {
+                self.search(rows.rows());
+            }
+        }
+        Ok(())
+    }
+}

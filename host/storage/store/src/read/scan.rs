@@ -1,0 +1,281 @@
+//! Scans: exact aggregates and summaries over the rows of a series.
+//!
+//! A full segment keeps its summary, which has the aggregate of its trades. Other rows are summed
+//! by the fastest loop that is exact for their numbers: that of `vectors`, that of `sums`, or one
+//! that has room for any numbers.
+//!
+//! A tick of size 0 counts, but has no price: see [`Aggregate`].
+
+use zepto_abi::{Kind, Tick};
+use zepto_core::time_unit::{Contradiction, nanoseconds};
+
+use crate::ReadError;
+use crate::cold::walk::AS_STORED;
+use crate::query::{Aggregate, Edge, KindSet, Summary, TimeRange};
+use crate::read::sums::{Numbers, Sums, count_where};
+use crate::read::vectors;
+use crate::series::ReadView;
+use crate::series::rows::Rows;
+
+/// The aggregate of a view's ticks of some kinds in a range of event time.
+pub(crate) fn aggregate(
+    view: &ReadView,
+    range: TimeRange,
+    kinds: &KindSet,
+) -> Result<Aggregate, ReadError> {
+    let mut whole = Aggregate::default();
+    each_cold(view, range, kinds, *kinds == KindSet::TRADES, |part| match part {
+        Part::Summed(summary) => whole.merge(&summary.trades),
+        Part::Rows(run) => whole.merge(&read_aggregate(run, kinds)),
+    })?;
+    each_run(view, range, |run| whole.merge(&run_aggregate(run, kinds)));
+    for tick in view.staged() {
+        if range.contains(tick.event_time_ns) && kinds.contains(tick.kind) {
+            whole.add(edge_of(tick), tick.size);
+        }
+    }
+    Ok(whole)
+}
+
+/// The summary of a view's ticks in a range of event time.
+pub(crate) fn summary(view: &ReadView, range: TimeRange) -> Result<Summary, ReadError> {
+    let mut whole = Summary::default();
+    each_cold(view, range, &KindSet::ALL, true, |part| match part {
+        Part::Summed(summary) => whole.merge(summary),
+        Part::Rows(run) => whole.merge(&run_summary(run)),
+    })?;
+    each_run(view, range, |run| match kept_summary(run) {
+        Some(kept) => whole.merge(kept),
+        None => whole.merge(&run_summary(run)),
+    });
+    for tick in view.staged() {
+        if range.contains(tick.event_time_ns) {
+            whole.merge(&tick_summary(tick));
+        }
+    }
+    Ok(whole)
+}
+
+/// Some cold ticks.
+enum Part<'a> {
+    Summed(&'a Summary),
+    Rows(Rows<'a>),
+}
+
+/// Gives the cold ticks in a range, apart from chunks without some kinds.
+fn each_cold(
+    view: &ReadView,
+    range: TimeRange,
+    kinds: &KindSet,
+    takes_summaries: bool,
+    mut give: impl FnMut(Part<'_>),
+) -> Result<(), ReadError> {
+    let (Some(cold), Some(last_ns)) = (&view.cold, range.last_ns()) else { return Ok(()) };
+    let mut walk = cold.walk((range.from_ns, last_ns), AS_STORED);
+    while let Some(node) = walk.pop() {
+        if let Some(summary) = walk.summary(&node).filter(|_| takes_summaries) {
+            give(Part::Summed(summary));
+        } else if node.may_have(kinds)
+            && let Some(rows) = walk.open(&node)?.pop()
+        {
+            each_run_of(rows.rows(), range.from_ns, last_ns, |run| give(Part::Rows(run)));
+        }
+    }
+    Ok(())
+}
+
+/// How the unit of a range differs from that of the ticks, if it does.
+pub(crate) fn wrong_unit(
+    view: &ReadView,
+    range: TimeRange,
+) -> Result<Option<Contradiction>, ReadError> {
+    let Some(cold) = view.cold.as_ref().filter(|_| range != TimeRange::ALL) else {
+        return Ok(range.check_unit(|| time_bounds(view)).err());
+    };
+    let hot = time_bounds(view);
+    let with = |(first, last): (u64, u64)| {
+        hot.map_or((first, last), |it| (first.min(it.0), last.max(it.1)))
+    };
+    // Usually, the range and all cold ticks of the partition are in nanoseconds.
+    let widest = with(cold.cold.times);
+    if nanoseconds(widest.0).is_ok() && range.check_unit(|| Some(widest)).is_ok() {
+        return Ok(None);
+    }
+    let exact = cold.time_bounds()?.map(with).or(hot);
+    Ok(range.check_unit(|| exact).err())
+}
+
+/// Bounds of the event times in memory; `None` without ticks.
+fn time_bounds(view: &ReadView) -> Option<(u64, u64)> {
+    let mut segments = view.segments(0, u64::MAX).filter(|rows| rows.len() > 0);
+    let ends = [segments.next(), segments.next_back()].into_iter().flatten();
+    let between = if view.ordered { 0 } else { usize::MAX };
+    let segments = ends.chain(segments.take(between));
+    let staged = view.staged().iter().map(|tick| (tick.event_time_ns, tick.event_time_ns));
+    let all = segments.map(|rows| rows.time_bounds()).chain(staged);
+    all.reduce(|(first, last), (from, to)| (first.min(from), last.max(to)))
+}
+
+/// Whether the range may have cold ticks, or its segments have more rows than `most`.
+pub(crate) fn reads_more_than(view: &ReadView, range: TimeRange, most: usize) -> bool {
+    let Some(last_ns) = range.last_ns() else { return false };
+    if view.cold.iter().any(|cold| cold.walk((range.from_ns, last_ns), AS_STORED).peek().is_some())
+    {
+        return true;
+    }
+    let mut sum = 0;
+    view.segments(range.from_ns, last_ns).any(|rows| {
+        sum += rows.len();
+        sum > most
+    })
+}
+
+/// Calls `run` for each run of consecutive rows in columns that are in the range.
+fn each_run(view: &ReadView, range: TimeRange, mut run: impl FnMut(Rows<'_>)) {
+    let Some(last_ns) = range.last_ns() else { return };
+    for rows in view.segments(range.from_ns, last_ns) {
+        each_run_of(rows, range.from_ns, last_ns, &mut run);
+    }
+}
+
+/// Like `each_run`, for the rows of one segment. The range includes both ends.
+pub(crate) fn each_run_of(
+    rows: Rows<'_>,
+    from_ns: u64,
+    last_ns: u64,
+    mut run: impl FnMut(Rows<'_>),
+) {
+    if from_ns <= rows.time_bounds().0 && rows.time_bounds().1 <= last_ns {
+        run(rows);
+        return;
+    }
+    if rows.ordered {
+        let from = rows.times.partition_point(|time| *time < from_ns);
+        let to = from + rows.times[from..].partition_point(|time| *time <= last_ns);
+        if from < to {
+            run(rows.slice(from, to));
+        }
+        return;
+    }
+    let inside = |time: &u64| (from_ns..=last_ns).contains(time);
+    let mut from = 0;
+    while let Some(skip) = rows.times[from..].iter().position(inside) {
+        from += skip;
+        let len = rows.times[from..].iter().position(|time| !inside(time));
+        let to = len.map_or(rows.len(), |len| from + len);
+        run(rows.slice(from, to));
+        from = to;
+    }
+}
+
+/// The aggregate of those rows that have one of the kinds.
+pub(crate) fn run_aggregate(rows: Rows<'_>, kinds: &KindSet) -> Aggregate {
+    if *kinds == KindSet::TRADES
+        && let Some(kept) = kept_summary(rows)
+    {
+        return kept.trades.clone();
+    }
+    read_aggregate(rows, kinds)
+}
+
+/// The summary of the rows, if they are all rows of a segment that keeps it.
+fn kept_summary(rows: Rows<'_>) -> Option<&Summary> {
+    rows.segment()?.summary(rows.len(), || run_summary(rows))
+}
+
+fn read_aggregate(rows: Rows<'_>, kinds: &KindSet) -> Aggregate {
+    // Copies of the loop, so that the usual queries need one comparison per row.
+    if *kinds == KindSet::TRADES && rows.segment().is_some_and(|it| !it.has_trade_without_size()) {
+        aggregate_where::<false>(rows, kinds, |kind| kind == Kind::TRADE)
+    } else if *kinds == KindSet::ALL {
+        aggregate_where::<true>(rows, kinds, |_| true)
+    } else if let Some(single) = kinds.single() {
+        aggregate_where::<true>(rows, kinds, |kind| kind == single)
+    } else {
+        aggregate_where::<true>(rows, kinds, |kind| kinds.contains(kind))
+    }
+}
+
+pub(crate) fn run_summary(rows: Rows<'_>) -> Summary {
+    let count = |wanted: u8| count_where(rows.kinds, |kind| kind == wanted) as u64;
+    let (first, last) = match rows.times {
+        [first, .., last] if rows.ordered => (Some(*first), Some(*last)),
+        times => (times.iter().min().copied(), times.iter().max().copied()),
+    };
+    Summary {
+        ticks: rows.len() as u64,
+        bids: count(Kind::BID),
+        asks: count(Kind::ASK),
+        first_time_ns: first,
+        last_time_ns: last,
+        trades: read_aggregate(rows, &KindSet::TRADES),
+    }
+}
+
+pub(crate) fn tick_summary(tick: &Tick) -> Summary {
+    let mut trades = Aggregate::default();
+    if tick.kind == Kind::TRADE {
+        trades.add(edge_of(tick), tick.size);
+    }
+    Summary {
+        ticks: 1,
+        bids: u64::from(tick.kind == Kind::BID),
+        asks: u64::from(tick.kind == Kind::ASK),
+        first_time_ns: Some(tick.event_time_ns),
+        last_time_ns: Some(tick.event_time_ns),
+        trades,
+    }
+}
+
+pub(crate) fn edge_of(tick: &Tick) -> Edge {
+    Edge { time_ns: tick.event_time_ns, sequence: tick.sequence, price: tick.price }
+}
+
+/// `keep` tells whether a kind is in `kinds`. `ZEROS` means that a size may be 0.
+#[inline(always)]
+fn aggregate_where<const ZEROS: bool>(
+    rows: Rows<'_>,
+    kinds: &KindSet,
+    keep: impl Fn(u8) -> bool + Copy,
+) -> Aggregate {
+    let numbers = Numbers { kinds: rows.kinds, prices: rows.prices, sizes: rows.sizes };
+    let sums = vectors::sums(numbers, kinds).or_else(|| Sums::of::<ZEROS>(numbers, keep));
+    let Some(sums) = sums else { return aggregate_exactly(rows, keep) };
+    let has_price = sums.size_bits != 0;
+    let edges = if has_price { edges::<ZEROS>(rows, keep) } else { None };
+    Aggregate {
+        count: sums.count,
+        size: u128::from(sums.size),
+        notional: sums.notional,
+        notional_carry: 0,
+        first: edges.map(|(first, _)| first),
+        last: edges.map(|(_, last)| last),
+        high: edges.map(|_| sums.high),
+        low: edges.map(|_| sums.low),
+    }
+}
+
+#[cold]
+fn aggregate_exactly(rows: Rows<'_>, keep: impl Fn(u8) -> bool) -> Aggregate {
+    let mut whole = Aggregate::default();
+    for row in (0..rows.len()).filter(|row| keep(rows.kinds[*row])) {
+        whole.add(rows.edge(row), rows.sizes[row]);
+    }
+    whole
+}
+
+/// The first and last matching row that has a size, in order of (time, sequence).
+#[inline(always)]
+fn edges<const ZEROS: bool>(
+    rows: Rows<'_>,
+    keep: impl Fn(u8) -> bool + Copy,
+) -> Option<(Edge, Edge)> {
+    let kept = |row: &usize| keep(rows.kinds[*row]) && (!ZEROS || rows.sizes[*row] != 0);
+    if rows.ordered {
+        let first = (0..rows.len()).find(kept)?;
+        let last = (first..rows.len()).rev().find(kept)?;
+        return Some((rows.edge(first), rows.edge(last)));
+    }
+    let all = || (0..rows.len()).filter(kept).map(|row| rows.edge(row));
+    Some((all().min()?, all().max()?))
+}

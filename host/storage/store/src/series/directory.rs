@@ -1,0 +1,155 @@
+//! The list of a series' segments, oldest first.
+//!
+//! Segments are in groups of up to 64. A new segment takes a free place of the last group, where
+//! every holder of the directory sees it. When the group is full, or when retention drops segments,
+//! a new directory replaces the old one. The new directory shares all unchanged groups, so a change
+//! copies some thousand pointers even for a hundred million rows. Readers may continue with an old
+//! directory.
+//!
+//! Unlike a linked list, groups allow random access: in a series that is in order of time, a reader
+//! finds its first segment by bisection, and `last` begins at the end.
+
+use std::sync::{Arc, OnceLock};
+
+use zepto_core::limits::GROUP_SEGMENTS_MAX;
+
+use crate::series::segment::Segment;
+
+#[derive(Debug, Default)]
+pub(crate) struct Directory {
+    groups: Vec<Arc<Group>>,
+}
+
+/// Segments in order. Filled places come first, and at least one place is filled.
+#[derive(Debug)]
+pub(crate) struct Group {
+    places: Box<[OnceLock<Arc<Segment>>]>,
+    /// Set by the first reader that needs them after a later group has begun.
+    time_bounds: OnceLock<(u64, u64)>,
+}
+
+/// Places in a series' first group. Each further group has twice as many, up to the limit.
+const FIRST_GROUP_SEGMENTS: usize = 4;
+
+impl Directory {
+    /// Adds the newest segment (writer only). If this directory has no free place, it returns a new
+    /// directory that the caller must publish instead.
+    pub(crate) fn push(&self, segment: Arc<Segment>) -> Option<Self> {
+        let mut segment = segment;
+        if let Some(group) = self.groups.last()
+            && let Some(place) = group.places.get(group.filled().len())
+        {
+            match place.set(segment) {
+                Ok(()) => return None,
+                Err(refused) => segment = refused,
+            }
+        }
+        let places = self.groups.last().map_or(FIRST_GROUP_SEGMENTS, |last| 2 * last.places.len());
+        let mut groups = Vec::with_capacity(self.groups.len() + 1);
+        groups.extend(self.groups.iter().cloned());
+        groups.push(Arc::new(Group::new([segment], places.min(GROUP_SEGMENTS_MAX))));
+        Some(Self { groups })
+    }
+
+    /// The directory without its `count` oldest segments.
+    pub(crate) fn without_oldest(&self, count: usize) -> Self {
+        let mut groups = Vec::with_capacity(self.groups.len());
+        let mut left = count;
+        for group in &self.groups {
+            let filled = group.filled();
+            if left == 0 {
+                groups.push(group.clone());
+            } else if left < filled.len() {
+                let kept = filled[left..].iter().filter_map(OnceLock::get).cloned();
+                groups.push(Arc::new(Group::new(kept, group.places.len())));
+                left = 0;
+            } else {
+                left -= filled.len();
+            }
+        }
+        Self { groups }
+    }
+
+    /// Puts a segment in the place of the oldest one.
+    pub(crate) fn replace_oldest(&mut self, segment: Arc<Segment>) {
+        if let Some(group) = self.groups.first_mut() {
+            let segments = [segment].into_iter().chain(group.segments().skip(1).cloned());
+            *group = Arc::new(Group::new(segments, group.places.len()));
+        }
+    }
+
+    /// All segments, oldest first.
+    pub(crate) fn segments(&self) -> impl DoubleEndedIterator<Item = &Arc<Segment>> {
+        self.groups.iter().flat_map(|group| group.segments())
+    }
+
+    /// The segments that have rows with this sequence or a higher one, oldest first.
+    pub(crate) fn since(&self, from: u64) -> impl Iterator<Item = &Arc<Segment>> {
+        let is_older = move |segment: &&Arc<Segment>| segment.end_sequence() <= from;
+        let ends = |group: &Arc<Group>| group.segments().next_back().as_ref().is_some_and(is_older);
+        let groups = &self.groups[self.groups.partition_point(ends)..];
+        groups.iter().flat_map(|group| group.segments()).skip_while(is_older)
+    }
+
+    /// The groups that may have event times from `from_ns` to `last_ns`, oldest first, each with a
+    /// time that none of its rows is before. In an `ordered` series, bisection finds them.
+    pub(crate) fn overlapping(
+        &self,
+        from_ns: u64,
+        last_ns: u64,
+        ordered: bool,
+    ) -> impl DoubleEndedIterator<Item = (&Group, u64)> {
+        let mut groups = &self.groups[..];
+        if ordered {
+            let ends = |group: &Arc<Group>| {
+                group.segments().next_back().is_some_and(|last| last.time_bounds().1 < from_ns)
+            };
+            groups = &groups[groups.partition_point(ends)..];
+            let begins = |group: &Arc<Group>| {
+                group.segments().next().is_some_and(|first| first.time_bounds().0 <= last_ns)
+            };
+            groups = &groups[..groups.partition_point(begins)];
+        }
+        groups.iter().filter_map(move |group| {
+            let is_last = self.groups.last().is_some_and(|last| Arc::ptr_eq(last, group));
+            let (min, max) = if ordered || is_last { (0, u64::MAX) } else { group.time_bounds() };
+            (min <= last_ns && from_ns <= max).then_some((&**group, min))
+        })
+    }
+}
+
+impl Group {
+    fn new(segments: impl IntoIterator<Item = Arc<Segment>>, places: usize) -> Self {
+        let mut slots: Vec<_> = segments.into_iter().map(OnceLock::from).collect();
+        slots.resize_with(places.max(slots.len()), OnceLock::new);
+        Self { places: slots.into_boxed_slice(), time_bounds: OnceLock::new() }
+    }
+
+    /// The segments that may have event times from `from_ns` to `last_ns`, oldest first.
+    pub(crate) fn overlapping(
+        &self,
+        from_ns: u64,
+        last_ns: u64,
+    ) -> impl DoubleEndedIterator<Item = &Arc<Segment>> {
+        self.segments().filter(move |segment| {
+            let (min, max) = segment.time_bounds();
+            min <= last_ns && from_ns <= max
+        })
+    }
+
+    /// Earliest and latest event time of a group whose segments get no more rows.
+    fn time_bounds(&self) -> (u64, u64) {
+        *self.time_bounds.get_or_init(|| {
+            let all = self.segments().map(|segment| segment.time_bounds());
+            all.fold((u64::MAX, 0), |(min, max), (first, last)| (min.min(first), max.max(last)))
+        })
+    }
+
+    fn filled(&self) -> &[OnceLock<Arc<Segment>>] {
+        &self.places[..self.places.partition_point(|place| place.get().is_some())]
+    }
+
+    fn segments(&self) -> impl DoubleEndedIterator<Item = &Arc<Segment>> {
+        self.filled().iter().filter_map(OnceLock::get)
+    }
+}
