@@ -35,7 +35,7 @@ stop() { kill "$node"; wait "$node"; node=; }
 feed() { "$host" feed ticks.csv --again --json --to "$at" --secret-file "$1.key" --table "${2:-0}"; }
 
 for key in secret restricted; do
-    start valgrind --tool=callgrind --fair-sched=yes --callgrind-out-file=counts '--toggle-collect=*ProducerLanes<T>::drain::{{closure}}'
+    start valgrind --tool=callgrind --fair-sched=yes --callgrind-out-file=counts '--toggle-collect=*IngestLanes<T>::drain::{{closure}}'
     feed $key >/dev/null
     stop
     awk -v key=$key -v rows=$rows '/^totals:/ { printf "%s: %.1f instructions a tick\n", key, $2 / rows }' counts

@@ -26,7 +26,7 @@ use zepto_rpc::{
     ClusterSecret, Config, Handler, HandlerError, Hello, HelloRefusal, Identity, OfferedLane,
     PeerInfo, Peers, Server, Welcome,
 };
-use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, Shard, ShardCommand};
+use zepto_shard::{IngestLaneTerms, ReceiveLaneTerms, Shard, ShardCommand};
 use zepto_store::{Store, StoreConfig};
 use zepto_transport::mailbox::{self, LaneReceiver, LaneSender, Opened, Silent};
 use zepto_transport::{LaneSpec, Shm};
@@ -186,14 +186,12 @@ fn allocations(lane: fn(Destination) -> Lane, journals: Option<&Path>) -> usize 
         });
     let mut writers: Vec<Writer> = first.into_iter().chain(second).collect();
     let [first, second] = [1, 2].map(|node| lane(Destination { node: NodeId(node), shard: 0 }));
-    let terms = OwnerLaneTerms { node: NodeId(1), incarnation: INCARNATION };
+    let terms = ReceiveLaneTerms { node: NodeId(1), incarnation: INCARNATION };
     assert!(
-        to_owner
-            .send(ShardCommand::ProducerLane(first.1, ProducerLaneTerms::default(), None))
-            .is_ok()
+        to_owner.send(ShardCommand::IngestLane(first.1, IngestLaneTerms::default(), None)).is_ok()
     );
-    assert!(to_owner.send(ShardCommand::ReplicaLane(second.0)).is_ok());
-    assert!(to_replica.send(ShardCommand::OwnerLane(second.1, terms)).is_ok());
+    assert!(to_owner.send(ShardCommand::SendLane(second.0)).is_ok());
+    assert!(to_replica.send(ShardCommand::ReceiveLane(second.1, terms)).is_ok());
     let mut producer = Producer::new(ProducerId(7), views, OneLane(Some(first.0)));
     producer.know_symbols(SYMBOLS);
     let mut now = Nanos(0);
@@ -242,11 +240,11 @@ fn replica_forgets_producers_that_have_ended() {
         (sender, shard(node, &views, commands, None).0)
     });
     let lane = |node| shared_lane(Destination { node: NodeId(node), shard: 0 });
-    let (copies, terms) = (lane(2), OwnerLaneTerms { node: NodeId(1), incarnation: INCARNATION });
-    assert!(to_owner.send(ShardCommand::ReplicaLane(copies.0)).is_ok());
-    assert!(to_replica.send(ShardCommand::OwnerLane(copies.1, terms)).is_ok());
+    let (copies, terms) = (lane(2), ReceiveLaneTerms { node: NodeId(1), incarnation: INCARNATION });
+    assert!(to_owner.send(ShardCommand::SendLane(copies.0)).is_ok());
+    assert!(to_replica.send(ShardCommand::ReceiveLane(copies.1, terms)).is_ok());
     let (opened, receiver) = lane(1);
-    assert!(to_owner.send(ShardCommand::ProducerLane(receiver, Default::default(), None)).is_ok());
+    assert!(to_owner.send(ShardCommand::IngestLane(receiver, Default::default(), None)).is_ok());
     let (mut sender, mut now) = (opened.sender, Nanos(0));
     for _ in 0..3 {
         owner.do_work(now, 0);

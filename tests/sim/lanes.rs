@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, TryRecvError, sync_channel};
 use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId};
-use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, Reply, ShardCommand};
+use zepto_shard::{IngestLaneTerms, ReceiveLaneTerms, Reply, ShardCommand};
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Opened, Silent};
 use zepto_transport::{LaneSpec, Receiver, Sender};
 
@@ -54,9 +54,9 @@ impl World {
         let role = Role::Ingress { producer, node: to.node, memory_only: plan.memory_only };
         self.watch.add_lane(role, lane.slots_link, lane.credit_link, plan.lane_slots);
         let (sender_gone, receiver_gone) = <(Arc<AtomicBool>, Arc<AtomicBool>)>::default();
-        let terms = ProducerLaneTerms { memory_only: plan.memory_only, is_synced: plan.is_synced };
+        let terms = IngestLaneTerms { memory_only: plan.memory_only, is_synced: plan.is_synced };
         let receiver = LaneReceiver::new(lane.receiver, Silent(Arc::clone(&sender_gone)));
-        let command = ShardCommand::ProducerLane(receiver, terms, None);
+        let command = ShardCommand::IngestLane(receiver, terms, None);
         if !send(&self.machines[node], to.shard, command) {
             return self.exchange.borrow_mut().answers[producer].push_back(Err(to));
         }
@@ -101,12 +101,12 @@ impl World {
         self.watch.add_lane(role, lane.slots_link, lane.credit_link, slots);
         let (sender_gone, receiver_gone) = <(Arc<AtomicBool>, Arc<AtomicBool>)>::default();
         let node = self.machines[owner].id;
-        let terms = OwnerLaneTerms { node, incarnation };
+        let terms = ReceiveLaneTerms { node, incarnation };
         let receiver = LaneReceiver::new(lane.receiver, Silent(Arc::clone(&sender_gone)));
-        if send(&self.machines[replica], to.shard, ShardCommand::OwnerLane(receiver, terms)) {
+        if send(&self.machines[replica], to.shard, ShardCommand::ReceiveLane(receiver, terms)) {
             let sender = LaneSender::new(lane.sender, Silent(Arc::clone(&receiver_gone)));
             let opened = Opened { to, incarnation: replica_incarnation, sender };
-            send(&self.machines[owner], to.shard, ShardCommand::ReplicaLane(opened));
+            send(&self.machines[owner], to.shard, ShardCommand::SendLane(opened));
         }
         self.lanes.push(OpenLane {
             from: Some(node),

@@ -5,10 +5,10 @@ use crate::Shard;
 use crate::contents::Uncounted;
 use crate::fetch::{Draft, Errands, Fetched, PageSize};
 use crate::guard::Guard;
-use crate::ingest::lane::ProducerLane;
+use crate::ingest::lane::IngestLane;
 use crate::replicate::barriers::Barrier;
-use crate::replicate::receive::OwnerLane;
-use crate::terms::{LaneOrigin, OwnerLaneTerms, ProducerLaneTerms};
+use crate::replicate::receive::ReceiveLane;
+use crate::terms::{IngestLaneTerms, LaneOrigin, ReceiveLaneTerms};
 use std::sync::mpsc::SyncSender;
 use zepto_core::controllers::stop::Last;
 use zepto_core::copying::ContentsOf;
@@ -28,11 +28,11 @@ pub type Reply<A> = Box<dyn FnOnce(A) + Send>;
 /// A command to a [`Shard`] of the same transports.
 pub enum ShardCommand<T: Transport> {
     /// Takes ticks from a producer.
-    ProducerLane(LaneReceiver<T>, ProducerLaneTerms, Option<Guard>),
+    IngestLane(LaneReceiver<T>, IngestLaneTerms, Option<Guard>),
     /// Takes ticks from an owner, as its replica.
-    OwnerLane(LaneReceiver<T>, OwnerLaneTerms),
+    ReceiveLane(LaneReceiver<T>, ReceiveLaneTerms),
     /// Sends ticks to a replica that [`Shard::requests`] named.
-    ReplicaLane(Opened<T>),
+    SendLane(Opened<T>),
     /// Sends settled ticks to a subscriber.
     Subscriber(LaneSender<T>, ShardRequest, Option<Guard>),
     /// Takes no more ticks for these partitions. Once their replicas have confirmed everything,
@@ -92,9 +92,9 @@ impl<T: Transport> ShardCommand<T> {
     /// The link of the lane that the command brings, if any.
     pub fn link(&mut self) -> Option<&mut dyn Link> {
         match self {
-            Self::ProducerLane(lane, ..) => Some(lane.link()),
-            Self::OwnerLane(lane, _) => Some(lane.link()),
-            Self::ReplicaLane(opened) => Some(opened.sender.link()),
+            Self::IngestLane(lane, ..) => Some(lane.link()),
+            Self::ReceiveLane(lane, _) => Some(lane.link()),
+            Self::SendLane(opened) => Some(opened.sender.link()),
             Self::Subscriber(lane, ..) => Some(lane.link()),
             _ => None,
         }
@@ -128,25 +128,23 @@ impl<T: Transport> Shard<T> {
     pub(super) fn execute(&mut self, command: ShardCommand<T>) {
         match command {
             // A lane beyond the limit is dropped, and its sender notices that the receiver is gone.
-            ShardCommand::ProducerLane(..)
-                if self.producer_lanes.count() >= LANES_PER_SHARD_MAX =>
-            {
+            ShardCommand::IngestLane(..) if self.ingest_lanes.count() >= LANES_PER_SHARD_MAX => {
                 self.ledger.counters.refused_lanes += 1;
             }
-            ShardCommand::OwnerLane(..) if self.owner_lanes.len() >= LANES_PER_SHARD_MAX => {
+            ShardCommand::ReceiveLane(..) if self.receive_lanes.len() >= LANES_PER_SHARD_MAX => {
                 self.ledger.counters.refused_lanes += 1;
             }
-            ShardCommand::ProducerLane(receiver, terms, guard) => {
+            ShardCommand::IngestLane(receiver, terms, guard) => {
                 let number = self.next_number();
-                self.producer_lanes.awake.push(ProducerLane::new(number, receiver, terms, guard));
+                self.ingest_lanes.awake.push(IngestLane::new(number, receiver, terms, guard));
             }
-            ShardCommand::OwnerLane(receiver, OwnerLaneTerms { node, incarnation }) => {
+            ShardCommand::ReceiveLane(receiver, ReceiveLaneTerms { node, incarnation }) => {
                 let from = LaneOrigin { number: self.next_number(), node, incarnation };
-                let mut lane = OwnerLane::new(from, receiver);
+                let mut lane = ReceiveLane::new(from, receiver);
                 self.ledger.view.iter().for_each(|view| lane.install(view));
-                self.owner_lanes.push(lane);
+                self.receive_lanes.push(lane);
             }
-            ShardCommand::ReplicaLane(opened) => self.replica_lanes.attach(opened, &self.ledger),
+            ShardCommand::SendLane(opened) => self.send_lanes.attach(opened, &self.ledger),
             ShardCommand::Subscriber(sender, terms, guard) => {
                 let partitions = self.view.load().partitions();
                 self.subscribers.add(sender, (terms, guard), &mut self.ledger, partitions);
@@ -181,13 +179,13 @@ impl<T: Transport> Shard<T> {
                     tracing::debug!("nobody waits for saved partitions any more");
                 }
             }
-            ShardCommand::Limit(bytes_per_s) => self.replica_lanes.pace.set(bytes_per_s),
-            ShardCommand::AskForRoom => self.replica_lanes.begin_asking(),
-            ShardCommand::FillWithPages => self.replica_lanes.pages = Some(self.fetcher.size),
-            ShardCommand::SyncApart => self.replica_lanes.sync = Control::SyncApart,
+            ShardCommand::Limit(bytes_per_s) => self.send_lanes.pace.set(bytes_per_s),
+            ShardCommand::AskForRoom => self.send_lanes.begin_asking(),
+            ShardCommand::FillWithPages => self.send_lanes.pages = Some(self.fetcher.size),
+            ShardCommand::SyncApart => self.send_lanes.sync = Control::SyncApart,
             ShardCommand::RememberMoreProducers => self.ledger.producers.widen(),
-            ShardCommand::RestLanes => self.producer_lanes.may_rest = true,
-            ShardCommand::RouseLanes => self.producer_lanes.rouse_ended(),
+            ShardCommand::RestLanes => self.ingest_lanes.may_rest = true,
+            ShardCommand::RouseLanes => self.ingest_lanes.rouse_ended(),
             ShardCommand::Thaw(partitions) => self.ledger.thaw(&partitions),
             ShardCommand::Drain => self.ledger.drain(),
             ShardCommand::Journal(recorder) => self.ledger.begin_journal(*recorder),

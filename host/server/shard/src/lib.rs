@@ -4,20 +4,14 @@
 //! appends it, sends it to the replicas, and settles a batch once it is as safe as its producer
 //! wants. No other thread writes to its partitions, so nothing here takes a lock.
 //!
-//! * [`ledger`], [`role`], [`incoming`]: what is stored, and what this shard is to each partition.
-//! * [`producer_lanes`], [`producer_lane`]: the lanes from producers. [`run`] reads slots ahead.
-//! * [`replica_lanes`], [`replica_lane`], [`backfill`]: the lanes to replicas, and how a new
-//!   replica gets the earlier ticks.
+//! * [`ledger`]: what is stored, and what this shard is to each partition.
+//! * [`ingest`]: takes ticks from producers. [`run`] reads slots ahead.
+//! * [`replicate`]: sends ticks to replicas, and receives those of owners.
+//! * [`subscribers`]: sends settled ticks to subscribers.
 //! * [`fetch`]: gets ticks from other copies, as chunks.
-//! * [`watermarks`]: tells replicas which ticks are settled everywhere.
-//! * [`owner_lane`]: a lane from an owner whose replica this shard is.
-//! * [`room`], [`saved`]: whether replicas have memory left, and have synced new copies.
-//! * [`barriers`]: questions that are answered once all replicas have confirmed everything.
 //! * [`syncs`]: questions that are answered once the journal has synced everything.
 //! * [`contents`]: count and checksum of a partition, to compare its copies.
 //! * [`cut`]: what snapshots and scans read.
-//! * [`subscribers`], [`recent`]: sends settled ticks to subscribers.
-//! * [`pace`]: how fast copies may be sent that only balance the nodes.
 //!
 //! What happens when...
 //! * *the view changes*: between two batches the shard compares the view with what it holds. It
@@ -48,18 +42,18 @@ pub use agent::{Agent, AgentCommand};
 pub use command::{Reply, Save, ShardCommand, Watermark};
 pub use contents::Uncounted;
 pub use guard::{Guard, Rights, Verdicts};
-pub use terms::{OwnerLaneTerms, ProducerLaneTerms};
+pub use terms::{IngestLaneTerms, ReceiveLaneTerms};
 
 use arc_swap::{ArcSwap, Cache};
 use core::time::Duration;
 use fetch::Fetcher;
-use ingest::ProducerLanes;
-use ingest::lane::ProducerLane;
+use ingest::IngestLanes;
+use ingest::lane::IngestLane;
 use ledger::Ledger;
 use replicate::barriers::Barriers;
-use replicate::receive::OwnerLane;
-use replicate::send::ReplicaLanes;
-use replicate::send::lane::ReplicaLane;
+use replicate::receive::ReceiveLane;
+use replicate::send::SendLanes;
+use replicate::send::lane::SendLane;
 use run::RunBuffer;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -114,7 +108,7 @@ pub struct Identity {
 /// What a shard needs from the rest of the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardRequests {
-    /// Replicas without a lane. The node opens the lanes and sends [`ShardCommand::ReplicaLane`].
+    /// Replicas without a lane. The node opens the lanes and sends [`ShardCommand::SendLane`].
     pub wanted: Vec<(Destination, Incarnation)>,
     /// Changes for the control log: replicas that are complete, and replicas that differ from the
     /// owner. A shard with an old view names some too many; the log checks the epoch.
@@ -127,9 +121,9 @@ pub struct Shard<T: Transport> {
     view: Cache<Arc<ArcSwap<View>>, Arc<View>>,
     run: Box<RunBuffer>,
     ledger: Ledger,
-    producer_lanes: ProducerLanes<T>,
-    replica_lanes: ReplicaLanes<T>,
-    owner_lanes: Vec<OwnerLane<T>>,
+    ingest_lanes: IngestLanes<T>,
+    send_lanes: SendLanes<T>,
+    receive_lanes: Vec<ReceiveLane<T>>,
     /// Lanes to this shard so far. A lane keeps its number, so the numbers give their order.
     lanes_seen: u32,
     subscribers: Subscribers<T>,
@@ -166,9 +160,9 @@ impl<T: Transport> Shard<T> {
             view: Cache::new(view),
             ledger: Ledger::new(store),
             run: RunBuffer::new(),
-            producer_lanes: ProducerLanes::new(),
-            replica_lanes: ReplicaLanes::new(identity),
-            owner_lanes: Vec::new(),
+            ingest_lanes: IngestLanes::new(),
+            send_lanes: SendLanes::new(identity),
+            receive_lanes: Vec::new(),
             lanes_seen: 0,
             subscribers: Subscribers::new(),
             barriers: Barriers::default(),
@@ -198,34 +192,25 @@ impl<T: Transport> Shard<T> {
         work += self.install();
         work += usize::from(self.ledger.journal.as_mut().is_some_and(Recorder::poll));
         work += usize::from(self.ledger.evict(now));
-        work += self.replica_lanes.send_watermarks(&self.ledger);
+        work += self.send_lanes.send_watermarks(&self.ledger);
         match self.is_saved {
-            true => self.owner_lanes.iter_mut().for_each(OwnerLane::ignore),
-            false => work += self.drain_owner_lanes(now),
+            true => self.receive_lanes.iter_mut().for_each(ReceiveLane::ignore),
+            false => work += self.drain_receive_lanes(now),
         }
-        work += self.producer_lanes.drain(
-            &mut self.run,
-            &mut self.ledger,
-            &mut self.replica_lanes,
-            now,
-        );
+        work += self.ingest_lanes.drain(&mut self.run, &mut self.ledger, &mut self.send_lanes, now);
         self.ledger.hand_over();
-        let filled = self.replica_lanes.fill(&mut self.ledger, now);
-        work += usize::from(self.replica_lanes.poll(&mut self.ledger, now));
+        let filled = self.send_lanes.fill(&mut self.ledger, now);
+        work += usize::from(self.send_lanes.poll(&mut self.ledger, now));
         self.handed_over += work as u64;
         work += filled + self.settle(now);
-        work += self.subscribers.deliver(
-            &mut self.ledger,
-            &self.replica_lanes,
-            &mut self.fetcher.errands,
-        );
-        work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes, now);
+        work +=
+            self.subscribers.deliver(&mut self.ledger, &self.send_lanes, &mut self.fetcher.errands);
+        work += self.barriers.advance(&mut self.ledger, &mut self.send_lanes, now);
         work += self.fetcher.advance(&mut self.ledger, now);
         work += self.fetcher.tend_cold(&mut self.ledger, now);
         work += usize::from(self.ledger.delete_next());
-        let lanes = &self.producer_lanes.awake;
-        work +=
-            self.syncs.advance(&mut self.ledger, || lanes.iter().any(ProducerLane::hides_ticks));
+        let lanes = &self.ingest_lanes.awake;
+        work += self.syncs.advance(&mut self.ledger, || lanes.iter().any(IngestLane::hides_ticks));
         self.keep_journal(now);
         if self.ledger.counters.replicated - self.settled_at >= SETTLE_EVERY_TICKS
             && self.ledger.store.has_retention()
@@ -245,7 +230,7 @@ impl<T: Transport> Shard<T> {
                 self.ledger.keep_senders(view.placement(), now);
             }
             self.release_producers(now);
-            self.producer_lanes.rest_quiet();
+            self.ingest_lanes.rest_quiet();
             self.ledger.settle_copies();
             work += usize::from(self.ledger.expire(wall_ns) > 0);
         }
@@ -257,11 +242,11 @@ impl<T: Transport> Shard<T> {
         if now.since(self.released) >= RELEASE_EVERY {
             self.released = now;
             let mut active = [false; REMEMBERED_PRODUCERS_MAX];
-            self.producer_lanes
+            self.ingest_lanes
                 .all()
-                .flat_map(ProducerLane::bound)
+                .flat_map(IngestLane::bound)
                 .for_each(|at| active[at as usize] = true);
-            self.replica_lanes.lanes.iter_mut().for_each(|lane| lane.keep_producers(&active));
+            self.send_lanes.lanes.iter_mut().for_each(|lane| lane.keep_producers(&active));
         }
     }
 
@@ -270,7 +255,7 @@ impl<T: Transport> Shard<T> {
         if self.ledger.journal.is_none() {
             return;
         }
-        for lane in &mut self.owner_lanes {
+        for lane in &mut self.receive_lanes {
             lane.settle(&self.ledger);
         }
         let (Ledger { store, counters, .. }, (at, ticks, bytes)) =
@@ -281,17 +266,17 @@ impl<T: Transport> Shard<T> {
                 || store.grown().abs_diff(bytes) > store.hot_room() / RECORD_SETTLED_PART);
         if is_needed || now.since(at) >= RECORD_SETTLED_EVERY {
             self.settled_recorded = (now, counters.appended, store.grown());
-            self.replica_lanes.queue_watermarks(&self.ledger.record_all_settled());
-            self.replica_lanes.send_watermarks(&self.ledger);
+            self.send_lanes.queue_watermarks(&self.ledger.record_all_settled());
+            self.send_lanes.send_watermarks(&self.ledger);
         }
         self.ledger.hand_over();
     }
 
     /// Shows the other ends of all lanes whether the shard sleeps.
     pub fn set_parked(&mut self, parked: bool) {
-        self.producer_lanes.awake.iter_mut().for_each(|lane| lane.set_parked(parked));
-        self.owner_lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
-        self.replica_lanes.lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
+        self.ingest_lanes.awake.iter_mut().for_each(|lane| lane.set_parked(parked));
+        self.receive_lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
+        self.send_lanes.lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
         self.subscribers.set_parked(parked);
     }
 
@@ -302,9 +287,9 @@ impl<T: Transport> Shard<T> {
 
     /// Whether work may arrive that nobody wakes the shard for, as from an earlier release.
     pub fn needs_polling(&self) -> bool {
-        self.producer_lanes.awake.iter().any(ProducerLane::needs_polling)
-            || self.owner_lanes.iter().any(OwnerLane::needs_polling)
-            || self.replica_lanes.lanes.iter().any(ReplicaLane::needs_polling)
+        self.ingest_lanes.awake.iter().any(IngestLane::needs_polling)
+            || self.receive_lanes.iter().any(ReceiveLane::needs_polling)
+            || self.send_lanes.lanes.iter().any(SendLane::needs_polling)
     }
 
     /// The time until the next work that nobody wakes the shard for, after a round without work.
@@ -332,33 +317,33 @@ impl<T: Transport> Shard<T> {
     /// What the shard needs, if that may have changed since the last call.
     pub fn requests(&mut self) -> Option<ShardRequests> {
         let has_demand = core::mem::take(&mut self.ledger.has_new_demand);
-        (self.replica_lanes.take_changed() || has_demand).then(|| ShardRequests {
-            wanted: self.replica_lanes.missing().collect(),
-            changes: [self.ledger.releases(), self.replica_lanes.changes(&self.ledger)].concat(),
+        (self.send_lanes.take_changed() || has_demand).then(|| ShardRequests {
+            wanted: self.send_lanes.missing().collect(),
+            changes: [self.ledger.releases(), self.send_lanes.changes(&self.ledger)].concat(),
         })
     }
 
     /// The state in words, for the report of a failed simulation.
     pub fn debug_state(&self) -> String {
         let (roles, barriers) = (self.ledger.debug_state(), self.barriers.debug_state());
-        let owners: Vec<String> = self.owner_lanes.iter().map(OwnerLane::debug_state).collect();
-        let replicas = self.replica_lanes.debug_state();
+        let owners: Vec<String> = self.receive_lanes.iter().map(ReceiveLane::debug_state).collect();
+        let replicas = self.send_lanes.debug_state();
         format!("{roles}, {replicas}, {barriers}, lanes from owners {owners:?}")
     }
 
     /// The copies that the shard sends to other nodes.
     pub fn copies(&self) -> Vec<CopyProgress> {
-        self.replica_lanes.copies()
+        self.send_lanes.copies()
     }
 
     /// What the shard did so far.
     pub fn counters(&self) -> ShardCounters {
         let mut counters = ShardCounters {
-            lanes: self.producer_lanes.count() as u64,
+            lanes: self.ingest_lanes.count() as u64,
             view_index: self.view_index(),
             ..self.ledger.counters
         };
-        for (published, taken, settled) in self.producer_lanes.all().map(ProducerLane::progress) {
+        for (published, taken, settled) in self.ingest_lanes.all().map(IngestLane::progress) {
             counters.slots_taken += taken;
             counters.slots_settled += settled;
             counters.slots_open += published - settled;
@@ -404,10 +389,10 @@ impl<T: Transport> Shard<T> {
         let view = Arc::clone(view);
         let changes = view.changes_since(self.ledger.view.as_deref());
         self.ledger.install(self.identity, &view, &changes);
-        self.replica_lanes.install(&view, changes, &self.ledger);
+        self.send_lanes.install(&view, changes, &self.ledger);
         self.recheck();
-        self.owner_lanes.iter_mut().for_each(|lane| lane.install(&view));
-        self.producer_lanes.install(&view);
+        self.receive_lanes.iter_mut().for_each(|lane| lane.install(&view));
+        self.ingest_lanes.install(&view);
         self.subscribers.install(&mut self.ledger);
         self.fetcher.install(self.identity, view.placement(), &mut self.ledger);
         self.ledger.view = Some(view);
@@ -417,49 +402,49 @@ impl<T: Transport> Shard<T> {
     /// Settles what the replicas have confirmed, after refusing what may be lost.
     fn settle(&mut self, now: Nanos) -> usize {
         let mut work = 0;
-        if !self.replica_lanes.uncommitted.is_empty() {
+        if !self.send_lanes.uncommitted.is_empty() {
             self.recheck();
             work += 1;
         }
         if now.since(self.watermarks_checked) >= WATERMARKS_EVERY {
             self.watermarks_checked = now;
             // Replicas that know a commit watermark learn that everything is settled.
-            let lanes = &self.replica_lanes;
+            let lanes = &self.send_lanes;
             let dropped = self
                 .ledger
                 .drop_commit_watermarks(|partition| lanes.is_fully_replicated(partition));
             self.ledger.release_empty_series(|partition| lanes.is_confirmed(partition));
-            self.replica_lanes.queue_watermarks(&dropped);
+            self.send_lanes.queue_watermarks(&dropped);
             self.subscribers.recheck(&mut self.ledger);
             work += dropped.len();
         }
-        let (ledger, replica_lanes) = (&mut self.ledger, &self.replica_lanes);
+        let (ledger, send_lanes) = (&mut self.ledger, &self.send_lanes);
         let settled =
-            self.producer_lanes.awake.iter_mut().map(|lane| lane.settle(ledger, replica_lanes));
+            self.ingest_lanes.awake.iter_mut().map(|lane| lane.settle(ledger, send_lanes));
         work + settled.sum::<usize>()
     }
 
     /// Checks every unsettled tick again: does this shard still own it, and which replicas have it?
     fn recheck(&mut self) {
-        let uncommitted: BTreeSet<PartitionId> = self.replica_lanes.take_uncommitted();
+        let uncommitted: BTreeSet<PartitionId> = self.send_lanes.take_uncommitted();
         uncommitted.iter().for_each(|partition| self.ledger.note_uncommitted(*partition));
-        self.replica_lanes.queue_watermarks(&uncommitted);
-        self.replica_lanes.send_watermarks(&self.ledger);
+        self.send_lanes.queue_watermarks(&uncommitted);
+        self.send_lanes.send_watermarks(&self.ledger);
         let ledger = &self.ledger;
-        self.producer_lanes.awake.iter_mut().for_each(|lane| lane.recheck(ledger, &uncommitted));
+        self.ingest_lanes.awake.iter_mut().for_each(|lane| lane.recheck(ledger, &uncommitted));
     }
 
     /// Takes ticks from the owners whose replica this shard is; drops lanes that ended.
-    fn drain_owner_lanes(&mut self, now: Nanos) -> usize {
+    fn drain_receive_lanes(&mut self, now: Nanos) -> usize {
         let (ledger, mut work) = (&mut self.ledger, 0);
-        self.owner_lanes.retain_mut(|lane| match lane.drain(&mut self.run, ledger, now) {
+        self.receive_lanes.retain_mut(|lane| match lane.drain(&mut self.run, ledger, now) {
             Ok(done) => {
                 work += done;
                 true
             }
             Err(end) => {
                 ledger.close_lane(&end, lane.bound(), now);
-                ledger.forget_owner_lane(lane.number());
+                ledger.forget_receive_lane(lane.number());
                 work += 1;
                 false
             }

@@ -5,7 +5,7 @@ use zepto_transport::LaneError;
 
 /// What a producer's lane was opened for.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct ProducerLaneTerms {
+pub struct IngestLaneTerms {
     /// Settle what the owner has taken, without waiting for replicas.
     pub memory_only: bool,
     /// Settle what is on the disks of all copies. Without a journal, such a lane waits for one.
@@ -14,7 +14,7 @@ pub struct ProducerLaneTerms {
 
 /// The owner at the other end of a lane.
 #[derive(Clone, Debug)]
-pub struct OwnerLaneTerms {
+pub struct ReceiveLaneTerms {
     /// The owner.
     pub node: NodeId,
     /// The incarnation of the owner.

@@ -217,7 +217,7 @@ impl Replication {
                 let port = self.shards[shard].clone();
                 lanes.spawn(async move {
                     match outgoing.open(&at, request).await {
-                        Ok(opened) => drop(port.send(ShardCommand::ReplicaLane(opened))),
+                        Ok(opened) => drop(port.send(ShardCommand::SendLane(opened))),
                         Err(error) => {
                             tracing::debug!(node = %to.node, %error, "no lane to a replica");
                         }

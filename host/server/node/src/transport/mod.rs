@@ -25,7 +25,7 @@ use zepto_core::topology::{Member, MemberState, Placement};
 use zepto_protocol::AskError;
 use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
-use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, ShardCommand};
+use zepto_shard::{IngestLaneTerms, ReceiveLaneTerms, ShardCommand};
 use zepto_transport::mailbox::{LaneReceiver, Opened};
 use zepto_transport::ucx::UcxOptions;
 use zepto_transport::{AnyTransport, Shm, Ucx};
@@ -103,16 +103,14 @@ fn give_lane(
         return false;
     };
     let terms = match request.purpose {
-        LanePurpose::Producer { memory_only } => {
-            ProducerLaneTerms { memory_only, is_synced: false }
-        }
-        LanePurpose::SyncedProducer => ProducerLaneTerms { memory_only: false, is_synced: true },
+        LanePurpose::Producer { memory_only } => IngestLaneTerms { memory_only, is_synced: false },
+        LanePurpose::SyncedProducer => IngestLaneTerms { memory_only: false, is_synced: true },
         LanePurpose::Replica { owner: node, incarnation } => {
             return port
-                .send(ShardCommand::OwnerLane(receiver, OwnerLaneTerms { node, incarnation }));
+                .send(ShardCommand::ReceiveLane(receiver, ReceiveLaneTerms { node, incarnation }));
         }
     };
-    port.send(ShardCommand::ProducerLane(receiver, terms, guard))
+    port.send(ShardCommand::IngestLane(receiver, terms, guard))
 }
 
 /// Checks that the owner that offers a lane is a running member: a transport trusts the address in

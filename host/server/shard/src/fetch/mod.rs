@@ -278,7 +278,7 @@ impl<T: Transport> Shard<T> {
             Purpose::Fill { attempt, .. } if attempt.0 != self.identity.incarnation => {
                 Err(NoPage::End)
             }
-            Purpose::Fill { node, .. } => self.replica_lanes.draft(&mut self.ledger, node, fetch),
+            Purpose::Fill { node, .. } => self.send_lanes.draft(&mut self.ledger, node, fetch),
         }
     }
 }

@@ -3,9 +3,9 @@
 use crate::guard::Guard;
 use crate::ledger::role::PartitionRole;
 use crate::ledger::{Bound, Ledger};
-use crate::replicate::send::ReplicaLanes;
+use crate::replicate::send::SendLanes;
 use crate::run::{Run, RunBuffer};
-use crate::terms::{LaneEnd, ProducerLaneTerms};
+use crate::terms::{IngestLaneTerms, LaneEnd};
 use std::collections::BTreeSet;
 use std::task::Waker;
 use zepto_core::limits::{FIRST_SEQUENCE_MAX, LANE_BATCH, PRODUCERS_PER_LANE_MAX};
@@ -21,13 +21,13 @@ use zepto_transport::mailbox::LaneReceiver;
 const WRITTEN: u32 = u32::MAX;
 const SYNCED: u32 = u32::MAX - 1;
 
-pub(crate) struct ProducerLane<X: Transport> {
+pub(crate) struct IngestLane<X: Transport> {
     /// Higher than that of every lane that was opened earlier.
     pub number: u32,
     /// The slots that were taken when the lane was last asked to rest.
     taken_before: u64,
     lane: LaneReceiver<X>,
-    terms: ProducerLaneTerms,
+    terms: IngestLaneTerms,
     guard: Option<Guard>,
     /// Why its ticks are refused, once it has named the producer of another identity.
     denial: Option<Refusal>,
@@ -58,11 +58,11 @@ enum Step {
     Wait,
 }
 
-impl<X: Transport> ProducerLane<X> {
+impl<X: Transport> IngestLane<X> {
     pub fn new(
         number: u32,
         lane: LaneReceiver<X>,
-        terms: ProducerLaneTerms,
+        terms: IngestLaneTerms,
         guard: Option<Guard>,
     ) -> Self {
         let (bound, settling) = (Vec::new(), Settling::default());
@@ -130,10 +130,10 @@ impl<X: Transport> ProducerLane<X> {
         &mut self,
         buffer: &mut RunBuffer,
         ledger: &mut Ledger,
-        replica_lanes: &mut ReplicaLanes<T>,
+        send_lanes: &mut SendLanes<T>,
         now: Nanos,
     ) -> Result<usize, LaneEnd> {
-        if !self.hidden.is_empty() && self.confirm_hidden(ledger, replica_lanes) {
+        if !self.hidden.is_empty() && self.confirm_hidden(ledger, send_lanes) {
             return Ok(1);
         }
         let available = self.lane.poll().map_err(LaneEnd::Corrupt)?;
@@ -161,7 +161,7 @@ impl<X: Transport> ProducerLane<X> {
         let mut at = first;
         while at < end {
             // A slot that waits is read again in every round.
-            let ahead = if replica_lanes.has_room_for_all(1) { end } else { at + 1 };
+            let ahead = if send_lanes.has_room_for_all(1) { end } else { at + 1 };
             let mut all = buffer.read(&self.lane, at..ahead, &ledger.store);
             let run = match self.guard.as_mut().map(|guard| guard.admit(all.slots)) {
                 None => all,
@@ -175,14 +175,14 @@ impl<X: Transport> ProducerLane<X> {
                 },
             };
             let run_end = at + run.len() as u64;
-            at += self.take_run(at, run, ledger, replica_lanes, now)? as u64;
+            at += self.take_run(at, run, ledger, send_lanes, now)? as u64;
             if at < run_end {
                 break;
             }
         }
         if at > first {
             self.lane.consume(at - first);
-            self.finish(at, taken(ledger) != taken_before, ledger, replica_lanes);
+            self.finish(at, taken(ledger) != taken_before, ledger, send_lanes);
         }
         Ok((at - first) as usize)
     }
@@ -194,11 +194,11 @@ impl<X: Transport> ProducerLane<X> {
         first: u64,
         mut run: Run<'_>,
         ledger: &mut Ledger,
-        replica_lanes: &mut ReplicaLanes<T>,
+        send_lanes: &mut SendLanes<T>,
         now: Nanos,
     ) -> Result<usize, LaneEnd> {
         let (len, mut done) = (run.len(), 0);
-        let has_room = !ledger.disk_refuses() && replica_lanes.has_room_for_all(len);
+        let has_room = !ledger.disk_refuses() && send_lanes.has_room_for_all(len);
         let is_early = ledger.awaits_symbols();
         while done < len {
             let mut refused = None;
@@ -206,10 +206,9 @@ impl<X: Transport> ProducerLane<X> {
                 break;
             }
             if has_room && let Some(bound) = self.producer_of(&run.slots[done]) {
-                let admits =
-                    |partition, is_open| is_open && replica_lanes.route(partition).is_plain();
+                let admits = |partition, is_open| is_open && send_lanes.route(partition).is_plain();
                 let (count, stored) = ledger.append_owned(&mut run.part(done..len), bound, admits);
-                replica_lanes.send(&run.part(done..done + count), bound.index, ledger);
+                send_lanes.send(&run.part(done..done + count), bound.index, ledger);
                 done += count;
                 if count > 0 && stored.is_ok() {
                     continue;
@@ -222,7 +221,7 @@ impl<X: Transport> ProducerLane<X> {
                 None if slot::is_control(&run.slots[done]) => {
                     Ok(self.execute(&run.slots[done], ledger, now)?)
                 }
-                None => self.decide(at, run.part(done..done + 1), ledger, replica_lanes),
+                None => self.decide(at, run.part(done..done + 1), ledger, send_lanes),
             };
             match decided.unwrap_or_else(|reason| self.refuse(at, reason, ledger)) {
                 Step::Done => done += 1,
@@ -242,7 +241,7 @@ impl<X: Transport> ProducerLane<X> {
         at: u64,
         mut tick: Run<'_>,
         ledger: &mut Ledger,
-        replica_lanes: &mut ReplicaLanes<T>,
+        send_lanes: &mut SendLanes<T>,
     ) -> Result<Step, Refusal> {
         let (slot, place) = (&tick.slots[0], &mut tick.places[0]);
         (place.series, place.partition) = match ledger.find(slot) {
@@ -253,25 +252,25 @@ impl<X: Transport> ProducerLane<X> {
         let (partition, producer) = (place.partition, self.producer_of(slot));
         let has_replicas = ledger.role(partition) == PartitionRole::Owner;
         let lacks_room = ledger.is_full()
-            || has_replicas && replica_lanes.lacks_room(partition, self.terms.memory_only);
+            || has_replicas && send_lanes.lacks_room(partition, self.terms.memory_only);
         if lacks_room && ledger.needs_room(slot, partition, producer) {
-            return Ok(self.refuse_for_memory(at, partition, ledger, replica_lanes));
+            return Ok(self.refuse_for_memory(at, partition, ledger, send_lanes));
         }
         if has_replicas {
-            replica_lanes.admits(partition, self.terms.memory_only)?;
-            if !replica_lanes.has_room(partition, self.terms.is_synced) {
+            send_lanes.admits(partition, self.terms.memory_only)?;
+            if !send_lanes.has_room(partition, self.terms.is_synced) {
                 return Ok(Step::Wait);
             }
         }
         let Some(bound) = ledger.check(slot, partition, producer)? else {
             ledger.counters.duplicates += 1;
-            confirm_stored(partition, ledger, replica_lanes);
+            confirm_stored(partition, ledger, send_lanes);
             return Ok(Step::Done);
         };
         if let (0, stored) = ledger.append_owned(&mut tick, bound, |_, _| true) {
             return stored.and(Err(Refusal::Overloaded));
         }
-        replica_lanes.send(&tick, bound.index, ledger);
+        send_lanes.send(&tick, bound.index, ledger);
         Ok(Step::Done)
     }
 
@@ -281,7 +280,7 @@ impl<X: Transport> ProducerLane<X> {
     fn confirm_hidden<T: Transport>(
         &mut self,
         ledger: &mut Ledger,
-        replica_lanes: &mut ReplicaLanes<T>,
+        send_lanes: &mut SendLanes<T>,
     ) -> bool {
         if !self.continue_recheck(ledger) {
             return false;
@@ -298,19 +297,19 @@ impl<X: Transport> ProducerLane<X> {
                 }
                 PartitionRole::SoleOwner => true,
                 PartitionRole::Owner => {
-                    replica_lanes.admits(partition, true).is_ok()
-                        && replica_lanes.has_room(partition, self.terms.is_synced)
+                    send_lanes.admits(partition, true).is_ok()
+                        && send_lanes.has_room(partition, self.terms.is_synced)
                 }
                 _ => false,
             };
             if is_ready {
-                confirm_stored(partition, ledger, replica_lanes);
+                confirm_stored(partition, ledger, send_lanes);
                 has_batch = true;
             }
             !is_ready && may_stay_owner(partition, ledger)
         });
         if has_batch {
-            self.finish(self.lane.consumed(), true, ledger, replica_lanes);
+            self.finish(self.lane.consumed(), true, ledger, send_lanes);
         }
         has_batch
     }
@@ -335,12 +334,12 @@ impl<X: Transport> ProducerLane<X> {
         at: u64,
         partition: PartitionId,
         ledger: &mut Ledger,
-        replica_lanes: &mut ReplicaLanes<T>,
+        send_lanes: &mut SendLanes<T>,
     ) -> Step {
         let step = self.refuse(at, Refusal::Overloaded, ledger);
         if matches!(step, Step::Done) {
             ledger.store.count_refused(ledger.store.is_full().into());
-            replica_lanes.count_refused(partition);
+            send_lanes.count_refused(partition);
         }
         step
     }
@@ -402,18 +401,18 @@ impl<X: Transport> ProducerLane<X> {
         end: u64,
         has_ticks: bool,
         ledger: &mut Ledger,
-        replica_lanes: &mut ReplicaLanes<T>,
+        send_lanes: &mut SendLanes<T>,
     ) {
         let is_synced = self.terms.is_synced;
         if !ledger.batches_wait() && self.settling.is_empty() {
-            replica_lanes.finish_batch(is_synced).for_each(drop);
+            send_lanes.finish_batch(is_synced).for_each(drop);
             ledger.store.publish();
             self.lane.settle(end);
         } else {
             let block = ledger.journal.as_mut().filter(|_| has_ticks).map(|journal| {
                 if is_synced { (SYNCED, journal.want_sync()) } else { (WRITTEN, journal.last()) }
             });
-            let tails = replica_lanes.finish_batch(is_synced).chain(block);
+            let tails = send_lanes.finish_batch(is_synced).chain(block);
             self.settling.note(end, tails, ledger.publish());
             if self.terms.memory_only && self.recheck.is_none() {
                 // The owner has the ticks, which is enough to acknowledge them. Readers wait.
@@ -427,7 +426,7 @@ impl<X: Transport> ProducerLane<X> {
     pub fn settle<T: Transport>(
         &mut self,
         ledger: &mut Ledger,
-        replica_lanes: &ReplicaLanes<T>,
+        send_lanes: &SendLanes<T>,
     ) -> usize {
         if !self.continue_recheck(ledger) || self.settling.is_empty() {
             return 0;
@@ -437,7 +436,7 @@ impl<X: Transport> ProducerLane<X> {
         let acknowledged = |lane| match lane {
             WRITTEN => written,
             SYNCED => synced,
-            lane => replica_lanes.acknowledged(lane),
+            lane => send_lanes.acknowledged(lane),
         };
         let raise = |partition, to| {
             if ledger.owns(partition) {
@@ -511,11 +510,11 @@ impl<X: Transport> ProducerLane<X> {
 fn confirm_stored<T: Transport>(
     partition: PartitionId,
     ledger: &mut Ledger,
-    replica_lanes: &mut ReplicaLanes<T>,
+    send_lanes: &mut SendLanes<T>,
 ) {
     let has_replicas = ledger.role(partition) == PartitionRole::Owner;
     if has_replicas {
-        replica_lanes.confirm(partition, ledger);
+        send_lanes.confirm(partition, ledger);
     }
     if has_replicas || ledger.journal.is_some() {
         ledger.mark(partition);

@@ -5,9 +5,9 @@
 
 pub(crate) mod lane;
 
-use crate::ingest::lane::ProducerLane;
+use crate::ingest::lane::IngestLane;
 use crate::ledger::Ledger;
-use crate::replicate::send::ReplicaLanes;
+use crate::replicate::send::SendLanes;
 use crate::run::RunBuffer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,11 +20,11 @@ use zepto_transport::Transport;
 /// So many lanes take a round about as long as its look at the sockets of resting ones.
 const AWAKE_MIN: usize = 8;
 
-pub(crate) struct ProducerLanes<T: Transport> {
-    pub awake: Vec<ProducerLane<T>>,
+pub(crate) struct IngestLanes<T: Transport> {
+    pub awake: Vec<IngestLane<T>>,
     pub may_rest: bool,
     /// By number. They have no unsettled slot.
-    resting: BTreeMap<u32, ProducerLane<T>>,
+    resting: BTreeMap<u32, IngestLane<T>>,
     /// The numbers of those that have work again, each at most once.
     roused: (Sender<u32>, Receiver<u32>),
 }
@@ -39,7 +39,7 @@ impl Wake for Rouser {
     }
 }
 
-impl<T: Transport> ProducerLanes<T> {
+impl<T: Transport> IngestLanes<T> {
     pub fn new() -> Self {
         Self { awake: Vec::new(), may_rest: false, resting: BTreeMap::new(), roused: channel() }
     }
@@ -48,7 +48,7 @@ impl<T: Transport> ProducerLanes<T> {
         self.awake.len() + self.resting.len()
     }
 
-    pub fn all(&self) -> impl Iterator<Item = &ProducerLane<T>> {
+    pub fn all(&self) -> impl Iterator<Item = &IngestLane<T>> {
         self.awake.iter().chain(self.resting.values())
     }
 
@@ -61,7 +61,7 @@ impl<T: Transport> ProducerLanes<T> {
         &mut self,
         buffer: &mut RunBuffer,
         ledger: &mut Ledger,
-        replica_lanes: &mut ReplicaLanes<T>,
+        send_lanes: &mut SendLanes<T>,
         now: Nanos,
     ) -> usize {
         let mut work = 0;
@@ -74,7 +74,7 @@ impl<T: Transport> ProducerLanes<T> {
             // The shard may have parked its lanes without this one, and must not sleep now.
             work += 1;
         }
-        self.awake.retain_mut(|lane| match lane.drain(buffer, ledger, replica_lanes, now) {
+        self.awake.retain_mut(|lane| match lane.drain(buffer, ledger, send_lanes, now) {
             Ok(done) => {
                 work += done;
                 true

@@ -305,7 +305,7 @@ impl Ledger {
 
     /// A lane from an owner is gone. A copy that it was repairing stays as it was before; an
     /// incomplete copy is dropped.
-    pub fn forget_owner_lane(&mut self, lane: u32) {
+    pub fn forget_receive_lane(&mut self, lane: u32) {
         for partition in self.partitions.ids() {
             self.cancel_fill(partition, lane);
         }
@@ -352,7 +352,7 @@ mod tests {
         assert_eq!(ledger.begin_fill(P, &lane(1), (0, 3, 3), None), stale);
         assert_eq!(ledger.begin_repair(P, &lane(1), 3, 3), stale);
         // The end of the old lane does not end the new backfill either.
-        ledger.forget_owner_lane(1);
+        ledger.forget_receive_lane(1);
         (1..4).for_each(|sequence| ledger.take_row(&row(symbol, sequence), P, 2).unwrap());
         ledger.end_fill(P, 2, 3).unwrap();
         assert_eq!(ledger.store.next_sequence(P), Some(4));

@@ -7,7 +7,7 @@
 use crate::command::Reply;
 use crate::ledger::Ledger;
 use crate::ledger::role::PartitionRole;
-use crate::replicate::send::ReplicaLanes;
+use crate::replicate::send::SendLanes;
 use core::time::Duration;
 use std::collections::VecDeque;
 use zepto_core::PartitionId;
@@ -91,7 +91,7 @@ impl Barriers {
     pub fn advance<T: Transport>(
         &mut self,
         ledger: &mut Ledger,
-        replica_lanes: &mut ReplicaLanes<T>,
+        send_lanes: &mut SendLanes<T>,
         now: Nanos,
     ) -> usize {
         if self.is_empty() {
@@ -102,15 +102,15 @@ impl Barriers {
         for _ in 0..before {
             let Some(mut pending) = self.pending.pop_front() else { break };
             let until = *pending.until.get_or_insert(now.after(CONFIRM_WITHIN));
-            asked |= pending.ask_replicas(ledger, replica_lanes);
-            match pending.finish(ledger, replica_lanes) {
+            asked |= pending.ask_replicas(ledger, send_lanes);
+            match pending.finish(ledger, send_lanes) {
                 Some(late) if now >= until => late.fail(ledger),
                 Some(pending) => self.pending.push_back(pending),
                 None => {}
             }
         }
         if asked {
-            replica_lanes.publish();
+            send_lanes.publish();
         }
         before - self.pending.len()
     }
@@ -127,7 +127,7 @@ impl Pending {
     fn ask_replicas<T: Transport>(
         &mut self,
         ledger: &Ledger,
-        replica_lanes: &mut ReplicaLanes<T>,
+        send_lanes: &mut SendLanes<T>,
     ) -> bool {
         let (waits, mut has_asked) = (&mut self.waits, false);
         if matches!(self.barrier, Barrier::Confirm(..)) && Defect::AnswersUnconfirmed.planted() {
@@ -135,7 +135,7 @@ impl Pending {
         }
         self.remaining.retain(|partition| match ledger.role(*partition) {
             PartitionRole::Owner | PartitionRole::Frozen => {
-                match replica_lanes.request_confirmation(*partition, ledger) {
+                match send_lanes.request_confirmation(*partition, ledger) {
                     Some(asked) => {
                         waits.extend(asked);
                         has_asked = true;
@@ -157,9 +157,9 @@ impl Pending {
     fn finish<T: Transport>(
         mut self,
         ledger: &mut Ledger,
-        replica_lanes: &mut ReplicaLanes<T>,
+        send_lanes: &mut SendLanes<T>,
     ) -> Option<Self> {
-        let lost = self.waits.iter().any(|(lane, _)| !replica_lanes.has_lane(*lane));
+        let lost = self.waits.iter().any(|(lane, _)| !send_lanes.has_lane(*lane));
         if lost {
             self.fail(ledger);
             return None;
@@ -167,8 +167,8 @@ impl Pending {
         // Readers do not wait for disks.
         let is_read = matches!(self.barrier, Barrier::Confirm(..)) && ledger.journal.is_some();
         let reached = |lane| match is_read {
-            true => replica_lanes.consumed(lane),
-            false => replica_lanes.acknowledged(lane),
+            true => send_lanes.consumed(lane),
+            false => send_lanes.acknowledged(lane),
         };
         // A journal that has failed never writes the block. Then the partition is handed over as
         // after a crash: the next owner settles the ticks that this one could not.
@@ -180,14 +180,14 @@ impl Pending {
         }
         // The position also passes refused slots: then the copy is repaired first, and asked again.
         let (Barrier::Freeze(partitions, _) | Barrier::Confirm(partitions, _)) = &self.barrier;
-        let refused = partitions.iter().filter(|p| !replica_lanes.is_confirmed(**p)).copied();
+        let refused = partitions.iter().filter(|p| !send_lanes.is_confirmed(**p)).copied();
         self.remaining = refused.filter(|partition| ledger.owns(*partition)).collect();
         if !self.remaining.is_empty() {
             return Some(self);
         }
         if let (Barrier::Freeze(partitions, _), false) = (&self.barrier, self.is_announced) {
             // Otherwise the next owner would send its latest ticks to all copies again.
-            self.waits = replica_lanes.announce_settled(partitions, ledger);
+            self.waits = send_lanes.announce_settled(partitions, ledger);
             self.is_announced = true;
             return Some(self);
         }

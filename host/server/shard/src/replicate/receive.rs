@@ -57,7 +57,7 @@ struct Asked {
     confirmation: bool,
 }
 
-pub(crate) struct OwnerLane<X: Transport> {
+pub(crate) struct ReceiveLane<X: Transport> {
     from: LaneOrigin,
     lane: LaneReceiver<X>,
     /// When the lane was first polled.
@@ -89,7 +89,7 @@ enum Step {
     Wait,
 }
 
-impl<X: Transport> OwnerLane<X> {
+impl<X: Transport> ReceiveLane<X> {
     pub fn new(from: LaneOrigin, lane: LaneReceiver<X>) -> Self {
         let (partitions, producers) = (Vec::new(), Vec::new());
         let (since, is_owner_gone, rows, lap) = (None, false, None, 0);

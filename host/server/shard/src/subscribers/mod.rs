@@ -13,7 +13,7 @@ pub(crate) mod recent;
 use crate::fetch::{Errand, Errands};
 use crate::guard::Guard;
 use crate::ledger::Ledger;
-use crate::replicate::send::ReplicaLanes;
+use crate::replicate::send::SendLanes;
 use lane::{SubscriberLane, Wait};
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
@@ -41,18 +41,18 @@ pub(super) struct Subscribers<X: Transport> {
 #[derive(Clone, Copy)]
 struct Ends<'a, T: Transport> {
     ledger: &'a Ledger,
-    replica_lanes: &'a ReplicaLanes<T>,
+    send_lanes: &'a SendLanes<T>,
 }
 
 impl<T: Transport> Ends<'_, T> {
     /// The end of the ticks that every later owner will have, and that of the readable ones, if the
     /// shard owns the partition. They differ while a promoted copy brings the others up to date.
     fn of(&self, partition: PartitionId) -> Option<(u64, u64)> {
-        let Self { ledger, replica_lanes } = self;
+        let Self { ledger, send_lanes } = self;
         let watermark = ledger.own_watermark(partition).filter(|_| ledger.owns(partition))?;
         let is_final = || {
             Defect::DeliversUnconfirmed.planted()
-                || replica_lanes.is_confirmed(partition) && ledger.keeps_all(partition)
+                || send_lanes.is_confirmed(partition) && ledger.keeps_all(partition)
         };
         let unsettled = ledger.commit_watermark(partition).filter(|_| !is_final());
         Some((unsettled.map_or(watermark, |from| from.min(watermark)), watermark))
@@ -129,7 +129,7 @@ impl<X: Transport> Subscribers<X> {
     pub fn deliver<T: Transport>(
         &mut self,
         ledger: &mut Ledger,
-        lanes: &ReplicaLanes<T>,
+        lanes: &SendLanes<T>,
         errands: &mut Option<Errands>,
     ) -> usize {
         if self.count == 0 { 0 } else { self.deliver_to_some(ledger, lanes, errands) }
@@ -138,11 +138,11 @@ impl<X: Transport> Subscribers<X> {
     fn deliver_to_some<T: Transport>(
         &mut self,
         ledger: &mut Ledger,
-        replica_lanes: &ReplicaLanes<T>,
+        send_lanes: &SendLanes<T>,
         errands: &mut Option<Errands>,
     ) -> usize {
         let mut recent = core::mem::take(&mut ledger.recent);
-        let (ends, mut work) = (Ends { ledger, replica_lanes }, 0);
+        let (ends, mut work) = (Ends { ledger, send_lanes }, 0);
         while let Some((partition, slot)) = recent.ticks.front() {
             let partition = *partition;
             let is_anyone_live = match ends.of(partition) {

@@ -20,7 +20,7 @@ const SLOTS_PER_TICK: u64 = 4;
 /// The id at a free index. To an earlier release, it is one more producer.
 pub(crate) const NO_PRODUCER: ProducerId = ProducerId(0);
 
-pub(crate) struct ReplicaLane<T: Transport> {
+pub(crate) struct SendLane<T: Transport> {
     /// Never reused for another lane.
     pub number: u32,
     pub to: Destination,
@@ -67,7 +67,7 @@ pub(crate) struct Answers {
     pub is_closed: bool,
 }
 
-impl<T: Transport> ReplicaLane<T> {
+impl<T: Transport> SendLane<T> {
     pub fn new(number: u32, opened: Opened<T>) -> Self {
         let Opened { to, incarnation, sender } = opened;
         Self {

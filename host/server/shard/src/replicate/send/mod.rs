@@ -27,7 +27,7 @@ use crate::Identity;
 use crate::fetch::{Draft, PageSize};
 use crate::ledger::Ledger;
 use crate::replicate::send::backfill::{Allowance, Need};
-use crate::replicate::send::lane::{Refused, ReplicaLane};
+use crate::replicate::send::lane::{Refused, SendLane};
 use crate::replicate::send::pace::Pace;
 use crate::replicate::send::route::{Route, Targets, is_filling};
 use crate::run::{Run, Target};
@@ -49,8 +49,8 @@ use zepto_transport::mailbox::Opened;
 /// With this bit, the number of a lane stands for the slots that its replica has synced.
 const SYNCED: u32 = 1 << 31;
 
-pub(crate) struct ReplicaLanes<T: Transport> {
-    pub(crate) lanes: Vec<ReplicaLane<T>>,
+pub(crate) struct SendLanes<T: Transport> {
+    pub(crate) lanes: Vec<SendLane<T>>,
     /// By partition.
     pub(crate) routes: Vec<Route>,
     view: Option<Arc<View>>,
@@ -79,7 +79,7 @@ pub(crate) struct ReplicaLanes<T: Transport> {
     changed: bool,
 }
 
-impl<T: Transport> ReplicaLanes<T> {
+impl<T: Transport> SendLanes<T> {
     pub fn new(me: Identity) -> Self {
         Self {
             lanes: Vec::new(),
@@ -110,7 +110,7 @@ impl<T: Transport> ReplicaLanes<T> {
             return;
         }
         self.next_number += 1;
-        let mut lane = ReplicaLane::new(self.next_number, opened);
+        let mut lane = SendLane::new(self.next_number, opened);
         if self.asks_for_room {
             lane.memory.begin();
         }
@@ -338,14 +338,14 @@ impl<T: Transport> ReplicaLanes<T> {
     }
 
     pub fn debug_state(&self) -> String {
-        let lanes = self.lanes.iter().map(ReplicaLane::debug_state).collect::<Vec<_>>();
+        let lanes = self.lanes.iter().map(SendLane::debug_state).collect::<Vec<_>>();
         let routes = self.routes.iter().enumerate().filter(|(_, route)| !route.has_enough_copies);
         let short = routes.map(|(p, route)| (p, route.is_complete)).collect::<Vec<_>>();
         format!("lanes {lanes:?}, diverged {:?}, too few copies {short:?}", self.diverged)
     }
 
     pub fn publish(&mut self) {
-        self.lanes.iter_mut().for_each(ReplicaLane::publish);
+        self.lanes.iter_mut().for_each(SendLane::publish);
     }
 
     /// Sends ticks that copies lack; returns the number of slots.
@@ -492,14 +492,14 @@ impl<T: Transport> ReplicaLanes<T> {
         let lane = self.lanes.iter().find(|lane| lane.number == number & !SYNCED);
         lane.map_or(
             u64::MAX,
-            if number & SYNCED == 0 { ReplicaLane::acknowledged } else { ReplicaLane::synced },
+            if number & SYNCED == 0 { SendLane::acknowledged } else { SendLane::synced },
         )
     }
 
     /// The same for slots that the replica has taken, whatever its disk does.
     pub fn consumed(&self, number: u32) -> u64 {
         let lane = self.lanes.iter().find(|lane| lane.number == number);
-        lane.map_or(u64::MAX, ReplicaLane::consumed)
+        lane.map_or(u64::MAX, SendLane::consumed)
     }
 
     pub fn has_lane(&self, number: u32) -> bool {

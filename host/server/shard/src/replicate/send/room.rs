@@ -8,8 +8,8 @@
 //! A copy that the replica had no room for waits until the replica has room for all of it.
 
 use crate::ledger::Ledger;
-use crate::replicate::send::ReplicaLanes;
-use crate::replicate::send::lane::ReplicaLane;
+use crate::replicate::send::SendLanes;
+use crate::replicate::send::lane::SendLane;
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 use zepto_core::defect::Defect;
@@ -170,7 +170,7 @@ impl Room {
     }
 }
 
-impl<T: Transport> ReplicaLane<T> {
+impl<T: Transport> SendLane<T> {
     /// Asks for room behind the ticks of a batch, if enough of them were sent since the last time.
     pub fn ask_behind_ticks(&mut self) {
         let (head, memory) = (self.head(), &self.memory);
@@ -196,7 +196,7 @@ impl<T: Transport> ReplicaLane<T> {
     }
 }
 
-impl<T: Transport> ReplicaLanes<T> {
+impl<T: Transport> SendLanes<T> {
     /// From now on, replicas are asked for room: all their programs know the question.
     pub fn begin_asking(&mut self) {
         self.asks_for_room = true;

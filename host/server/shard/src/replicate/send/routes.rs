@@ -1,9 +1,9 @@
 //! Follows views, and computes the lanes that carry the ticks of each partition.
 
-use super::ReplicaLanes;
+use super::SendLanes;
 use crate::ledger::Ledger;
 use crate::replicate::send::backfill::Need;
-use crate::replicate::send::lane::ReplicaLane;
+use crate::replicate::send::lane::SendLane;
 use crate::replicate::send::route::{Route, Targets, is_filling};
 use std::sync::Arc;
 use zepto_core::defect::Defect;
@@ -12,7 +12,7 @@ use zepto_core::view::{Destination, View};
 use zepto_core::{Epoch, PartitionId};
 use zepto_transport::Transport;
 
-impl<T: Transport> ReplicaLanes<T> {
+impl<T: Transport> SendLanes<T> {
     /// Follows a new view. Lanes to shards without replicas are dropped: they have nothing more to
     /// confirm, and ticks that only they could confirm are uncommitted.
     ///
@@ -98,7 +98,7 @@ impl<T: Transport> ReplicaLanes<T> {
     /// Whether the copy on this shard has not confirmed a backfill or repair yet.
     fn is_unfinished(&self, partition: PartitionId, to: Destination) -> bool {
         let is_unfinished =
-            |lane: &ReplicaLane<T>| lane.to == to && lane.backfill.is_unfinished(partition);
+            |lane: &SendLane<T>| lane.to == to && lane.backfill.is_unfinished(partition);
         self.lanes.iter().any(is_unfinished)
     }
 
@@ -163,7 +163,7 @@ impl<T: Transport> ReplicaLanes<T> {
                 continue;
             };
             let need = self.need_of_filling(partition, to.node, epoch);
-            let ReplicaLane { backfill, memory, .. } = &mut self.lanes[place];
+            let SendLane { backfill, memory, .. } = &mut self.lanes[place];
             route.has_full_replica |= binds && memory.is_full();
             if memory.lacks_for(partition) {
                 with_room -= 1;

@@ -11,13 +11,13 @@
 //! * Lanes have reserved slots for commit watermarks.
 
 use crate::ledger::Ledger;
-use crate::replicate::send::ReplicaLanes;
-use crate::replicate::send::lane::ReplicaLane;
+use crate::replicate::send::SendLanes;
+use crate::replicate::send::lane::SendLane;
 use std::collections::BTreeSet;
 use zepto_core::PartitionId;
 use zepto_transport::Transport;
 
-impl<T: Transport> ReplicaLanes<T> {
+impl<T: Transport> SendLanes<T> {
     /// Partitions that became uncommitted since the last call.
     pub fn take_uncommitted(&mut self) -> BTreeSet<PartitionId> {
         core::mem::take(&mut self.uncommitted)
@@ -40,7 +40,7 @@ impl<T: Transport> ReplicaLanes<T> {
         let mut sent = 0;
         for (place, lane) in lanes.iter_mut().enumerate() {
             let before = sent;
-            while lane.watermark_room() >= ReplicaLane::<T>::SLOTS_PER_WATERMARK
+            while lane.watermark_room() >= SendLane::<T>::SLOTS_PER_WATERMARK
                 && let Some(partition) = lane.unsent_watermarks.pop_first()
             {
                 let route = routes.get(partition.0 as usize);
@@ -68,7 +68,7 @@ impl<T: Transport> ReplicaLanes<T> {
             let route = *self.route(partition);
             for place in route.in_sync_lanes() {
                 let lane = &mut self.lanes[usize::from(*place)];
-                if lane.watermark_room() >= ReplicaLane::<T>::SLOTS_PER_WATERMARK {
+                if lane.watermark_room() >= SendLane::<T>::SLOTS_PER_WATERMARK {
                     lane.send_commit_watermark(partition, ledger);
                     places.insert(usize::from(*place));
                 }
@@ -88,8 +88,8 @@ impl<T: Transport> ReplicaLanes<T> {
         // An uncommitted partition is acknowledged nowhere until its watermark was sent.
         let all_sent = self.uncommitted.is_empty()
             && self.lanes.iter().all(|lane| lane.unsent_watermarks.is_empty());
-        if all_sent && self.lanes.iter().all(ReplicaLane::is_past_checkpoint) {
-            self.lanes.iter_mut().for_each(ReplicaLane::next_checkpoint);
+        if all_sent && self.lanes.iter().all(SendLane::is_past_checkpoint) {
+            self.lanes.iter_mut().for_each(SendLane::next_checkpoint);
         }
         for place in 0..self.lanes.len() {
             if self.lanes[place].is_ahead() {
@@ -109,7 +109,7 @@ impl<T: Transport> ReplicaLanes<T> {
         let partitions = (0..self.routes.len() as u32).map(PartitionId);
         let unsettled: Vec<PartitionId> = partitions.filter(is_unsettled).collect();
         let lane = &mut self.lanes[place];
-        if lane.watermark_room() < unsettled.len() as u64 * ReplicaLane::<T>::SLOTS_PER_WATERMARK {
+        if lane.watermark_room() < unsettled.len() as u64 * SendLane::<T>::SLOTS_PER_WATERMARK {
             return;
         }
         let before = lane.head();

@@ -3,7 +3,7 @@
 use super::{Allowance, Job, Need, Queue, Queued, Stage};
 use crate::fetch::{PageSize, Supply};
 use crate::ledger::Ledger;
-use crate::replicate::send::lane::ReplicaLane;
+use crate::replicate::send::lane::SendLane;
 use core::time::Duration;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
@@ -16,7 +16,7 @@ use zepto_transport::Transport;
 /// them, and a move has hundreds.
 const REST_FOR: Duration = Duration::from_micros(2);
 
-impl<T: Transport> ReplicaLane<T> {
+impl<T: Transport> SendLane<T> {
     /// Sends part of what the copies lack, as far as there is room, and returns the number of
     /// slots. Adds partitions to `changed` if their copies begin, or count from now on.
     pub fn fill(
