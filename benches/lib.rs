@@ -2,9 +2,9 @@
 #![forbid(unsafe_code)]
 
 use std::hint::black_box;
+use zepto_cluster::topology::{Command, Topology};
+use zepto_cluster::view::View;
 use zepto_core::hash::mix;
-use zepto_core::topology::{Command, Topology};
-use zepto_core::view::View;
 use zepto_core::{Epoch, Incarnation, Kind, NodeId, PartitionId, Tick};
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
 

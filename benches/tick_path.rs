@@ -6,9 +6,9 @@ use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_mai
 use std::hint::black_box;
 use std::sync::Arc;
 use zepto_benches::{append_all, store_of, symbols, tick, topology, view};
+use zepto_cluster::balance::ownership::{Candidate, Holder, plan};
+use zepto_cluster::balance::{Scope, wave};
 use zepto_core::PartitionId;
-use zepto_core::balance::ownership::{Candidate, Holder, plan};
-use zepto_core::balance::{Scope, wave};
 use zepto_core::hash::mix64;
 use zepto_transport::mailbox::{LaneSpec, lane};
 use zepto_transport::{Heap, Receiver, Sender, Shm, Transport};
@@ -67,7 +67,7 @@ fn membership(c: &mut Criterion) {
     group.bench_function("ours: compile the view", |b| {
         b.iter_batched(
             || placement.clone(),
-            zepto_core::view::View::compile,
+            zepto_cluster::view::View::compile,
             BatchSize::LargeInput,
         );
     });

@@ -7,7 +7,7 @@
 
 use std::path::Path;
 use std::process::Command;
-use zepto_core::detect::Profile;
+use zepto_cluster::detect::Profile;
 use zepto_tests::sim::detection::{self, Conditions};
 use zepto_tests::sim::focus::Focus;
 use zepto_tests::sim::{Schedule, run};

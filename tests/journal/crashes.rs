@@ -7,9 +7,9 @@
 use crate::node::{Change, Holding, Node, Options, partitions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use zepto_cluster::topology::journals::Condition;
 use zepto_core::PartitionId;
 use zepto_core::time::Nanos;
-use zepto_core::topology::journals::Condition;
 use zepto_journal::{Format, Grain};
 use zepto_tests::sim::journals::disk::{Mishap, SimDisk};
 use zepto_tests::sim::rng::Rng;

@@ -2,8 +2,8 @@
 
 use crate::node::{BITS, Change, Node, partitions};
 use std::sync::Arc;
+use zepto_cluster::topology::journals::Condition;
 use zepto_core::time::Nanos;
-use zepto_core::topology::journals::Condition;
 use zepto_journal::{Disk, JournalError, Salvage, Source};
 use zepto_store::StoreConfig;
 use zepto_tests::sim::journals::disk::{Backup, Meddling, Mishap, SimDisk};

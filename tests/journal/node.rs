@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use zepto_cluster::view::shard_of;
 use zepto_core::kinds::KindSet;
 use zepto_core::slot::{self, Expired};
 use zepto_core::time::Nanos;
-use zepto_core::view::shard_of;
 use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Tick, hash};
 use zepto_journal::{Disk, Format, Found, Grain, Journal, JournalError, Parts, Record, Setup};
 use zepto_store::{Mask, Retention, RowFilter, Store, StoreConfig, StoreReader};

@@ -20,8 +20,8 @@ use zepto_client::message::{ReadAnswer, ReadRequest, Request, Response};
 use zepto_client::{
     Client, ClientError, ClientOptions, ClusterSecret, ProducerOptions, Refusal, Tick, ask_once,
 };
-use zepto_core::topology::deletions::UNCOUNTED;
-use zepto_core::topology::writers::{Scope, WriterStep};
+use zepto_cluster::topology::deletions::UNCOUNTED;
+use zepto_cluster::topology::writers::{Scope, WriterStep};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{Part, Question, Step, Wanted};
 use zepto_tests::harness::data::{self, START_NS};

@@ -67,8 +67,8 @@ fn nothing_waits_for_a_timer(is_apart: bool, ucx: Option<&str>) {
     if ucx.is_some() {
         client = runtime.block_on(client.over_ucx()).expect("UCX");
     }
-    let is_settled = |placement: &zepto_core::topology::Placement| {
-        let copies = |a: &zepto_core::topology::Assignment| a.replicas().count() == 1;
+    let is_settled = |placement: &zepto_cluster::topology::Placement| {
+        let copies = |a: &zepto_cluster::topology::Assignment| a.replicas().count() == 1;
         placement.assignments.iter().all(copies)
     };
     runtime.block_on(client.wait_until("two copies", SOON, is_settled)).expect("two copies");

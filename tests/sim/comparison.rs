@@ -4,9 +4,9 @@
 use super::lanes::{reply, send};
 use super::world::World;
 use std::sync::mpsc::{Receiver, TryRecvError};
-use zepto_core::controllers::comparison::Outcome;
+use zepto_cluster::controllers::comparison::Outcome;
+use zepto_cluster::view::shard_of;
 use zepto_core::copying::{Contents, ContentsOf};
-use zepto_core::view::shard_of;
 use zepto_core::{Epoch, NodeId};
 use zepto_shard::{ShardCommand, Uncounted};
 

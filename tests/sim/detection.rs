@@ -12,9 +12,9 @@ use super::machine::Clock;
 use super::oracle::{Oracle, Verdict, ensure};
 use super::rng::Rng;
 use std::collections::VecDeque;
-use zepto_core::controllers::membership::{WITNESSES, clears};
-use zepto_core::detect::{Detector, Profile, Transition};
-use zepto_core::topology::MemberState;
+use zepto_cluster::controllers::membership::{WITNESSES, clears};
+use zepto_cluster::detect::{Detector, Profile, Transition};
+use zepto_cluster::topology::MemberState;
 use zepto_core::{Incarnation, NodeId};
 
 const MS: u64 = 1_000_000;

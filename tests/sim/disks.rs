@@ -4,8 +4,8 @@
 use super::fault::Fault;
 use super::world::{Event, World};
 use std::collections::{BTreeMap, BTreeSet};
-use zepto_core::breakdown::{Broken, Reaction, reaction};
-use zepto_core::topology::snapshots::{Snapshot, Stage};
+use zepto_cluster::breakdown::{Broken, Reaction, reaction};
+use zepto_cluster::topology::snapshots::{Snapshot, Stage};
 use zepto_core::{PartitionId, Tick};
 use zepto_snapshot::manifest::Manifest;
 

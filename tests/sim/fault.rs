@@ -4,7 +4,7 @@ use super::focus::Focus;
 use super::journals::plan::JournalFault;
 use super::plan::{MS, SECOND};
 use super::rng::Rng;
-use zepto_core::topology::Balancing;
+use zepto_cluster::topology::Balancing;
 
 /// A fault, or an action of an operator. Nodes are numbered from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use super::lanes::send;
 use super::machine::Machine;
 use super::transport::Party;
 use super::world::World;
+use zepto_cluster::topology::{Balancing, Command};
 use zepto_core::NodeId;
-use zepto_core::topology::{Balancing, Command};
 use zepto_core::version::Version;
 use zepto_shard::ShardCommand;
 

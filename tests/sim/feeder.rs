@@ -15,10 +15,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 use zepto_client::producer::{IngestError, Lanes, Producer};
+use zepto_cluster::topology::writers::{Numbers, Writer, WriterStep};
+use zepto_cluster::topology::{Command, FeedPosition};
+use zepto_cluster::view::{Destination, View};
 use zepto_core::hash::partition_of;
-use zepto_core::topology::writers::{Numbers, Writer, WriterStep};
-use zepto_core::topology::{Command, FeedPosition};
-use zepto_core::view::{Destination, View};
 use zepto_core::{Epoch, Incarnation, Kind, ProducerId, Refusal, Tick};
 use zepto_transport::mailbox::Opened;
 

@@ -3,7 +3,7 @@
 use super::feeder::Feeder;
 use super::world::World;
 use std::sync::Arc;
-use zepto_core::topology::FeedPosition;
+use zepto_cluster::topology::FeedPosition;
 
 impl World {
     /// Kills the program of a feed. It starts again at once, while ticks of the old one may still

@@ -4,9 +4,9 @@
 use super::lanes::{reply, send};
 use super::world::World;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
+use zepto_cluster::view::shard_of;
 use zepto_core::NodeId;
 use zepto_core::fetch::{Fetch, NoPage};
-use zepto_core::view::shard_of;
 use zepto_shard::ShardCommand;
 use zepto_shard::fetch::{ColdRead, Draft, DraftError, Errand, Fetched, PageSize};
 

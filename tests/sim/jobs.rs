@@ -1,9 +1,9 @@
 //! The leader that plans moves, and operators that let jobs begin and end.
 
 use super::world::World;
-use zepto_core::controllers::jobs::{Effect, Inputs};
-use zepto_core::topology::jobs::{Plan, PlannedMove, Purpose, Role};
-use zepto_core::topology::{Applied, Assignment, Command};
+use zepto_cluster::controllers::jobs::{Effect, Inputs};
+use zepto_cluster::topology::jobs::{Plan, PlannedMove, Purpose, Role};
+use zepto_cluster::topology::{Applied, Assignment, Command};
 use zepto_core::{NodeId, PartitionId};
 
 impl World {

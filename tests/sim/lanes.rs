@@ -8,7 +8,7 @@ use super::world::{End, Event, OpenLane, World};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, TryRecvError, sync_channel};
-use zepto_core::view::Destination;
+use zepto_cluster::view::Destination;
 use zepto_core::{Incarnation, NodeId};
 use zepto_shard::{IngestLaneTerms, ReceiveLaneTerms, Reply, ShardCommand};
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Opened, Silent};

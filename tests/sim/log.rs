@@ -7,14 +7,14 @@
 use super::plan::Plan;
 use super::rng::Rng;
 use std::sync::Arc;
-use zepto_core::topology::jobs::Jobs;
-use zepto_core::topology::snapshots::Snapshots;
-use zepto_core::topology::writers::Writers;
-use zepto_core::topology::{
+use zepto_cluster::topology::jobs::Jobs;
+use zepto_cluster::topology::snapshots::Snapshots;
+use zepto_cluster::topology::writers::Writers;
+use zepto_cluster::topology::{
     Applied, Assignment, Balancing, Command, FeedPositions, Placement, Topology,
 };
+use zepto_cluster::view::View;
 use zepto_core::version::Version;
-use zepto_core::view::View;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 
 /// The log, with the topology that results from it.

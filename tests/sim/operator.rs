@@ -9,13 +9,13 @@ use super::machine::Machine;
 use super::transport::Party;
 use super::world::{Event, World};
 use std::sync::Arc;
-use zepto_core::controllers::membership::{Effect, Inputs};
-use zepto_core::detect::{Observed, Opinion};
-use zepto_core::time::Nanos;
-use zepto_core::topology::{
+use zepto_cluster::controllers::membership::{Effect, Inputs};
+use zepto_cluster::detect::{Observed, Opinion};
+use zepto_cluster::topology::{
     Applied, Assignment, AssignmentChange, ChangeKind, Command, Event as TopologyEvent, MemberState,
 };
-use zepto_core::view::shard_of;
+use zepto_cluster::view::shard_of;
+use zepto_core::time::Nanos;
 use zepto_core::{Incarnation, NodeId, PartitionId};
 
 /// Time after the faults until all earlier messages have arrived.

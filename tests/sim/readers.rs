@@ -7,8 +7,8 @@ use super::oracle::{Content, Oracle, Verdict, ensure, name};
 use super::world::World;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, TryRecvError};
+use zepto_cluster::view::shard_of;
 use zepto_core::limits::QUERIES_MAX;
-use zepto_core::view::shard_of;
 use zepto_core::{Epoch, Incarnation, PartitionId};
 
 /// Questions that reached a shard at the same time.

@@ -4,13 +4,13 @@
 use super::lanes::{reply, send};
 use super::world::{Event, World};
 use std::sync::mpsc::TryRecvError;
+use zepto_cluster::balance::Guide;
+use zepto_cluster::controllers::Decision;
+use zepto_cluster::controllers::comparison::Outcome;
+use zepto_cluster::controllers::replication::{Effect, Event as ControllerEvent, Look};
+use zepto_cluster::topology::{Applied, Command};
+use zepto_cluster::view::shard_of;
 use zepto_core::Incarnation;
-use zepto_core::balance::Guide;
-use zepto_core::controllers::Decision;
-use zepto_core::controllers::comparison::Outcome;
-use zepto_core::controllers::replication::{Effect, Event as ControllerEvent, Look};
-use zepto_core::topology::{Applied, Command};
-use zepto_core::view::shard_of;
 use zepto_shard::ShardCommand;
 
 /// Decisions per million that do not reach the node.

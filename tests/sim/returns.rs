@@ -1,9 +1,9 @@
 //! The leader ends the return of partitions that have lost their ticks in a cluster without files.
 
 use super::world::World;
-use zepto_core::recovery::files::Folder;
-use zepto_core::recovery::restore::{Inputs, Return, next};
-use zepto_core::topology::Command;
+use zepto_cluster::recovery::files::Folder;
+use zepto_cluster::recovery::restore::{Inputs, Return, next};
+use zepto_cluster::topology::Command;
 
 impl World {
     /// Lets the leader decide about the return.

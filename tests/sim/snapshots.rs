@@ -7,13 +7,13 @@ use super::world::{Event, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use zepto_core::controllers::part::PartReport;
-use zepto_core::controllers::snapshot::{Answer, Effect, cut_of, next};
+use zepto_cluster::controllers::part::PartReport;
+use zepto_cluster::controllers::snapshot::{Answer, Effect, cut_of, next};
+use zepto_cluster::topology::jobs::JobId;
+use zepto_cluster::topology::snapshots::{Snapshot, SnapshotStep, Stage};
+use zepto_cluster::topology::{Applied, Command, Member};
+use zepto_cluster::view::View;
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::jobs::JobId;
-use zepto_core::topology::snapshots::{Snapshot, SnapshotStep, Stage};
-use zepto_core::topology::{Applied, Command, Member};
-use zepto_core::view::View;
 use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_snapshot::manifest::{Manifest, Part};
 
@@ -431,5 +431,5 @@ fn gather(
         Reply::Files(part, ticks) => Some((node, (part, ticks))),
         _ => None,
     });
-    Manifest::of(snapshot, 1, view.partitions() as u32, told.collect(), round)
+    Manifest::of(snapshot.header()?, 1, view.partitions() as u32, told.collect(), round)
 }

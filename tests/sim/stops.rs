@@ -3,9 +3,9 @@
 
 use super::lanes::send;
 use super::world::{Event, World};
-use zepto_core::controllers::leave::{Effect, Inputs, Leave};
-use zepto_core::topology::Command;
-use zepto_core::topology::history::HistoryStep;
+use zepto_cluster::controllers::leave::{Effect, Inputs, Leave};
+use zepto_cluster::topology::Command;
+use zepto_cluster::topology::history::HistoryStep;
 use zepto_core::{Incarnation, NodeId};
 use zepto_shard::ShardCommand;
 

@@ -9,8 +9,8 @@ use super::oracle::{
 use super::watch::Seen;
 use super::world::{Event, World};
 use std::sync::Arc;
+use zepto_cluster::view::{View, shard_of};
 use zepto_core::slot::{Control, Expired, slot_of};
-use zepto_core::view::{View, shard_of};
 use zepto_core::{NodeId, PartitionId};
 use zepto_shard::fetch::Fetched;
 use zepto_store::Retention;

@@ -2,8 +2,8 @@
 //! one while another node still runs it. No entry may be newer than a running program.
 
 use super::world::World;
-use zepto_core::controllers::upgrade::{Upgrade, upgrade};
-use zepto_core::topology::{Command, Member};
+use zepto_cluster::controllers::upgrade::{Upgrade, upgrade};
+use zepto_cluster::topology::{Command, Member};
 use zepto_core::version::Version;
 
 impl World {

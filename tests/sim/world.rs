@@ -35,11 +35,11 @@ use std::collections::BinaryHeap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use zepto_core::controllers::Decision;
-use zepto_core::controllers::jobs::Planner;
-use zepto_core::topology::Command;
+use zepto_cluster::controllers::Decision;
+use zepto_cluster::controllers::jobs::Planner;
+use zepto_cluster::topology::Command;
+use zepto_cluster::view::Destination;
 use zepto_core::version::Version;
-use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId};
 
 /// Virtual time after the faults within which the cluster must recover.

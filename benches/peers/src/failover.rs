@@ -20,7 +20,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
-use zepto_core::topology::MemberState;
+use zepto_cluster::topology::MemberState;
 use zepto_core::{NodeId, PartitionId};
 
 const NODES: usize = 3;

@@ -22,8 +22,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use zepto_client::message::Operation;
 use zepto_client::{ProducerOptions, TickProducer};
-use zepto_core::forecast::Forecast;
-use zepto_core::topology::{Assignment, Command, Placement, Topology};
+use zepto_cluster::forecast::Forecast;
+use zepto_cluster::topology::{Assignment, Command, Placement, Topology};
 use zepto_core::{Incarnation, Kind, PartitionId, Tick, slot};
 
 const MEMORY: u64 = 4 << 30;

@@ -20,7 +20,7 @@ use zepto_client::{Client, ClientOptions, ClusterSecret};
 use zepto_console::launch::Announcement;
 use zepto_core::NodeId;
 use zepto_core::counters::ShardCounters;
-use zepto_core::topology::{MemberState, Placement};
+use zepto_cluster::topology::{MemberState, Placement};
 
 /// Time for a node to serve.
 const START_WITHIN: Duration = Duration::from_secs(30);

@@ -7,7 +7,7 @@ use crate::status::*;
 use crate::text::{zepto_str, zepto_text};
 use ::zepto_client::message::{NamedPlan, Operation};
 use core::time::Duration;
-use zepto_core::topology::Balancing;
+use zepto_cluster::topology::Balancing;
 
 /// Returns what moves between nodes as a JSON object, like `zepto-host rebalance status --json`:
 /// the jobs, the moves that have begun, and how fast nodes send. If `history` is not 0, the jobs

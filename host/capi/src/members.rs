@@ -8,9 +8,9 @@ use crate::status::*;
 use crate::text::zepto_str;
 use core::time::Duration;
 use std::sync::Arc;
+use zepto_cluster::topology::{Member, MemberState, Placement};
+use zepto_cluster::view::{OFFLINE, View};
 use zepto_core::symbols;
-use zepto_core::topology::{Member, MemberState, Placement};
-use zepto_core::view::{OFFLINE, View};
 
 /// In the control log, but not active yet.
 pub const ZEPTO_MEMBER_JOINING: u32 = 1;

@@ -11,7 +11,7 @@ use core::ffi::c_void;
 use core::time::Duration;
 use std::sync::Arc;
 use tokio::sync::Notify;
-use zepto_core::topology::Placement;
+use zepto_cluster::topology::Placement;
 
 /// A node takes part: for the first time, or again. Since 1.8.
 pub const ZEPTO_NODE_JOINED: u32 = 1;

@@ -309,7 +309,7 @@ pub(crate) mod tests {
     use zepto_store::StoreCounters;
 
     use super::*;
-    use zepto_core::topology::MemberState;
+    use zepto_cluster::topology::MemberState;
 
     /// The status of one of three nodes.
     pub(crate) fn status() -> Status {

@@ -7,8 +7,8 @@ use core::time::Duration;
 use std::io::Write as _;
 
 use crate::failure::Failure;
+use zepto_cluster::topology::MemberState;
 pub use zepto_core::text::{bytes, count, counted, shell_word};
-use zepto_core::topology::MemberState;
 
 /// Decimals of a price times a size.
 const NOTIONAL_DECIMALS: usize = 18;

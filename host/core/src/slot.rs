@@ -162,7 +162,7 @@ pub enum Control {
     /// [`LEAN`](crate::version::Version::LEAN).
     SyncApart,
     /// The ticks of this lane count only while the view has this
-    /// [token](crate::topology::writers). It comes before the first producer.
+    /// fencing token. It comes before the first producer.
     Token(Epoch),
     /// The receiver of a fill fetches the ticks below a sequence, and drops those that wait.
     /// Only since [`CHUNKS`](crate::version::Version::CHUNKS).

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use tokio::time::Instant;
 use zepto_client::Client;
-use zepto_core::topology::{Member, Placement};
+use zepto_cluster::topology::{Member, Placement};
 
 use super::cluster::Cluster;
 use super::display::Display;

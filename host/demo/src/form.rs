@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use zepto_client::{Client, ClientOptions};
-use zepto_core::balance;
-use zepto_core::topology::{Member, MemberState, Placement};
+use zepto_cluster::balance;
+use zepto_cluster::topology::{Member, MemberState, Placement};
 
 use super::display::Display;
 use zepto_console::failure::Failure;
@@ -74,7 +74,7 @@ pub(super) fn shares(placement: &Placement) -> String {
 
 #[cfg(test)]
 mod tests {
-    use zepto_core::topology::{AssignmentChange, ChangeKind, Command, Topology};
+    use zepto_cluster::topology::{AssignmentChange, ChangeKind, Command, Topology};
     use zepto_core::{Incarnation, NodeId, PartitionId};
 
     use super::*;

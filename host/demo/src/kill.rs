@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use zepto_client::Client;
-use zepto_core::topology::{MemberState, Placement};
+use zepto_cluster::topology::{MemberState, Placement};
 use zepto_core::{Incarnation, NodeId};
 
 use super::args::Victim;

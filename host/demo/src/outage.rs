@@ -13,11 +13,11 @@ use core::time::Duration;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::time::Instant;
+use zepto_cluster::topology::Placement;
+use zepto_cluster::view::View;
 use zepto_core::NodeId;
 use zepto_core::lock::Lock;
 use zepto_core::slot::{self, Slot};
-use zepto_core::topology::Placement;
-use zepto_core::view::View;
 
 use super::verify::TABLE;
 use zepto_load::pump::{Sent, batch_rows};
@@ -180,8 +180,8 @@ impl Outage {
 #[cfg(test)]
 mod tests {
     use zepto_abi::Tick;
+    use zepto_cluster::topology::{Assignment, Topology};
     use zepto_core::Epoch;
-    use zepto_core::topology::{Assignment, Topology};
 
     use super::*;
     use zepto_feed::Row;

@@ -3,22 +3,22 @@
 //! Any client can send a proposal. So the function that changes the topology must handle every
 //! command that can be decoded, and refuse a command that breaks a rule.
 
-use zepto_control::entry;
-use zepto_core::partitions::Partitions;
-use zepto_core::recovery::RecoveryStep;
-use zepto_core::recovery::disks::{DiskReport, DiskState};
-use zepto_core::recovery::holes::{HoledCopy, Mended};
-use zepto_core::topology::deletions::{Deletion, Selector};
-use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
-use zepto_core::topology::history::{HistoryStep, Keep};
-use zepto_core::topology::journals::{
+use zepto_cluster::recovery::RecoveryStep;
+use zepto_cluster::recovery::disks::{DiskReport, DiskState};
+use zepto_cluster::recovery::holes::{HoledCopy, Mended};
+use zepto_cluster::topology::deletions::{Deletion, Selector};
+use zepto_cluster::topology::deploys::{Answer, DeployChange, DeployStep, Module};
+use zepto_cluster::topology::history::{HistoryStep, Keep};
+use zepto_cluster::topology::journals::{
     Condition, IncarnationRecord, JournalStep, Offer, OfferedCopy,
 };
-use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
-use zepto_core::topology::writers::{Scope, WriterStep};
-use zepto_core::topology::{
+use zepto_cluster::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
+use zepto_cluster::topology::writers::{Scope, WriterStep};
+use zepto_cluster::topology::{
     Applied, AssignmentChange, Balancing, ChangeKind, Command, FeedPosition, Topology,
 };
+use zepto_control::entry;
+use zepto_core::partitions::Partitions;
 use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 

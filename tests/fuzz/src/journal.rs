@@ -10,10 +10,10 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::{fs, io};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+use zepto_cluster::topology::journals::{Condition, IncarnationRecord, OfferedCopy};
 use zepto_core::Incarnation;
 use zepto_core::hash::mix;
 use zepto_core::lock::Lock;
-use zepto_core::topology::journals::{Condition, IncarnationRecord, OfferedCopy};
 use zepto_journal::{Disk, DiskFile, Format, Found, Journal, JournalError, Setup};
 use zepto_store::{ColdImage, StoreConfig};
 

@@ -10,10 +10,10 @@ use zepto_client::message::{
     Operation, PartialResult, PartitionCut, Query, QueryKind, ReadAnswer, ReadRequest, Request,
     Response, SecondCluster, SeriesQuery, SubQuery, SubscribeRequest, decode, encode, partition_of,
 };
+use zepto_cluster::topology::Topology;
+use zepto_cluster::topology::deploys::Module;
+use zepto_cluster::view::View;
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::Topology;
-use zepto_core::topology::deploys::Module;
-use zepto_core::view::View;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_store::query::{Aggregate, Edge, KindSet, Position, Summary, TimeRange};
 use zepto_store::reading::{End, StepError};
@@ -262,7 +262,7 @@ fn responses() -> Vec<Response> {
 }
 
 /// The placement of two members with sixteen partitions.
-fn placement() -> zepto_core::topology::Placement {
+fn placement() -> zepto_cluster::topology::Placement {
     let mut topology: Topology = crate::entry::formed();
     topology.placement.members.truncate(2);
     topology.placement

@@ -3,8 +3,8 @@
 
 use zepto_client::message::{VERSION, decode, encode};
 use zepto_client::scan::{Cut, Progress};
+use zepto_cluster::view::View;
 use zepto_core::hash::partition_of;
-use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{self, ColumnSet, End, Page, Part, Question, Step, StepError, Wanted};
@@ -92,7 +92,7 @@ fn read_past(interest: &Interest, cursor: &Cursor) {
 
 /// The beginning of a scan of both partitions.
 fn progress(wanted: Wanted) -> (Progress, View) {
-    let view = View::compile(zepto_core::topology::Topology::empty().placement);
+    let view = View::compile(zepto_cluster::topology::Topology::empty().placement);
     let end = |partition| End { partition: PartitionId(partition), life: EPOCH, sequence: 100 };
     let cut = Cut { cluster: 0, index: 1, ends: vec![end(0), end(1)] };
     let question = Question { table: Some(0), times: TimeRange::ALL, kinds: KindSet::ALL, wanted };

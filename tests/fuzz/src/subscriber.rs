@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use zepto_client::subscriber::{Event, Lanes, Receiver, WantedLane};
+use zepto_cluster::view::View;
 use zepto_core::slot::{self, Slot};
-use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::subscription::ControlRecord;
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Silent};

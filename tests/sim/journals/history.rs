@@ -7,7 +7,7 @@ use crate::sim::oracle::levels::Cause;
 use crate::sim::plan::{MS, Plan};
 use crate::sim::rng::Rng;
 use crate::sim::world::World;
-use zepto_core::topology::history::HistoryStep;
+use zepto_cluster::topology::history::HistoryStep;
 use zepto_core::version::Version;
 use zepto_journal::Grain;
 use zepto_shard::ShardCommand;

@@ -31,8 +31,8 @@ use plan::{JournalFault, JournalPlan, ends_of_all};
 use requests::Requests;
 use start::Starting;
 use std::collections::BTreeSet;
-use zepto_core::topology::journals::JournalStep;
-use zepto_core::topology::{Applied, AssignmentChange, ChangeKind, Command};
+use zepto_cluster::topology::journals::JournalStep;
+use zepto_cluster::topology::{Applied, AssignmentChange, ChangeKind, Command};
 use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_journal::Disk;
 

@@ -12,12 +12,12 @@ use crate::sim::world::{Event, RECOVER_WITHIN_NS, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
+use zepto_cluster::topology::deletions::{Deletion, Selector};
+use zepto_cluster::topology::writers::{Scope, WriterStep};
+use zepto_cluster::topology::{Applied, Command};
 use zepto_core::defect::Defect;
 use zepto_core::kinds::KindSet;
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::deletions::{Deletion, Selector};
-use zepto_core::topology::writers::{Scope, WriterStep};
-use zepto_core::topology::{Applied, Command};
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_shard::{ShardCommand, cut};
 

@@ -8,7 +8,7 @@ use crate::sim::oracle::{Content, Oracle, Verdict, ensure};
 use crate::sim::plan::{MS, Plan};
 use crate::sim::rng::Rng;
 use crate::sim::world::World;
-use zepto_core::topology::{ChangeKind, Command};
+use zepto_cluster::topology::{ChangeKind, Command};
 
 impl Plan {
     /// Draws a schedule of the focus `journals`, with rot and more deletions.

@@ -8,10 +8,10 @@ use crate::sim::world::World;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_client::producer::Outcome;
-use zepto_core::controllers::stop;
-use zepto_core::topology::returns::{Part, PartStage, ReturnStep};
-use zepto_core::topology::{Applied, Command};
-use zepto_core::view::shard_of;
+use zepto_cluster::controllers::stop;
+use zepto_cluster::topology::returns::{Part, PartStage, ReturnStep};
+use zepto_cluster::topology::{Applied, Command};
+use zepto_cluster::view::shard_of;
 use zepto_core::{NodeId, PartitionId, Tick};
 
 /// A tick in a file. The rest of it follows from its id.

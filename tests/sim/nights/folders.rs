@@ -5,10 +5,10 @@ use crate::sim::disks::Directory;
 use crate::sim::oracle::Verdict;
 use crate::sim::world::World;
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_cluster::recovery::files::{self, Offer, Saved, replaced, rotated};
+use zepto_cluster::topology::FeedPosition;
+use zepto_cluster::topology::returns::FeedNumbers;
 use zepto_core::PartitionId;
-use zepto_core::recovery::files::{self, Offer, Saved, replaced, rotated};
-use zepto_core::topology::FeedPosition;
-use zepto_core::topology::returns::FeedNumbers;
 
 /// Scheduled snapshots that a node keeps.
 const KEEP: usize = 1;

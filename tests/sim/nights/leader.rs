@@ -5,11 +5,11 @@ use crate::sim::log::join;
 use crate::sim::rng::Rng;
 use crate::sim::world::{Event, World};
 use std::collections::BTreeMap;
+use zepto_cluster::recovery::restore::{Inputs, Return, next};
+use zepto_cluster::topology::Command;
 use zepto_core::Incarnation;
-use zepto_core::recovery::restore::{Inputs, Return, next};
-use zepto_core::topology::Command;
 
-/// Stands for [`zepto_core::recovery::restore::PATIENCE`].
+/// Stands for [`zepto_cluster::recovery::restore::PATIENCE`].
 const PATIENCE_NS: u64 = 8 * MS;
 
 #[derive(Default)]

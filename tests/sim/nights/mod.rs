@@ -30,8 +30,8 @@ use programs::Program;
 use saving::Saving;
 use sending::Attempt;
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_cluster::recovery::files::Receipts;
 use zepto_core::Incarnation;
-use zepto_core::recovery::files::Receipts;
 
 const MS: u64 = 1_000_000;
 /// Longest pause of a node or producer that has nothing to do.

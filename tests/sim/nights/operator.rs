@@ -6,9 +6,9 @@ use crate::sim::fault::Fault;
 use crate::sim::focus::Focus;
 use crate::sim::rng::Rng;
 use crate::sim::world::{Event, World};
-use zepto_core::topology::Command;
-use zepto_core::topology::returns::ReturnStep;
-use zepto_core::topology::snapshots::SnapshotStep;
+use zepto_cluster::topology::Command;
+use zepto_cluster::topology::returns::ReturnStep;
+use zepto_cluster::topology::snapshots::SnapshotStep;
 
 /// Bytes of a store that has room for all ticks.
 const ENOUGH_BYTES: u64 = 64 << 20;

@@ -7,8 +7,8 @@ use crate::sim::oracle::{Failure, Oracle, Verdict, ensure, name};
 use crate::sim::world::{Event, World};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use zepto_cluster::topology::{Command, FeedPosition};
 use zepto_core::Epoch;
-use zepto_core::topology::{Command, FeedPosition};
 
 pub(super) struct Program {
     is_waiting: bool,

@@ -9,12 +9,12 @@ use crate::sim::world::World;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
-use zepto_core::controllers::stop::{self, Last};
-use zepto_core::departure::{Departure, departure};
+use zepto_cluster::controllers::stop::{self, Last};
+use zepto_cluster::departure::{Departure, departure};
+use zepto_cluster::recovery::files::{Offer, Saved};
+use zepto_cluster::topology::{Command, MemberState};
+use zepto_cluster::view::{View, shard_of};
 use zepto_core::partitions::Partitions;
-use zepto_core::recovery::files::{Offer, Saved};
-use zepto_core::topology::{Command, MemberState};
-use zepto_core::view::{View, shard_of};
 use zepto_core::{Incarnation, NodeId};
 use zepto_shard::{Save, ShardCommand};
 

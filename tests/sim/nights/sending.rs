@@ -7,8 +7,8 @@ use crate::sim::plan::ProducerPlan;
 use crate::sim::world::{Event, World};
 use std::collections::VecDeque;
 use zepto_client::producer::IngestError;
-use zepto_core::topology::returns::{Outcome, Part, PartStage, ReturnStep};
-use zepto_core::topology::{Command, FeedPosition};
+use zepto_cluster::topology::returns::{Outcome, Part, PartStage, ReturnStep};
+use zepto_cluster::topology::{Command, FeedPosition};
 use zepto_core::{Epoch, PartitionId};
 
 /// Time after which an attempt is given up.

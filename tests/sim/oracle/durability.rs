@@ -8,8 +8,8 @@
 use super::{Content, Oracle, Verdict, ensure, name};
 use crate::sim::feeder::tick_of;
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_cluster::topology::Placement;
 use zepto_core::slot::{self, Slot};
-use zepto_core::topology::Placement;
 use zepto_core::{Incarnation, NodeId, PartitionId, Tick, hash};
 
 /// Which nodes have which ticks, and which ticks were acknowledged.

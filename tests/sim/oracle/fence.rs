@@ -3,8 +3,8 @@
 //! however long the owner was paused.
 
 use super::{Oracle, Verdict, ensure, name};
+use zepto_cluster::topology::Placement;
 use zepto_core::slot::Slot;
-use zepto_core::topology::Placement;
 use zepto_core::{Epoch, NodeId, PartitionId};
 
 /// Checks a tick that a replica accepted under the placement `by`.
@@ -23,7 +23,7 @@ pub fn replicated(
             "node {node} at epoch {held:?} accepted {tick} of partition {partition} at {carried:?}"
         )
     })?;
-    let copies = |a: &zepto_core::topology::Assignment| {
+    let copies = |a: &zepto_cluster::topology::Assignment| {
         a.is_filling(node) || a.replicas().any(|copy| copy == node)
     };
     let replica = assignment.is_some_and(copies);

@@ -11,8 +11,8 @@
 use super::survival::Survival;
 use super::{Content, Oracle, Verdict, ensure, name};
 use std::collections::{BTreeMap, BTreeSet};
-use zepto_core::topology::Assignment;
-use zepto_core::topology::deletions::Selector;
+use zepto_cluster::topology::Assignment;
+use zepto_cluster::topology::deletions::Selector;
 use zepto_core::{NodeId, PartitionId, Tick};
 
 /// How safe an acknowledged tick is.

@@ -6,7 +6,7 @@ use super::{Oracle, Verdict, ensure, name};
 use crate::sim::disks::{Directory, Disk};
 use crate::sim::feeder::tick_of;
 use std::collections::{BTreeMap, BTreeSet};
-use zepto_core::topology::snapshots::{Snapshot, SnapshotStep, Stage};
+use zepto_cluster::topology::snapshots::{Snapshot, SnapshotStep, Stage};
 use zepto_core::{PartitionId, Tick};
 
 /// What belongs to each snapshot, by its name.

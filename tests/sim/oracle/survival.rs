@@ -4,7 +4,7 @@
 
 use super::{Content, Oracle, Verdict, ensure, name};
 use std::collections::{BTreeMap, BTreeSet};
-use zepto_core::topology::Placement;
+use zepto_cluster::topology::Placement;
 use zepto_core::{PartitionId, Tick};
 
 /// The ticks that starts have found since the last fault.

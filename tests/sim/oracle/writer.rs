@@ -2,7 +2,7 @@
 
 use super::{Oracle, Verdict, ensure};
 use std::collections::BTreeMap;
-use zepto_core::topology::Placement;
+use zepto_cluster::topology::Placement;
 use zepto_core::{Epoch, NodeId, PartitionId};
 
 /// The node that acknowledged ticks, by partition and epoch.

@@ -21,8 +21,8 @@ use cut::Cutting;
 use scans::Scanning;
 use std::sync::Arc;
 use subscribers::Subscribing;
+use zepto_cluster::view::View;
 use zepto_core::version::Version;
-use zepto_core::view::View;
 use zepto_core::{Kind, NodeId, PartitionId};
 use zepto_store::query::{KindSet, TimeRange};
 

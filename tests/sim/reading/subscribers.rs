@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use zepto_client::subscriber::{Event, Lanes, Receiver, WantedLane};
-use zepto_core::view::View;
+use zepto_cluster::view::View;
 use zepto_core::{NodeId, Tick};
 use zepto_shard::ShardCommand;
 use zepto_store::subscription::{Cursor, Interest, ShardRequest};

@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::time::timeout;
 use zepto_client::Client;
 use zepto_client::message::{MemberStatus, Operation, Status};
-use zepto_core::topology::MemberState;
+use zepto_cluster::topology::MemberState;
 
 use super::{ClusterArgs, check_room};
 use crate::progress;

@@ -3,10 +3,10 @@
 use clap::Args;
 use serde_json::json;
 use zepto_client::admin::Problem;
+use zepto_cluster::recovery::losses::Loss;
 use zepto_console::argument::TableArgs;
 use zepto_console::failure::Failure;
 use zepto_console::format::{count, counted};
-use zepto_core::recovery::losses::Loss;
 
 use super::time;
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};

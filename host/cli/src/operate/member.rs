@@ -167,7 +167,7 @@ fn table(members: &[ListedMember]) -> String {
 #[cfg(test)]
 mod tests {
     use zepto_client::message::MemberStatus;
-    use zepto_core::topology::MemberState;
+    use zepto_cluster::topology::MemberState;
     use zepto_core::{Incarnation, NodeId};
 
     use super::*;

@@ -7,10 +7,10 @@ use futures_util::future::join_all;
 use serde_json::json;
 use zepto_client::Client;
 use zepto_client::message::{MemberStatus, MissingTicks, Verification};
+use zepto_cluster::topology::MemberState;
 use zepto_console::argument::show_time;
 use zepto_console::failure::Failure;
 use zepto_console::format::{bytes, counted};
-use zepto_core::topology::MemberState;
 
 const WHAT: &str = "journal verify";
 

@@ -8,10 +8,10 @@ use clap::Args;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use zepto_client::message::{DeployNode, DeployReport};
+use zepto_cluster::topology::deploys::{Answer, Module, Stage};
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
-use zepto_core::topology::deploys::{Answer, Module, Stage};
 use zepto_plugin::file::PluginFile;
 use zepto_plugin::stock;
 

@@ -11,8 +11,8 @@ use tokio::time::{Instant, timeout};
 use zepto_client::message::{self, Answer, AnswerBody, Operation, PartialResult};
 use zepto_client::message::{Query, QueryKind, Request, Response};
 use zepto_client::{Client, ClientError, ClientOptions};
+use zepto_cluster::topology::{Command, Placement, Topology};
 use zepto_core::lock::Lock;
-use zepto_core::topology::{Command, Placement, Topology};
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_rpc::{
     Config, Handler, HandlerError, Hello, HelloRefusal, Identity, PeerInfo, Server, Welcome,

@@ -11,10 +11,10 @@ use std::borrow::Cow;
 use std::fs::File;
 use std::sync::Arc;
 use zepto_abi::Tick;
-use zepto_client::market::word::{id_of, side_of};
-use zepto_client::scan::Block;
+use zepto_market::word::{id_of, side_of};
 use zepto_snapshot::column::Column;
 use zepto_snapshot::{runs, schema};
+use zepto_store::reading::Block;
 
 /// The first number with more than 18 digits.
 const LONG: u64 = 10u64.pow(18);

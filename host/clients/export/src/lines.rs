@@ -3,10 +3,10 @@
 use crate::Extras;
 use crate::digits::{Clock, LINE_BYTES, Line};
 use zepto_abi::Tick;
-use zepto_client::market::word::{id_of, side_of};
-use zepto_client::scan::Block;
 use zepto_feed::csv::exported;
+use zepto_market::word::{id_of, side_of};
 use zepto_store::query::{KIND_NAMES, price_of};
+use zepto_store::reading::Block;
 
 /// The names of the kinds, each in one word, with their lengths.
 const KINDS: [(u64, usize); KIND_NAMES.len()] = {

@@ -11,8 +11,8 @@ use std::fs::File;
 use std::io::{self, Write};
 use tokio::sync::oneshot::{self, Receiver};
 use tokio::task::{JoinHandle, spawn_blocking};
-use zepto_client::scan::Block;
 use zepto_snapshot::schema::GROUP_ROWS;
+use zepto_store::reading::Block;
 
 /// Jobs at a time, on a machine with enough cores.
 const JOBS_MAX: usize = 6;

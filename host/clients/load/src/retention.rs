@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use zepto_client::Client;
 use zepto_client::message::Retention;
 use zepto_client::real::Real;
+use zepto_cluster::topology::Member;
 use zepto_core::env::Env as _;
-use zepto_core::topology::Member;
 use zepto_feed::Row;
 
 /// Time for a node to tell its retention. The feed does not depend on it.

@@ -11,9 +11,9 @@ use zepto_client::blocking::Blocking;
 use zepto_client::message::KnownDeletions;
 use zepto_client::sending::STALLED_AFTER;
 use zepto_client::{ClientError, FeedPosition, Tick};
+use zepto_cluster::view::View;
 use zepto_core::limits::FEED_SAMPLE_ROWS;
 use zepto_core::selector::Selector;
-use zepto_core::view::View;
 use zepto_feed::{Feed, Row};
 
 /// A file, and the position that fits it.

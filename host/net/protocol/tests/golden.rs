@@ -3,18 +3,18 @@
 //! at the end.
 
 use std::fmt::Write;
-use zepto_core::controllers::part::{PartReport, PartStage};
+use zepto_cluster::controllers::part::{PartReport, PartStage};
+use zepto_cluster::recovery::Forecast;
+use zepto_cluster::recovery::disks::{DiskReport, DiskState};
+use zepto_cluster::recovery::files::{Folder, Saved, Unsaved, Writer};
+use zepto_cluster::recovery::losses::Loss;
+use zepto_cluster::recovery::restore::Offer;
+use zepto_cluster::topology::deletions::{Deletion, Selector};
+use zepto_cluster::topology::deploys::{self, Module, Stage};
+use zepto_cluster::topology::jobs::{PlannedMove, Role};
+use zepto_cluster::topology::{Balancing, Command, FeedPosition, MemberState, Topology};
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress, CopyStage};
 use zepto_core::partitions::Partitions;
-use zepto_core::recovery::Forecast;
-use zepto_core::recovery::disks::{DiskReport, DiskState};
-use zepto_core::recovery::files::{Folder, Saved, Unsaved, Writer};
-use zepto_core::recovery::losses::Loss;
-use zepto_core::recovery::restore::Offer;
-use zepto_core::topology::deletions::{Deletion, Selector};
-use zepto_core::topology::deploys::{self, Module, Stage};
-use zepto_core::topology::jobs::{PlannedMove, Role};
-use zepto_core::topology::{Balancing, Command, FeedPosition, MemberState, Topology};
 use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 use zepto_protocol::message::{
@@ -786,7 +786,7 @@ fn of_activity() -> (Vec<Request>, Vec<Response>) {
 }
 
 fn of_writers() -> (Vec<Request>, Vec<Response>) {
-    use zepto_core::topology::writers::{Scope, Writer, WriterStep};
+    use zepto_cluster::topology::writers::{Scope, Writer, WriterStep};
     let numbers = || [(PARTITION, 6)].into();
     let take = WriterStep::Take { scope: Scope::Turn(Some(2)), seen: Epoch(3) };
     let keep = WriterStep::Keep { position: 5, numbers: numbers() };

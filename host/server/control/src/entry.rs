@@ -6,9 +6,9 @@
 //! The same bytes are written to disk, sent to other nodes and hashed into the topology. They are
 //! never encoded again on the way. The format is stable: a test fixes the bytes of every command.
 
+use zepto_cluster::topology::Command;
 use zepto_core::hash;
 use zepto_core::limits::LOG_ENTRY_BYTES_MAX;
-use zepto_core::topology::Command;
 use zepto_core::version::Version;
 
 /// The first byte of entries that every release reads. Entries of cluster version 2 have the next

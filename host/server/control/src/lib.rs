@@ -47,7 +47,7 @@ mod watch;
 pub use file::LogError;
 pub use outcome::{BarrierError, Outcome, Reason, Subject};
 pub use state::{Position, State};
-pub use zepto_core::topology::{Command, Event, Refused};
+pub use zepto_cluster::topology::{Command, Event, Refused};
 
 use core::future::Future;
 use core::time::Duration;

@@ -4,7 +4,7 @@
 
 use core::fmt;
 use serde::{Deserialize, Serialize};
-use zepto_core::topology::{Command, Placement, Refused};
+use zepto_cluster::topology::{Command, Placement, Refused};
 use zepto_core::{NodeId, PartitionId};
 
 /// How a proposal ended (C2).

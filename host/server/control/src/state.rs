@@ -15,13 +15,13 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use zepto_cluster::topology::deploys::Deploys;
+use zepto_cluster::topology::jobs::Jobs;
+use zepto_cluster::topology::snapshots::Snapshots;
+use zepto_cluster::topology::{Applied, Balancing, Event, Placement, Topology};
+use zepto_cluster::view::View;
 use zepto_core::lock::Lock;
-use zepto_core::topology::deploys::Deploys;
-use zepto_core::topology::jobs::Jobs;
-use zepto_core::topology::snapshots::Snapshots;
-use zepto_core::topology::{Applied, Balancing, Event, Placement, Topology};
 use zepto_core::version::Version;
-use zepto_core::view::View;
 
 /// How far a log is applied: equal index means equal hash, on every node (C3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

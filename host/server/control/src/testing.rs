@@ -6,7 +6,7 @@ use crate::Command;
 use crate::state::EventSink;
 use core::time::Duration;
 use std::thread::JoinHandle;
-use zepto_core::topology::FeedPosition;
+use zepto_cluster::topology::FeedPosition;
 use zepto_core::{Epoch, Incarnation, NodeId, ProducerId};
 
 /// A deadline that no test reaches.

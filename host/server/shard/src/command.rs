@@ -10,7 +10,7 @@ use crate::replicate::barriers::Barrier;
 use crate::replicate::receive::ReceiveLane;
 use crate::terms::{IngestLaneTerms, LaneOrigin, ReceiveLaneTerms};
 use std::sync::mpsc::SyncSender;
-use zepto_core::controllers::stop::Last;
+use zepto_cluster::controllers::stop::Last;
 use zepto_core::copying::ContentsOf;
 use zepto_core::fetch::{Fetch, NoPage};
 use zepto_core::limits::LANES_PER_SHARD_MAX;

@@ -5,11 +5,11 @@
 
 use crate::Watermark;
 use std::collections::BTreeMap;
+use zepto_cluster::topology::deletions::Deletion;
+use zepto_cluster::topology::{Assignment, Placement};
+use zepto_cluster::view::View;
 use zepto_core::defect::Defect;
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::deletions::Deletion;
-use zepto_core::topology::{Assignment, Placement};
-use zepto_core::view::View;
 use zepto_core::{NodeId, PartitionId};
 use zepto_store::reading::{self, End, Page, Part, Question, Step, StepError, Visible};
 use zepto_store::{HeldPartition, ReadError, StoreReader};

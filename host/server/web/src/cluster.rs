@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use zepto_client::admin::Report;
 use zepto_client::message::{JobsReport, SnapshotList};
 use zepto_client::{Client, ClientError};
-use zepto_core::topology::Placement;
+use zepto_cluster::topology::Placement;
 
 /// Time for a member to answer. The page shows the others without it.
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(2);

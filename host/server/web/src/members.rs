@@ -8,7 +8,7 @@ use zepto_client::admin::Problem;
 use zepto_client::message::{
     Activity, HistoryStatus, JournalState, JournalStatus, MemberStatus, PluginStatus, Status,
 };
-use zepto_core::topology::MemberState;
+use zepto_cluster::topology::MemberState;
 
 /// The answers of a member. One with an older program gives only some.
 pub(crate) struct Answers {

@@ -2,8 +2,9 @@
 
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use zepto_core::topology::Placement;
-use zepto_core::{NodeId, PartitionId, balance};
+use zepto_cluster::balance;
+use zepto_cluster::topology::Placement;
+use zepto_core::{NodeId, PartitionId};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(crate) struct Group {

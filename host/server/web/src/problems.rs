@@ -4,9 +4,9 @@ use crate::members::Answers;
 use serde_json::{Value, json};
 use zepto_client::admin::{ProblemKind, Report};
 use zepto_client::message::{JobsReport, MemberStatus, SnapshotList};
-use zepto_core::balance;
+use zepto_cluster::balance;
+use zepto_cluster::topology::{MemberState, Placement};
 use zepto_core::text::shell_word;
-use zepto_core::topology::{MemberState, Placement};
 
 /// The problem of `status`, and then those of single members.
 pub(crate) fn of_members(

@@ -25,11 +25,11 @@ use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
 use zepto_core::Incarnation;
-use zepto_core::controllers::full_disk::Space;
 use zepto_core::dedupe::Producers;
+use zepto_core::journaled::IncarnationRecord;
+use zepto_core::journaled::Space;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
-use zepto_core::topology::journals::IncarnationRecord;
 use zepto_store::Store;
 
 /// Whose journal it is, and its limits.

@@ -17,14 +17,11 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Component, Path, PathBuf};
 use xxhash_rust::xxh3::xxh3_64;
-use zepto_core::controllers::snapshot::{Written, round};
 use zepto_core::defect::Defect;
+use zepto_core::feeds::{FeedNumbers, FeedPosition};
 use zepto_core::hash::digest;
 use zepto_core::partitions::Partitions;
-use zepto_core::recovery::files::Writer;
-use zepto_core::topology::FeedPosition;
-use zepto_core::topology::returns::FeedNumbers;
-use zepto_core::topology::snapshots::{Snapshot, Stage};
+use zepto_core::snapshots::{Header, Writer, Written, round};
 use zepto_core::{NodeId, PartitionId};
 
 /// The newest format of the manifest and of the files. In format 1, a missing price is 0.
@@ -130,7 +127,7 @@ pub struct Source {
     pub partitions: Partitions,
 }
 
-/// The digest of files in a [`PartReport`](zepto_core::controllers::part::PartReport).
+/// The digest of files in [`Written::files`].
 pub fn digest_of(files: &[FileEntry]) -> u64 {
     let sums: Vec<u8> = files.iter().flat_map(|file| file.checksum.bytes()).collect();
     digest(&sums)
@@ -143,13 +140,12 @@ impl Manifest {
     /// The manifest of a running snapshot, from what all nodes have told. `None` unless this is
     /// exactly the [`round`] that is `wanted`: a node may have died, written more, or not answered.
     pub fn of(
-        snapshot: &Snapshot,
+        header: Header<'_>,
         cluster: u128,
         partitions: u32,
         told: BTreeMap<NodeId, Told>,
         wanted: u64,
     ) -> Option<Self> {
-        let Stage::Writing(cut) = &snapshot.stage else { return None };
         let written = told.iter().map(|(node, (part, _))| Written {
             node: *node,
             folder: &part.folder,
@@ -167,15 +163,15 @@ impl Manifest {
         }
         Some(Self {
             format: format_of(&parts),
-            name: snapshot.name.clone(),
+            name: header.name.to_owned(),
             cluster: format!("{cluster:032x}"),
-            scheduled: snapshot.asked_by.is_empty(),
-            index: cut.index,
-            cut_ms: cut.at_ms,
+            scheduled: header.is_scheduled,
+            index: header.index,
+            cut_ms: header.cut_ms,
             partitions,
             ticks: ticks.values().sum(),
             parts,
-            feeds: snapshot.feeds.clone(),
+            feeds: header.feeds.to_vec(),
             ..Self::default()
         })
     }

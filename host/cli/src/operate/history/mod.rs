@@ -8,11 +8,11 @@ use clap::{Args, Subcommand};
 use core::time::Duration;
 use keep::Age;
 use serde_json::json;
+use zepto_cluster::topology::MemberState;
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_core::limits::TABLES_MAX;
-use zepto_core::topology::MemberState;
 
 pub(crate) use status::history_line;
 

@@ -6,8 +6,8 @@ mod show;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use zepto_client::message::Operation;
+use zepto_cluster::topology::Balancing;
 use zepto_core::size::Size;
-use zepto_core::topology::Balancing;
 
 use super::{ClusterArgs, operator};
 use plan::{ApplyArgs, PlanArgs};

@@ -8,10 +8,10 @@ use clap::Args;
 use serde_json::{Value, json};
 use zepto_client::admin::{Cost, Goal, Loads, Operation, Plan};
 use zepto_client::message::NamedPlan;
+use zepto_cluster::forecast::{Forecast, Transfer};
+use zepto_cluster::room::Sizes;
+use zepto_cluster::topology::{Balancing, Placement};
 use zepto_core::NodeId;
-use zepto_core::forecast::{Forecast, Transfer};
-use zepto_core::room::Sizes;
-use zepto_core::topology::{Balancing, Placement};
 
 use super::super::{ClusterArgs, check_room, operator};
 use zepto_console::failure::Failure;

@@ -5,8 +5,8 @@ use core::time::Duration;
 use serde_json::json;
 use zepto_client::ClientError;
 use zepto_client::message::{JobReport, JobsReport, Outlook, Waiting};
-use zepto_core::forecast::Forecast;
-use zepto_core::topology::Balancing;
+use zepto_cluster::forecast::Forecast;
+use zepto_cluster::topology::Balancing;
 
 use super::super::time;
 use super::plan::{forecast_json, transfers};

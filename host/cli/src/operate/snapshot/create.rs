@@ -1,7 +1,7 @@
 //! `snapshot create`: begins a snapshot, and waits for its end.
 
 use core::time::Duration;
-use zepto_core::controllers::stall::USUAL_MS;
+use zepto_cluster::controllers::stall::USUAL_MS;
 
 use indicatif::ProgressBar;
 use serde_json::json;

@@ -5,7 +5,7 @@ use super::{ProblemKind, Report};
 use crate::message::{MemberStatus, Request, Response, Role};
 use core::time::Duration;
 use futures_util::future::join_all;
-use zepto_core::topology::MemberState;
+use zepto_cluster::topology::MemberState;
 use zepto_protocol::{AskError, ask};
 use zepto_rpc::Peers;
 

@@ -7,10 +7,10 @@ use crate::scan::{self, ColumnSet, Cut, Selection};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use std::collections::BTreeSet;
+use zepto_cluster::topology::deletions::{Deletion, Selector, UNCOUNTED};
 use zepto_core::limits::DELETED_SYMBOLS_MAX;
 use zepto_core::symbols::for_cluster;
 use zepto_core::time_unit::{is_nanoseconds, nanoseconds};
-use zepto_core::topology::deletions::{Deletion, Selector, UNCOUNTED};
 use zepto_core::version::Version;
 use zepto_core::{Refusal, Tick};
 

@@ -4,7 +4,7 @@ use super::problem::too_few_nodes;
 use crate::message::MemberStatus;
 use crate::{Client, ClientError};
 use core::time::Duration;
-use zepto_core::topology::MemberState;
+use zepto_cluster::topology::MemberState;
 
 /// Time between two status requests.
 const POLL_EVERY: Duration = Duration::from_millis(200);

@@ -9,8 +9,8 @@ use crate::message::{
 use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
+use zepto_cluster::topology::MemberState;
 use zepto_core::text;
-use zepto_core::topology::MemberState;
 use zepto_core::version::Version;
 
 /// Time between two questions whether the members have begun their history.

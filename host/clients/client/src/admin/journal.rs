@@ -6,7 +6,7 @@ use crate::message::{JournalState, JournalStatus, MemberStatus, Request, Respons
 use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
-use zepto_core::topology::MemberState;
+use zepto_cluster::topology::MemberState;
 use zepto_core::version::Version;
 
 /// Time between two questions about journals.

@@ -47,7 +47,7 @@ pub use problem::{Problem, ProblemKind};
 pub use room::Shortage;
 pub use status::{ListedMember, Report};
 pub use uploads::{Backlog, Uploads};
-pub use zepto_core::topology::deploys::{Answer as NodeAnswer, Module, Stage as DeployStage};
+pub use zepto_cluster::topology::deploys::{Answer as NodeAnswer, Module, Stage as DeployStage};
 
 use crate::connection::ask::answer;
 use crate::message::{JobsReport, Outlook, PluginRequest, Request, Response};

@@ -4,8 +4,8 @@ use crate::{Client, ClientError};
 use core::fmt;
 use core::time::Duration;
 use std::collections::BTreeMap;
+use zepto_cluster::topology::Placement;
 use zepto_core::text;
-use zepto_core::topology::Placement;
 
 /// The offline partitions. [`Operation::Recover`](super::Operation::Recover) lets them go on from
 /// the best journal of a running node, or else begin empty.
@@ -50,7 +50,7 @@ impl fmt::Display for Offline {
 
 #[cfg(test)]
 mod tests {
-    use zepto_core::topology::{Assignment, Member, MemberState, Topology};
+    use zepto_cluster::topology::{Assignment, Member, MemberState, Topology};
     use zepto_core::{Epoch, Incarnation, NodeId};
 
     use super::*;

@@ -7,11 +7,11 @@ use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
-use zepto_core::forecast::Forecast;
-use zepto_core::room::Sizes;
+use zepto_cluster::forecast::Forecast;
+use zepto_cluster::room::Sizes;
+use zepto_cluster::topology::jobs::{PlannedMove, Role};
+use zepto_cluster::topology::{MemberState, Placement};
 use zepto_core::slot::SLOT_BYTES;
-use zepto_core::topology::jobs::{PlannedMove, Role};
-use zepto_core::topology::{MemberState, Placement};
 use zepto_core::{NodeId, PartitionId};
 
 /// Bytes per second that a node is expected to send without a limit.

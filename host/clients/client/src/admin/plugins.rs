@@ -9,9 +9,9 @@ use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
 use sha2::{Digest, Sha256};
+use zepto_cluster::topology::MemberState;
+use zepto_cluster::topology::deploys::{Answer, Module, Stage};
 use zepto_core::limits::{MODULE_PART_BYTES_MAX, PLUGIN_FILE_BYTES_MAX};
-use zepto_core::topology::MemberState;
-use zepto_core::topology::deploys::{Answer, Module, Stage};
 use zepto_core::version::Version;
 
 /// Nodes that get a module from the client, so that the deploy goes on if one of them dies.

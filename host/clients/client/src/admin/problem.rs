@@ -5,9 +5,9 @@ use crate::message::{
     Emptied, Gaps, JournalState, JournalStatus, MemberStatus, RestoreReport, SecondCluster, Status,
 };
 use jiff::Timestamp;
+use zepto_cluster::topology::MemberState;
 use zepto_core::limits::SYMBOLS_MAX;
 use zepto_core::text;
-use zepto_core::topology::MemberState;
 
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, thiserror::Error)]

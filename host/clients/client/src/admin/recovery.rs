@@ -4,9 +4,9 @@ use super::{Operation, Problem, ProblemKind};
 use crate::connection::ask::answer;
 use crate::message::{KnownDeletions, RecoveryReport, Request, Response};
 use crate::{Client, ClientError};
+use zepto_cluster::recovery::disks::{DiskReport, DiskState};
 use zepto_core::hash::partition_of;
 use zepto_core::partitions::Partitions;
-use zepto_core::recovery::disks::{DiskReport, DiskState};
 use zepto_core::symbols::for_cluster;
 use zepto_core::text;
 

@@ -5,9 +5,10 @@ use crate::message::Status;
 use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
-use zepto_core::forecast::Forecast;
-use zepto_core::room::{Memory, Sizes, ceiling};
-use zepto_core::topology::{Member, Placement};
+use zepto_cluster::forecast::Forecast;
+use zepto_cluster::room::{Memory, Sizes};
+use zepto_cluster::topology::{Member, Placement};
+use zepto_core::reserve::ceiling;
 use zepto_core::{NodeId, text};
 
 /// What helps if ticks do not fit.

@@ -7,7 +7,7 @@ use crate::message::{
 use crate::{Client, ClientError};
 use core::time::Duration;
 use tokio::time::Instant;
-use zepto_core::topology::Member;
+use zepto_cluster::topology::Member;
 
 /// Pause before the first look at the progress. Each further pause is half as long again.
 const PAUSE_MIN: Duration = Duration::from_millis(150);

@@ -11,8 +11,8 @@ use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::Instant;
-use zepto_core::recovery::disks::DiskReport;
-use zepto_core::topology::{Balancing, MemberState, Placement};
+use zepto_cluster::recovery::disks::DiskReport;
+use zepto_cluster::topology::{Balancing, MemberState, Placement};
 use zepto_core::version::Version;
 use zepto_rpc::Peers;
 

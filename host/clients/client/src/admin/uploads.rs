@@ -5,7 +5,7 @@ use crate::message::{MemberStatus, PluginStatus, Request, Response, Status};
 use core::fmt;
 use core::time::Duration;
 use futures_util::future::join_all;
-use zepto_core::topology::MemberState;
+use zepto_cluster::topology::MemberState;
 use zepto_protocol::ask;
 use zepto_rpc::Peers;
 

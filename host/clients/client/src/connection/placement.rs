@@ -11,8 +11,8 @@ use futures_util::stream::FuturesUnordered;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use zepto_core::topology::{Member, MemberState, Placement};
-use zepto_core::view::View;
+use zepto_cluster::topology::{Member, MemberState, Placement};
+use zepto_cluster::view::View;
 use zepto_protocol::{ask, unexpected};
 
 /// Time for a member to answer with something that it knows, after the wait that was asked for.
@@ -163,8 +163,8 @@ mod tests {
     use super::*;
     use crate::connection::ask::TRY_PAUSES;
     use crate::{Client, ClientOptions};
+    use zepto_cluster::topology::{Command, Topology};
     use zepto_core::Incarnation;
-    use zepto_core::topology::{Command, Topology};
 
     /// Where nothing listens.
     const GONE: &str = "127.0.0.1:1";

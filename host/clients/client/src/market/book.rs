@@ -6,7 +6,7 @@ use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Scan, Selection, TimeRange};
 use crate::{Client, ClientError, Kind, Tick};
 use core::ops::RangeTo;
-use zepto_core::topology::deletions::Deletion;
+use zepto_cluster::topology::deletions::Deletion;
 use zepto_market::{Builder, Hole, SnapshotCount, effective_ns, is_of_snapshot};
 use zepto_protocol::message::{Request, Response};
 

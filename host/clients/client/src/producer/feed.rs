@@ -15,10 +15,10 @@
 
 use super::{IngestError, Lanes, Producer};
 use std::sync::Arc;
+use zepto_cluster::topology::FeedPosition;
+use zepto_cluster::view::View;
 use zepto_core::defect::Defect;
 use zepto_core::slot::AsSlot;
-use zepto_core::topology::FeedPosition;
-use zepto_core::view::View;
 use zepto_core::{Epoch, Refusal};
 
 /// What the producer of a feed knows about it.

@@ -6,11 +6,11 @@
 
 use super::{IngestError, KEEP_EVERY, Lanes, Producer};
 use core::time::Duration;
+use zepto_cluster::topology::FeedPosition;
+use zepto_cluster::topology::writers::{Numbers, Writer, WriterStep};
 use zepto_core::PartitionId;
 use zepto_core::Refusal;
 use zepto_core::time::Nanos;
-use zepto_core::topology::FeedPosition;
-use zepto_core::topology::writers::{Numbers, Writer, WriterStep};
 
 pub(super) struct Marks {
     holder: u64,

@@ -6,8 +6,8 @@ use crate::real::random;
 use crate::{Client, ClientError, Durability, ProducerOptions, Refusal, TickProducer};
 use core::time::Duration;
 use tokio::time::{Instant, sleep};
-use zepto_core::topology::Placement;
-use zepto_core::topology::writers::{Scope, Writer, WriterStep};
+use zepto_cluster::topology::Placement;
+use zepto_cluster::topology::writers::{Scope, Writer, WriterStep};
 use zepto_core::version::Version;
 
 /// Time after which the log tells of a position that is not kept yet.

@@ -6,7 +6,7 @@ use crate::real::random;
 use crate::{Client, ClientError, FeedPosition};
 use core::time::Duration;
 use tokio::time::Instant;
-use zepto_core::topology::writers::{Numbers, Scope, Writer, WriterStep};
+use zepto_cluster::topology::writers::{Numbers, Scope, Writer, WriterStep};
 use zepto_core::{Epoch, ProducerId};
 
 /// Time for one member to carry out a step that syncs all disks.

@@ -1,10 +1,10 @@
 //! Sends waiting ticks to the next owner: in order, and each number for one tick only.
 
 use super::{Lanes, NO_LANE, Producer, Stream};
+use zepto_cluster::view::View;
 use zepto_core::hash::mix;
 use zepto_core::limits::PRODUCERS_PER_LANE_MAX;
 use zepto_core::slot::Control;
-use zepto_core::view::View;
 use zepto_core::{PartitionId, ProducerId, Refusal};
 
 impl<L: Lanes> Producer<L> {

@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use thiserror::Error;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use zepto_cluster::view::View;
 use zepto_core::Refusal;
 use zepto_core::Tick;
 use zepto_core::time::Nanos;
-use zepto_core::view::View;
 use zepto_core::{symbols, text};
 
 /// Time between two checks whether to stop, while the producer has no room.

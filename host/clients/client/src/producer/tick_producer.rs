@@ -11,14 +11,14 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::sync::mpsc::{TryRecvError, sync_channel};
+use zepto_cluster::topology::FeedPosition;
+use zepto_cluster::view::View;
 use zepto_core::ProducerId;
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
 use zepto_core::slot::{self, AsSlot, Slot};
 use zepto_core::symbols;
 use zepto_core::time::Nanos;
-use zepto_core::topology::FeedPosition;
-use zepto_core::view::View;
 
 /// Time between two checks whether the runtime still runs a task that the producer waits for.
 const RUNTIME_CHECK: Duration = Duration::from_secs(1);

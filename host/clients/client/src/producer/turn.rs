@@ -8,8 +8,8 @@ use crate::task::Task;
 use crate::{Client, ClientError, TickProducer};
 use core::time::Duration;
 use tokio::time::{Instant, sleep};
+use zepto_cluster::topology::writers::{Scope, WriterStep};
 use zepto_core::Epoch;
-use zepto_core::topology::writers::{Scope, WriterStep};
 
 const RENEW_EVERY: Duration = Duration::from_secs(1);
 const LOOK_EVERY: Duration = Duration::from_millis(200);

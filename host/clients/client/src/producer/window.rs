@@ -7,8 +7,8 @@
 use super::parked::Waiting;
 use super::tickets::Tickets;
 use std::collections::BTreeSet;
+use zepto_cluster::view::Destination;
 use zepto_core::slot::{self, Control, Slot};
-use zepto_core::view::Destination;
 use zepto_core::{Epoch, Incarnation, ProducerId, Refusal};
 use zepto_transport::mailbox::{LaneSender, Opened};
 use zepto_transport::{Cursors, Full, LaneError, Transport};

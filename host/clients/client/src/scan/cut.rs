@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
+use zepto_cluster::topology::Member;
+use zepto_cluster::view::View;
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::Member;
-use zepto_core::view::View;
 use zepto_core::{NodeId, PartitionId};
 use zepto_store::reading::End;
 

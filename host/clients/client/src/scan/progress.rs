@@ -2,9 +2,9 @@
 
 use super::Cut;
 use std::collections::{BTreeMap, VecDeque};
+use zepto_cluster::view::View;
 use zepto_core::PartitionId;
 use zepto_core::limits::{BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
-use zepto_core::view::View;
 use zepto_store::reading::{Cursor, Page, Part, Question, Step, Wanted};
 
 /// Most parts of a step. A page of small partitions has more of them than most owners have.

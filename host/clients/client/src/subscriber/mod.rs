@@ -47,10 +47,10 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
+use zepto_cluster::view::View;
 use zepto_core::env::Env;
 use zepto_core::symbols::for_cluster;
 use zepto_core::time::Nanos;
-use zepto_core::view::View;
 use zepto_core::{Epoch, Tick};
 use zepto_transport::waiting::{Agent, Poller, Waiter};
 

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::Notify;
-use zepto_core::view::{Destination, View};
+use zepto_cluster::view::{Destination, View};
 use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
 use zepto_transport::AnyTransport;
 use zepto_transport::mailbox::LaneReceiver;

@@ -7,8 +7,8 @@ use crate::connection::ask::TRY_PAUSES;
 use crate::task::Task;
 use std::sync::Arc;
 use std::sync::mpsc::{self, sync_channel};
+use zepto_cluster::view::View;
 use zepto_core::symbols::for_cluster;
-use zepto_core::view::View;
 use zepto_transport::waiting::Poller;
 
 /// Ticks of other symbols after which the lanes are replaced by narrower ones.

@@ -7,10 +7,10 @@
 use super::{Event, Gap, GapReason};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::LazyLock;
+use zepto_cluster::view::{Destination, View};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::symbols::{for_cluster, for_programs};
-use zepto_core::view::{Destination, View};
 use zepto_core::{Epoch, Incarnation, PartitionId, Tick};
 use zepto_store::reading::End;
 use zepto_store::subscription::{ControlRecord, Cursor, Interest, ShardRequest};

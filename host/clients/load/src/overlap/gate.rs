@@ -14,8 +14,8 @@ use zepto_client::blocking::Blocking;
 use zepto_client::scan::{Cut, Selection};
 use zepto_client::sending::{STALLED_AFTER, SendError, Sending};
 use zepto_client::{ClientError, FeedPosition};
+use zepto_cluster::view::View;
 use zepto_core::Tick;
-use zepto_core::view::View;
 
 /// Time for the cut before an input. Only a warning depends on it.
 const CUT_WITHIN: Duration = Duration::from_secs(2);

@@ -25,8 +25,8 @@ pub use replace::Replacement;
 use core::str::FromStr;
 use zepto_client::ClientError;
 use zepto_client::sending::SendError;
+use zepto_cluster::view::View;
 use zepto_core::symbols::for_cluster;
-use zepto_core::view::View;
 use zepto_core::{PartitionId, Tick};
 use zepto_feed::Flag;
 

@@ -14,8 +14,8 @@ use zepto_client::blocking::Blocking;
 use zepto_client::message::Retention;
 use zepto_client::query::Series;
 use zepto_client::sending::STALLED_AFTER;
+use zepto_cluster::topology::Member;
 use zepto_core::slot::{slot_of, tick_of};
-use zepto_core::topology::Member;
 use zepto_core::{NodeId, Tick};
 
 /// The part of a limit in bytes that is no room: memory comes and goes in whole segments.

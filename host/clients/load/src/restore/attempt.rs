@@ -7,9 +7,9 @@
 use core::time::Duration;
 
 use zepto_client::{Client, ClientError, FeedPosition};
+use zepto_cluster::view::View;
 use zepto_core::ProducerId;
 use zepto_core::hash::{digest, mix};
-use zepto_core::view::View;
 use zepto_snapshot::choice::Choice;
 use zepto_snapshot::read::Selection;
 

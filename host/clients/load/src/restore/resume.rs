@@ -11,8 +11,8 @@ use crate::overlap::{Names, OverlapError};
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 use zepto_client::blocking::Blocking;
+use zepto_cluster::view::View;
 use zepto_core::kinds::KindSet;
-use zepto_core::view::View;
 
 /// The stored ticks of a series in the times of a snapshot, less those that were read from it.
 struct Unmatched {

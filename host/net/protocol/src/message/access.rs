@@ -8,7 +8,7 @@ use super::{
 };
 use core::fmt;
 use serde::{Deserialize, Serialize};
-use zepto_core::topology::writers::{Scope, WriterStep};
+use zepto_cluster::topology::writers::{Scope, WriterStep};
 
 /// What an identity may do. Each role includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use super::MissingTicks;
 use serde::{Deserialize, Serialize};
-pub use zepto_core::topology::history::Keep;
+pub use zepto_cluster::topology::history::Keep;
 
 /// A request about history. [`HistoryAnswer`] has a variant of the same name for each.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

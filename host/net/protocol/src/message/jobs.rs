@@ -2,8 +2,8 @@
 //! messages as JSON.
 
 use serde::{Deserialize, Serialize};
+use zepto_cluster::topology::jobs::PlannedMove;
 use zepto_core::PartitionId;
-use zepto_core::topology::jobs::PlannedMove;
 
 /// A plan: what moves, or which nodes leave.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

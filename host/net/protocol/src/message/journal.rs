@@ -2,8 +2,8 @@
 
 use super::Emptied;
 use serde::{Deserialize, Serialize};
+use zepto_cluster::topology::deletions::Selector;
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::deletions::Selector;
 use zepto_core::{PartitionId, counters};
 use zepto_store::query::TimeRange;
 

@@ -51,11 +51,11 @@ pub use zepto_store::Retention;
 
 use encoding::bounded_names;
 use serde::{Deserialize, Serialize};
+use zepto_cluster::topology::deletions::Deletion;
+use zepto_cluster::topology::writers::{Numbers, Writer, WriterStep};
+use zepto_cluster::topology::{Balancing, FeedPosition, Placement};
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress};
 use zepto_core::fetch::{Fetch, NoPage, Page};
-use zepto_core::topology::deletions::Deletion;
-use zepto_core::topology::writers::{Numbers, Writer, WriterStep};
-use zepto_core::topology::{Balancing, FeedPosition, Placement};
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId, PartitionId};
 

@@ -2,7 +2,7 @@
 
 use super::NamedPlan;
 use serde::{Deserialize, Serialize};
-use zepto_core::topology::Balancing;
+use zepto_cluster::topology::Balancing;
 use zepto_core::version::Version;
 
 /// A command of an operator. Nodes are named by their text ids.

@@ -2,8 +2,8 @@
 
 use super::PluginStatus;
 use serde::{Deserialize, Serialize};
-use zepto_core::topology::MemberState;
-use zepto_core::topology::deploys::{Answer, Module, Stage};
+use zepto_cluster::topology::MemberState;
+use zepto_cluster::topology::deploys::{Answer, Module, Stage};
 
 /// The plugins of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,10 +1,10 @@
 //! Messages about losses and disks.
 
 use serde::{Deserialize, Serialize};
-use zepto_core::recovery::Forecast;
-use zepto_core::recovery::disks::DiskReport;
-use zepto_core::recovery::losses::Loss;
-use zepto_core::topology::deletions::Selector;
+use zepto_cluster::recovery::Forecast;
+use zepto_cluster::recovery::disks::DiskReport;
+use zepto_cluster::recovery::losses::Loss;
+use zepto_cluster::topology::deletions::Selector;
 
 /// What a member knows about losses and disks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

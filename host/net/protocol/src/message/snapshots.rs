@@ -1,10 +1,10 @@
 //! Snapshots: what their leader asks of the nodes, and what operators read.
 
 use serde::{Deserialize, Serialize};
+use zepto_cluster::controllers::part::PartReport;
+use zepto_cluster::recovery::files::{Folder, Offer};
 use zepto_core::PartitionId;
-use zepto_core::controllers::part::PartReport;
 use zepto_core::partitions::Partitions;
-use zepto_core::recovery::files::{Folder, Offer};
 use zepto_core::version::Version;
 
 /// A request about snapshots.

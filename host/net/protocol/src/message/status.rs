@@ -3,10 +3,10 @@
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use zepto_cluster::topology::MemberState;
 use zepto_core::counters;
 pub use zepto_core::counters::ShardCounters;
 use zepto_core::text::counted;
-use zepto_core::topology::MemberState;
 use zepto_core::{Incarnation, NodeId};
 pub use zepto_rpc::{BudgetCounters, PeerCounters, ServerCounters};
 use zepto_store::StoreCounters;

@@ -6,7 +6,7 @@ use super::{Cursors, Full, LaneError, Link, RefusedRange, Sender, Supervisor};
 use crate::transport::{Line, Transport};
 use core::ops::{Deref, DerefMut};
 use zepto_core::Incarnation;
-use zepto_core::view::Destination;
+use zepto_core::destination::Destination;
 
 /// A sender that wakes its receiver.
 pub struct LaneSender<T: Transport> {

@@ -5,7 +5,7 @@
 use super::{Result, read_small, replace_file};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use zepto_core::member_settings::MemberSettings;
+use zepto_cluster::member_settings::MemberSettings;
 
 const FILE: &str = "member.toml";
 const VERSION: u64 = 1;

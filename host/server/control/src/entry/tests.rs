@@ -3,23 +3,23 @@
 use super::*;
 use crate::testing::feed_position;
 use proptest::prelude::*;
-use zepto_core::partitions::Partitions;
-use zepto_core::recovery::RecoveryStep;
-use zepto_core::recovery::disks::{DiskReport, DiskState};
-use zepto_core::recovery::holes::{HoledCopy, Mended};
-use zepto_core::topology::deletions::{Deletion, Selector};
-use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
-use zepto_core::topology::history::{HistoryStep, Keep};
-use zepto_core::topology::jobs::{JobId, Obstacle, Plan, PlannedMove, Purpose, Role};
-use zepto_core::topology::journals::{
+use zepto_cluster::recovery::RecoveryStep;
+use zepto_cluster::recovery::disks::{DiskReport, DiskState};
+use zepto_cluster::recovery::holes::{HoledCopy, Mended};
+use zepto_cluster::topology::deletions::{Deletion, Selector};
+use zepto_cluster::topology::deploys::{Answer, DeployChange, DeployStep, Module};
+use zepto_cluster::topology::history::{HistoryStep, Keep};
+use zepto_cluster::topology::jobs::{JobId, Obstacle, Plan, PlannedMove, Purpose, Role};
+use zepto_cluster::topology::journals::{
     Condition, IncarnationRecord, JournalStep, Offer, OfferedCopy,
 };
-use zepto_core::topology::restores::{RestoreEnd, RestorePart, RestoreStep};
-use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
-use zepto_core::topology::snapshots::SnapshotStep;
-use zepto_core::topology::strategy::{Call, Change, Choice};
-use zepto_core::topology::writers::WriterStep;
-use zepto_core::topology::{AssignmentChange, Balancing, ChangeKind};
+use zepto_cluster::topology::restores::{RestoreEnd, RestorePart, RestoreStep};
+use zepto_cluster::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
+use zepto_cluster::topology::snapshots::SnapshotStep;
+use zepto_cluster::topology::strategy::{Call, Change, Choice};
+use zepto_cluster::topology::writers::WriterStep;
+use zepto_cluster::topology::{AssignmentChange, Balancing, ChangeKind};
+use zepto_core::partitions::Partitions;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 
 fn plan() -> Plan {

@@ -19,8 +19,8 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
+use zepto_cluster::topology::Applied;
 use zepto_core::limits::APPLY_BATCH_MAX;
-use zepto_core::topology::Applied;
 
 /// The only writer of the node's state.
 pub(crate) struct Machine {

@@ -6,7 +6,7 @@ use super::types::Payload;
 use crate::entry;
 use crate::file::{LogError, open_copy};
 use std::path::Path;
-use zepto_core::topology::Topology;
+use zepto_cluster::topology::Topology;
 
 /// The topology after the entries that are certainly committed. The file is not changed.
 ///

@@ -20,17 +20,17 @@
 use core::ops::Range;
 use serde::Deserialize;
 use std::sync::Arc;
+use zepto_cluster::recovery::Recovery;
+use zepto_cluster::topology::deletions::Deletions;
+use zepto_cluster::topology::deploys::Deploys;
+use zepto_cluster::topology::jobs::Jobs;
+use zepto_cluster::topology::journals::Journals;
+use zepto_cluster::topology::returns::Returns;
+use zepto_cluster::topology::snapshots::Snapshots;
+use zepto_cluster::topology::{Balancing, FeedPosition, FeedPositions, Placement, Topology};
 use zepto_core::hash::digest;
 use zepto_core::limits::{FEED_POSITIONS_MAX, SNAPSHOT_BYTES_MAX, SYMBOLS_MAX};
-use zepto_core::recovery::Recovery;
 use zepto_core::symbols::Symbols;
-use zepto_core::topology::deletions::Deletions;
-use zepto_core::topology::deploys::Deploys;
-use zepto_core::topology::jobs::Jobs;
-use zepto_core::topology::journals::Journals;
-use zepto_core::topology::returns::Returns;
-use zepto_core::topology::snapshots::Snapshots;
-use zepto_core::topology::{Balancing, FeedPosition, FeedPositions, Placement, Topology};
 use zepto_core::version::Version;
 
 /// For clusters of version 1.

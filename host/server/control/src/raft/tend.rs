@@ -7,7 +7,7 @@ use core::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeSet;
 use tokio::time::sleep;
-use zepto_core::topology::MemberState;
+use zepto_cluster::topology::MemberState;
 
 /// Shortest time between two checks.
 const CHECK_EVERY: Duration = Duration::from_millis(100);

@@ -8,8 +8,8 @@ use openraft::{OptionalSend, RaftTypeConfig};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::Arc;
+use zepto_cluster::topology::Refused;
 use zepto_core::limits::LOG_ENTRY_BYTES_MAX;
-use zepto_core::topology::Refused;
 
 /// At most one leader per term, and voter ids of 64 bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

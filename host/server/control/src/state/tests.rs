@@ -7,7 +7,7 @@ use crate::testing::{
 use core::task::Poll;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
-use zepto_core::topology::{Command, Refused};
+use zepto_cluster::topology::{Command, Refused};
 use zepto_core::version::Version;
 
 fn bytes(command: &Command) -> Vec<u8> {

@@ -6,10 +6,10 @@ use crate::service::symbols::is_within;
 use crate::transport::LaneKind;
 use std::sync::Arc;
 use tokio::time::Instant;
+use zepto_cluster::topology::writers::{Scope, WriterStep};
 use zepto_control::State;
 use zepto_core::Refusal;
 use zepto_core::limits::SYMBOL_NAME_BYTES_MAX;
-use zepto_core::topology::writers::{Scope, WriterStep};
 use zepto_protocol::lane::ucx::Wanted;
 use zepto_protocol::message::{
     DeployRequest, Operation, Query, QueryKind, ReadRequest, Request, Restriction, Role,

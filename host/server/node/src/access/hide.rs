@@ -3,8 +3,8 @@
 //! Plugins know all names, and may repeat them. So a restricted caller gets none of their texts.
 
 use super::Caller;
-use zepto_core::topology::deletions::{Selector, UNCOUNTED};
-use zepto_core::topology::writers::Scope;
+use zepto_cluster::topology::deletions::{Selector, UNCOUNTED};
+use zepto_cluster::topology::writers::Scope;
 use zepto_protocol::message::{
     Answer, AnswerBody, Query, QueryKind, ReadAnswer, ReadRequest, Request, Response, Role,
     SnapshotAnswer,

@@ -1,5 +1,5 @@
 //! Keeps a native strategy that ends the process of its node from ending the next leader, too. The
-//! log has a note of each call ([`zepto_core::topology::strategy`]).
+//! log has a note of each call ([`zepto_cluster::topology::strategy`]).
 
 use super::Balancer;
 use crate::log::{Log, propose_fixed, wait};
@@ -9,10 +9,10 @@ use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
+use zepto_cluster::controllers::strategy::Access;
+use zepto_cluster::topology::MemberState;
+use zepto_cluster::topology::strategy::{Call, Change};
 use zepto_control::{Command, ControlLog};
-use zepto_core::controllers::strategy::Access;
-use zepto_core::topology::MemberState;
-use zepto_core::topology::strategy::{Call, Change};
 use zepto_plugin::file::Target;
 use zepto_rpc::HandlerError;
 

@@ -1,5 +1,5 @@
 //! The task that plans moves and ends jobs, while this node leads the log. It drives the controller
-//! ([`zepto_core::controllers::jobs`]), and asks the strategy plugin if there is one.
+//! ([`zepto_cluster::controllers::jobs`]), and asks the strategy plugin if there is one.
 
 use super::Balancer;
 use super::guard::Withheld;
@@ -8,14 +8,14 @@ use super::strategy::{NoPlan, Strategy};
 use crate::log::wait;
 use core::time::Duration;
 use std::sync::Arc;
+use zepto_cluster::controllers::jobs::{Effect, Inputs, Planner};
+use zepto_cluster::controllers::strategy::{Answer, Outcome, Reason, Results};
+use zepto_cluster::topology::jobs::Jobs;
+use zepto_cluster::topology::strategy::State;
+use zepto_cluster::topology::{Balancing, Refused};
+use zepto_cluster::view::View;
 use zepto_control::{Command, ControlLog, Outcome as Proposed, Reason as Refusal};
-use zepto_core::controllers::jobs::{Effect, Inputs, Planner};
-use zepto_core::controllers::strategy::{Answer, Outcome, Reason, Results};
-use zepto_core::topology::jobs::Jobs;
-use zepto_core::topology::strategy::State;
-use zepto_core::topology::{Balancing, Refused};
 use zepto_core::version::Version;
-use zepto_core::view::View;
 
 /// Time for the log to decide.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(5);

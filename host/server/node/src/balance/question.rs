@@ -6,11 +6,11 @@ use zepto_abi::plugin::{
     PARTITION_PINNED, REASON_ASKED, REASON_JOINED, REASON_LEAVING, REASON_LOAD, ROLE_COPY,
     ROLE_OWNER,
 };
-use zepto_core::balance::is_moving;
-use zepto_core::controllers::strategy::Reason;
+use zepto_cluster::balance::is_moving;
+use zepto_cluster::controllers::strategy::Reason;
+use zepto_cluster::topology::jobs::{Jobs, Move, Role, Trigger};
+use zepto_cluster::topology::{Assignment, MemberState, Placement};
 use zepto_core::limits::MOVES_MAX;
-use zepto_core::topology::jobs::{Jobs, Move, Role, Trigger};
-use zepto_core::topology::{Assignment, MemberState, Placement};
 use zepto_core::{NodeId, PartitionId};
 use zepto_message as abi;
 use zepto_protocol::message::{NodeLoad, PartitionLoad};

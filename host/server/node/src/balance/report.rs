@@ -5,11 +5,11 @@ use super::strategy::Strategy;
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_cluster::topology::jobs::{Ending, Job, Move, Obstacle, Purpose, Requester};
+use zepto_cluster::topology::{Balancing, Placement};
 use zepto_control::ControlLog;
 use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::slot::SLOT_BYTES;
-use zepto_core::topology::jobs::{Ending, Job, Move, Obstacle, Purpose, Requester};
-use zepto_core::topology::{Balancing, Placement};
 use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::ask;
 use zepto_protocol::message::{

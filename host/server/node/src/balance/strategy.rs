@@ -9,13 +9,13 @@ use zepto_abi::plugin::{
     EV_MIG_PLAN, EV_MIG_REFUSED, EV_MIG_RESULT, FLAG_STAY_ON_FAILURE, KIND_MIGRATION, PluginStatus,
     ROLE_COPY,
 };
+use zepto_cluster::balance::Rest;
+use zepto_cluster::controllers::strategy::{Answer, MoveResult, Plugin};
+use zepto_cluster::topology::Placement;
+use zepto_cluster::topology::jobs::{PlannedMove, Role};
 use zepto_control::ControlLog;
 use zepto_core::PartitionId;
-use zepto_core::balance::Rest;
-use zepto_core::controllers::strategy::{Answer, MoveResult, Plugin};
 use zepto_core::time::Nanos;
-use zepto_core::topology::Placement;
-use zepto_core::topology::jobs::{PlannedMove, Role};
 use zepto_message as abi;
 use zepto_plugin::manager::{Handle, NoReply};
 use zepto_plugin::plugins::Plugins;

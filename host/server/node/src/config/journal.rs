@@ -3,7 +3,7 @@
 use super::{Config, ConfigError, value};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use zepto_core::recovery::restore::Return;
+use zepto_cluster::recovery::restore::Return;
 use zepto_core::size::Size;
 
 /// The journal, which keeps the ticks of a node on its disk.

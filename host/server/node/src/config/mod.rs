@@ -18,13 +18,13 @@ pub use tls::{TlsConfig, TlsMode};
 
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
+use zepto_cluster::detect::Profile;
+use zepto_cluster::recovery::restore::Return;
 use zepto_control::raft::Times;
-use zepto_core::detect::Profile;
 use zepto_core::limits::{
     CONFIG_BYTES_MAX, COPIES_MAX, NODE_NAME_BYTES_MAX, PARTITION_BITS_DEFAULT, PARTITION_BITS_MAX,
     PLUGINS_MAX, SEEDS_MAX, WEIGHT_MAX,
 };
-use zepto_core::recovery::restore::Return;
 use zepto_core::size::Size;
 use zepto_plugin::config::PluginConfig;
 use zepto_transport::{AnyTransport, UCX_LIBRARY};

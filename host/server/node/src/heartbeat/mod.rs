@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tally::HeartbeatTally;
 use tokio::sync::mpsc;
+use zepto_cluster::detect::{Profile, Transition};
 use zepto_control::ControlLog;
-use zepto_core::detect::{Profile, Transition};
 use zepto_core::limits::MEMBERS_MAX;
 use zepto_rpc::HeartbeatKeys;
 

@@ -4,9 +4,9 @@ use arc_swap::ArcSwap;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use zepto_core::detect::{Observed, Opinion};
+use zepto_cluster::detect::{Observed, Opinion};
+use zepto_cluster::topology::Member;
 use zepto_core::time::Nanos;
-use zepto_core::topology::Member;
 use zepto_core::{Incarnation, NodeId};
 
 /// Opinions by member. Replaced as a whole; any thread may read them.

@@ -6,9 +6,9 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
+use zepto_cluster::topology::MemberState;
 use zepto_control::ControlLog;
 use zepto_core::NodeId;
-use zepto_core::topology::MemberState;
 use zepto_transport::Wakeup;
 
 /// Time between two resolutions of the members' addresses.

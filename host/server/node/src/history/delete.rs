@@ -3,7 +3,7 @@
 //! 1. The owners tell the *cut*: how far their partitions are on all copies, and what is selected.
 //!    For a deletion of some kinds or one tick, and for a replacement, the client asks them.
 //! 2. All members sync their journals, so that no sequence below the cut is ever used again.
-//! 3. One entry of the log says what is deleted ([`zepto_core::topology::deletions`]).
+//! 3. One entry of the log says what is deleted ([`zepto_cluster::topology::deletions`]).
 //! 4. All members confirm that they have carried it out.
 
 use crate::context::Joined;
@@ -16,10 +16,10 @@ use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
+use zepto_cluster::topology::deletions::{Deletion, Selector, in_words};
+use zepto_cluster::topology::{Member, Refused};
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::deletions::{Deletion, Selector, in_words};
-use zepto_core::topology::{Member, Refused};
 use zepto_core::version::Version;
 use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_protocol::message::{

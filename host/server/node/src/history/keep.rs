@@ -1,5 +1,5 @@
-//! The retention of a cluster. A sweep is one ordinary [deletion](crate::history::delete) for each table
-//! that has old ticks.
+//! The retention of a cluster. A sweep is one ordinary [deletion](crate::history::delete) for each
+//! table that has old ticks.
 
 use super::History;
 use crate::history::delete;
@@ -11,12 +11,12 @@ use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
+use zepto_cluster::topology::Member;
+use zepto_cluster::topology::history::{HistoryStep, Keep, agreed_time};
 use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::limits::TABLES_MAX;
 use zepto_core::selector::Selector;
-use zepto_core::topology::Member;
-use zepto_core::topology::history::{HistoryStep, Keep, agreed_time};
 use zepto_protocol::ask_living;
 use zepto_protocol::message::{HistoryAnswer, HistoryRequest, OldTicks, Request, Response};
 use zepto_rpc::HandlerError;

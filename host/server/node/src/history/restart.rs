@@ -6,8 +6,8 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
+use zepto_cluster::topology::history::HistoryStep;
 use zepto_control::ControlLog;
-use zepto_core::topology::history::HistoryStep;
 
 /// About the bytes of a tick in memory.
 const HOT_TICK_BYTES: u64 = 48;

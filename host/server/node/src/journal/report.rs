@@ -6,10 +6,10 @@ use crate::context::Joined;
 use crate::log::propose_note;
 use std::sync::atomic::Ordering;
 use zepto_client::admin::Problem;
+use zepto_cluster::controllers::full_disk::FullDisk;
+use zepto_cluster::recovery::RecoveryStep;
+use zepto_cluster::recovery::disks::{DiskReport, DiskState};
 use zepto_control::{Command, ControlLog};
-use zepto_core::controllers::full_disk::FullDisk;
-use zepto_core::recovery::RecoveryStep;
-use zepto_core::recovery::disks::{DiskReport, DiskState};
 use zepto_journal::Journal;
 
 /// Proposes what the log does not have yet.

@@ -20,11 +20,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
+use zepto_cluster::recovery::RecoveryStep;
+use zepto_cluster::topology::journals::{JournalStep, Offer};
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::NodeId;
 use zepto_core::limits::{INTERN_BATCH_MAX, PROPOSE_MS};
-use zepto_core::recovery::RecoveryStep;
-use zepto_core::topology::journals::{JournalStep, Offer};
 use zepto_journal::{Found, Journal, Parts, Recovered, Setup};
 use zepto_store::{Prefaulted, Store, StoreReader};
 

@@ -4,8 +4,8 @@
 use core::convert::Infallible;
 use core::time::Duration;
 use tokio::time::{Instant, sleep};
+use zepto_cluster::topology::Placement;
 use zepto_control::{Command, ControlLog, Outcome, Reason};
-use zepto_core::topology::Placement;
 
 /// Pause before a proposal is repeated.
 const RETRY_AFTER: Duration = Duration::from_millis(20);

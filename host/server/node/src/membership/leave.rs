@@ -1,9 +1,9 @@
 //! How a node leaves its cluster when it is told to stop.
 //!
 //! It makes another voter the leader, and follows its controller
-//! ([`zepto_core::controllers::leave`]) until other members own its partitions. That takes a moment
-//! if they have in-sync copies, and as long as a backfill if they have none. The node stays a
-//! voter: it may restart soon, and three voters of which one is down are better than two.
+//! ([`zepto_cluster::controllers::leave`]) until other members own its partitions. That takes a
+//! moment if they have in-sync copies, and as long as a backfill if they have none. The node stays
+//! a voter: it may restart soon, and three voters of which one is down are better than two.
 
 use crate::context::{Joined, Local};
 use crate::log::{propose_fixed, wait};
@@ -11,13 +11,13 @@ use crate::snapshots::Saved;
 use core::fmt;
 use core::time::Duration;
 use tokio::time::Instant;
+use zepto_cluster::controllers::leave::{Effect, Inputs, Leave};
+use zepto_cluster::departure::{Departure, departure, has_next_owner};
+use zepto_cluster::detect::Opinion;
+use zepto_cluster::topology::{Member, MemberState};
 use zepto_control::raft::{Peer, PeerRole};
 use zepto_control::{Command, ControlLog, Outcome};
-use zepto_core::controllers::leave::{Effect, Inputs, Leave};
-use zepto_core::departure::{Departure, departure, has_next_owner};
-use zepto_core::detect::Opinion;
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::{Member, MemberState};
 use zepto_core::{NodeId, PartitionId};
 
 /// Time for the log to decide a proposal.

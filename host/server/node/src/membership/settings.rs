@@ -1,17 +1,17 @@
 //! The weight and the zone of this node: it joins with them, and its zone may be found later.
-//! [`zepto_core::member_settings`] decides which source has priority.
+//! [`zepto_cluster::member_settings`] decides which source has priority.
 
 use crate::config::Config;
 use crate::log::{Log, propose_fixed};
 use crate::plugins::FoundZone;
 use core::time::Duration;
 use tokio::time::sleep;
+use zepto_cluster::member_settings::{MemberSettings, Sources};
+use zepto_cluster::topology::Placement;
 use zepto_control::datadir::{DataDir, MemberFile};
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::NodeId;
 use zepto_core::limits::PROPOSE_MS;
-use zepto_core::member_settings::{MemberSettings, Sources};
-use zepto_core::topology::Placement;
 
 /// Pause before a zone is proposed again.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

@@ -6,10 +6,10 @@
 use crate::log::Log;
 use core::time::Duration;
 use std::collections::BTreeMap;
+use zepto_cluster::controllers::upgrade::{Upgrade, upgrade};
+use zepto_cluster::topology::Member;
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::NodeId;
-use zepto_core::controllers::upgrade::{Upgrade, upgrade};
-use zepto_core::topology::Member;
 use zepto_core::version::Version;
 use zepto_rpc::Peers;
 

@@ -1,6 +1,6 @@
 //! Drives the controller that activates members and declares them dead
-//! ([`zepto_core::controllers::membership`]): passes it the opinions of the failure detector, asks
-//! witnesses, and proposes.
+//! ([`zepto_cluster::controllers::membership`]): passes it the opinions of the failure detector,
+//! asks witnesses, and proposes.
 
 use super::upgrade;
 use crate::context::{Joined, Local};
@@ -11,10 +11,10 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use tokio::sync::mpsc::Receiver;
 use tokio::time::Instant;
+use zepto_cluster::controllers::membership::{Effect, Inputs, clears};
+use zepto_cluster::detect::{Profile, Transition};
+use zepto_cluster::topology::MemberState;
 use zepto_control::{Command, ControlLog, Outcome, Reason};
-use zepto_core::controllers::membership::{Effect, Inputs, clears};
-use zepto_core::detect::{Profile, Transition};
-use zepto_core::topology::MemberState;
 use zepto_core::{Incarnation, NodeId};
 use zepto_protocol::message::{Request, Response};
 use zepto_protocol::{AskError, ask};

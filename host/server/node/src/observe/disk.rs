@@ -9,10 +9,10 @@ use core::time::Duration;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::time::MissedTickBehavior;
+use zepto_cluster::breakdown::{Broken, Reaction, reaction};
 use zepto_control::datadir::{DataDir, Held};
 use zepto_control::raft::DiskWorker;
 use zepto_control::{ControlLog, Reason};
-use zepto_core::breakdown::{Broken, Reaction, reaction};
 
 /// Time between two checks of the data directory.
 const POLL_EVERY: Duration = Duration::from_secs(1);

@@ -5,13 +5,13 @@ use crate::replication::emptied::EmptiedPartitions;
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use zepto_cluster::balance::{self, Guide};
+use zepto_cluster::topology::deploys::Stage;
+use zepto_cluster::topology::restores::RestoreEnd;
+use zepto_cluster::topology::{Assignment, Event, Member, Placement};
 use zepto_control::ControlLog;
 use zepto_control::state::EventSink;
 use zepto_core::Epoch;
-use zepto_core::balance::{self, Guide};
-use zepto_core::topology::deploys::Stage;
-use zepto_core::topology::restores::RestoreEnd;
-use zepto_core::topology::{Assignment, Event, Member, Placement};
 
 /// Longest time between two checks of the placement.
 const CHECK_EVERY: Duration = Duration::from_secs(30);
@@ -133,7 +133,7 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zepto_core::topology::{Command, Topology};
+    use zepto_cluster::topology::{Command, Topology};
     use zepto_core::{Incarnation, NodeId};
 
     #[test]

@@ -23,10 +23,10 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use zepto_cluster::topology::MemberState;
+use zepto_cluster::view::{OFFLINE, View};
 use zepto_control::ControlLog;
 use zepto_core::counters::{Metric, MetricKind};
-use zepto_core::topology::MemberState;
-use zepto_core::view::{OFFLINE, View};
 use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::message::{
     HeartbeatCounters, LogCounters, MemberStatus, ShardCounters, Status,

@@ -4,9 +4,9 @@ use super::Observer;
 use super::status::store_counters;
 use crate::context::Joined;
 use core::time::Duration;
+use zepto_cluster::balance::{self, Guide};
+use zepto_cluster::topology::MemberState;
 use zepto_control::ControlLog;
-use zepto_core::balance::{self, Guide};
-use zepto_core::topology::MemberState;
 
 /// Longest time without a leader in which a node stays ready. An election takes less.
 const LEADERLESS_MAX: Duration = Duration::from_secs(5);

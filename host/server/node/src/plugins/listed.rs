@@ -6,8 +6,8 @@ use crate::log::Log;
 use core::time::Duration;
 use std::net::SocketAddr;
 use tokio::net::lookup_host;
+use zepto_cluster::topology::{Member, MemberState};
 use zepto_control::ControlLog;
-use zepto_core::topology::{Member, MemberState};
 use zepto_plugin::vet::Discovered;
 use zepto_protocol::message::Operation;
 

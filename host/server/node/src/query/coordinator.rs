@@ -6,9 +6,9 @@ use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use tokio::time::{Instant, timeout_at};
+use zepto_cluster::topology::Member;
+use zepto_cluster::view::{OFFLINE, View};
 use zepto_control::ControlLog;
-use zepto_core::topology::Member;
-use zepto_core::view::{OFFLINE, View};
 use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_protocol::message::{
     Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
@@ -317,8 +317,8 @@ fn into_failure(error: AskError) -> HandlerError {
 mod tests {
     use super::*;
     use crate::testing::StubLog;
+    use zepto_cluster::topology::{AssignmentChange, ChangeKind, Command};
     use zepto_core::Incarnation;
-    use zepto_core::topology::{AssignmentChange, ChangeKind, Command};
     use zepto_rpc::{Config, Hello, Identity};
     use zepto_store::query::Summary;
 

@@ -5,8 +5,8 @@
 //! owns exactly the partitions that it answered for.
 
 use std::collections::BTreeMap;
+use zepto_cluster::view::View;
 use zepto_core::NodeId;
-use zepto_core::view::View;
 use zepto_store::query::Summary;
 
 /// (table, symbol, summary).
@@ -50,8 +50,8 @@ impl Gathered {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use zepto_cluster::topology::{Assignment, Placement, Topology};
     use zepto_core::limits::{COPIES_MAX, IN_SYNC_MAX};
-    use zepto_core::topology::{Assignment, Placement, Topology};
     use zepto_core::{Epoch, PartitionId};
 
     const A: NodeId = NodeId(1);

@@ -7,11 +7,11 @@ use crate::shards::{ShardPort, ask_shards, by_shard, confirm, is_replicated, por
 use core::num::NonZeroU64;
 use std::sync::Arc;
 use tokio::time::Instant;
+use zepto_cluster::view::View;
 use zepto_control::ControlLog;
 use zepto_control::State;
 use zepto_core::limits::{BARS_MAX, RANGE_ROWS_MAX};
 use zepto_core::slot;
-use zepto_core::view::View;
 use zepto_core::{Epoch, NodeId, PartitionId, Refusal, fence};
 use zepto_protocol::message::{PartialResult, SeriesQuery};
 use zepto_store::StoreReader;
@@ -280,7 +280,7 @@ fn moved() -> (Refusal, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zepto_core::topology::{Command, Topology};
+    use zepto_cluster::topology::{Command, Topology};
     use zepto_core::{Kind, Tick};
     use zepto_store::{Retention, StoreConfig};
 

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
+use zepto_cluster::recovery::losses::Loss;
+use zepto_cluster::topology::{Event, Placement};
 use zepto_core::PartitionId;
 use zepto_core::lock::Lock;
-use zepto_core::recovery::losses::Loss;
-use zepto_core::topology::{Event, Placement};
 use zepto_protocol::message::Emptied;
 
 /// Losses that a status shows.
@@ -126,8 +126,8 @@ pub(crate) fn report(loss: &Loss) -> Emptied {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use zepto_cluster::topology::{Applied, Command, Topology};
     use zepto_core::partitions::Partitions;
-    use zepto_core::topology::{Applied, Command, Topology};
     use zepto_core::{Incarnation, NodeId};
 
     #[test]

@@ -1,5 +1,5 @@
 //! Connects the shards with the log: opens lanes to replicas, and drives the controller that
-//! proposes changes of copies and owners ([`zepto_core::controllers::replication`]).
+//! proposes changes of copies and owners ([`zepto_cluster::controllers::replication`]).
 //!
 //! One task per node, for the partitions that the node owns. Lanes never wait for the controller:
 //! a partition that has just come to this node takes no ticks without them.
@@ -20,18 +20,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
-use zepto_control::{Command as LogCommand, ControlLog, Outcome, Reason};
-use zepto_core::balance::Guide;
-use zepto_core::controllers::Decision;
-use zepto_core::controllers::comparison::{self, Comparisons};
-use zepto_core::controllers::replication::{
+use zepto_cluster::balance::Guide;
+use zepto_cluster::controllers::Decision;
+use zepto_cluster::controllers::comparison::{self, Comparisons};
+use zepto_cluster::controllers::replication::{
     Effect, Event, Look, Replication as Controller, switches_max,
 };
+use zepto_cluster::topology::AssignmentChange;
+use zepto_cluster::view::Destination;
+use zepto_control::{Command as LogCommand, ControlLog, Outcome, Reason};
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
-use zepto_core::topology::AssignmentChange;
 use zepto_core::version::Version;
-use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
 use zepto_rpc::Peers;
@@ -313,8 +313,10 @@ impl Replication {
             }
             Outcome::Refused { why, .. } => {
                 // A node that has left may run for minutes, while its hooks upload.
-                if !matches!(why, Reason::Topology(zepto_core::topology::Refused::Outdated { .. }))
-                {
+                if !matches!(
+                    why,
+                    Reason::Topology(zepto_cluster::topology::Refused::Outdated { .. })
+                ) {
                     tracing::info!(count, %why, "the log refused changes of copies or owners");
                 }
                 match why {

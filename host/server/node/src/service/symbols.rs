@@ -3,11 +3,11 @@
 use crate::access::Caller;
 use crate::service::refusal::{committed, refused};
 use core::time::Duration;
+use zepto_cluster::topology::Refused;
 use zepto_control::{Command, ControlLog, State};
 use zepto_core::Refusal;
 use zepto_core::limits::{INTERN_BATCH_MAX, SCAN_SYMBOLS_MAX, SYMBOL_NAME_BYTES_MAX};
 use zepto_core::symbols::SymbolError;
-use zepto_core::topology::Refused;
 use zepto_protocol::message::{ReadAnswer, Restriction};
 use zepto_rpc::HandlerError;
 

@@ -2,8 +2,8 @@
 
 use super::{ShardPort, by_shard, port_of};
 use tokio::sync::oneshot;
+use zepto_cluster::view::View;
 use zepto_core::partitions::Partitions;
-use zepto_core::view::View;
 use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_shard::{AgentCommand, Reply, ShardCommand, cut};
 

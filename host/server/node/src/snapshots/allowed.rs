@@ -5,7 +5,7 @@ use crate::config::Config;
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use zepto_core::topology::snapshots::Stage;
+use zepto_cluster::topology::snapshots::Stage;
 use zepto_snapshot::SnapshotError;
 
 /// Where a node writes snapshots if a client asks for it.

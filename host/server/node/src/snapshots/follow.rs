@@ -6,9 +6,9 @@ use crate::log::wait;
 use core::time::Duration;
 use std::path::Path;
 use std::sync::Arc;
+use zepto_cluster::controllers::part::CleanUp;
+use zepto_cluster::topology::snapshots::{Snapshot, Snapshots as Known, Stage};
 use zepto_control::ControlLog;
-use zepto_core::controllers::part::CleanUp;
-use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known, Stage};
 use zepto_snapshot::manifest::Manifest;
 use zepto_snapshot::{SnapshotError, directory};
 

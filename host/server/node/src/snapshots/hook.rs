@@ -13,8 +13,8 @@ use zepto_abi::plugin::{
     EV_SNAP_ABORT, EV_SNAP_BEGIN, EV_SNAP_COMMIT, EV_SNAP_DELETE, EV_SNAP_PREPARED,
     EV_SNAP_RESTORE, KIND_SNAPSHOT, PluginStatus,
 };
+use zepto_cluster::topology::snapshots::{Snapshot, Stage};
 use zepto_core::Refusal;
-use zepto_core::topology::snapshots::{Snapshot, Stage};
 use zepto_message::{Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, VetoAnswer};
 use zepto_plugin::manager::{Handle, NoReply};
 use zepto_plugin::plugins::Plugins;

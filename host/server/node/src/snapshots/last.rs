@@ -1,7 +1,7 @@
 //! What a node writes when it is stopped as one of the last, so that its ticks return.
 //!
-//! [`zepto_core::controllers::stop`] decides what. When the nodes start again, each partition
-//! returns from where it has the most ticks ([`zepto_core::recovery::restore`]).
+//! [`zepto_cluster::controllers::stop`] decides what. When the nodes start again, each partition
+//! returns from where it has the most ticks ([`zepto_cluster::recovery::restore`]).
 
 use super::Snapshots;
 use super::folder::{Kept, name_for, saved};
@@ -13,12 +13,12 @@ use core::time::Duration;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 use tokio::time::Instant;
+use zepto_cluster::controllers::part::PartStage;
+use zepto_cluster::controllers::stop::{self, Last, Plan};
+use zepto_cluster::topology::jobs::JobId;
+use zepto_cluster::view::View;
 use zepto_control::ControlLog;
-use zepto_core::controllers::part::PartStage;
-use zepto_core::controllers::stop::{self, Last, Plan};
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::jobs::JobId;
-use zepto_core::view::View;
 use zepto_core::{NodeId, PartitionId, ProducerId};
 use zepto_shard::{Save, ShardCommand};
 use zepto_snapshot::SnapshotError;

@@ -1,5 +1,5 @@
 //! Leads a snapshot to its end, while this node leads the log, and begins those that are due. It
-//! drives the controller ([`zepto_core::controllers::snapshot`]).
+//! drives the controller ([`zepto_cluster::controllers::snapshot`]).
 
 use super::{Snapshots, veto};
 use crate::log::wait;
@@ -7,12 +7,12 @@ use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use zepto_cluster::controllers::snapshot::{Answer, Effect, cut_of, next};
+use zepto_cluster::controllers::stall::{USUAL_MS, Watch, deadline_ms};
+use zepto_cluster::topology::snapshots::{Snapshot, SnapshotStep, Snapshots as Known, Stage};
+use zepto_cluster::topology::{Member, Placement};
 use zepto_control::{Command, ControlLog, Outcome};
-use zepto_core::controllers::snapshot::{Answer, Effect, cut_of, next};
-use zepto_core::controllers::stall::{USUAL_MS, Watch, deadline_ms};
 use zepto_core::lock::Lock;
-use zepto_core::topology::snapshots::{Snapshot, SnapshotStep, Snapshots as Known, Stage};
-use zepto_core::topology::{Member, Placement};
 use zepto_protocol::message::{SnapshotAnswer, SnapshotRequest};
 use zepto_snapshot::directory::name_of;
 use zepto_snapshot::manifest::{Manifest, Part};
@@ -247,13 +247,13 @@ async fn gather(
         }
     }
     let partitions = placement.assignments.len() as u32;
-    Manifest::of(snapshot, snapshots.cluster, partitions, all, round)
+    Manifest::of(snapshot.header()?, snapshots.cluster, partitions, all, round)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zepto_core::topology::jobs::JobId;
+    use zepto_cluster::topology::jobs::JobId;
 
     const MINUTE_MS: u64 = 60_000;
 

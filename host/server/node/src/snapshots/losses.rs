@@ -6,16 +6,16 @@ use crate::replication::emptied::report;
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use zepto_cluster::recovery::RecoveryStep;
+use zepto_cluster::recovery::losses::Loss;
+use zepto_cluster::recovery::restore::PATIENCE;
+use zepto_cluster::topology::snapshots::Snapshots as Known;
+use zepto_cluster::view::View;
 use zepto_control::{Command, ControlLog};
 use zepto_core::PartitionId;
 use zepto_core::limits::LOSS_REPORTED_MS;
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
-use zepto_core::recovery::RecoveryStep;
-use zepto_core::recovery::losses::Loss;
-use zepto_core::recovery::restore::PATIENCE;
-use zepto_core::topology::snapshots::Snapshots as Known;
-use zepto_core::view::View;
 use zepto_protocol::message::{Gaps, RecoveryReport};
 
 /// Longest time between two checks for losses.

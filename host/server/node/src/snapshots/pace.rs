@@ -8,7 +8,7 @@
 use crate::shards::ShardPort;
 use core::cell::Cell;
 use core::time::Duration;
-use zepto_core::controllers::stall::{NO_DEADLINE, USUAL_MS};
+use zepto_cluster::controllers::stall::{NO_DEADLINE, USUAL_MS};
 use zepto_core::env::Env;
 
 /// Longest sleep between two checks whether the writer has to stop.

@@ -6,11 +6,11 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::path::Path;
 use tokio::time::{Instant, sleep};
+use zepto_cluster::controllers::part::PartStage as WorkStage;
+use zepto_cluster::topology::restores::{RestoreEnd, RestorePart};
+use zepto_cluster::topology::returns::{Part, PartStage};
+use zepto_cluster::topology::snapshots::{Snapshot, Stage};
 use zepto_control::ControlLog;
-use zepto_core::controllers::part::PartStage as WorkStage;
-use zepto_core::topology::restores::{RestoreEnd, RestorePart};
-use zepto_core::topology::returns::{Part, PartStage};
-use zepto_core::topology::snapshots::{Snapshot, Stage};
 use zepto_protocol::message::{
     RestoreReport, SnapshotAnswer, SnapshotReport, SnapshotRequest, StoredSnapshot,
 };

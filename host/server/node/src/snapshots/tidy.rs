@@ -1,5 +1,5 @@
 //! Deletes snapshots: those that an operator names, and those whose ticks the log shows to be in
-//! newer ones ([`zepto_core::recovery::files`], [`zepto_core::recovery::rotation`]).
+//! newer ones ([`zepto_cluster::recovery::files`], [`zepto_cluster::recovery::rotation`]).
 
 use super::Snapshots;
 use super::folder::saved;
@@ -9,11 +9,11 @@ use crate::service::refusal::refused;
 use core::time::Duration;
 use std::path::PathBuf;
 use std::sync::Arc;
+use zepto_cluster::recovery::files::{Saved, replaced, rotated};
+use zepto_cluster::recovery::rotation::{Rotation, Stops};
 use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::lock::Lock;
-use zepto_core::recovery::files::{Saved, replaced, rotated};
-use zepto_core::recovery::rotation::{Rotation, Stops};
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 use zepto_snapshot::manifest::Manifest;

@@ -20,8 +20,8 @@ use crate::shards::ShardPort;
 use crate::start_error::StartError;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use zepto_cluster::topology::{Member, MemberState, Placement};
 use zepto_core::Refusal;
-use zepto_core::topology::{Member, MemberState, Placement};
 use zepto_protocol::AskError;
 use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
@@ -134,7 +134,7 @@ fn check_owner(request: &LaneRequest, placement: &Placement) -> Result<(), (Refu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zepto_core::topology::{Command, Topology};
+    use zepto_cluster::topology::{Command, Topology};
     use zepto_core::{Incarnation, NodeId};
 
     #[test]

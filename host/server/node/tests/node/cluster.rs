@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 use zepto_client::{Client, ClientOptions, ProducerOptions};
-use zepto_core::topology::{MemberState, Placement};
+use zepto_cluster::topology::{MemberState, Placement};
 use zepto_core::{Kind, Tick};
 use zepto_node::Node;
 use zepto_node::config::{Config, HeartbeatConfig, ProfileName};

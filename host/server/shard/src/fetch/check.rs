@@ -7,10 +7,10 @@ use crate::ledger::Ledger;
 use core::ops::Range;
 use std::collections::BTreeMap;
 use std::sync::mpsc::TryRecvError;
+use zepto_cluster::topology::Placement;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
 use zepto_core::time::Nanos;
-use zepto_core::topology::Placement;
 use zepto_store::ColdImage;
 use zepto_store::cold::Bounds;
 

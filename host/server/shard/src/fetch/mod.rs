@@ -27,14 +27,14 @@ use core::time::Duration;
 use mend::Mend;
 use patch::Patcher;
 use std::collections::{BTreeMap, BTreeSet};
-use zepto_core::balance::is_optional;
+use zepto_cluster::balance::is_optional;
+use zepto_cluster::topology::journals::JournalStep;
+use zepto_cluster::topology::{Command, Placement};
+use zepto_cluster::view::shard_of;
 use zepto_core::defect::Defect;
 use zepto_core::fetch::{Fetch, NoPage, Purpose};
 use zepto_core::limits::FETCH_MS;
 use zepto_core::time::Nanos;
-use zepto_core::topology::journals::JournalStep;
-use zepto_core::topology::{Command, Placement};
-use zepto_core::view::shard_of;
 use zepto_core::{NodeId, PartitionId};
 use zepto_transport::Transport;
 

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::task::Wake;
+use zepto_cluster::view::View;
 use zepto_core::time::Nanos;
-use zepto_core::view::View;
 use zepto_transport::Transport;
 
 /// So many lanes take a round about as long as its look at the sockets of resting ones.

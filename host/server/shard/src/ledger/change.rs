@@ -8,9 +8,9 @@ use crate::ledger::role::PartitionRole;
 use crate::replicate::incoming::LapStart;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use zepto_cluster::view::View;
 use zepto_core::defect::Defect;
 use zepto_core::limits::FILL_RECENT_MAX;
-use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId};
 use zepto_journal::Record;
 

@@ -5,10 +5,10 @@
 
 use super::Ledger;
 use std::sync::Arc;
+use zepto_cluster::topology::Placement;
+use zepto_cluster::topology::deletions::{Deletion, Selector};
 use zepto_core::PartitionId;
 use zepto_core::hash::partition_of;
-use zepto_core::topology::Placement;
-use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_journal::Record;
 use zepto_store::{Mask, Removed, RowFilter, StoreError};
 

@@ -11,12 +11,12 @@ use super::partitions::Gate;
 use crate::ledger::role::PartitionRole;
 use crate::replicate::incoming::LapStart;
 use std::collections::BTreeSet;
+use zepto_cluster::recovery::fate::{Fate, fate};
+use zepto_cluster::topology::journals::OfferedCopy;
+use zepto_cluster::topology::{AssignmentChange, MemberState, Placement};
 use zepto_core::dedupe::Producers;
 use zepto_core::defect::Defect;
-use zepto_core::recovery::fate::{Fate, fate};
 use zepto_core::time::Nanos;
-use zepto_core::topology::journals::OfferedCopy;
-use zepto_core::topology::{AssignmentChange, MemberState, Placement};
 use zepto_core::{Epoch, NodeId, PartitionId, Refusal};
 use zepto_journal::{CopyState, Record, Recorder};
 

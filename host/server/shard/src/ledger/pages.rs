@@ -8,10 +8,10 @@ use super::{Ledger, refusal};
 use crate::ledger::role::PartitionRole;
 use crate::replicate::incoming::{IncomingCopy, Pages};
 use core::ops::Range;
+use zepto_cluster::topology::Placement;
 use zepto_core::defect::Defect;
 use zepto_core::fetch::{Fetch, Purpose, Retained};
 use zepto_core::slot::{self, Expired};
-use zepto_core::topology::Placement;
 use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_journal::Record;
 

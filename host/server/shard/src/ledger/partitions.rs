@@ -5,8 +5,8 @@ use crate::ledger::role::PartitionRole;
 use crate::replicate::incoming::{IncomingCopy, LapStart};
 use core::ops::{Index, IndexMut};
 use std::collections::BTreeMap;
+use zepto_cluster::recovery::fate::Aside;
 use zepto_core::limits::FILL_WAITING_MAX;
-use zepto_core::recovery::fate::Aside;
 use zepto_core::slot::Slot;
 use zepto_core::{Epoch, PartitionId, ProducerId};
 

@@ -1,8 +1,8 @@
 //! Runs the retention of the store, and records what it drops.
 
 use super::Ledger;
+use zepto_cluster::topology::{Assignment, Member, MemberState, Placement};
 use zepto_core::PartitionId;
-use zepto_core::topology::{Assignment, Member, MemberState, Placement};
 
 impl Ledger {
     /// See [`Store::expire`](zepto_store::Store::expire).

@@ -3,9 +3,9 @@
 use super::partitions::Gate;
 use super::{Bound, Ledger};
 use std::collections::BTreeMap;
-use zepto_core::controllers::stop::Last;
+use zepto_cluster::controllers::stop::Last;
+use zepto_cluster::topology::Placement;
 use zepto_core::time::Nanos;
-use zepto_core::topology::Placement;
 use zepto_core::{Epoch, PartitionId, ProducerId};
 
 impl Ledger {

@@ -1,9 +1,9 @@
 //! The role of a shard for a partition, according to a view.
 
 use crate::Identity;
+use zepto_cluster::topology::MemberState;
+use zepto_cluster::view::{View, shard_of};
 use zepto_core::PartitionId;
-use zepto_core::topology::MemberState;
-use zepto_core::view::{View, shard_of};
 
 /// The role of this shard for a partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -95,8 +95,8 @@ pub(crate) struct Laps(BTreeMap<u32, u32>);
 /// From which sequence on the ticks of a replica may be unsettled.
 ///
 /// No lane of an owner runs more than one lap ahead of the settled ticks, unless it sends the
-/// commit watermarks first (see [`crate::replicate::send::watermarks`]). So older ticks are settled. This remembers
-/// where the current lap of a partition's lane and the lap before began.
+/// commit watermarks first (see [`crate::replicate::send::watermarks`]). So older ticks are
+/// settled. This remembers where the current lap of a partition's lane and the lap before began.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LapStart {
     lane: u32,

@@ -13,12 +13,12 @@ use crate::run::{Run, RunBuffer};
 use crate::terms::{LaneEnd, LaneOrigin};
 use core::time::Duration;
 use std::collections::VecDeque;
+use zepto_cluster::topology::{Member, MemberState};
+use zepto_cluster::view::View;
 use zepto_core::defect::Defect;
 use zepto_core::limits::{LANE_BATCH, LANE_OPEN_TIMEOUT_MS, REMEMBERED_PRODUCERS_MAX};
 use zepto_core::slot::{self, Control, Slot};
 use zepto_core::time::Nanos;
-use zepto_core::topology::{Member, MemberState};
-use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId, Refusal, fence};
 use zepto_journal::Recorder;
 use zepto_transport::Transport;
@@ -73,7 +73,8 @@ pub(crate) struct ReceiveLane<X: Transport> {
     /// The owner asks for room, and stops when this shard is full: what it sends until then is
     /// taken.
     asks_for_room: bool,
-    /// The block of the journal that the owner has last asked about (see [`crate::replicate::send::saved`]).
+    /// The block of the journal that the owner has last asked about (see
+    /// [`crate::replicate::send::saved`]).
     syncing: Option<u64>,
     asked: Asked,
     unwritten: VecDeque<Unwritten>,

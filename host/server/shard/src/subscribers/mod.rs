@@ -2,7 +2,8 @@
 //!
 //! A subscriber has a cursor in each of its partitions, and a tick is sent only at its cursor. So
 //! no tick is skipped or sent twice, wherever it comes from. Usually it comes from the queue of
-//! [`recent`](crate::subscribers::recent) ticks, in the round in which it settles. Otherwise the subscriber is
+//! [`recent`](crate::subscribers::recent) ticks, in the round in which it settles. Otherwise the
+//! subscriber is
 //! *behind* in this partition, and gets its ticks from the store, a few in each round, until it is
 //! *live* again. That is how it gets the past, and all that a full lane leads to.
 

@@ -6,8 +6,8 @@ use crate::error::{JournalError, Result};
 use crate::format::names::{Format, ROOT, Stream};
 use crate::format::sealed::{Unsealed, seal, unseal};
 use serde::{Deserialize, Serialize};
+use zepto_core::journaled::IncarnationRecord;
 use zepto_core::limits::{PARTITION_BITS_MAX, SHARDS_MAX};
-use zepto_core::topology::journals::IncarnationRecord;
 
 /// The fields never change within a format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use crate::format::root::Root;
 use crate::journal::Setup;
 use crate::read::recover::{Found, Recovered};
 use std::collections::BTreeSet;
+use zepto_core::journaled::{Condition, IncarnationRecord};
 use zepto_core::limits::JOURNAL_INCARNATIONS_MAX;
-use zepto_core::topology::journals::{Condition, IncarnationRecord};
 
 /// The earlier incarnations, each with what the files still have of it.
 pub(crate) fn judged_incarnations(old: &Root, shards: &[Recovered]) -> Vec<IncarnationRecord> {

@@ -10,9 +10,9 @@ use crate::format::record::{ROW, Record};
 use std::collections::BTreeMap;
 
 use zepto_core::dedupe::Producers;
+use zepto_core::destination::shard_of;
 use zepto_core::hash::partition_of;
 use zepto_core::slot::{self, Expired, Slot};
-use zepto_core::view::shard_of;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::Mask;
 use zepto_store::{Store, StoreError};

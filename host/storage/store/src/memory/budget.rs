@@ -7,7 +7,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-use zepto_core::room::usable;
+use zepto_core::reserve::usable;
 
 use crate::StoreError;
 use crate::memory::arena::{Arena, Block};

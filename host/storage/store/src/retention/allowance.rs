@@ -4,7 +4,7 @@
 //! ends when copies leave. If they stay, new ticks repay it. The *ceiling* is where the memory
 //! ends: there a copy waits, unless new ticks depend on it.
 
-use zepto_core::room::ceiling;
+use zepto_core::reserve::ceiling;
 
 use crate::series::{SERIES_BYTES, WIDE_BYTES};
 use crate::write::lifecycle::SLOT_BYTES;

@@ -50,7 +50,7 @@ impl Store {
                 self.remove_expired(id)?;
             }
         }
-        self.expire_in_replay(now_ns, zepto_core::room::usable(self.shared.budget.max()));
+        self.expire_in_replay(now_ns, zepto_core::reserve::usable(self.shared.budget.max()));
         self.allow_all();
         Ok(())
     }

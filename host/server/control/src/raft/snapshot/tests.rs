@@ -4,17 +4,17 @@ use super::*;
 use crate::entry;
 use crate::testing::{activate, bootstrap, feed_position, intern};
 use proptest::prelude::*;
-use zepto_core::recovery::RecoveryStep;
-use zepto_core::recovery::disks::{DiskReport, DiskState};
-use zepto_core::topology::deletions::{Deletion, Selector};
-use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
-use zepto_core::topology::history::{HistoryStep, Keep};
-use zepto_core::topology::jobs::{Plan, PlannedMove, Purpose, Role};
-use zepto_core::topology::journals::{
+use zepto_cluster::recovery::RecoveryStep;
+use zepto_cluster::recovery::disks::{DiskReport, DiskState};
+use zepto_cluster::topology::deletions::{Deletion, Selector};
+use zepto_cluster::topology::deploys::{Answer, DeployChange, DeployStep, Module};
+use zepto_cluster::topology::history::{HistoryStep, Keep};
+use zepto_cluster::topology::jobs::{Plan, PlannedMove, Purpose, Role};
+use zepto_cluster::topology::journals::{
     Condition, IncarnationRecord, JournalStep, Offer, OfferedCopy,
 };
-use zepto_core::topology::strategy::{Call, Change, Choice};
-use zepto_core::topology::{Applied, Command};
+use zepto_cluster::topology::strategy::{Call, Change, Choice};
+use zepto_cluster::topology::{Applied, Command};
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 
 fn after(mut topology: Topology, commands: impl IntoIterator<Item = Command>) -> Topology {
@@ -144,7 +144,7 @@ fn claims_are_read_back() {
 fn bytes_of_holes_are_stable() {
     let (node, incarnation, partition) = (NodeId(1), Incarnation(3), PartitionId(1));
     let copy = OfferedCopy { partition, base_epoch: Epoch(7), end: 9, settled: 2 };
-    let holed = vec![zepto_core::recovery::holes::HoledCopy { partition, ticks: 4, settled: 8 }];
+    let holed = vec![zepto_cluster::recovery::holes::HoledCopy { partition, ticks: 4, settled: 8 }];
     let step =
         JournalStep::HoledOffer { node, incarnation, offer: Offer::new(Vec::new(), [copy]), holed };
     let before = with_journal_after([Command::Upgrade { version: Version::CHUNKS }]);

@@ -18,7 +18,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use tempfile::TempDir;
-use zepto_core::topology::Topology;
+use zepto_cluster::topology::Topology;
 use zepto_core::version::Version;
 
 struct Files;

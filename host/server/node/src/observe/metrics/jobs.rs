@@ -3,8 +3,8 @@
 use super::{Labels, Page, by, plain};
 use core::fmt;
 use prometheus_client::metrics::histogram::Histogram;
-use zepto_core::topology::Balancing;
-use zepto_core::topology::jobs::{Job, Jobs};
+use zepto_cluster::topology::Balancing;
+use zepto_cluster::topology::jobs::{Job, Jobs};
 
 /// Writes them; without samples before the node is a member.
 pub(super) fn write(

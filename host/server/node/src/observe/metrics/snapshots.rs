@@ -2,7 +2,7 @@
 
 use super::{Page, plain};
 use core::fmt;
-use zepto_core::topology::snapshots::{Snapshot, Snapshots, Stage};
+use zepto_cluster::topology::snapshots::{Snapshot, Snapshots, Stage};
 
 /// Writes them; without samples before the node is a member.
 pub(super) fn write(

@@ -1,4 +1,4 @@
-//! Carries out what [`zepto_core::controllers::deploy`] decides: gets modules, puts them into
+//! Carries out what [`zepto_cluster::controllers::deploy`] decides: gets modules, puts them into
 //! service, and answers to the log.
 
 use super::Deployer;
@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::sleep;
+use zepto_cluster::controllers::deploy::{Action, Follower, Trouble, decline};
+use zepto_cluster::topology::MemberState;
+use zepto_cluster::topology::deploys::{Answer, Deploy, DeployChange, DeployStep, Deploys, Module};
 use zepto_control::state::WaitError;
 use zepto_control::{Command, ControlLog, Outcome};
-use zepto_core::controllers::deploy::{Action, Follower, Trouble, decline};
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
-use zepto_core::topology::MemberState;
-use zepto_core::topology::deploys::{Answer, Deploy, DeployChange, DeployStep, Deploys, Module};
 use zepto_plugin::file::{PluginFile, Sha256};
 use zepto_plugin::manager::{Report, State};
 use zepto_plugin::plugins::Plugins;

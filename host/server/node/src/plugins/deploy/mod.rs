@@ -1,4 +1,4 @@
-//! Deploys of plugins ([`zepto_core::topology::deploys`]): the requests about them. [`follow`]
+//! Deploys of plugins ([`zepto_cluster::topology::deploys`]): the requests about them. [`follow`]
 //! runs what the log wants, and [`modules`] keeps it for the next start.
 
 mod follow;
@@ -12,12 +12,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Mutex;
 use tokio::time::Instant;
+use zepto_cluster::controllers::deploy::Probation;
+use zepto_cluster::topology::Member;
+use zepto_cluster::topology::deploys::{DeployChange, DeployStep, Deploys, Module};
 use zepto_control::{Command, ControlLog, State};
 use zepto_core::Refusal;
-use zepto_core::controllers::deploy::Probation;
 use zepto_core::lock::Lock;
-use zepto_core::topology::Member;
-use zepto_core::topology::deploys::{DeployChange, DeployStep, Deploys, Module};
 use zepto_core::version::Version;
 use zepto_plugin::config::PluginConfig;
 use zepto_plugin::file::Sha256;

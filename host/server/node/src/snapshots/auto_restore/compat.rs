@@ -8,15 +8,15 @@ use crate::snapshots::Snapshots;
 use crate::snapshots::leader::propose;
 use core::time::Duration;
 use tokio::time::Instant;
+use zepto_cluster::compat::{expected_before_returns, next_before_returns};
+use zepto_cluster::recovery::files::{Folder, Offer, Saved};
+use zepto_cluster::recovery::restore::PATIENCE;
+use zepto_cluster::topology::restores::{INTERRUPTED, Restore, RestoreEnd, RestoreStep};
+use zepto_cluster::topology::snapshots::{SnapshotStep, Snapshots as Known};
+use zepto_cluster::topology::{Member, Placement};
 use zepto_control::{Command, ControlLog};
-use zepto_core::compat::{expected_before_returns, next_before_returns};
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
-use zepto_core::recovery::files::{Folder, Offer, Saved};
-use zepto_core::recovery::restore::PATIENCE;
-use zepto_core::topology::restores::{INTERRUPTED, Restore, RestoreEnd, RestoreStep};
-use zepto_core::topology::snapshots::{SnapshotStep, Snapshots as Known};
-use zepto_core::topology::{Member, Placement};
 
 /// Time after the last change of members for a cluster to reach the version with returns. One that
 /// does not has a node with an older program, or a dead one.

@@ -10,12 +10,12 @@ use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
+use zepto_cluster::recovery::files::Folder;
+use zepto_cluster::recovery::restore::{Inputs, PATIENCE, Return, next};
+use zepto_cluster::topology::snapshots::Snapshots as Known;
+use zepto_cluster::topology::{Member, Placement};
 use zepto_control::ControlLog;
 use zepto_core::NodeId;
-use zepto_core::recovery::files::Folder;
-use zepto_core::recovery::restore::{Inputs, PATIENCE, Return, next};
-use zepto_core::topology::snapshots::Snapshots as Known;
-use zepto_core::topology::{Member, Placement};
 use zepto_protocol::message::{SnapshotAnswer, SnapshotRequest};
 
 /// Time for a node to look into its folder.

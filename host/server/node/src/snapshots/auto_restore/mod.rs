@@ -1,5 +1,5 @@
 //! Brings ticks back that have left the memory. The leader of the log decides which ones
-//! ([`zepto_core::recovery::restore`]), and each node sends those that lie in its folder.
+//! ([`zepto_cluster::recovery::restore`]), and each node sends those that lie in its folder.
 //!
 //! * [`lead`]: what the leader does.
 //! * [`send`]: when a node sends its parts, and what it tells the log.
@@ -16,12 +16,12 @@ use super::leader::propose;
 use crate::service::refusal::refused;
 use compat::propose_restore;
 use core::time::Duration;
+use zepto_cluster::topology::Placement;
+use zepto_cluster::topology::restores::{RestoreEnd, RestoreStep};
+use zepto_cluster::topology::returns::ReturnStep;
 use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
 use zepto_core::hash::mix;
-use zepto_core::topology::Placement;
-use zepto_core::topology::restores::{RestoreEnd, RestoreStep};
-use zepto_core::topology::returns::ReturnStep;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 

@@ -9,11 +9,11 @@ use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
+use zepto_cluster::recovery::restore::for_folder;
+use zepto_cluster::topology::Placement;
+use zepto_cluster::topology::returns::{Outcome, Part, PartStage, ReturnStep, shortened};
 use zepto_control::ControlLog;
 use zepto_core::lock::Lock;
-use zepto_core::recovery::restore::for_folder;
-use zepto_core::topology::Placement;
-use zepto_core::topology::returns::{Outcome, Part, PartStage, ReturnStep, shortened};
 use zepto_rpc::Backoff;
 
 /// Pauses between attempts that found no room. Each reads the files from their beginning.

@@ -8,9 +8,9 @@ use crate::ledger::Ledger;
 use crate::replicate::send::backfill::Backfill;
 use crate::replicate::send::room::Room;
 use std::collections::BTreeSet;
+use zepto_cluster::view::Destination;
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Control, Slot};
-use zepto_core::view::Destination;
 use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Refusal};
 use zepto_transport::mailbox::{Cursors, LaneSender, Opened};
 use zepto_transport::{LaneError, Transport};
@@ -99,7 +99,8 @@ impl<T: Transport> SendLane<T> {
     /// Slots that a commit watermark may need: a bind record, and the watermark.
     pub const SLOTS_PER_WATERMARK: u64 = 2;
 
-    /// Free slots, as far as the lane may run ahead of settled ticks (see [`crate::replicate::send::watermarks`]).
+    /// Free slots, as far as the lane may run ahead of settled ticks (see
+    /// [`crate::replicate::send::watermarks`]).
     #[inline]
     fn room(&self) -> u64 {
         if Defect::LanesOutOfStep.planted() {

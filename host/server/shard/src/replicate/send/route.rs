@@ -1,9 +1,9 @@
 //! The lanes that carry the ticks of a partition, according to the view and the open lanes.
 
 use crate::Identity;
+use zepto_cluster::topology::{Assignment, Placement};
+use zepto_cluster::view::{Destination, View, shard_of};
 use zepto_core::limits::{COPIES_MAX, IN_SYNC_MAX};
-use zepto_core::topology::{Assignment, Placement};
-use zepto_core::view::{Destination, View, shard_of};
 use zepto_core::{Incarnation, NodeId, PartitionId};
 
 const ROUTE_LANES: usize = IN_SYNC_MAX + COPIES_MAX;

@@ -6,9 +6,9 @@ use crate::replicate::send::backfill::Need;
 use crate::replicate::send::lane::SendLane;
 use crate::replicate::send::route::{Route, Targets, is_filling};
 use std::sync::Arc;
+use zepto_cluster::topology::Assignment;
+use zepto_cluster::view::{Destination, View};
 use zepto_core::defect::Defect;
-use zepto_core::topology::Assignment;
-use zepto_core::view::{Destination, View};
 use zepto_core::{Epoch, PartitionId};
 use zepto_transport::Transport;
 

@@ -1,0 +1,144 @@
+//! The record of losses in a cluster with journals. A loss ends when all its ticks are known to be
+//! back, or when an operator clears it.
+
+use crate::topology::restores::Restores;
+use crate::topology::returns::Returns;
+use crate::topology::{Event, Placement};
+use core::ops::RangeInclusive;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use zepto_abi::{NodeId, PartitionId};
+use zepto_core::partitions::Partitions;
+
+/// Losses that the record tells apart. Older ones are merged.
+const LOSSES_MAX: usize = 32;
+
+/// Partitions that lack ticks since an entry of the log, or may lack some.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// The index of the entry.
+    pub index: u64,
+    /// Whether they went on from a journal. Otherwise they began empty.
+    pub is_shortened: bool,
+    /// The names of the nodes with these journals, or with the last copies.
+    pub nodes: String,
+    /// The partitions.
+    pub partitions: Partitions,
+    /// When it was noticed: milliseconds since 1970, UTC. Zero until the leader has told it.
+    pub at_ms: u64,
+    /// The ticks that emptied partitions had at the last count.
+    pub ticks: Option<u64>,
+}
+
+/// The record.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Losses {
+    /// The oldest first.
+    list: Vec<Loss>,
+    /// The index up to which an operator has cleared it.
+    pub cleared: u64,
+}
+
+impl Loss {
+    /// The losses of an entry with these events. `placement` includes the entry.
+    pub fn of(index: u64, events: &[Event], placement: &Placement) -> Vec<Self> {
+        let of_kind = |is_shortened| {
+            let nodes = events.iter().filter_map(|event| match (event, is_shortened) {
+                (Event::DataLost { node, .. }, false) | (Event::Shortened { node, .. }, true) => {
+                    Some(*node)
+                }
+                _ => None,
+            });
+            let nodes = Some(Vec::from_iter(nodes)).filter(|nodes| !nodes.is_empty())?;
+            let all = (0..).map(PartitionId).zip(&placement.assignments);
+            let begun = all.filter(|(_, one)| one.base_epoch.0 == index).map(|(id, _)| id);
+            let lost = begun.filter(|id| (placement.began(*id).0 < index) == is_shortened);
+            Some(Self { is_shortened, ..Self::shortened(index, &nodes, lost.collect(), placement) })
+        };
+        [false, true].into_iter().filter_map(of_kind).collect()
+    }
+
+    pub(super) fn shortened(
+        index: u64,
+        nodes: &[NodeId],
+        partitions: Partitions,
+        placement: &Placement,
+    ) -> Self {
+        let name = |node: &NodeId| {
+            placement.member(*node).map_or_else(|| node.to_string(), |member| member.name.clone())
+        };
+        let nodes = nodes.iter().map(name).collect::<Vec<_>>().join(", ");
+        Self { index, is_shortened: true, nodes, partitions, at_ms: 0, ticks: None }
+    }
+
+    fn absorb(&mut self, other: &Self) {
+        self.partitions = self.partitions.iter().chain(other.partitions.iter()).collect();
+        self.is_shortened &= other.is_shortened;
+        self.ticks = None;
+    }
+}
+
+impl Losses {
+    /// The losses, the oldest first.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Loss> {
+        self.list.iter()
+    }
+
+    pub(super) fn add(&mut self, loss: Loss) {
+        let key = |loss: &Loss| (loss.index, loss.is_shortened);
+        match self.list.binary_search_by_key(&key(&loss), key) {
+            Ok(place) => self.list[place].absorb(&loss),
+            Err(place) => self.list.insert(place, loss),
+        }
+        if self.list.len() > LOSSES_MAX {
+            // No ticks that come back for one of the two may end both.
+            let second = self.list.remove(1);
+            self.list[0].absorb(&second);
+            self.list[0].index = 0;
+        }
+    }
+
+    /// A partition has all ticks again that it has lost with some entries.
+    pub(super) fn end(&mut self, entries: RangeInclusive<u64>, partition: PartitionId) {
+        for loss in self.list.iter_mut().filter(|loss| entries.contains(&loss.index)) {
+            if loss.partitions.remove(partition) {
+                loss.ticks = None;
+            }
+        }
+        self.list.retain(|loss| !loss.partitions.is_empty());
+    }
+
+    pub(super) fn describe(&mut self, index: u64, at_ms: u64, ticks: Option<u64>) {
+        for loss in self.list.iter_mut().filter(|loss| (loss.index, loss.at_ms) == (index, 0)) {
+            (loss.at_ms, loss.ticks) = (at_ms, ticks.filter(|_| !loss.is_shortened));
+        }
+    }
+
+    pub(super) fn clear(&mut self, index: u64) {
+        self.cleared = self.cleared.max(index);
+        self.list.retain(|loss| loss.index > index);
+    }
+}
+
+impl Placement {
+    /// Records the losses of the last entry.
+    pub(crate) fn record_losses(&mut self, events: &[Event]) {
+        if self.records_since().is_some() {
+            for loss in Loss::of(self.index, events, self) {
+                Arc::make_mut(&mut self.recovery).losses.add(loss);
+            }
+        }
+    }
+
+    /// Ends the losses of the partitions that awaited ticks `before`, and have all of them now.
+    pub(crate) fn forget_returned(&mut self, before: &Returns, restores: &Restores) {
+        if self.recovery.losses.list.is_empty() {
+            return;
+        }
+        for (partition, awaited) in before.awaited() {
+            if self.returns.awaits(partition).is_none() && restores.has_all(partition, awaited.to) {
+                Arc::make_mut(&mut self.recovery).losses.end(awaited.to..=u64::MAX, partition);
+            }
+        }
+    }
+}

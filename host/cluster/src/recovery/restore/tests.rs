@@ -1,0 +1,297 @@
+//! One node, its folder, and the decisions about both. The simulator has several nodes.
+
+use super::*;
+use crate::compat::next_before_returns;
+use crate::recovery::files::{Unsaved, Writer, replaced, rotated};
+use crate::topology::restores::RestoreEnd;
+use crate::topology::restores::RestoreStep;
+use crate::topology::returns::Outcome;
+use crate::topology::snapshots::SnapshotStep;
+use crate::topology::{Applied, Command, Topology};
+use zepto_abi::Incarnation;
+use zepto_core::limits::LOSS_REPORTED_MS;
+use zepto_core::version::Version;
+
+const CLUSTER: u128 = 7;
+const NODE: NodeId = NodeId(1);
+
+struct World {
+    topology: Topology,
+    folder: Folder,
+    which: Return,
+    is_new: bool,
+    now_ms: u64,
+}
+
+impl World {
+    /// One node with four partitions.
+    fn of(version: Version, which: Return) -> Self {
+        let folder = Folder { saves: true, ..Folder::default() };
+        let mut world =
+            Self { topology: Topology::empty(), folder, which, is_new: false, now_ms: 1 };
+        world.apply(Command::Bootstrap { cluster: CLUSTER, bits: 2, copies: 1 });
+        world.apply(Command::Upgrade { version });
+        world.apply(Command::Intern { names: vec!["A".into()] });
+        world.start();
+        world
+    }
+
+    fn new(which: Return) -> Self {
+        Self::of(Version::RETURNS, which)
+    }
+
+    fn placement(&self) -> &Placement {
+        &self.topology.placement
+    }
+
+    fn try_to(&mut self, command: &Command) -> Applied {
+        self.topology.apply(self.placement().index + 1, 1, command)
+    }
+
+    #[track_caller]
+    fn apply(&mut self, command: Command) {
+        let applied = self.try_to(&command);
+        assert!(matches!(applied, Applied::Changed(_)), "{command:?}: {applied:?}");
+    }
+
+    /// The node starts. If it ran before, it comes back empty.
+    fn start(&mut self) {
+        let incarnation = Incarnation(self.placement().index);
+        let (name, address, zone) = ("a".into(), "h:1".into(), String::new());
+        self.apply(Command::Join { name, incarnation, address, shards: 1, weight: 100, zone });
+        self.apply(Command::Activate { node: NODE, incarnation });
+    }
+
+    fn writer(&self) -> Writer {
+        let (incarnation, generation) =
+            (self.placement().members[0].incarnation, self.placement().assignments[0].base_epoch.0);
+        Writer { node: NODE, incarnation, generation }
+    }
+
+    /// Writes a snapshot with so many ticks. It is that of a stop if its name begins with "stop".
+    fn save(&mut self, name: &str, ticks: u64) {
+        self.apply(Command::Zone { node: NODE, zone: String::new() });
+        let is_stop = name.starts_with("stop");
+        let offer = Offer {
+            node: NODE,
+            snapshot: name.into(),
+            cluster: CLUSTER,
+            index: self.placement().index,
+            cut_ms: self.now_ms,
+            stop: is_stop.then(|| (0..4).map(|p| (PartitionId(p), 1 + ticks / 4)).collect()),
+            partitions: Partitions::all(4),
+            of: 4,
+            feeds: Vec::new(),
+        };
+        let writer = is_stop.then(|| self.writer());
+        self.folder.saved.push(Saved {
+            offer,
+            ticks,
+            is_scheduled: !is_stop,
+            writer,
+            absence: None,
+        });
+    }
+
+    fn with_input<T>(&self, decide: impl FnOnce(&Inputs<'_>) -> T) -> T {
+        let folders = &BTreeMap::from([(NODE, self.folder.clone())]);
+        let Self { which, is_new, now_ms, .. } = *self;
+        let placement = self.placement();
+        decide(&Inputs { placement, folders, which, is_new, is_patient: false, now_ms })
+    }
+
+    /// Proposes what the leader decides, until it has nothing more to propose.
+    fn lead(&mut self) {
+        while let Some(step) = self.with_input(next) {
+            self.apply(Command::Return(Box::new(step)));
+        }
+    }
+
+    fn report(&mut self, outcome: Outcome) {
+        let parts = &self.placement().returns.parts;
+        let part = parts.iter().find(|part| part.is_open()).unwrap().producer;
+        let begun = self.placement().index;
+        self.apply(Command::Return(Box::new(ReturnStep::Report { part, begun, outcome })));
+    }
+
+    /// Leads a return to its end. Returns its snapshot, and whether that has all ticks.
+    fn finish(&mut self) -> Option<(String, bool)> {
+        self.lead();
+        let open = self.placement().returns.parts.iter().find(|part| part.is_open());
+        let source = open.map(|part| (part.source.snapshot.clone(), part.source.is_whole));
+        if source.is_some() {
+            self.report(Outcome::Checked);
+            self.report(Outcome::Sent { ticks: 1, feeds: Vec::new(), numbers: Vec::new() });
+            self.lead();
+        }
+        assert!(!self.placement().returns.is_running());
+        source
+    }
+
+    fn morning(&mut self) -> Option<(String, bool)> {
+        self.start();
+        self.finish()
+    }
+
+    /// The snapshots that the node deletes if it keeps one scheduled snapshot.
+    fn deleted(&self) -> Vec<&str> {
+        let (placement, saved) = (self.placement(), &self.folder.saved);
+        let all = replaced(placement, saved).into_iter().chain(rotated(placement, saved, 1));
+        all.map(|saved| saved.offer.snapshot.as_str()).collect()
+    }
+}
+
+fn from(name: &str, is_whole: bool) -> Option<(String, bool)> {
+    Some((name.into(), is_whole))
+}
+
+#[test]
+fn stop_is_deleted_once_a_later_one_has_returned() {
+    let mut world = World::new(Return::Stopped);
+    world.save("stop1", 8);
+    assert_eq!(world.morning(), from("stop1", true));
+    world.save("stop2", 16);
+    world.start();
+    assert!(world.deleted().is_empty(), "the later one may be damaged");
+    assert_eq!(world.finish(), from("stop2", true));
+    assert_eq!(world.deleted(), ["stop1"]);
+    assert_eq!(world.morning(), None, "nothing returns after a crash");
+    world.save("stop3", 0);
+    assert_eq!(world.morning(), from("stop3", true));
+    assert!(!world.deleted().contains(&"stop2"), "no later file has its ticks");
+}
+
+#[test]
+fn return_begins_again_after_a_kill() {
+    let mut world = World::new(Return::Stopped);
+    world.save("stop1", 8);
+    world.start();
+    world.lead();
+    world.report(Outcome::Checked);
+    let (part, begun) = (world.placement().returns.parts[0].producer, world.placement().index);
+    world.start();
+    let outcome = Outcome::Sent { ticks: 8, feeds: Vec::new(), numbers: Vec::new() };
+    let late = Command::Return(Box::new(ReturnStep::Report { part, begun, outcome }));
+    assert!(matches!(world.try_to(&late), Applied::Refused(_)), "these ticks are gone again");
+    assert_eq!(world.finish(), from("stop1", true));
+}
+
+#[test]
+fn return_that_ends_during_a_stop_is_repeated() {
+    let mut world = World::new(Return::Stopped);
+    world.save("stop1", 8);
+    world.start();
+    let (index, writer) = (world.placement().index, world.writer());
+    world.folder.unsaved.push(Unsaved { index, writer, partitions: Partitions::all(4) });
+    world.finish();
+    assert_eq!(world.morning(), from("stop1", true));
+}
+
+#[test]
+fn return_waits_for_a_folder_and_for_a_node() {
+    let mut world = World::new(Return::Stopped);
+    world.save("stop1", 8);
+    world.folder.saved[0].absence = Some("not there".into());
+    world.start();
+    world.lead();
+    assert_eq!(world.placement().returns.waits_for, for_folder("a", "not there"));
+    let nobody = world.with_input(|input| next(&Inputs { folders: &BTreeMap::new(), ..*input }));
+    assert!(matches!(nobody, Some(ReturnStep::Wait(why)) if why.starts_with("node a")));
+    world.folder.saved[0].absence = None;
+    assert_eq!(world.finish(), from("stop1", true));
+}
+
+#[test]
+fn damaged_stop_stays_and_the_one_before_returns() {
+    let mut world = World::new(Return::Stopped);
+    world.save("stop1", 8);
+    world.morning();
+    world.save("stop2", 16);
+    world.start();
+    world.lead();
+    world.report(Outcome::Failed(Partitions::all(4), "damaged".into()));
+    assert_eq!(world.finish(), from("stop1", false));
+    world.save("stop3", 8);
+    world.morning();
+    assert!(!world.deleted().contains(&"stop2"));
+}
+
+#[test]
+fn latest_takes_the_newest_file_of_any_kind() {
+    let mut world = World::new(Return::Latest);
+    world.save("first", 4);
+    world.save("stop1", 8);
+    assert_eq!(world.morning(), from("stop1", true));
+    assert_eq!(world.morning(), from("stop1", false));
+    world.save("second", 12);
+    assert_eq!(world.deleted(), ["first"]);
+    assert_eq!(world.morning(), from("second", false));
+}
+
+#[test]
+fn snapshots_after_a_loss_neither_replace_nor_outrank_the_one_before() {
+    let mut world = World::new(Return::Stopped);
+    world.save("good", 1_000);
+    assert_eq!(world.morning(), None);
+    world.save("empty", 0);
+    world.save("few", 4);
+    assert_eq!(world.deleted(), ["empty"]);
+    world.which = Return::Latest;
+    assert_eq!(world.morning(), from("good", false));
+    world.now_ms += LOSS_REPORTED_MS;
+    world.save("next day", 8);
+    assert_eq!(world.morning(), from("next day", false));
+}
+
+#[test]
+fn retention_does_not_make_an_older_snapshot_better() {
+    let mut world = World::new(Return::Latest);
+    world.save("first", 1_000);
+    world.save("damaged", 1_000);
+    world.start();
+    world.lead();
+    world.report(Outcome::Failed(Partitions::all(4), "damaged".into()));
+    assert_eq!(world.finish(), from("first", false));
+    world.save("smaller", 900);
+    assert_eq!(world.morning(), from("smaller", false));
+}
+
+#[test]
+fn files_of_another_cluster_are_never_deleted_and_begin_a_new_one() {
+    let mut world = World::new(Return::Latest);
+    for name in ["stop1", "old", "whole", "half"] {
+        world.now_ms += 1;
+        world.save(name, 8);
+    }
+    world.folder.saved.iter_mut().for_each(|saved| saved.offer.cluster = 8);
+    world.folder.saved[3].offer.partitions = Partitions::all(2);
+    assert_eq!(world.finish(), None, "the cluster is not new");
+    world.is_new = true;
+    world.lead();
+    world.is_new = false;
+    assert_eq!(world.morning(), from("whole", false));
+    world.save("own", 8);
+    world.save("stop2", 8);
+    world.morning();
+    assert!(world.deleted().is_empty());
+}
+
+#[test]
+fn older_cluster_restores_once_and_is_upgraded_afterwards() {
+    let mut world = World::of(Version::PLACEMENT_NEWS, Return::Stopped);
+    let decide = |world: &World| {
+        world.with_input(|input| next_before_returns(input, &world.topology.snapshots.restores))
+    };
+    let restore = |step| Command::Snapshot(Box::new(SnapshotStep::Restore(step)));
+    world.save("stop1", 8);
+    assert_eq!(decide(&world), None, "nothing is lost");
+    world.start();
+    world.apply(restore(decide(&world).unwrap()));
+    assert_eq!(decide(&world), None);
+    let upgrade = Command::Upgrade { version: Version::RETURNS };
+    assert!(matches!(world.try_to(&upgrade), Applied::Refused(_)));
+    let id = world.topology.snapshots.restores.iter().next().unwrap().id;
+    world.apply(restore(RestoreStep::End { id, node: NODE, end: RestoreEnd::Complete(8) }));
+    world.apply(upgrade);
+    assert_eq!(world.finish(), None, "they are there");
+}

@@ -1,0 +1,59 @@
+//! To which identity a feed, a named producer or a turn belongs: the first one that has used it.
+
+use super::{Refused, Topology};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use zepto_abi::{Epoch, ProducerId};
+use zepto_core::limits::{FEED_POSITIONS_MAX, IDENTITY_NAME_BYTES_MAX};
+
+/// With more claims, those are dropped that nothing refers to.
+const PRUNE_ABOVE: usize = 2 * FEED_POSITIONS_MAX;
+/// Entries of the log within which a claim gets its feed or writer.
+const USED_WITHIN: u64 = 1024;
+
+/// By id: when it was claimed, and the name of the identity.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claims(BTreeMap<ProducerId, (Epoch, String)>);
+
+impl Claims {
+    /// The identity that has an id.
+    pub fn identity(&self, id: ProducerId) -> Option<&str> {
+        self.0.get(&id).map(|(_, identity)| identity.as_str())
+    }
+}
+
+impl Topology {
+    pub(super) fn claim(&mut self, now: Epoch, id: ProducerId, by: &str) -> Result<(), Refused> {
+        if !(1..=IDENTITY_NAME_BYTES_MAX).contains(&by.len()) {
+            let why = format!("the name of an identity has 1 to {IDENTITY_NAME_BYTES_MAX} bytes");
+            return Err(Refused::Invalid(why));
+        }
+        let Claims(all) = &mut self.claims;
+        all.entry(id).or_insert_with(|| (now, by.into()));
+        if all.len() > PRUNE_ABOVE {
+            let writers = self.writers.iter().flat_map(|it| [it.producer, ProducerId(it.holder)]);
+            let used = BTreeSet::from_iter(writers.chain(self.feeds.iter().map(|it| it.feed)));
+            all.retain(|id, (at, _)| used.contains(id) || now.0.abs_diff(at.0) < USED_WITHIN);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topology::writers::{Scope, WriterStep};
+
+    #[test]
+    fn first_claim_stays_while_it_is_used() {
+        let mut topology = Topology::empty();
+        topology.claim(Epoch(1), ProducerId(1), "first").unwrap();
+        let take = WriterStep::Take { scope: Scope::Name("itch".into()), seen: Epoch(0) };
+        topology.writers.apply(Epoch(2), 1, &take, &mut topology.placement).unwrap();
+        for id in 1..3 * PRUNE_ABOVE as u64 {
+            topology.claim(Epoch(2 + id), ProducerId(id), "second").unwrap();
+        }
+        assert_eq!(topology.claims.identity(ProducerId(1)), Some("first"));
+        assert!(topology.claims.0.len() <= PRUNE_ABOVE);
+    }
+}

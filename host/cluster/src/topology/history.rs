@@ -1,0 +1,271 @@
+//! What the log knows about history: how long it is kept, and which members are restarting.
+
+use super::deletions::Deletion;
+use super::{AssignmentChange, ChangeKind};
+use super::{Event, Member, Placement, Refused};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
+use zepto_core::limits::CHANGES_MAX;
+use zepto_core::limits::TABLES_MAX;
+use zepto_core::partitions::Partitions;
+use zepto_core::time::DAY_NS;
+use zepto_core::version::Version;
+
+/// The longest step of the clocks that deletes ticks without an operator.
+const STEP_NS_MAX: u64 = 7 * DAY_NS;
+/// The shortest time between two sweeps.
+const SWEEP_NS_MIN: u64 = 1_000_000_000;
+
+/// The state of a cluster with history.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct History {
+    /// How long ticks are kept.
+    pub keep: Keep,
+    /// The members that are expected back, with the partitions that they held.
+    pub restarting: BTreeMap<NodeId, (Incarnation, Partitions)>,
+}
+
+/// The retention of a cluster. A *sweep* deletes the ticks that are too old. `None` is forever.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Keep {
+    /// The age up to which ticks are kept, by event time.
+    pub age_ns: Option<u64>,
+    /// The tables that have an age of their own.
+    pub tables: BTreeMap<u16, Option<u64>>,
+    /// The time of the last sweep.
+    pub swept_ns: u64,
+}
+
+/// An entry of the log about history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HistoryStep {
+    /// Switches it on, for good.
+    On,
+    /// An operator gives up the cold ticks that a member has lost, and no other one has.
+    Discard(NodeId, Partitions),
+    /// Replaces the first retention by the second.
+    Keep(Keep, Keep),
+    /// Deletes old ticks, if the retention is still this one.
+    Sweep(Keep, Deletion),
+    /// A member stops, and its copies are worth waiting for.
+    Restart(NodeId, Incarnation),
+    /// It has stayed away for too long.
+    Overdue(NodeId, Incarnation),
+    /// The same as [`Self::On`] after retention, which has left other ticks in each copy. All are
+    /// filled again from their owners.
+    OnAfterRetention,
+}
+
+impl Keep {
+    /// The same with another age for one table, or for all that have none of their own.
+    #[must_use]
+    pub fn with(mut self, table: Option<u16>, age_ns: Option<u64>) -> Self {
+        match table {
+            Some(table) => drop(self.tables.insert(table, age_ns)),
+            None => self.age_ns = age_ns,
+        }
+        self
+    }
+
+    /// The age up to which the ticks of a table are kept.
+    #[must_use]
+    pub fn of(&self, table: u16) -> Option<u64> {
+        self.tables.get(&table).copied().unwrap_or(self.age_ns)
+    }
+
+    /// The shortest age of any table.
+    #[must_use]
+    pub fn shortest_ns(&self) -> Option<u64> {
+        self.tables.values().flatten().copied().chain(self.age_ns).min()
+    }
+
+    /// The longest one.
+    #[must_use]
+    pub fn longest_ns(&self) -> Option<u64> {
+        self.tables.values().try_fold(self.age_ns?, |longest, age| Some(longest.max((*age)?)))
+    }
+
+    /// Whether sweeps wait for an operator, because the clocks may be wrong.
+    #[must_use]
+    pub fn is_paused(&self, now_ns: u64) -> bool {
+        self.shortest_ns().is_some() && now_ns.abs_diff(self.swept_ns) > STEP_NS_MAX
+    }
+
+    /// Whether a sweep is due: after midnight in UTC, or after each tenth of a short age.
+    #[must_use]
+    pub fn is_due(&self, now_ns: u64) -> bool {
+        let every = self.shortest_ns().map(|age| (age / 10).clamp(SWEEP_NS_MIN, DAY_NS));
+        every.is_some_and(|every| now_ns / every > self.swept_ns / every) && !self.is_paused(now_ns)
+    }
+}
+
+/// The time for a sweep: the latest one that the clocks of more than half of the members have
+/// reached. `None` if too few have told theirs.
+#[must_use]
+pub fn agreed_time(mut clocks: Vec<u64>, members: usize) -> Option<u64> {
+    clocks.sort_unstable();
+    clocks.into_iter().nth_back(members / 2)
+}
+
+impl Placement {
+    fn history_mut(&mut self) -> &mut History {
+        &mut Arc::make_mut(&mut self.journals).history
+    }
+
+    pub(super) fn step_history(
+        &mut self,
+        epoch: Epoch,
+        step: &HistoryStep,
+    ) -> Result<Vec<Event>, Refused> {
+        let invalid = |why: &str| Err(Refused::Invalid(why.into()));
+        match *step {
+            _ if !self.journals.is_on() => {
+                return invalid("history needs the journal; run `zepto-host journal on` first");
+            }
+            HistoryStep::On => Arc::make_mut(&mut self.journals).has_history = true,
+            HistoryStep::OnAfterRetention if self.journals.has_history => {}
+            HistoryStep::OnAfterRetention => {
+                if !self.members.iter().all(Member::takes_part) {
+                    return invalid("a node is missing; start or remove it, and try again");
+                }
+                Arc::make_mut(&mut self.journals).has_history = true;
+                return Ok(self.drop_replicas(epoch));
+            }
+            _ if !self.journals.has_history => {
+                return invalid("history is off; run `zepto-host history on` first");
+            }
+            HistoryStep::Discard(node, ref partitions) => self.discard(epoch, node, partitions)?,
+            HistoryStep::Keep(ref seen, _) | HistoryStep::Sweep(ref seen, _)
+                if !self.still_keeps(seen) =>
+            {
+                return invalid(
+                    "somebody else has just changed how long ticks are kept; try again",
+                );
+            }
+            HistoryStep::Keep(_, ref next) if next.tables.keys().any(|it| *it >= TABLES_MAX) => {
+                return invalid("there is no such table");
+            }
+            HistoryStep::Keep(_, ref next) => self.history_mut().keep = next.clone(),
+            HistoryStep::Sweep(_, ref deletion) => return self.delete(epoch, deletion),
+            HistoryStep::Restart(node, incarnation) => {
+                let member =
+                    self.member(node).filter(|it| it.incarnation == incarnation && it.is_active());
+                member.ok_or(Refused::Outdated { node, incarnation })?;
+                let all = (0..).map(PartitionId).zip(&self.assignments);
+                let held = all
+                    .filter(|(id, it)| it.holds(node) || self.catches_up_from(node, *id).is_some())
+                    .map(|it| it.0)
+                    .collect();
+                self.history_mut().restarting.insert(node, (incarnation, held));
+            }
+            HistoryStep::Overdue(node, incarnation) => {
+                self.history_mut().restarting.retain(|id, it| (*id, it.0) != (node, incarnation));
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Does what their owners would, if they found that all replicas differ.
+    fn drop_replicas(&mut self, epoch: Epoch) -> Vec<Event> {
+        let (before, mut events) = (self.clone(), Vec::new());
+        for owner in &before.members {
+            for place in 0..self.copies.into() {
+                let changes = Vec::from_iter(before.owned_by(owner.id).filter_map(|partition| {
+                    let old = before.assignment(partition)?;
+                    let what = ChangeKind::Drop(old.replicas().chain(old.filling()).nth(place)?);
+                    Some(AssignmentChange {
+                        partition,
+                        epoch: self.assignment(partition)?.epoch,
+                        what,
+                    })
+                }));
+                for some in changes.chunks(CHANGES_MAX) {
+                    let changed =
+                        self.change(epoch, owner.id, owner.incarnation, some, Version::HISTORY);
+                    debug_assert!(changed.is_ok(), "a running owner can drop any replica");
+                    events.extend(changed.into_iter().flatten());
+                }
+            }
+        }
+        events
+    }
+
+    fn still_keeps(&self, seen: &Keep) -> bool {
+        let Keep { age_ns, tables, .. } = &self.journals.history.keep;
+        (age_ns, tables) == (&seen.age_ns, &seen.tables)
+    }
+
+    /// A member is back, or gone for good.
+    pub(super) fn end_restart(&mut self, node: NodeId) {
+        if self.is_restarting(node) {
+            self.history_mut().restarting.remove(&node);
+        }
+    }
+
+    /// Whether a member has begun to stop, and is expected back.
+    #[must_use]
+    pub fn is_restarting(&self, node: NodeId) -> bool {
+        self.journals.history.restarting.contains_key(&node)
+    }
+
+    /// Whether a member gets no earlier ticks of a partition for now: it has none yet, and all
+    /// missing copies are those of restarting members.
+    #[must_use]
+    pub fn defers_fill(&self, partition: PartitionId, to: NodeId) -> bool {
+        let restarting = self.journals.history.restarting.values();
+        let awaited = restarting.filter(|(_, held)| held.contains(partition)).count();
+        self.assignment(partition).filter(|_| awaited > 0).is_some_and(|assignment| {
+            let staying = assignment.in_sync().filter(|it| !self.is_restarting(*it)).count();
+            staying + awaited >= self.copies.into()
+                && !assignment.holds(to)
+                && assignment.target != to
+                && self.catches_up_from(to, partition).is_none()
+        })
+    }
+
+    /// Whether a partition goes offline with its restarting owner, because any other member would
+    /// first need all its ticks.
+    pub(crate) fn stays_for_restart(&self, partition: PartitionId) -> bool {
+        let is_taker = |node| {
+            self.member(node).is_some_and(Member::can_hold) && !self.defers_fill(partition, node)
+        };
+        self.assignment(partition).is_some_and(|it| {
+            self.is_restarting(it.copies[0]) && !it.replicas().chain(it.filling()).any(is_taker)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: u64 = 20_000 * DAY_NS + DAY_NS / 2;
+
+    fn days(days: u64) -> Keep {
+        Keep { swept_ns: NOW, ..Keep::default() }.with(None, Some(days * DAY_NS))
+    }
+
+    #[test]
+    fn sweeps_come_daily_and_more_often_for_short_ages() {
+        assert!(!days(400).is_due(NOW + DAY_NS / 3) && days(400).is_due(NOW + DAY_NS / 2));
+        assert!(days(400).with(Some(3), Some(DAY_NS)).is_due(NOW + DAY_NS / 10));
+        assert!(!Keep::default().is_due(NOW) && !Keep::default().is_paused(NOW));
+    }
+
+    #[test]
+    fn jump_of_the_clocks_deletes_nothing() {
+        let wrong = NOW + 365 * DAY_NS;
+        assert_eq!(agreed_time(vec![wrong, NOW, NOW + 1], 3), Some(NOW + 1));
+        assert_eq!(agreed_time(vec![wrong, NOW], 2), Some(NOW));
+        assert_eq!(agreed_time(vec![wrong], 3), None);
+        assert!(days(400).is_paused(wrong) && !days(400).is_due(wrong));
+    }
+
+    #[test]
+    fn table_keeps_its_own_age() {
+        let keep = days(400).with(Some(1), None).with(None, Some(5));
+        assert_eq!((keep.of(0), keep.of(1), keep.longest_ns()), (Some(5), None, None));
+    }
+}
