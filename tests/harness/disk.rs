@@ -10,12 +10,12 @@
 //! affected: it syncs every write.
 
 use super::faults::Faults;
-use crate::sim::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use zepto_sim::rng::Rng;
 
 /// Bytes that a disk writes at once or not at all.
 const SECTOR: usize = 512;

@@ -5,10 +5,10 @@ use crate::node::{Node, files, flip};
 use std::sync::Arc;
 use zepto_core::Tick;
 use zepto_journal::{Disk, Pace, Patch};
+use zepto_sim::journals::disk::SimDisk;
+use zepto_sim::oracle::stored;
 use zepto_store::ReadError;
 use zepto_store::query::TimeRange;
-use zepto_tests::sim::journals::disk::SimDisk;
-use zepto_tests::sim::oracle::stored;
 
 /// A node with 50 cold ticks, whose index has several pages, and these ticks.
 fn running() -> (SimDisk, Node, Vec<Tick>) {

@@ -2,7 +2,7 @@
 
 use crate::node::{Change, Node, Options, files, partitions};
 use zepto_journal::Format;
-use zepto_tests::sim::journals::disk::{Mishap, SimDisk};
+use zepto_sim::journals::disk::{Mishap, SimDisk};
 
 fn add_ticks(node: &mut Node, ticks: u64) {
     partitions().for_each(|partition| node.change(partition, Change::Ticks(1, ticks)));

@@ -11,8 +11,8 @@ use zepto_cluster::topology::journals::Condition;
 use zepto_core::PartitionId;
 use zepto_core::time::Nanos;
 use zepto_journal::{Format, Grain};
-use zepto_tests::sim::journals::disk::{Mishap, SimDisk};
-use zepto_tests::sim::rng::Rng;
+use zepto_sim::journals::disk::{Mishap, SimDisk};
+use zepto_sim::rng::Rng;
 
 /// The shards of each incarnation of a run.
 const SHARDS: [u16; 3] = [1, 1, 2];

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use zepto_cluster::topology::journals::Condition;
 use zepto_core::time::Nanos;
 use zepto_journal::{Disk, JournalError, Salvage, Source};
+use zepto_sim::journals::disk::{Backup, Meddling, Mishap, SimDisk};
+use zepto_sim::rng::Rng;
 use zepto_store::StoreConfig;
-use zepto_tests::sim::journals::disk::{Backup, Meddling, Mishap, SimDisk};
-use zepto_tests::sim::rng::Rng;
 
 fn start(disk: &SimDisk, incarnation: u64) -> Result<Node, JournalError> {
     Node::start(Arc::new(disk.clone()), (incarnation, 0), 1)

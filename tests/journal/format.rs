@@ -12,10 +12,10 @@ use zepto_cluster::topology::journals::{Condition, IncarnationRecord};
 use zepto_core::time::Nanos;
 use zepto_core::{Epoch, Incarnation, PartitionId, Tick};
 use zepto_journal::{CopyState, Disk, Folder, Format, Record};
+use zepto_sim::journals::disk::{Mishap, SimDisk};
+use zepto_sim::rng::Rng;
 use zepto_store::ReadError;
 use zepto_store::query::TimeRange;
-use zepto_tests::sim::journals::disk::{Mishap, SimDisk};
-use zepto_tests::sim::rng::Rng;
 
 /// By partition: what the checkpoint has.
 const BEFORE_CHECKPOINT: [&[Change]; 4] = [

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use zepto_core::hash::partition_of;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_journal::Grain;
+use zepto_sim::rng::Rng;
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{self, ColumnSet, Count, End, Part, Question, Step, Wanted};
 use zepto_store::{Gathered, HeldPartition, Mask, ReadError, RowFilter, StoreReader};
-use zepto_tests::sim::rng::Rng;
 
 pub const P: PartitionId = PartitionId(0);
 /// A time in nanoseconds.

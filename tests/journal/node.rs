@@ -8,11 +8,11 @@ use zepto_core::slot::{self, Expired};
 use zepto_core::time::Nanos;
 use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Tick, hash};
 use zepto_journal::{Disk, Format, Found, Grain, Journal, JournalError, Parts, Record, Setup};
+use zepto_sim::feeder::{symbols, tick_of};
+use zepto_sim::journals::disk::{Backup, SimDisk};
+use zepto_sim::oracle::Content;
+use zepto_sim::rng::Rng;
 use zepto_store::{Mask, Retention, RowFilter, Store, StoreConfig, StoreReader};
-use zepto_tests::sim::feeder::{symbols, tick_of};
-use zepto_tests::sim::journals::disk::{Backup, SimDisk};
-use zepto_tests::sim::oracle::Content;
-use zepto_tests::sim::rng::Rng;
 
 /// There are 2^bits partitions.
 pub const BITS: u8 = 2;

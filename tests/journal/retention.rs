@@ -6,9 +6,9 @@ use zepto_core::PartitionId;
 use zepto_core::slot::Expired;
 use zepto_core::time::Nanos;
 use zepto_journal::{Format, Record};
+use zepto_sim::journals::disk::SimDisk;
+use zepto_sim::rng::Rng;
 use zepto_store::Retention;
-use zepto_tests::sim::journals::disk::SimDisk;
-use zepto_tests::sim::rng::Rng;
 
 fn start(disk: &SimDisk, incarnation: u64, shards: u16, bytes: u64) -> Node {
     let retention = Retention { bytes_max: Some(bytes), ..Retention::default() };

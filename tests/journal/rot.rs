@@ -4,8 +4,8 @@ use crate::node::{BITS, Change, Holding, Node, Options, files, flip, partitions}
 use std::sync::Arc;
 use zepto_core::{PartitionId, slot};
 use zepto_journal::{Disk, Pace, Salvage};
+use zepto_sim::journals::disk::SimDisk;
 use zepto_store::StoreConfig;
-use zepto_tests::sim::journals::disk::SimDisk;
 
 /// A node with 60 ticks in a checkpoint, whose index has several pages, and 5 in its log.
 fn running() -> (SimDisk, Node) {

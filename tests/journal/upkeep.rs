@@ -4,7 +4,7 @@ use crate::node::{Change, Node, Options, files, partitions};
 use std::collections::BTreeSet;
 use zepto_core::PartitionId;
 use zepto_journal::{Disk, Grain};
-use zepto_tests::sim::journals::disk::{Backup, Mishap};
+use zepto_sim::journals::disk::{Backup, Mishap};
 
 const FIRST: PartitionId = PartitionId(0);
 

@@ -12,10 +12,10 @@ use zepto_client::producer::IngestError;
 use zepto_client::{
     Client, ClientError, ClientOptions, Durability, Kind, Refusal, Tick, TickProducer,
 };
+use zepto_sim::rng::Rng;
 use zepto_tests::harness::data::{START_NS, SYMBOLS, UNIT};
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::{LONG, Process, SOON, Site, eventually, pause};
-use zepto_tests::sim::rng::Rng;
 
 /// A program whose source has the rows of a made file.
 struct Program {

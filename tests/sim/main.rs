@@ -4,8 +4,8 @@
 use clap::Parser;
 use std::process::ExitCode;
 use std::time::Instant;
-use zepto_tests::sim::focus::Focus;
-use zepto_tests::sim::{Outcome, Schedule, run, run_traced};
+use zepto_sim::focus::Focus;
+use zepto_sim::{Outcome, Schedule, run, run_traced};
 
 /// Runs schedules of a simulated cluster and reports broken guarantees.
 #[derive(Parser)]

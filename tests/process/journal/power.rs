@@ -7,10 +7,10 @@ use super::{
 use rustix::io::Errno;
 use rustix::process::Signal;
 use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Tick};
+use zepto_sim::rng::Rng;
 use zepto_tests::harness::disk::Unsynced;
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::{LONG, Process, SOON, Site, data, eventually};
-use zepto_tests::sim::rng::Rng;
 
 /// Rows that are on the disks.
 const SYNCED: u64 = 5_000;

@@ -9,8 +9,8 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
+use zepto_sim::rng::splitmix;
 use zepto_tests::harness::data::{self, START_NS, Trade};
-use zepto_tests::sim::rng::splitmix;
 
 /// Symbols of each file.
 const SYMBOLS: u64 = 12;

@@ -3,8 +3,8 @@
 
 use super::operator::Operator;
 use crate::plugins::versions::{Version, running};
+use zepto_sim::rng::Rng;
 use zepto_tests::harness::{LONG, Process};
-use zepto_tests::sim::rng::Rng;
 
 /// The deploys of a seed.
 pub struct Deploys {

@@ -5,8 +5,8 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use zepto_sim::rng::Rng;
 use zepto_snapshot::manifest::Manifest;
-use zepto_tests::sim::rng::Rng;
 
 fn folders(o: &Operator) -> BTreeSet<PathBuf> {
     o.site.nodes.iter().map(|node| node.folder.clone()).collect()

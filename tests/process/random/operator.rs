@@ -9,9 +9,9 @@ use rustix::process::Signal;
 use serde_json::Value;
 use std::fmt::{Display, Write};
 use std::time::Instant;
+use zepto_sim::rng::Rng;
 use zepto_tests::harness::site::Wait;
 use zepto_tests::harness::{LONG, Process, Site, now, pause, system};
-use zepto_tests::sim::rng::Rng;
 
 /// Memory in MiB that holds all ticks of any seed.
 pub const AMPLE: u64 = 64;

@@ -1,11 +1,11 @@
 //! Passes acknowledgements, losses and the contents of stores to the oracles.
 
-use crate::sim::lanes::send;
-use crate::sim::oracle::levels::{Cause, Level, agree};
-use crate::sim::oracle::{Content, Failure, Oracle, Verdict, ensure};
-use crate::sim::parts::reader_of;
-use crate::sim::plan::MS;
-use crate::sim::world::World;
+use crate::lanes::send;
+use crate::oracle::levels::{Cause, Level, agree};
+use crate::oracle::{Content, Failure, Oracle, Verdict, ensure};
+use crate::parts::reader_of;
+use crate::plan::MS;
+use crate::world::World;
 use std::collections::BTreeSet;
 use std::sync::mpsc::sync_channel;
 use zepto_cluster::topology::{Applied, Command, Event};
@@ -20,7 +20,7 @@ const AGREE_WITHIN_MS: u32 = 200;
 
 impl World {
     /// An owner has acknowledged a tick under the view with this index.
-    pub(in crate::sim) fn note_level(
+    pub(crate) fn note_level(
         &mut self,
         producer: usize,
         slot: &Slot,
@@ -76,7 +76,7 @@ impl World {
     }
 
     /// Checks all copies of a cluster that is at rest.
-    pub(in crate::sim) fn check_copies(&mut self) -> Verdict {
+    pub(crate) fn check_copies(&mut self) -> Verdict {
         let mut contents = self.agreed_contents();
         for _ in 0..AGREE_WITHIN_MS {
             if contents.is_ok() {

@@ -4,7 +4,7 @@
 //! their order was. The disk can also be full, fail a call, flip a bit, and end its process in the
 //! middle of a call. Other programs can remove, replace and cut its files, and put a backup back.
 
-use crate::sim::rng::Rng;
+use crate::rng::Rng;
 use rustix::io::Errno;
 use std::collections::BTreeMap;
 use std::io;

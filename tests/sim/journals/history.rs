@@ -1,12 +1,12 @@
 //! Nodes with history. They evict at random, under the oracles of all other focuses.
 
-use crate::sim::fault::Fault;
-use crate::sim::focus::Focus;
-use crate::sim::lanes::send;
-use crate::sim::oracle::levels::Cause;
-use crate::sim::plan::{MS, Plan};
-use crate::sim::rng::Rng;
-use crate::sim::world::World;
+use crate::fault::Fault;
+use crate::focus::Focus;
+use crate::lanes::send;
+use crate::oracle::levels::Cause;
+use crate::plan::{MS, Plan};
+use crate::rng::Rng;
+use crate::world::World;
 use zepto_cluster::topology::history::HistoryStep;
 use zepto_core::version::Version;
 use zepto_journal::Grain;
@@ -34,7 +34,7 @@ const FOCUSES: &[Focus] = &[
 const CHANGE_PPM: u64 = 50_000;
 
 impl Plan {
-    pub(in crate::sim) fn draw_history(rng: &mut Rng) -> Self {
+    pub(crate) fn draw_history(rng: &mut Rng) -> Self {
         let mut plan = Self::draw(*rng.pick(FOCUSES), rng);
         plan.add_journals(rng);
         plan.version =
@@ -51,7 +51,7 @@ impl Plan {
     }
 
     /// Draws such a plan with three copies, whose replicas differ when their owner crashes.
-    pub(in crate::sim) fn draw_rewinds(rng: &mut Rng) -> Self {
+    pub(crate) fn draw_rewinds(rng: &mut Rng) -> Self {
         let mut plan = Self::draw_history(rng);
         while plan.copies != 3 || !plan.version.can_rewind() {
             plan = Self::draw_history(rng);

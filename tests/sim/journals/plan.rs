@@ -1,10 +1,10 @@
 //! The plan of a schedule with journals.
 
 use super::disk::Mishap;
-use crate::sim::fault::Fault;
-use crate::sim::focus::Focus;
-use crate::sim::plan::{MS, Plan, US};
-use crate::sim::rng::Rng;
+use crate::fault::Fault;
+use crate::focus::Focus;
+use crate::plan::{MS, Plan, US};
+use crate::rng::Rng;
 use zepto_core::version::Version;
 use zepto_journal::{Format, Grain};
 use zepto_store::Retention;
@@ -130,7 +130,7 @@ pub enum JournalFault {
 
 impl Plan {
     /// Gives the nodes journals on good disks, unless the focus has decided about them.
-    pub(in crate::sim) fn add_journals(&mut self, rng: &mut Rng) {
+    pub(crate) fn add_journals(&mut self, rng: &mut Rng) {
         if self.journals.is_some() || self.has_nights {
             return;
         }
@@ -157,12 +157,12 @@ impl Plan {
 
     /// Whether journals may lose or delete ticks. Then only the oracle of levels knows which ticks
     /// must be there.
-    pub(in crate::sim) fn has_journal_faults(&self) -> bool {
+    pub(crate) fn has_journal_faults(&self) -> bool {
         self.journals.is_some_and(|journals| journals.has_faults)
     }
 
     /// Draws cluster, load and faults of the focus `journals`.
-    pub(in crate::sim) fn draw_journals(&mut self, rng: &mut Rng) {
+    pub(crate) fn draw_journals(&mut self, rng: &mut Rng) {
         self.copies = *rng.pick(&[1, 2, 2, 2, 3]);
         self.nodes = (self.copies as u32 + *rng.pick(&[0, 1, 1, 2])).max(2);
         (self.shards, self.version) = (*rng.pick(&[1, 1, 2]), Version::NEWEST);
@@ -210,7 +210,7 @@ impl Plan {
     }
 
     /// Draws the focus `fills`: moves whose fills are interrupted, or followed by a power cut.
-    pub(in crate::sim) fn draw_fills(&mut self, rng: &mut Rng) {
+    pub(crate) fn draw_fills(&mut self, rng: &mut Rng) {
         self.draw_journals(rng);
         let Some(journals) = &mut self.journals else { return };
         (journals.is_on, self.faults) = (true, Vec::new());

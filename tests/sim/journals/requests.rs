@@ -2,13 +2,13 @@
 //! A request that meets a fault is given up.
 
 use super::{Step, Workers};
-use crate::sim::feeder::new_feed;
-use crate::sim::lanes::{Progress, collect, reply, send};
-use crate::sim::machine::Machine;
-use crate::sim::oracle::{Content, Oracle, Verdict, ensure};
-use crate::sim::parts::reader_of;
-use crate::sim::plan::MS;
-use crate::sim::world::{Event, RECOVER_WITHIN_NS, World};
+use crate::feeder::new_feed;
+use crate::lanes::{Progress, collect, reply, send};
+use crate::machine::Machine;
+use crate::oracle::{Content, Oracle, Verdict, ensure};
+use crate::parts::reader_of;
+use crate::plan::MS;
+use crate::world::{Event, RECOVER_WITHIN_NS, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
@@ -196,7 +196,7 @@ impl World {
     }
 
     /// Starts the program of a feed again, at the position that the log has.
-    pub(in crate::sim) fn continue_from_log(&mut self, producer: usize) {
+    pub(crate) fn continue_from_log(&mut self, producer: usize) {
         self.journals.requests.positions.remove(&producer);
         if self.feeders[producer].named.is_some() {
             return self.take_name(producer);

@@ -2,17 +2,17 @@
 
 use super::disk::Meddling;
 use super::plan::JournalFault;
-use crate::sim::fault::Fault;
-use crate::sim::oracle::levels::Cause;
-use crate::sim::oracle::{Content, Oracle, Verdict, ensure};
-use crate::sim::plan::{MS, Plan};
-use crate::sim::rng::Rng;
-use crate::sim::world::World;
+use crate::fault::Fault;
+use crate::oracle::levels::Cause;
+use crate::oracle::{Content, Oracle, Verdict, ensure};
+use crate::plan::{MS, Plan};
+use crate::rng::Rng;
+use crate::world::World;
 use zepto_cluster::topology::{ChangeKind, Command};
 
 impl Plan {
     /// Draws a schedule of the focus `journals`, with rot and more deletions.
-    pub(in crate::sim) fn draw_rot(&mut self, rng: &mut Rng) {
+    pub(crate) fn draw_rot(&mut self, rng: &mut Rng) {
         self.draw_journals(rng);
         let Some(journals) = &mut self.journals else { return };
         (journals.is_on, journals.converts_ns) = (true, 0);

@@ -1,10 +1,10 @@
 //! The start of a node with a journal: it replays, joins, offers its copies, and only then runs.
 
 use super::{RESERVE_BYTES, Step, Workers};
-use crate::sim::lanes::send;
-use crate::sim::log::join;
-use crate::sim::oracle::stored;
-use crate::sim::world::{Event, World};
+use crate::lanes::send;
+use crate::log::join;
+use crate::oracle::stored;
+use crate::world::{Event, World};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_cluster::topology::journals::{JournalStep, Offer};
@@ -32,7 +32,7 @@ impl World {
     }
 
     /// Starts the next incarnation of a node.
-    pub(in crate::sim) fn boot(&mut self, node: usize) {
+    pub(crate) fn boot(&mut self, node: usize) {
         if let Err(error) = self.replay(node) {
             return self.give_up(node, &error);
         }

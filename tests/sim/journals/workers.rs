@@ -2,8 +2,8 @@
 //! its time has come, and may be late.
 
 use super::Step;
-use crate::sim::rng::Rng;
-use crate::sim::world::{Event, World};
+use crate::rng::Rng;
+use crate::world::{Event, World};
 use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -156,7 +156,7 @@ impl World {
     }
 
     /// A node that is stopped closes its journal. Then a restart of its machine costs nothing.
-    pub(in crate::sim) fn close_journal(&mut self, node: usize) {
+    pub(crate) fn close_journal(&mut self, node: usize) {
         let process = self.machines[node].process.as_mut();
         let Some(Workers { journal, .. }) = process.and_then(|it| it.workers.take()) else {
             return;

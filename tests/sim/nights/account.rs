@@ -3,8 +3,8 @@
 //! is deleted with a tick that no other one has.
 
 use super::folders::File;
-use crate::sim::oracle::{Content, Oracle, Verdict, ensure, name};
-use crate::sim::world::World;
+use crate::oracle::{Content, Oracle, Verdict, ensure, name};
+use crate::world::World;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_client::producer::Outcome;
@@ -58,7 +58,7 @@ impl Account {
 }
 
 impl World {
-    pub(in crate::sim) fn note_acknowledged(&mut self, producer: usize, id: u64, of: PartitionId) {
+    pub(crate) fn note_acknowledged(&mut self, producer: usize, id: u64, of: PartitionId) {
         if producer < self.plan.producers.len() {
             self.nights.account.partitions[of.0 as usize].ticks.insert(id);
         }
@@ -86,7 +86,7 @@ impl World {
     }
 
     /// Follows an entry that the log has just applied.
-    pub(in crate::sim) fn note_entry(&mut self, command: &Command, applied: &Applied) {
+    pub(crate) fn note_entry(&mut self, command: &Command, applied: &Applied) {
         let before = Arc::clone(self.log.view(self.log.index() - 1));
         match (command, applied) {
             (_, Applied::Refused(_)) => return,
@@ -181,7 +181,7 @@ impl World {
     }
 
     /// Checks that open partitions have each tick that they owe, and none twice.
-    pub(in crate::sim) fn check_account(&self) -> Verdict {
+    pub(crate) fn check_account(&self) -> Verdict {
         let account = &self.nights.account;
         for (partition, debt) in (0..).map(PartitionId).zip(&account.partitions) {
             let Some(content) = self.at_owner(partition) else { continue };

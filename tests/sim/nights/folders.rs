@@ -1,9 +1,9 @@
 //! The folders of snapshots. They may be away, refuse operations, and have damaged files.
 
 use super::account::Row;
-use crate::sim::disks::Directory;
-use crate::sim::oracle::Verdict;
-use crate::sim::world::World;
+use crate::disks::Directory;
+use crate::oracle::Verdict;
+use crate::world::World;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_cluster::recovery::files::{self, Offer, Saved, replaced, rotated};
 use zepto_cluster::topology::FeedPosition;

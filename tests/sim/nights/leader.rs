@@ -1,9 +1,9 @@
 //! The log and its leader. A leader may be behind, and its proposals may come late.
 
 use super::{MS, Step};
-use crate::sim::log::join;
-use crate::sim::rng::Rng;
-use crate::sim::world::{Event, World};
+use crate::log::join;
+use crate::rng::Rng;
+use crate::world::{Event, World};
 use std::collections::BTreeMap;
 use zepto_cluster::recovery::restore::{Inputs, Return, next};
 use zepto_cluster::topology::Command;
@@ -31,7 +31,7 @@ impl Leader {
 
 impl World {
     /// Whether enough nodes run for the log to take entries.
-    pub(in crate::sim) fn has_quorum(&self) -> bool {
+    pub(crate) fn has_quorum(&self) -> bool {
         let running = self.machines.iter().filter(|machine| machine.process.is_some()).count();
         running > if self.nights.leader.needs_majority { self.machines.len() / 2 } else { 0 }
     }

@@ -2,10 +2,10 @@
 //! faults, so that many have none that excuses a loss.
 
 use super::{MS, Step};
-use crate::sim::fault::Fault;
-use crate::sim::focus::Focus;
-use crate::sim::rng::Rng;
-use crate::sim::world::{Event, World};
+use crate::fault::Fault;
+use crate::focus::Focus;
+use crate::rng::Rng;
+use crate::world::{Event, World};
 use zepto_cluster::topology::Command;
 use zepto_cluster::topology::returns::ReturnStep;
 use zepto_cluster::topology::snapshots::SnapshotStep;
@@ -175,7 +175,7 @@ impl World {
     }
 
     /// Whether a node starts now. If not, it does later.
-    pub(in crate::sim) fn may_start(&mut self, node: usize) -> bool {
+    pub(crate) fn may_start(&mut self, node: usize) -> bool {
         let incarnation = self.machines[node].incarnation;
         if self.machines[node].process.is_some() {
             // It has found itself dead in the log, which a node that stops expects.

@@ -2,9 +2,9 @@
 //! it has ended early, it waits for the return and continues there.
 
 use super::{LULL_NS, MS};
-use crate::sim::feeder::{Feeder, new_feed};
-use crate::sim::oracle::{Failure, Oracle, Verdict, ensure, name};
-use crate::sim::world::{Event, World};
+use crate::feeder::{Feeder, new_feed};
+use crate::oracle::{Failure, Oracle, Verdict, ensure, name};
+use crate::world::{Event, World};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_cluster::topology::{Command, FeedPosition};
@@ -42,7 +42,7 @@ impl World {
         self.log.feeds_at(self.log.index()).iter().find(|kept| kept.feed == id).copied()
     }
 
-    pub(in crate::sim) fn step_program(&mut self, producer: usize) -> Verdict {
+    pub(crate) fn step_program(&mut self, producer: usize) -> Verdict {
         let (now, feeder) = (self.now(), &self.feeders[producer]);
         let Program { is_waiting, due } = self.nights.programs[producer];
         let step_ns =

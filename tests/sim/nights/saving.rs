@@ -4,8 +4,8 @@
 use super::MS;
 use super::account::Row;
 use super::folders::File;
-use crate::sim::lanes::send;
-use crate::sim::world::World;
+use crate::lanes::send;
+use crate::world::World;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
@@ -57,7 +57,7 @@ impl World {
     }
 
     /// A node waits no longer for others to take its partitions.
-    pub(in crate::sim) fn end_hand_over(&mut self, node: usize) {
+    pub(crate) fn end_hand_over(&mut self, node: usize) {
         self.machines[node].process.iter_mut().for_each(|process| process.stopping = None);
         let (id, view) = (self.machines[node].id, self.machines[node].view.load_full());
         let is_silent = |other: NodeId| self.machines[other.0 as usize - 1].silent_since.is_some();

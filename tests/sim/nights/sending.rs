@@ -2,9 +2,9 @@
 
 use super::MS;
 use super::account::Row;
-use crate::sim::feeder::{Feeder, new_feed, tick_of};
-use crate::sim::plan::ProducerPlan;
-use crate::sim::world::{Event, World};
+use crate::feeder::{Feeder, new_feed, tick_of};
+use crate::plan::ProducerPlan;
+use crate::world::{Event, World};
 use std::collections::VecDeque;
 use zepto_client::producer::IngestError;
 use zepto_cluster::topology::returns::{Outcome, Part, PartStage, ReturnStep};

@@ -6,7 +6,7 @@
 //! that a node took as the owner are not observed here, so former owners count as having them.
 
 use super::{Content, Oracle, Verdict, ensure, name};
-use crate::sim::feeder::tick_of;
+use crate::feeder::tick_of;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_cluster::topology::Placement;
 use zepto_core::slot::{self, Slot};

@@ -4,7 +4,7 @@
 //! What a program has read is compared with what the owners have once the cluster is at rest.
 
 use super::{Failure, Oracle, Verdict, ensure, name};
-use crate::sim::feeder::tick_of;
+use crate::feeder::tick_of;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_client::scan::Cut;
 use zepto_core::hash::partition_of;

@@ -3,8 +3,8 @@
 //! that run have all its partitions. Of a snapshot that was given up, no file is left.
 
 use super::{Oracle, Verdict, ensure, name};
-use crate::sim::disks::{Directory, Disk};
-use crate::sim::feeder::tick_of;
+use crate::disks::{Directory, Disk};
+use crate::feeder::tick_of;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_cluster::topology::snapshots::{Snapshot, SnapshotStep, Stage};
 use zepto_core::{PartitionId, Tick};

@@ -2,11 +2,11 @@
 //! partition.
 
 use super::Program;
-use crate::sim::lanes::{Progress, collect};
-use crate::sim::oracle::reading::Taken;
-use crate::sim::parts::reader_of;
-use crate::sim::plan::MS;
-use crate::sim::world::World;
+use crate::lanes::{Progress, collect};
+use crate::oracle::reading::Taken;
+use crate::parts::reader_of;
+use crate::plan::MS;
+use crate::world::World;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::Receiver;
 use zepto_client::scan::Cut;

@@ -1,10 +1,10 @@
 //! A program reads a cut in small pages, each from the owner that its view names.
 
 use super::{Program, Stage};
-use crate::sim::oracle::reading::{Scanned, Taken};
-use crate::sim::oracle::{Failure, Oracle, ensure};
-use crate::sim::parts::reader_of;
-use crate::sim::world::World;
+use crate::oracle::reading::{Scanned, Taken};
+use crate::oracle::{Failure, Oracle, ensure};
+use crate::parts::reader_of;
+use crate::world::World;
 use zepto_client::scan::{ColumnSet, Progress};
 use zepto_shard::cut;
 use zepto_store::reading::{Question, StepError, Wanted};

@@ -1,13 +1,13 @@
 //! A program subscribes with small lanes, which fill up, stall and break.
 
 use super::{Program, Stage};
-use crate::sim::lanes::send;
-use crate::sim::oracle::Verdict;
-use crate::sim::oracle::reading::Taken;
-use crate::sim::oracle::subscriptions::Delivered;
-use crate::sim::plan::{MS, US};
-use crate::sim::transport::SimTransport;
-use crate::sim::world::{End, OpenLane, World};
+use crate::lanes::send;
+use crate::oracle::Verdict;
+use crate::oracle::reading::Taken;
+use crate::oracle::subscriptions::Delivered;
+use crate::plan::{MS, US};
+use crate::transport::SimTransport;
+use crate::world::{End, OpenLane, World};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

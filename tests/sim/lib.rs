@@ -28,6 +28,9 @@
 //!
 //! * The program `sim` runs schedules, or replays one and prints its trace.
 //! * `tests/corpus/` has seeds that once failed; the tests replay them.
+//! * `cargo test -p zepto-sim --features defects` also plants defects, and the simulator must find
+//!   each of them. Only this crate enables the feature, so no other build has defects compiled in.
+#![forbid(unsafe_code)]
 
 mod comparison;
 pub mod detection;

@@ -8,9 +8,9 @@
 use std::path::Path;
 use std::process::Command;
 use zepto_cluster::detect::Profile;
-use zepto_tests::sim::detection::{self, Conditions};
-use zepto_tests::sim::focus::Focus;
-use zepto_tests::sim::{Schedule, run};
+use zepto_sim::detection::{self, Conditions};
+use zepto_sim::focus::Focus;
+use zepto_sim::{Schedule, run};
 
 /// A number from an environment variable.
 fn setting(name: &str, default: u64) -> u64 {
@@ -84,7 +84,7 @@ fn schedule(text: &str) -> Schedule {
 
 /// Schedules that once failed, with the description of their file.
 fn corpus() -> Vec<(String, Schedule)> {
-    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus");
+    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus");
     let entries = corpus.read_dir().expect("the corpus");
     let mut files: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();
     files.sort();
@@ -193,7 +193,7 @@ fn every_planted_defect_is_caught() {
     let budget = setting("ZEPTO_SIM_BUDGET", 2_000);
     let (corpus, mut missed) = (corpus(), Vec::new());
     for &defect in Defect::ALL {
-        let mut lines = include_str!("sim/defects.txt").lines();
+        let mut lines = include_str!("../defects.txt").lines();
         let known = lines.find_map(|line| line.strip_prefix(&format!("{defect:?} ")));
         let known = known.map(schedule);
         let alike = known
