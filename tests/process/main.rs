@@ -25,6 +25,7 @@ mod last;
 mod market;
 mod memory;
 mod mending;
+mod namespaces;
 mod nights;
 mod operator;
 mod overlap;

@@ -25,7 +25,10 @@ fn seeds() -> Vec<Vec<u8>> {
     macro_rules! samples {
         ($($name:literal),*) => {
             vec![$(
-                include_bytes!(concat!("../../../host/clients/feed/tests/columns/samples/", $name)).to_vec()
+                include_bytes!(concat!(
+                    "../../../host/clients/feed/tests/feed/columns/samples/",
+                    $name
+                )).to_vec()
             ),*]
         };
     }

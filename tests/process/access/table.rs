@@ -73,8 +73,9 @@ const REPLICA: LanePurpose = LanePurpose::Replica { owner: NodeId(2), incarnatio
 
 /// The requests whose bytes are pinned, and the others.
 fn requests() -> Vec<Request> {
-    let pinned =
-        include_str!("../../../host/net/protocol/tests/golden.txt").lines().filter_map(|line| {
+    let pinned = include_str!("../../../host/net/protocol/tests/protocol/golden.txt")
+        .lines()
+        .filter_map(|line| {
             let byte = |at| u8::from_str_radix(&line[at..at + 2], 16).expect("a byte");
             decode(&Vec::from_iter((0..line.len()).step_by(2).map(byte))).ok()
         });

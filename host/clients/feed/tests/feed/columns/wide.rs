@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use zepto_feed::{Options, Row};
 
-use crate::{TIME_NS, named, open, rows};
+use super::{TIME_NS, named, open, rows};
 
 const DAY_NS: i128 = 86_400_000_000_000;
 

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use zepto_feed::{self as feed, EmptySide, OnBadRow, Options, SETTLES_AFTER, Unfinished};
 
-use crate::{TIME_NS, ignoring, lines_in, rows};
+use super::{TIME_NS, ignoring, lines_in, rows};
 
 /// The sizes that a feed gives, and the line that it leaves out.
 fn sizes(path: &Path, may_grow: bool) -> (Vec<u64>, Option<Unfinished>) {

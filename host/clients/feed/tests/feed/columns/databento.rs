@@ -7,8 +7,8 @@ use dbn::encode::{CsvEncoder, EncodeRecordTextExt, JsonEncoder};
 use dbn::{Encoding, Record};
 use zepto_feed::{Direction, Options, Row};
 
-use crate::parquet::written;
-use crate::{open, rows};
+use super::parquet::written;
+use super::{open, rows};
 
 /// The records of a file as the vendor's own library writes them.
 fn encoded(dbn: &[u8], encoding: Encoding, is_pretty: bool) -> String {

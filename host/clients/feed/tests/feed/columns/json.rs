@@ -4,7 +4,7 @@ use zepto_abi::Kind;
 use zepto_core::limits::{JSON_LINE_BYTES_MAX, JSON_SAMPLE_BYTES};
 use zepto_feed::{self as feed, OnBadRow, Options};
 
-use crate::{error_with, ignoring, lines, named, open, refused, rows};
+use super::{error_with, ignoring, lines, named, open, refused, rows};
 
 const TICK: &str = r#"{"time":1723161600001,"symbol":"X","price":61700.123456789,"size":"2.5e-1"}"#;
 const READ: &str = "2024-08-09T00:00:00.001Z X trade 61700.123456789 0.25";

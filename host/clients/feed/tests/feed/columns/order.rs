@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use zepto_core::limits::FEED_SAMPLE_ROWS;
 use zepto_feed::{self as feed, Direction, Options};
 
-use crate::{TIME_NS, lines, lines_in, rows};
+use super::{TIME_NS, lines, lines_in, rows};
 
 const HEADER: &str = "ts_ns,symbol,price,size,bid,bid_size,ask,ask_size\n";
 
@@ -51,7 +51,7 @@ fn late_rows_do_not_turn_a_file() {
 #[test]
 fn backward_file_with_an_error_gives_no_row() {
     let text = format!("{}oops\n", backward(&forward(500)));
-    let (mut feed, mut found) = (crate::open(text, &Options::default()).unwrap(), Vec::new());
+    let (mut feed, mut found) = (super::open(text, &Options::default()).unwrap(), Vec::new());
     let error = feed.next_batch(&mut found, 100).unwrap_err().to_string();
     assert!(error.starts_with("in.csv:502: ") && found.is_empty(), "{error}");
 }

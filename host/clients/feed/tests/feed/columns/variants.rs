@@ -6,7 +6,7 @@ use zepto_abi::Kind;
 use zepto_feed::{self as feed, Clock, Column, Found, Options, Role, Unit, Vendor};
 use zepto_store::query::NO_PRICE;
 
-use crate::{TIME_NS, UNIT, error_with, open, rows, seen, seen_with, trade};
+use super::{TIME_NS, UNIT, error_with, open, rows, seen, seen_with, trade};
 
 #[test]
 fn spreadsheets_and_editors_change_nothing() {

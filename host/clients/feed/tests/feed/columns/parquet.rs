@@ -13,10 +13,10 @@ use zepto_core::limits::FEED_SAMPLE_ROWS;
 use zepto_feed::decimal::parse_any;
 use zepto_feed::{self as feed, OnBadRow, Options};
 
-use crate::{TIME_NS, lines, lines_in, named, open, refused, rows};
+use super::{TIME_NS, lines, lines_in, named, open, refused, rows};
 
 fn sample(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/columns/samples/{name}.parquet"))
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/feed/columns/samples/{name}.parquet"))
 }
 
 /// Writes rows of text with some types. An empty text is null; decimals have nine digits.

@@ -2,7 +2,7 @@
 
 use zepto_feed::{Options, Vendor};
 
-use crate::{error_with, lines, named, of_vendor, refused};
+use super::{error_with, lines, named, of_vendor, refused};
 
 #[test]
 fn taq_has_days_suffixes_corrections_and_the_zone_of_new_york() {

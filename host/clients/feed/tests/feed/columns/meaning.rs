@@ -3,7 +3,7 @@
 use zepto_abi::Kind;
 use zepto_feed::{EmptySide, Options};
 
-use crate::{error_with, ignoring, lines, named, open, refused, rows};
+use super::{error_with, ignoring, lines, named, open, refused, rows};
 
 const AT: &str = "2024-08-09T00:00:00Z";
 

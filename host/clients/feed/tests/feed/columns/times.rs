@@ -2,7 +2,7 @@
 
 use zepto_feed::{Options, parse_zone};
 
-use crate::{error_with, ignoring, lines, named, refused};
+use super::{error_with, ignoring, lines, named, refused};
 
 /// A file with some columns for the time, and a row for each value.
 fn file(header: &str, values: &[&str]) -> String {
@@ -222,8 +222,8 @@ fn dated() -> Options {
 fn days(rows: &str, options: &Options) -> (String, bool) {
     let rows = rows.split(' ').map(|row| format!("{},{},1,1\n", &row[..1], &row[1..]));
     let text = format!("symbol,time,price,size\n{}", rows.collect::<String>());
-    let mut feed = crate::open(&text, options).expect("a header");
-    crate::rows(&mut *feed).expect("rows");
+    let mut feed = super::open(&text, options).expect("a header");
+    super::rows(&mut *feed).expect("rows");
     let days = lines(&text, options).iter().map(|line| &line[9..10]).collect();
     (days, feed.notes().to_string().contains("dates may be wrong"))
 }
@@ -284,7 +284,7 @@ fn feed_that_gave_all_rows_one_date_continues() {
         let now = Options { on_bad_row, ..dated() };
         let earlier = Options { day_start: "00:00".parse().ok(), ..now.clone() };
         let mut feed = path.open(&earlier).unwrap();
-        crate::rows(&mut *feed).unwrap();
+        super::rows(&mut *feed).unwrap();
         assert_eq!(path.first_row(&now).unwrap(), path.first_row(&earlier).unwrap());
         assert_eq!(path.furthest(&now, &[feed.position().unwrap()]).unwrap().len(), 1);
     }

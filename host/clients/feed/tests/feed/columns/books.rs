@@ -8,8 +8,8 @@ use zepto_market::word::{self, id_of, side_of};
 use zepto_market::{Book, Builder, Join, JoinOptions};
 use zepto_store::query::{KIND_NAMES, TimeRange};
 
-use crate::parquet::written;
-use crate::{TIME_NS, UNIT, named, of_vendor, open, refused, rows};
+use super::parquet::written;
+use super::{TIME_NS, UNIT, named, of_vendor, open, refused, rows};
 
 /// The rows as a scan gives them.
 fn ticks(input: impl AsRef<[u8]>, options: &Options) -> Vec<Tick> {
@@ -82,7 +82,7 @@ fn each_snapshot_begins_a_new_book() {
     let binance = "symbol,timestamp,first_update_id,last_update_id,side,update_type,price,qty\n\
                    A,1723161600,1,1,b,set,8,4\nA,1723161601,2,2,a,snap,10,3\n";
     assert_eq!(short(binance, &Options::default()), ["bid L 8 4", "clear L 0 0", "ask L 10 3"]);
-    let error = crate::error_with(&tardis.replace("false", "maybe"), &Options::default());
+    let error = super::error_with(&tardis.replace("false", "maybe"), &Options::default());
     assert!(error.contains("neither true nor false"), "{error}");
 }
 

@@ -1,0 +1,6 @@
+//! Feeds of every format.
+
+mod columns;
+mod csv_feed;
+mod dbn_feed;
+mod samples;
