@@ -120,14 +120,15 @@ impl Pumped {
 
 /// Sends the whole feed and waits until every row is acknowledged or refused; with a journal, also
 /// until the rows are synced. Call it on a thread that may block, not in a Tokio task. `sent` is
-/// called with each batch, in order.
+/// called with each batch, in order. Nothing here is generic, so that the loop is compiled in this
+/// optimised crate.
 pub fn pump(
     producer: TickProducer,
     feed: &mut dyn Feed,
     target: Target,
     gate: &mut Gate<'_>,
     gauges: &Gauges,
-    mut sent: impl FnMut(Sent<'_>),
+    sent: &mut dyn FnMut(Sent<'_>),
 ) -> Pumped {
     if target.from.is_none() && gate.record.is_none() {
         feed.forgo_positions();
@@ -140,7 +141,7 @@ pub fn pump(
     }
     let mut pump = Pump { sending, target, rows: 0, ids: Vec::new(), tags: Vec::new() };
     let mut first = None;
-    let mut fed = pump.feed(feed, gate, &mut first, &mut sent);
+    let mut fed = pump.feed(feed, gate, &mut first, sent);
     if matches!(fed, Ok(()) | Err(PumpError::Feed(_))) {
         let names = Names { texts: feed.names(), ids: &pump.ids };
         fed = gate.release(&mut pump.sending, names).map_err(PumpError::from).and(fed);
@@ -215,7 +216,7 @@ impl Pump<'_> {
         feed: &mut dyn Feed,
         gate: &mut Gate<'_>,
         first: &mut Option<Nanos>,
-        sent: &mut impl FnMut(Sent<'_>),
+        sent: &mut dyn FnMut(Sent<'_>),
     ) -> Result<(), PumpError> {
         let batch_rows = batch_rows(self.target.rows_per_s);
         let mut rows = Vec::with_capacity(batch_rows);

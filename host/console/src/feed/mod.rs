@@ -149,7 +149,7 @@ impl Plan {
             }
             None => Pumped::nothing(from.map_or(0, |from| from.rows), Ok(())),
             Some(producer) => {
-                pump::pump(producer, &mut *feed, target, &mut gate, cluster.gauges, |sent| {
+                pump::pump(producer, &mut *feed, target, &mut gate, cluster.gauges, &mut |sent| {
                     if watch.note(sent.rows) && reports_early {
                         retention::report(&watch, say);
                     }

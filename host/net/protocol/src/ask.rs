@@ -4,6 +4,7 @@
 use crate::error::AskError;
 use crate::message::{self, Request, Response, SubQuery};
 use crate::real::random;
+use core::pin::Pin;
 use core::time::Duration;
 use zepto_core::version::Version;
 use zepto_rpc::{CallError, ClusterSecret, Config, Hello, Identity, NotSent, Peers, Unknown};
@@ -57,15 +58,29 @@ pub async fn ask(
     request: &Request,
     deadline: Duration,
 ) -> Result<Response, AskError> {
-    if request.since() > Version::FIRST {
-        let connection = peers.get(address, deadline).await.map_err(CallError::from)?;
-        if connection.version() < request.since() {
-            let text = format!("{address} runs an older program; upgrade it");
-            return Err(AskError::Unsupported(text));
+    ask_boxed(peers, address, request, deadline).await
+}
+
+/// An `async fn` is compiled again in each crate that awaits it. Behind a box, the RPC client and
+/// the encoder of requests are compiled only here.
+#[inline(never)]
+fn ask_boxed<'a>(
+    peers: &'a Peers,
+    address: &'a str,
+    request: &'a Request,
+    deadline: Duration,
+) -> Pin<Box<dyn Future<Output = Result<Response, AskError>> + Send + 'a>> {
+    Box::pin(async move {
+        if request.since() > Version::FIRST {
+            let connection = peers.get(address, deadline).await.map_err(CallError::from)?;
+            if connection.version() < request.since() {
+                let text = format!("{address} runs an older program; upgrade it");
+                return Err(AskError::Unsupported(text));
+            }
         }
-    }
-    let answer = peers.call(address, message::encode(request), deadline).await?;
-    Ok(Response::decode(&answer)?)
+        let answer = peers.call(address, request.encode(), deadline).await?;
+        Ok(Response::decode(&answer)?)
+    })
 }
 
 /// Like [`ask`], but gives up a member that stops answering altogether. A stopped process or a lost
@@ -93,7 +108,7 @@ async fn wait_for_silence(peers: &Peers, address: &str) -> AskError {
     loop {
         tokio::time::sleep(pause).await;
         pause = pause.saturating_mul(CHECK_FACTOR);
-        let asked = peers.call(address, message::encode(&Request::Ping), ALIVE_WITHIN).await;
+        let asked = peers.call(address, Request::Ping.encode(), ALIVE_WITHIN).await;
         // Any other result is an answer, or this side was too busy to ask.
         if let Err(
             CallError::NotSent(

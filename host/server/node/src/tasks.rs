@@ -5,6 +5,7 @@
 use crate::log::Log;
 use crate::shards::ShardThreads;
 use crate::start_error::StartError;
+use futures_util::FutureExt as _;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -152,10 +153,12 @@ impl Tasks {
     /// Runs a task until the node ends.
     pub fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
         let guard = self.failure.on_panic("a task of the node");
-        self.tasks.spawn(async move {
+        let guarded = async move {
             let _guard = guard;
             task.await;
-        });
+        };
+        // With one type for all tasks, the code that runs them is compiled once.
+        self.tasks.spawn(guarded.boxed());
     }
 
     /// Takes the threads of the shards.

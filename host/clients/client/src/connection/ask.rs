@@ -7,6 +7,7 @@ use crate::message::{Request, Response};
 use crate::real::random;
 use core::time::Duration;
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use zepto_cluster::topology::{Member, MemberState};
 use zepto_cluster::view::View;
@@ -142,37 +143,42 @@ impl Client {
         self.ask_in_turn(&self.inner.by_preference(), request, each, until).await
     }
 
-    async fn ask_in_turn(
-        &self,
-        addresses: &[String],
-        request: &Request,
+    /// Boxed, so that the crates that call the client do not compile it again.
+    #[inline(never)]
+    fn ask_in_turn<'a>(
+        &'a self,
+        addresses: &'a [String],
+        request: &'a Request,
         each: Duration,
         until: Instant,
-    ) -> Result<Response, ClientError> {
-        let why = if addresses.is_empty() { "no address to ask" } else { "no time left to ask" };
-        let mut last = ClientError::Unreachable(format!("there is {why}"));
-        let (inner, is_given) = (&self.inner, self.given.is_some());
-        for (address, others) in addresses.iter().zip((0..addresses.len()).rev()) {
-            let left = until.saturating_duration_since(Instant::now()).min(each);
-            if left.is_zero() {
-                break;
-            }
-            let asked = inner.ask_one(address, request, left, others > 0 && !is_given).await;
-            inner.prefer(address, asked.is_ok());
-            let Err(error) = asked else { return asked };
-            match error {
-                ClientError::Unknown(_) if request.is_command() => return Err(error),
-                ClientError::Denied(_) if is_given => return Err(error),
-                _ if !is_about_member(&error, has_time_for_another(until) && !is_given) => {
-                    return Err(error);
+    ) -> BoxFuture<'a, Result<Response, ClientError>> {
+        Box::pin(async move {
+            let why =
+                if addresses.is_empty() { "no address to ask" } else { "no time left to ask" };
+            let mut last = ClientError::Unreachable(format!("there is {why}"));
+            let (inner, is_given) = (&self.inner, self.given.is_some());
+            for (address, others) in addresses.iter().zip((0..addresses.len()).rev()) {
+                let left = until.saturating_duration_since(Instant::now()).min(each);
+                if left.is_zero() {
+                    break;
                 }
-                ClientError::Refused { reason: Refusal::NotReady, .. } => last = error,
-                // One member may have executed the request, whatever the others answer.
-                _ if matches!(last, ClientError::Unknown(_)) => {}
-                _ => last = error,
+                let asked = inner.ask_one(address, request, left, others > 0 && !is_given).await;
+                inner.prefer(address, asked.is_ok());
+                let Err(error) = asked else { return asked };
+                match error {
+                    ClientError::Unknown(_) if request.is_command() => return Err(error),
+                    ClientError::Denied(_) if is_given => return Err(error),
+                    _ if !is_about_member(&error, has_time_for_another(until) && !is_given) => {
+                        return Err(error);
+                    }
+                    ClientError::Refused { reason: Refusal::NotReady, .. } => last = error,
+                    // One member may have executed the request, whatever the others answer.
+                    _ if matches!(last, ClientError::Unknown(_)) => {}
+                    _ => last = error,
+                }
             }
-        }
-        Err(last)
+            Err(last)
+        })
     }
 
     /// Asks any member, and repeats the request while the error may be temporary.

@@ -11,8 +11,10 @@ use crate::connection::ask::TRY_PAUSES;
 use crate::connection::placement::ANSWER_WITHIN;
 use crate::message::Request;
 use crate::real::random;
+use crate::task::spawn;
 use core::time::Duration;
 use std::sync::{Arc, Mutex, Weak};
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 use zepto_core::lock::Lock;
 
@@ -31,7 +33,7 @@ impl Client {
         let answered = inner.answered.locked();
         inner.followed.begin(inner.active_members(), &answered, random());
         for task in 0..FOLLOWED {
-            tokio::spawn(follow(Arc::downgrade(inner), task));
+            spawn(&Handle::current(), follow(Arc::downgrade(inner), task));
         }
         Ok(())
     }

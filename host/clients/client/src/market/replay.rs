@@ -4,7 +4,7 @@ use super::sorted::Sorted;
 use super::windows::{self, Window};
 use crate::scan::{ColumnSet, Extent, Selection};
 use crate::subscriber::{Event, TickSource};
-use crate::task::Task;
+use crate::task::{Task, spawn};
 use crate::{Client, ClientError, Tick};
 use core::str::FromStr;
 use core::time::Duration;
@@ -83,7 +83,7 @@ impl Client {
         Ok(Replay {
             names,
             windows,
-            _task: Task(self.inner.runtime.spawn(windows::read(extent, sender))),
+            _task: Task(spawn(&self.inner.runtime, windows::read(extent, sender))),
             window: Sorted::default(),
             ticks: Vec::new(),
             speed: None,

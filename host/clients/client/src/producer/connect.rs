@@ -5,7 +5,7 @@
 
 use crate::client::Inner;
 use crate::producer::Lanes;
-use crate::task::Task;
+use crate::task::{Task, spawn};
 use crate::{Client, Durability, Refusal};
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -78,7 +78,7 @@ impl Connector {
         call: impl Future<Output = T> + Send + 'static,
     ) -> Question<T> {
         let (poller, (answer, answered)) = (self.poller().ok().cloned(), oneshot::channel());
-        let task = self.client.inner.runtime.spawn(async move {
+        let task = spawn(&self.client.inner.runtime, async move {
             if answer.send(call.await).is_ok() {
                 poller.iter().for_each(|poller| poller.wake());
             }
@@ -102,7 +102,7 @@ impl Connector {
 /// Calls `wake` when the view has changed.
 pub(crate) fn on_new_views(client: &Inner, wake: impl Fn() + Send + 'static) -> Task {
     let mut index = client.index.subscribe();
-    Task(client.runtime.spawn(async move {
+    Task(spawn(&client.runtime, async move {
         while index.changed().await.is_ok() {
             wake();
         }
@@ -156,7 +156,7 @@ impl Lanes for Connector {
             drop(answer.send(opened));
             poller.wake();
         };
-        self.client.inner.runtime.spawn(task);
+        spawn(&self.client.inner.runtime, task);
     }
 
     fn poll(&mut self) -> Option<Answer> {

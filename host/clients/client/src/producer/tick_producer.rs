@@ -6,6 +6,7 @@ use crate::producer::connect::Connector;
 use crate::producer::waiting::Waiting;
 use crate::producer::{Account, IngestError, Observer, Outcome, Producer, Refused};
 use crate::real::Real;
+use crate::task::spawn;
 use core::time::Duration;
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -147,7 +148,7 @@ impl TickProducer {
         let runtime = &self.client.inner.runtime;
         let running = runtime.spawn(task);
         let cancel = running.abort_handle();
-        runtime.spawn(async move {
+        spawn(runtime, async move {
             // The channel has room, and its receiver waits.
             drop(answer.try_send(running.await));
             poller.wake();

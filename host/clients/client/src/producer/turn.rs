@@ -4,9 +4,10 @@
 use crate::connection::ask::if_supported;
 use crate::producer::sending::STALLED_AFTER;
 use crate::real::random;
-use crate::task::Task;
+use crate::task::{Task, spawn};
 use crate::{Client, ClientError, TickProducer};
 use core::time::Duration;
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 use zepto_cluster::topology::writers::{Scope, WriterStep};
 use zepto_core::Epoch;
@@ -46,7 +47,7 @@ impl Turn {
             looks = if core::mem::replace(&mut seen, held) == held { looks + 1 } else { 0 };
             if held.is_none() || looks >= SILENT_LOOKS {
                 // Slow disks delay the answer, so renewals begin now.
-                let _renewing = Task(tokio::spawn(renew(client.clone(), holder)));
+                let _renewing = Task(spawn(&Handle::current(), renew(client.clone(), holder)));
                 let take =
                     WriterStep::Take { scope: scope.clone(), seen: held.unwrap_or_default() };
                 if let Some((writer, _)) = patient.step(holder, take, until).await? {

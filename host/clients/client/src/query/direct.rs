@@ -5,6 +5,7 @@
 
 use super::{Selection, Series};
 use crate::Client;
+use crate::task::spawn;
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex};
@@ -103,7 +104,7 @@ impl Client {
         }
         let view = self.view();
         inner.direct.0.locked().retain(|node, _| view.placement().member(*node).is_some());
-        self.inner.runtime.spawn(async move {
+        spawn(&self.inner.runtime, async move {
             if let Ok(known) = inner.peers.get(&address, OPEN_WITHIN).await
                 && known.version().has_direct_last()
                 && let Ok(opened) =

@@ -5,7 +5,7 @@ use crate::client::Inner;
 use crate::message::SubscribeRequest;
 use crate::producer::connect::{RETRY_AFTER, on_new_views};
 use crate::real::random_128;
-use crate::task::Task;
+use crate::task::{Task, spawn};
 use crate::{Client, ClientError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,7 +75,7 @@ impl Lanes for Opener {
             SubscribeRequest { node, incarnation, shard, slots, nonce, is_shared: true, terms };
         let (dialer, poller) = (Arc::clone(&self.dialer), Arc::clone(&self.poller));
         let (answer, answered) = (self.answers.0.clone(), Arc::clone(&self.answered));
-        let task = self.client.runtime.spawn(async move {
+        let task = spawn(&self.client.runtime, async move {
             if follows_failure {
                 tokio::time::sleep(RETRY_AFTER).await;
             }

@@ -4,7 +4,7 @@
 use super::receiver::{Lanes, Receiver};
 use crate::Client;
 use crate::connection::ask::TRY_PAUSES;
-use crate::task::Task;
+use crate::task::{Task, spawn};
 use std::sync::Arc;
 use std::sync::mpsc::{self, sync_channel};
 use zepto_cluster::view::View;
@@ -57,7 +57,7 @@ impl Prefix {
         }
         let (client, text, from) = (self.client.clone(), self.text.clone(), self.known);
         let ((sender, answer), poller) = (sync_channel(1), Arc::clone(poller));
-        let task = self.client.inner.runtime.spawn(async move {
+        let task = spawn(&self.client.inner.runtime, async move {
             let found = loop {
                 let (mut ids, range) = (Vec::new(), (from, Some(highest.saturating_add(1))));
                 match client.each_symbol(&text, range, |id, _| ids.push(id)).await {

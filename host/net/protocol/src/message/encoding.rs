@@ -1,6 +1,6 @@
 //! Messages as bytes: one byte for the version of the encoding, and postcard.
 
-use super::{ReadAnswer, Response};
+use super::{ReadAnswer, Request, Response};
 use core::fmt;
 use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::{Deserializer, Serialize};
@@ -51,8 +51,15 @@ pub fn decode<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, MessageError> {
     }
 }
 
-// Generic code is compiled with its caller, and the crate of the node is hardly optimised. There,
-// a placement or a summary would take several times as long.
+// Generic code is compiled again in each crate that calls it, with the settings of that crate.
+impl Request {
+    /// Like [`encode`], but compiled in this crate.
+    #[inline(never)]
+    pub fn encode(&self) -> Vec<u8> {
+        encode(self)
+    }
+}
+
 impl Response {
     /// Like [`encode`], but compiled in this crate.
     #[inline(never)]

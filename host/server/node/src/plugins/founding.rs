@@ -22,7 +22,7 @@ use zepto_core::version::Version;
 use zepto_plugin::manager::DiscoveryReport;
 use zepto_plugin::plugins::Plugins;
 use zepto_plugin::vet::Discovered;
-use zepto_protocol::message::{self, FoundingState, Request, Response};
+use zepto_protocol::message::{FoundingState, Request, Response};
 use zepto_rpc::Connection;
 
 /// Time for one node to answer.
@@ -221,7 +221,7 @@ fn waits(name: &str, state: Option<FoundingState>) -> Result<(), Stop> {
 /// The founding state of another node; `None` if it does not answer. With `claims`, this node asks
 /// for its promise.
 async fn state_of(local: &Local, other: &Connection, claims: bool) -> Option<FoundingState> {
-    let request = message::encode(&Request::Bootstrap { name: local.name.clone(), claims });
+    let request = Request::Bootstrap { name: local.name.clone(), claims }.encode();
     match Response::decode(&other.call(request, ASK_WITHIN).await.ok()?) {
         Ok(Response::FoundingState(state)) => Some(state),
         _ => None,
