@@ -5,7 +5,7 @@ pub mod released;
 
 use crate::journal;
 use core::time::Duration;
-use released::{FIRST, Release, SECOND, THIRD};
+use released::{FIRST, FOURTH, Release, SECOND, THIRD};
 use rustix::process::Signal;
 use std::path::Path;
 use std::process::Command;
@@ -197,9 +197,14 @@ fn rolling_upgrade_from_third_release_loses_nothing() {
 }
 
 #[test]
-fn journals_of_an_upgraded_cluster_survive_a_crash() {
+fn rolling_upgrade_from_fourth_release_loses_nothing() {
+    upgrade_from(FOURTH);
+}
+
+/// Upgrades nodes that have journals of a release, and kills them all.
+fn crash_after_upgrade_from(release: Release) {
     let mut site = journal::small(3);
-    let Some(old) = THIRD.program(site.path()) else { return };
+    let Some(old) = release.program(site.path()) else { return };
     site.program = old.clone();
     site.add_disks();
     let mut site = journal::found(site, journal::SHORT_LOG);
@@ -221,6 +226,16 @@ fn journals_of_an_upgraded_cluster_survive_a_crash() {
     });
     journal::crash(&mut site);
     journal::assert_rows(&mut site, rows);
+}
+
+#[test]
+fn journals_of_an_upgraded_cluster_survive_a_crash() {
+    crash_after_upgrade_from(THIRD);
+}
+
+#[test]
+fn journals_upgraded_from_fourth_release_survive_a_crash() {
+    crash_after_upgrade_from(FOURTH);
 }
 
 #[test]
@@ -307,8 +322,18 @@ fn third_release_works_as_a_client() {
 }
 
 #[test]
+fn fourth_release_works_as_a_client() {
+    check_client(FOURTH, true);
+}
+
+#[test]
 fn client_works_with_nodes_of_third_release() {
     check_client(THIRD, false);
+}
+
+#[test]
+fn client_works_with_nodes_of_fourth_release() {
+    check_client(FOURTH, false);
 }
 
 #[test]

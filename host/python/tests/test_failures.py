@@ -189,7 +189,7 @@ def test_secret_is_needed_and_never_pickled(cluster, tmp_path):
         zepto_client.connect(node.address, timeout=0.2)
 
 
-@pytest.mark.parametrize("release", ["eb433a1", "f45f639", "b4bf8ba"])
+@pytest.mark.parametrize("release", ["eb433a1", "f45f639", "b4bf8ba", "a804c21"])
 @pytest.mark.filterwarnings("ignore:the frame was not checked")
 def test_released_node_takes_frames_and_names_what_it_lacks(cluster, tmp_path, release):
     (program := tmp_path / "zepto-host").touch(0o700)

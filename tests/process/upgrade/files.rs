@@ -1,6 +1,6 @@
 //! What earlier releases have left on disk: the new program opens it, and has every tick of it.
 
-use super::released::{FIRST, Release, SECOND, THIRD};
+use super::released::{FIRST, FOURTH, Release, SECOND, THIRD};
 use super::{NEWEST, check_symbol, export};
 use crate::journal;
 use rustix::process::Signal;
@@ -66,22 +66,34 @@ fn second_release_data_can_be_opened() {
 
 /// The journals have checkpoints and a deletion. They are from another boot, so the nodes warn as
 /// after a power cut.
-#[test]
-fn journals_of_third_release_are_replayed() {
-    let mut site = unpack(THIRD, "datadirs");
+#[track_caller]
+fn check_journals(release: Release, mut site: Site, cluster: &str) {
     open(&mut site);
     for node in site.all() {
         let status = site.status(node).expect("an answer");
-        assert_eq!(status["cluster"], "92a480cb125bcf9931ef49f61b29f749");
+        assert_eq!(status["cluster"], cluster);
         assert_eq!(status["journal"]["state"], "on");
         assert_eq!(status["journal"]["damage"].as_array().map(Vec::len), Some(0), "{status}");
     }
-    check_export(&site, THIRD);
+    check_export(&site, release);
     // Now the journals are the work of both programs.
     journal::crash(&mut site);
     site.wait_calm();
-    journal::assert_summary(&mut site, &THIRD.summary());
-    check_export(&site, THIRD);
+    journal::assert_summary(&mut site, &release.summary());
+    check_export(&site, release);
+}
+
+#[test]
+fn journals_of_third_release_are_replayed() {
+    check_journals(THIRD, unpack(THIRD, "datadirs"), "92a480cb125bcf9931ef49f61b29f749");
+}
+
+#[test]
+fn journals_and_evicted_ticks_of_fourth_release_are_whole() {
+    let mut site = unpack(FOURTH, "datadirs");
+    // As when they were written, most ticks do not fit the memory.
+    site.nodes.iter_mut().for_each(|node| node.more = vec!["--memory=4MiB".into()]);
+    check_journals(FOURTH, site, "6c44da0ad1877c0df1c13d44f9311ac6");
 }
 
 /// The cluster has every field of every tick that a release exported, and no other tick.
@@ -131,6 +143,11 @@ fn night_of_third_release_returns() {
     check_night(THIRD);
 }
 
+#[test]
+fn night_of_fourth_release_returns() {
+    check_night(FOURTH);
+}
+
 /// Without one node, the cluster keeps its version. A node that restarts has not seen the
 /// partitions being emptied.
 #[test]
@@ -176,6 +193,11 @@ fn snapshot_of_second_release_is_restored() {
 #[test]
 fn snapshot_of_third_release_is_restored() {
     check_restore(THIRD);
+}
+
+#[test]
+fn snapshot_of_fourth_release_is_restored() {
+    check_restore(FOURTH);
 }
 
 /// A cluster got a made file of 30,000 rows, was stopped, and was started with too little memory.

@@ -25,6 +25,8 @@ pub const FIRST: Release = Release { commit: "eb433a1", version: Version::FIRST 
 pub const SECOND: Release = Release { commit: "f45f639", version: Version::PLACEMENT_NEWS };
 /// The third release, which is the first with journals and exports.
 pub const THIRD: Release = Release { commit: "b4bf8ba", version: Version::NULL_PRICES };
+/// The fourth release, 0.2.0, which is the first that evicts ticks to its disks.
+pub const FOURTH: Release = Release { commit: "a804c21", version: Version::ACTIVITY };
 
 impl Release {
     /// The path of a file that this release wrote.
