@@ -1,14 +1,14 @@
-# Starts and stops one node, for scripts that source this file.
+# Starts and stops nodes, for scripts that source this file.
 
 node=
 
-# start_node ZEPTO_HOST DIRECTORY [FLAG...]: starts a node, and sets `at` to its address.
-start_node() {
+# start_member ZEPTO_HOST DIRECTORY [FLAG...]: starts a node, and sets `at` to its address.
+start_member() {
     local host=$1 directory=$2
     shift 2
     mkdir -p "$directory"
     rm -f "$directory/announced"
-    "$host" --node-id a --listen 127.0.0.1:0 --copies 1 --data-dir "$directory/data" \
+    "$host" --listen 127.0.0.1:0 --data-dir "$directory/data" \
         --announce "$@" >"$directory/announced" 2>"$directory/log" &
     node=$!
     until [ -s "$directory/announced" ]; do
@@ -18,7 +18,10 @@ start_node() {
     at=$(jq -r .address "$directory/announced")
 }
 
-# Stops the node, if it runs, and waits until it has ended.
+# The same for the only node of a cluster.
+start_node() { start_member "$@" --node-id a --copies 1; }
+
+# Stops the last node, if it runs, and waits until it has ended.
 stop_node() {
     [ -z "$node" ] || { kill "$node" && wait "$node"; } 2>/dev/null || true
     node=

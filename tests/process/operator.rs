@@ -104,7 +104,11 @@ fn drain_under_load_refuses_no_tick() {
     assert_eq!(held(cluster.get("a"), "b", "copies"), 0);
     cluster.take("b").stop(SOON).code(0);
     // The node announced its end, so the others need no timeout to notice it.
-    cluster.wait_state("a", "b", "DEAD", Duration::from_secs(5));
+    cluster.wait_state("a", "b", "DEAD", SOON);
+    for node in &cluster.nodes {
+        let log = node.process.stderr();
+        assert!(!log.contains("proposing DEAD"), "{log}");
+    }
     pause(Duration::from_secs(1));
     let (fed, given) = feed.finish();
     let report = fed.last_json();

@@ -58,11 +58,13 @@ fn operator_pauses_cancels_and_undoes_moves() {
     rebalance(a, &["limit", "64KiB"]).code(0);
     let job = running_job(a);
     assert_eq!((&job["state"], &job["reason"]), (&"RUNNING".into(), &"d has joined".into()));
-    let asked = now();
-    rebalance(a, &["pause"]).code(0);
-    eventually("nothing moves", Duration::from_secs(1), || {
-        (a.status()["moving"] == 0 && asked.elapsed() < Duration::from_secs(1)).then_some(())
+    let pause = rebalance(a, &["pause", "--json"]).code(0).json();
+    let index = pause["index"].as_u64().expect("an index");
+    // This one entry stops all moves. `benches/pause.sh` measures how long it takes.
+    let paused = eventually("a has the entry of the pause", SOON, || {
+        Some(a.status()).filter(|status| status["topology_index"].as_u64() >= Some(index))
     });
+    assert_eq!(paused["moving"], 0, "{paused}");
     assert_eq!(status(a)["jobs"][0]["state"], "PAUSED");
     rebalance(a, &["resume"]).code(0);
     let job = running_job(a)["id"].to_string();

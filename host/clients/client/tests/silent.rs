@@ -33,6 +33,8 @@ struct Member {
     /// Index of its placement.
     index: AtomicU64,
     asked: AtomicU64,
+    /// Requests for ids that have reached it, also while it was silent.
+    interns: AtomicU64,
     pinged: AtomicU64,
     /// Queries about a symbol that it has answered.
     queried: AtomicU64,
@@ -68,13 +70,17 @@ impl Handler for Member {
         request: Vec<u8>,
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
+        let request = message::decode(&request).expect("a request");
+        if matches!(request, Request::Intern { .. }) {
+            self.interns.fetch_add(1, Ordering::AcqRel);
+        }
         while self.silent.load(Ordering::Acquire) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         if self.joining.load(Ordering::Acquire) {
             return Err(HandlerError::Refused(Refusal::NotReady, "not joined yet".into()));
         }
-        let response = match message::decode(&request).expect("a request") {
+        let response = match request {
             Request::Ping => {
                 self.pinged.fetch_add(1, Ordering::AcqRel);
                 Response::Pong { node: NodeId(1), incarnation: Incarnation(1) }
@@ -196,9 +202,9 @@ async fn symbols_come_from_other_member() {
     let issued = timeout(SOON, intern(&client)).await.expect("soon");
     assert_eq!(issued.expect("ids"), [1, 2]);
     // From now on, the other member is asked first.
-    let before = Instant::now();
+    let before = first.interns.load(Ordering::Acquire);
     intern(&client).await.expect("ids");
-    assert!(before.elapsed() < Duration::from_millis(300), "{:?}", before.elapsed());
+    assert_eq!(first.interns.load(Ordering::Acquire), before);
     assert_eq!(second.asked.load(Ordering::Acquire), 2);
 }
 
