@@ -3,7 +3,7 @@
 # answers queries, has the ticks again after a kill, and stops, as an ordinary user whose root file
 # system is read-only.
 #   packaging/test.sh [TARGET_DIR]
-# The default is target/ci. It needs root, for mounts and a network of its own, and dpkg-dev.
+# The default is target/debug. It needs root, for mounts and a network of its own, and dpkg-dev.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -14,7 +14,7 @@ fi
 if [ "${1:-}" != inside ]; then
     exec unshare --mount --net --pid --fork --kill-child "$0" inside "$@"
 fi
-from=${2:-${CARGO_TARGET_DIR:-target}/ci}
+from=${2:-${CARGO_TARGET_DIR:-target}/debug}
 work=$(mktemp -d)
 trap 'umount --lazy --recursive "$work"/*/ 2>/dev/null || true; rm -rf "$work"' EXIT
 ip link set lo up

@@ -69,16 +69,16 @@ step() {
         tee -a "$work/steps"
 }
 
-# Runs the tests of the profile `ci` whose names contain a word, or all of them, apart from those
-# after --skip. Without cargo-nextest, that takes longer: tests TARGETS... -- [WORD | --skip WORD]...
+# Runs the tests whose names contain a word, or all of them, apart from those
+# after --skip. Without cargo-nextest, that takes longer: tests OPTIONS... -- [WORD | --skip WORD]...
 tests() {
     if ! command -v cargo-nextest >/dev/null; then
-        cargo test --profile ci --workspace --locked --no-fail-fast "$@"
+        cargo test --locked --no-fail-fast "$@"
         return
     fi
     local code=0 report=target/nextest/${NEXTEST_PROFILE:-default}/junit.xml
     rm -f "$report"
-    cargo nextest run --cargo-profile ci --workspace --locked --test-threads $((2 * $(nproc) + 1)) \
+    cargo nextest run --locked --test-threads $((2 * $(nproc) + 1)) \
         "$@" || code=$?
     grep -oh 'SKIPPED[: ][^<]*' "$report" | sed "s/&apos;/'/g; s/&quot;/\"/g" | sort -u || true
     awk -F'"' '/<testsuites / {

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Checks the sources of the web page, and tests it in Chromium against `zepto-host demo --serve`.
 #   tests/web.sh [format]     `format` only rewrites the sources as the check wants them
-# The node is $ZEPTO_HOST, or that of the profile `ci`. Tools go below the target directory.
+# The node is $ZEPTO_HOST, or that of `cargo build`. Tools go below the target directory.
 # With ZEPTO_SCREENSHOTS=DIR, the tests save what they see there.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 web=$PWD/host/server/web target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 tools=$target/tools/web
-ZEPTO_HOST=$(realpath -m "${ZEPTO_HOST:-$target/ci/zepto-host}")
+ZEPTO_HOST=$(realpath -m "${ZEPTO_HOST:-$target/debug/zepto-host}")
 ZEPTO_SCREENSHOTS=${ZEPTO_SCREENSHOTS:+$(realpath -m "$ZEPTO_SCREENSHOTS")}
 export ZEPTO_HOST ZEPTO_SCREENSHOTS PATH=$tools/node_modules/.bin:$PATH
 

@@ -71,7 +71,7 @@ begin_guest() {
     cp "$cache/bin/busybox" "$root/bin"
     install "$here"/inside/*.sh "$root"
     cc -O2 -Wall -Wextra -Werror -o "$root/bin/ticks" "$here/inside/ticks.c"
-    add_program "${ZEPTO:-$target/ci/zepto-host}" zepto-host
+    add_program "${ZEPTO:-$target/debug/zepto-host}" zepto-host
     seq 0 9 | sed 's|.*|user&:x:100&:1000::/tmp:/bin/sh|' >"$root/etc/passwd"
     echo 'zepto:x:1000:' >"$root/etc/group"
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Cuts the power of an emulated machine in the middle of feeds. It needs Debian 12 on x86-64.
 #   tests/guest/power.sh [NODES...]     three cuts for each size of cluster [default: 1 3]
-#   ZEPTO           the zepto-host to test [default: that of the profile ci]
+#   ZEPTO           the zepto-host to test [default: that of cargo build]
 set -euo pipefail
 # shellcheck source=tests/guest/machine.sh
 source "$(dirname "$0")/machine.sh"

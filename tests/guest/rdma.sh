@@ -2,7 +2,7 @@
 # Runs zepto over RDMA verbs, in an emulated machine with Soft-RoCE. It needs Debian 12 on x86-64.
 #   tests/guest/rdma.sh 1.13|1.22 [SCENARIO...]     all scenarios, or those named:
 #       start transport cluster kills owner cut upgrade
-#   ZEPTO           the zepto-host to test [default: that of the profile ci]
+#   ZEPTO           the zepto-host to test [default: that of cargo build]
 #   ZEPTO_UCX_TEST  the program of host/net/transport/tests/ucx [default: cargo builds it]
 #   ZEPTO_UCX       the folder of UCX 1.22 [default: micromamba installs it]
 # Variables that begin with UCX_, and ZEPTO_LOG, apply in the guest.
@@ -27,7 +27,7 @@ add_ucx() {
 }
 
 build_transport_test() {
-    (cd "$top" && cargo test --profile ci --workspace --locked --test ucx --no-run \
+    (cd "$top" && cargo test --workspace --locked --test ucx --no-run \
         --message-format json-render-diagnostics) | grep -oP '"executable":"\K[^"]*/ucx-[^"]*'
 }
 

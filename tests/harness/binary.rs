@@ -2,6 +2,7 @@
 //! that are older than their sources are refused.
 
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::SystemTime;
 
 /// The path of `zepto-host`.
@@ -9,7 +10,9 @@ use std::time::SystemTime;
 /// # Panics
 /// When it is missing or older than one of its sources. The message has the command that builds it.
 pub fn path() -> PathBuf {
-    built("zepto-host", "zepto-host")
+    // The check reads the times of a thousand files, and tests start the program all the time.
+    static PATH: OnceLock<PathBuf> = OnceLock::new();
+    PATH.get_or_init(|| built("zepto-host", "zepto-host")).clone()
 }
 
 /// The path of a file that a package builds.

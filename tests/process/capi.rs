@@ -25,7 +25,7 @@ fn prefix() -> &'static Path {
     static PREFIX: OnceLock<PathBuf> = OnceLock::new();
     PREFIX.get_or_init(|| {
         let library = binary::built("libzepto.so", "zepto-capi");
-        let target = library.parent().expect("target/ci");
+        let target = library.parent().expect("target/debug");
         let prefix = target.join("capi-prefix");
         let mut stamp = File::options().create(true).append(true).open(target.join("capi-stamp"));
         let stamp = stamp.as_mut().expect("a writable directory");

@@ -394,7 +394,7 @@ fn bad_plugin_prevents_the_start() {
 fn native_plugin_needs_allow_native() {
     let directory = tempfile::tempdir().expect("a directory");
     let exe = std::env::current_exe().expect("a path");
-    let library = exe.ancestors().nth(2).expect("target/ci").join("libzepto_static.so");
+    let library = exe.ancestors().nth(2).expect("target/debug").join("libzepto_static.so");
     if !library.exists() {
         skipped("native plugins: build the workspace first");
         return;

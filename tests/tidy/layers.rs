@@ -23,29 +23,33 @@ const ORDER: &[&str] = &[
     "zepto-apiserver",
     "zepto-core",
     "zepto-store",
-    "zepto-market",
-    "zepto-feed",
-    "zepto-snapshot",
     "zepto-chunk",
     "zepto-journal",
+    "zepto-snapshot",
     "zepto-transport",
     "zepto-rpc",
-    "zepto-control",
+    "zepto-market",
+    "zepto-feed",
+    "zepto-export",
     "zepto-plugin",
-    "zepto-shard",
+    // A change of the topology compiles none of the crates before this one.
+    "zepto-cluster",
     "zepto-protocol",
     "zepto-client",
     "zepto-arrow",
-    "zepto-export",
     "zepto-load",
+    "zepto-control",
+    "zepto-shard",
     "zepto-web",
     "zepto-node",
+    "zepto-features",
     "zepto-console",
     "zepto-demo",
     "zepto-host",
     "zepto-capi",
     "zepto-python",
     "zepto-fuzz",
+    "zepto-sim",
     "zepto-tests",
     "zepto-benches",
     "zepto-tidy",
@@ -152,6 +156,27 @@ fn an_edge_that_goes_up_or_sideways_or_nowhere_is_a_violation() {
     assert!(edge("zepto-core", "zepto-node").is_some_and(|text| text.contains("above it")));
     assert!(edge("zepto-core", "zepto-core").is_some());
     assert!(edge("zepto-new", "zepto-core").is_some_and(|text| text.contains("zepto-new")));
+}
+
+/// The folders of `host/`, from the bottom up.
+const LAYERS: [&str; 4] = ["storage", "net", "clients", "server"];
+
+#[test]
+fn no_folder_depends_on_one_above_it() {
+    let layer_of = |name: &str| {
+        let folder = name.strip_prefix("zepto-")?;
+        let host = crate::tree::top().join("host");
+        LAYERS.iter().position(|layer| host.join(layer).join(folder).exists())
+    };
+    assert!(layer_of("zepto-store") < layer_of("zepto-node"));
+    let mut violations = Vec::new();
+    for Package { name, dependencies, .. } in metadata().packages {
+        let Some(own) = layer_of(&name) else { continue };
+        let above = dependencies.iter().filter(|it| layer_of(&it.name) > Some(own));
+        violations
+            .extend(above.map(|it| format!("{name} depends on {}, of a higher layer", it.name)));
+    }
+    none(&violations);
 }
 
 /// The programs and libraries that only parse, call the client and format.

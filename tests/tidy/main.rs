@@ -3,10 +3,12 @@
 //! Each rule is a pure function from text to violations, so each has a test that it can fail. A
 //! violation says where it is and what to do. Lacks judgement: what needs a reader is for review.
 
+mod features;
 mod layers;
 mod manifests;
 mod manual;
 mod promises;
+mod short_run;
 mod text;
 mod tree;
 mod words;

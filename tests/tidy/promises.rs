@@ -2,6 +2,7 @@
 
 use crate::none;
 use crate::tree::{File, files, top};
+use std::collections::BTreeSet;
 
 /// The texts that name tests.
 const PROMISES: &[&str] =
@@ -11,13 +12,13 @@ const DETAILS: &str = "## Detailed promises\n";
 /// A word in backticks with so many underscores is the name of a test.
 const SENTENCE: usize = 2;
 
-fn text_of<'a>(files: &'a [File], path: &str) -> &'a str {
+pub fn text_of<'a>(files: &'a [File], path: &str) -> &'a str {
     let file = files.iter().find(|file| file.path == path);
     &file.unwrap_or_else(|| panic!("there is no {path}")).text
 }
 
 /// The words in backticks, with their lines.
-fn quoted(text: &str) -> impl Iterator<Item = (usize, &str)> {
+pub fn quoted(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.lines().enumerate().flat_map(|(index, line)| {
         line.split('`').skip(1).step_by(2).map(move |word| (index + 1, word))
     })
@@ -42,12 +43,8 @@ fn missing(text: &str, exists: impl Fn(&str) -> bool) -> Vec<String> {
 #[test]
 fn every_test_and_place_that_a_promise_names_exists() {
     let files = files();
-    let sources: Vec<&str> =
-        files.iter().filter(|file| file.is_rust()).map(|file| file.text.as_str()).collect();
-    let exists = |name: &str| {
-        let head = format!("fn {name}(");
-        sources.iter().any(|text| text.contains(&head))
-    };
+    let defined: BTreeSet<&str> = files.iter().flat_map(File::functions).collect();
+    let exists = |name: &str| defined.contains(name);
     let mut violations = Vec::new();
     for path in PROMISES {
         let text = text_of(&files, path);
@@ -62,7 +59,7 @@ fn every_test_and_place_that_a_promise_names_exists() {
 }
 
 /// The items of a page that begin with a bold title, as (title, the rest).
-fn promises(text: &str) -> Vec<(&str, String)> {
+pub fn promises(text: &str) -> Vec<(&str, String)> {
     let mut found: Vec<(&str, String)> = Vec::new();
     for line in text.lines() {
         let item = line.trim_start_matches(|c: char| c.is_ascii_digit());

@@ -21,6 +21,14 @@ impl File {
         self.path.ends_with(".rs")
     }
 
+    /// The names of its Rust functions, with the tests that the simulator's macro defines.
+    pub fn functions(&self) -> impl Iterator<Item = &str> {
+        let code = if self.is_rust() { self.text.as_str() } else { "" };
+        let written = code.split("fn ").skip(1).filter_map(|rest| rest.split('(').next());
+        let table = code.split_once("\nschedule_tests! {\n").map_or("", |(_, rest)| rest);
+        written.chain(table.lines().map_while(|line| Some(line.trim().split_once(':')?.0)))
+    }
+
     /// Whether all of it is test code: in a crate's `tests` directory, or a test module's file.
     pub fn is_test(&self) -> bool {
         let name = self.path.rsplit('/').next().unwrap_or_default();

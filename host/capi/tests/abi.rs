@@ -18,7 +18,7 @@ fn is_writing() -> bool {
 /// The library that was built with this test, if there is one.
 fn library() -> Option<PathBuf> {
     let program = std::env::current_exe().expect("a path");
-    let library = program.ancestors().nth(2).expect("target/ci").join("libzepto.so");
+    let library = program.ancestors().nth(2).expect("target/debug").join("libzepto.so");
     if !library.exists() {
         println!("SKIPPED: libzepto.so is not built; run cargo build -p zepto-capi first");
         return None;

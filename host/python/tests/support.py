@@ -17,7 +17,7 @@ import pytest
 import zepto_client
 
 TOP = Path(__file__).resolve().parents[3]
-PROGRAM = os.path.abspath(os.environ.get("ZEPTO_HOST", TOP / "target/ci/zepto-host"))
+PROGRAM = os.path.abspath(os.environ.get("ZEPTO_HOST", TOP / "target/debug/zepto-host"))
 START_NS = 1_719_840_600_000_000_000  # 2024-07-01T13:30Z
 TIME = pa.timestamp("ns", "UTC")
 COLUMNS = ["symbol", "time", "kind", "price", "size"]

@@ -116,7 +116,7 @@ spec:
               app.kubernetes.io/name: zepto
       containers:
         - name: zepto
-          image: zepto:0.2.0
+          image: zepto:0.3.0
           command: ["zepto-host"]
           args:
             # With the host network, the host name is that of the machine.

@@ -1,6 +1,6 @@
 //! Runs the simulator: thousands of schedules, the corpus, determinism, and the failure detector.
 //!
-//! `ZEPTO_SIM_SCHEDULES` is the number of schedules for each focus (60 by default), and
+//! `ZEPTO_SIM_SCHEDULES` is the number of schedules for each focus (120 by default), and
 //! `ZEPTO_SIM_SEED` the first seed. With `--features defects`, the simulator must also find every
 //! planted defect.
 #![forbid(unsafe_code)]
@@ -21,7 +21,7 @@ fn setting(name: &str, default: u64) -> u64 {
 /// Runs schedules of a focus.
 fn check_schedules(focus: Focus) {
     let first = setting("ZEPTO_SIM_SEED", 0);
-    let seeds = first..first + setting("ZEPTO_SIM_SCHEDULES", 60);
+    let seeds = first..first + setting("ZEPTO_SIM_SCHEDULES", 120);
     // No journal: such clusters exist, also with older programs. And only there do the oracles see
     // the view under which a replica takes a tick.
     let schedules = seeds.map(|seed| Schedule { focus, seed, has_journal: seed % 3 != 2 });
@@ -34,7 +34,7 @@ fn failure_of(schedule: Schedule) -> Option<String> {
     let failure = run(schedule).failure?;
     let (focus, seed) = (schedule.focus.name(), schedule.seed);
     let flag = if schedule.has_journal { "" } else { " --no-journal" };
-    Some(format!("{failure}\nreplay: target/ci/sim --focus {focus} --replay {seed}{flag}"))
+    Some(format!("{failure}\nreplay: target/debug/sim --focus {focus} --replay {seed}{flag}"))
 }
 
 macro_rules! schedule_tests {

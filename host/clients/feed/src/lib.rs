@@ -23,7 +23,6 @@ mod file;
 mod filters;
 mod flag;
 mod folder;
-#[cfg(feature = "frames")]
 mod frame;
 pub mod generate;
 mod growth;
@@ -42,7 +41,6 @@ pub use exchanges::Exchanges;
 pub use file::Fact;
 pub use flag::Flag;
 pub use folder::files;
-#[cfg(feature = "frames")]
 pub use frame::Frame;
 pub use generate::GeneratedFeed;
 pub use growth::{SETTLES_AFTER, Unfinished};

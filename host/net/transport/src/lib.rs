@@ -35,7 +35,7 @@ mod transport;
 
 #[cfg(not(loom))]
 mod any;
-#[cfg(all(not(loom), any(test, feature = "conformance")))]
+#[cfg(not(loom))]
 pub mod conformance;
 #[cfg(all(test, not(loom)))]
 mod delayed;

@@ -1,7 +1,7 @@
 //! Measures how many commits per second three voters in one process make with synced files, and how
 //! long the log has no leader after the leader is lost.
 //!
-//! `cargo run --profile ci -p zepto-control --example commits [directory]`
+//! `cargo run --release -p zepto-control --example commits [directory]`
 
 #![expect(clippy::disallowed_methods, reason = "a bench measures time and runs the disk's loops")]
 #![expect(clippy::unwrap_used, reason = "a bench ends at the first error")]

@@ -188,7 +188,6 @@ impl Layout {
 
     /// The same without the defaults that would be guesses about a data frame. What the user or a
     /// vendor says still holds.
-    #[cfg(feature = "frames")]
     pub(crate) fn strict(mut self, options: &Options) -> Self {
         if self.zone == Zone::Unsaid {
             self.zone = Zone::Unknown("the lack of a zone".into());
@@ -202,7 +201,6 @@ impl Layout {
     }
 
     /// Whether no typed row is refused because of an earlier one.
-    #[cfg(feature = "frames")]
     pub(crate) fn has_independent_rows(&self) -> bool {
         let Self { exchange, table, contract, scale, .. } = self;
         exchange.or(*table).is_none() && contract.is_empty() && *scale != Scale::Undecided

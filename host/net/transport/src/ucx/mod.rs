@@ -32,7 +32,6 @@ mod arrivals;
 mod channel;
 mod context;
 mod gate;
-#[cfg(any(test, feature = "fuzz"))]
 mod inbox;
 mod library;
 mod link;
@@ -58,7 +57,6 @@ pub use region::UcxRegion;
 pub use remote::UcxRemote;
 
 /// Decoders of data from peers, for fuzz targets.
-#[cfg(feature = "fuzz")]
 pub mod decoders {
     pub use super::arrivals::{Arrivals, Head, Word};
     pub use super::inbox::Inbox;
