@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # Checks all Python, and tests the wheel of the package against real nodes.
 #   tests/python.sh [ARGUMENTS OF PYTEST]
-# The node is $ZEPTO_HOST, or that of the profile `ci`. Tools go below the target directory.
-# The wheel gets the library of that profile, too. With ZEPTO_WHEEL=maturin it comes from
-# packaging/wheel.sh, which compiles all its crates again.
+# The node is $ZEPTO_HOST, or that of `cargo build`. Tools go below the target directory.
+# The wheel gets the library of that build, too. With ZEPTO_WHEEL=maturin it comes from
+# packaging/wheel.sh.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 top=$PWD target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 tools=$target/tools/python pinned=$top/host/python/tests/requirements.txt
-ZEPTO_HOST=$(realpath -m "${ZEPTO_HOST:-$target/ci/zepto-host}")
+ZEPTO_HOST=$(realpath -m "${ZEPTO_HOST:-$target/debug/zepto-host}")
 export ZEPTO_HOST PIP_DISABLE_PIP_VERSION_CHECK=1 RUFF_NO_CACHE=true MYPY_CACHE_DIR=$tools/cache
 if [ ! -x "$ZEPTO_HOST" ]; then
-    echo "$0: there is no $ZEPTO_HOST; build it with: cargo build --profile ci --workspace" >&2
+    echo "$0: there is no $ZEPTO_HOST; build it with: cargo build --workspace" >&2
     exit 1
 fi
 work=$(mktemp -d)
@@ -30,15 +30,14 @@ ruff format --check
 for folder in benches/peers host/python; do (cd "$folder" && mypy); done
 
 if [ "${ZEPTO_WHEEL:-}" = maturin ]; then
-    # Unoptimised, which takes less time to build than the tests lose.
-    CARGO_PROFILE_DEV_DEBUG=0 packaging/wheel.sh --profile dev --to "$work"
+    packaging/wheel.sh --profile dev --to "$work"
     wheel=("$work"/*-abi3-manylinux*.whl)
 else
     [ -n "${ZEPTO_IS_BUILT:-}" ] ||
-        PYO3_NO_PYTHON=1 cargo build -q --profile ci --workspace --lib --bins --test process --locked
+        PYO3_NO_PYTHON=1 cargo build -q --workspace --locked
     mkdir "$work/files"
     cp -r host/python/zepto_client "$work/files"
-    strip -o "$work/files/zepto_client/_native.abi3.so" "$target/ci/libzepto_python.so"
+    strip -o "$work/files/zepto_client/_native.abi3.so" "$target/debug/libzepto_python.so"
     maturin pep517 write-dist-info --manifest-path host/python/Cargo.toml --metadata-directory "$work/files"
     wheel pack --dest-dir "$work" "$work/files"
     wheel=("$work"/*-abi3-*.whl)
@@ -46,6 +45,10 @@ fi
 pip install -q --force-reinstall --no-deps "${wheel[@]}"
 # A test uses the wheel as a user gets it: without Rust, the checkout and the extras.
 PATH=$work/clean/bin pip install -q --no-compile -c "$pinned" "${wheel[@]}"
+
+# The examples of the manual name addresses that may belong to somebody.
+cc -shared -fPIC -O1 -o "$work/loopback.so" tests/harness/loopback.c -ldl
+export LD_PRELOAD=$work/loopback.so
 
 cd "$work"
 ZEPTO_CLEAN_PYTHON=$work/clean/bin/python pytest -q -rfEs -p no:cacheprovider --basetemp tests \

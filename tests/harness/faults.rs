@@ -8,9 +8,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-/// A library that stands between the process and the C library.
-const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/faults.c");
-
 /// A fault, and its place in the file that the process reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
@@ -59,10 +56,7 @@ pub struct Faults {
 
 fn compile() -> Vec<u8> {
     let directory = tempfile::tempdir().expect("a directory");
-    let library = directory.path().join("faults.so");
-    let mut compiler = Command::new("cc");
-    compiler.args(["-shared", "-fPIC", "-O1", "-o"]).arg(&library).args([SOURCE, "-ldl"]);
-    assert!(compiler.status().expect("a C compiler").success(), "{SOURCE} does not compile");
+    let library = super::preload::compile("faults", directory.path());
     fs::read(library).expect("it was just written")
 }
 

@@ -11,6 +11,7 @@ pub mod dns;
 pub mod faults;
 pub mod feeder;
 pub mod host;
+pub mod preload;
 pub mod process;
 pub mod s3;
 pub mod site;

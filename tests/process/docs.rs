@@ -3,14 +3,15 @@
 //! Each block of shell commands runs in bash beside a cluster of three nodes with journals, whose
 //! addresses replace those of the page. A command that would start a node only prints its
 //! configuration. Other programs (compilers, package managers, Kubernetes) are stand-ins that do
-//! nothing. `demo`, which may never end, only parses its flags.
+//! nothing. `demo`, which may never end, only parses its flags. No command can reach another
+//! machine.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use zepto_tests::harness::{Cluster, LONG, Process, binary};
+use zepto_tests::harness::{Cluster, LONG, Process, binary, preload, skipped, system};
 
 /// Commands that this cluster refuses, and the reason that it prints.
 const REFUSED: &[(&str, &str)] = &[
@@ -92,6 +93,7 @@ fn every_documented_command_works() {
     }
     fs::write(place.join("plan.json"), EVENT).expect("a file");
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").expect("a path"));
+    let loopback = preload::compile("loopback", &place);
     let mut problems = String::new();
     for page in pages() {
         let mut text = fs::read_to_string(&page).expect("a page");
@@ -108,7 +110,7 @@ fn every_documented_command_works() {
             command.args(["-c", block]).current_dir(&place).env("PATH", &path);
             command.env("HOME", &place).env("PROGRAM", binary::path()).env("NOTES", &notes);
             // A command without an address must not reach a node that runs on the default port.
-            command.env("ZEPTO_AT", &cluster.nodes[0].address);
+            command.env("ZEPTO_AT", &cluster.nodes[0].address).env("LD_PRELOAD", &loopback);
             Process::spawn(command).wait(LONG);
         }
         let done = fs::read_to_string(&notes).unwrap_or_default();
@@ -129,4 +131,26 @@ fn every_documented_command_works() {
         fs::write(&notes, "").expect("a file");
     }
     assert!(problems.is_empty(), "{problems}");
+}
+
+/// Each command has an empty network of its own, so it reaches nobody even if the guard fails.
+#[test]
+fn commands_of_the_manual_cannot_leave_the_machine() {
+    let without_network = ["--user", "--map-root-user", "--net"];
+    if !system::works("unshare", &[&without_network[..], &["true"]].concat()) {
+        return skipped("the guard of the manual's commands: its test needs user namespaces");
+    }
+    let directory = tempfile::tempdir().expect("a directory");
+    let loopback = preload::compile("loopback", directory.path());
+    for (host, line) in [
+        ("192.0.2.1", "\"$0\" status --at 192.0.2.1:9000"),
+        ("2001:db8::1", "\"$0\" status --at '[2001:db8::1]:9000'"),
+        ("zepto.invalid", "\"$0\" status --at zepto.invalid:9000"),
+        ("192.0.2.1", "echo >/dev/udp/192.0.2.1/9000"),
+    ] {
+        let mut command = Command::new("unshare");
+        command.args(without_network).args(["bash", "-c", line]).arg(binary::path());
+        command.env("LD_PRELOAD", &loopback);
+        Process::spawn(command).wait_for(&format!("refused {host}: "), LONG);
+    }
 }

@@ -10,7 +10,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
-use zepto_tests::harness::{Host, LONG, Process};
+use zepto_tests::harness::{Host, LONG, Process, preload};
 
 /// The year 2000. An earlier time was not set, or is not in nanoseconds.
 const EARLIEST_NS: u64 = 946_684_800_000_000_000;
@@ -49,6 +49,7 @@ fn output(directory: &Path, name: &str, code: &str, nodes: &[(&str, &Host)]) -> 
     let before = node.ticks();
     let mut command = Command::new(program);
     command.current_dir(directory).env("ZEPTO_AT", &node.address);
+    command.env("LD_PRELOAD", preload::compile("loopback", directory));
     let printed = Process::spawn(command).wait(LONG).code(0).stdout;
     assert!(node.ticks() > before, "{name} has stored no tick");
     printed

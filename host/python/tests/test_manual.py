@@ -19,6 +19,11 @@ import pytest
 import zepto_client
 from support import PROGRAM, TOP
 
+GUARD = os.environ.get("LD_PRELOAD", "")
+pytestmark = pytest.mark.skipif(
+    "loopback.so" not in GUARD, reason="only tests/python.sh keeps the examples on this machine"
+)
+
 MODULES = [it.name for it in pkgutil.iter_modules(zepto_client.__path__, "zepto_client.")]
 DOCSTRINGS = [
     found
@@ -92,7 +97,7 @@ def link_installation(prefix):
 
 def run_in_bash(script, home, address):
     """Returns the output of a script, and leaves none of its background jobs running."""
-    variables = {"PATH": os.environ["PATH"], "HOME": home, "ZEPTO_AT": address}
+    variables = {"PATH": os.environ["PATH"], "HOME": home, "ZEPTO_AT": address, "LD_PRELOAD": GUARD}
     command, log = ["bash", "-ec", f"exec &> ~/output\n{script}"], home / "output"
     with subprocess.Popen(command, cwd=home, env=variables, process_group=0) as shell:
         try:
