@@ -70,7 +70,7 @@ impl Host {
     /// Waits until the node in a process serves.
     #[track_caller]
     pub fn serving(name: &str, mut process: Process) -> Self {
-        let announced = eventually(&format!("node {name} announces itself"), SOON, || {
+        let announced = eventually(&format!("node {name} announces itself"), LONG, || {
             let line = process.stdout().split_once('\n').map(|(line, _)| line.to_owned());
             let running = process.is_running();
             assert!(line.is_some() || running, "node {name} ended:\n{}", process.stderr());

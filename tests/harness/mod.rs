@@ -29,7 +29,8 @@ use std::time::Instant;
 
 /// Time limit for anything that is normally immediate, on a busy machine.
 pub const SOON: Duration = Duration::from_secs(30);
-/// Time limit for a command that moves millions of ticks in a build with debug assertions.
+/// Time limit for work that takes seconds on an idle machine: moving millions of ticks, or starting
+/// nodes that compile plugins.
 pub const LONG: Duration = Duration::from_secs(180);
 /// Time between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

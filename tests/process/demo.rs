@@ -57,7 +57,7 @@ fn assert_nothing_left(directory: &Path) {
 fn running() -> (Process, Vec<Running>, TempDir) {
     let (command, directory) = demo(&["--ticks", "1000000000", "--json"]);
     let demo = Process::spawn(command);
-    demo.wait_for("demo: feeding", SOON);
+    demo.wait_for("demo: feeding", LONG);
     demo.wait_for(" acknowledged", SOON);
     let nodes = children(demo.id());
     assert_eq!(nodes.len(), 3, "{nodes:?}");
@@ -174,10 +174,10 @@ fn demo_that_kills_all_nodes_loses_nothing() {
 fn paused() -> (Process, Vec<Running>, TempDir) {
     let (command, directory) = demo(&["--kill=pause", "--json"]);
     let demo = Process::spawn(command);
-    demo.wait_for("demo: feeding", SOON);
+    demo.wait_for("demo: feeding", LONG);
     let nodes = children(demo.id());
     assert_eq!(nodes.len(), 3, "{nodes:?}");
-    demo.wait_for(" stopped after ", SOON);
+    demo.wait_for(" stopped after ", LONG);
     (demo, nodes, directory)
 }
 
@@ -280,7 +280,7 @@ fn closed_terminal_leaves_nothing_behind_unless_it_is_ignored() {
         demo.wait_for("demo: starting", SOON);
         demo.signal(Signal::HUP);
         if is_ignored {
-            demo.wait_for(" acknowledged", SOON);
+            demo.wait_for(" acknowledged", LONG);
             demo.signal(Signal::INT);
         }
         demo.wait(SOON).code(130);

@@ -317,7 +317,7 @@ fn reload_ignores_a_bad_version() {
     write(&other, &static_module(3));
     node.process.signal(Signal::HUP);
     let second = plugin(&node)["sha256"].clone();
-    eventually("the file is loaded again", SOON, || {
+    eventually("the file is loaded again", LONG, || {
         let seen = plugin(&node)["sha256"].clone();
         (seen != second && seen != first).then_some(())
     });
@@ -414,7 +414,7 @@ fn native_plugin_needs_allow_native() {
 fn check_command_needs_no_node() {
     let directory = tempfile::tempdir().expect("a directory");
     for stock in ["static.wasm", "k8s.wasm", "gossip.wasm"] {
-        let object = run(["plugin", "check", stock, "--json"], SOON).code(0).json();
+        let object = run(["plugin", "check", stock, "--json"], LONG).code(0).json();
         assert_eq!((&object["ok"], &object["stock"]), (&json!(true), &json!(true)), "{object}");
         assert_eq!(object["kinds"], json!(["discovery"]));
     }

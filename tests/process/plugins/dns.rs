@@ -4,7 +4,7 @@ use super::{form, free_ports, plugin, write};
 use serde_json::{Value, json};
 use std::path::Path;
 use zepto_apiserver::{Double, Pod, Slice};
-use zepto_tests::harness::{Host, Process, SOON, dns, eventually};
+use zepto_tests::harness::{Host, LONG, Process, SOON, dns, eventually};
 
 /// The arguments for a discovery plugin, in a small cluster.
 fn discovery(plugin: &str, config: &Value) -> Vec<String> {
@@ -60,10 +60,10 @@ fn founder_counts_nodes_and_not_entries() {
     };
     let first = start("first", "a", a, "3");
     let second = start("second", "b", b, "3");
-    first.wait_for("3 nodes (--expect), 2 are known", SOON);
+    first.wait_for("3 nodes (--expect), 2 are known", LONG);
     drop(second);
     let twin = start("twin", "a", b, "2");
-    twin.wait_for("two nodes have the id a", SOON);
+    twin.wait_for("two nodes have the id a", LONG);
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn srv_records_found_a_cluster_that_outlasts_the_name_server() {
     // A node that starts now founds no cluster of its own.
     let alone = [discovery("dns", &config), words(&["--profile", "fast"])].concat();
     let fourth = spawn(directory.path(), "a", ports[3], &alone);
-    fourth.wait_for("waiting for the first answer of discovery", SOON);
+    fourth.wait_for("waiting for the first answer of discovery", LONG);
     let running = serve(&[]);
     is_unchanged("zepto.service.test has no SRV records");
     drop(running);

@@ -94,7 +94,7 @@ fn serve(module: &Path, fault: &str) {
 }
 
 fn check(module: &Path) -> Value {
-    run(["plugin", "check", &module.to_string_lossy(), "--json"], SOON).code(0).json()
+    run(["plugin", "check", &module.to_string_lossy(), "--json"], LONG).code(0).json()
 }
 
 #[test]
