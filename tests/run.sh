@@ -20,17 +20,17 @@ export CARGO_TERM_COLOR=never
 # Otherwise PyO3 looks for a Python, and is compiled again whenever PATH changes.
 export PYO3_NO_PYTHON=1
 
-# Promises are also about C++, plugins in C, the C ABI, UCX and broken networks.
+# Promises are also about C++, plugins in C, the C ABI, TLS, UCX and broken networks.
 provide_for_promises() {
     provide "cc=gcc libc6-dev" "c++=g++" "clang=clang" "wasm-ld=lld" "abidiff=abigail-tools" \
-        "ucx_info=ucx-utils" "ip=iproute2" "iptables=iptables" "curl=curl"
+        "ucx_info=ucx-utils" "ip=iproute2" "iptables=iptables" "curl=curl" "openssl=openssl"
 }
 
 provide_all() {
     provide_for_promises
     provide "unshare=util-linux" "nm=binutils" "cmake=cmake make" "pkg-config=pkg-config" \
         "valgrind=valgrind libc6-dbg" "dpkg-shlibdeps=dpkg-dev" "dnsmasq=dnsmasq-base" "make=make" \
-        "hostname=hostname" "openssl=openssl" \
+        "hostname=hostname" \
         "/usr/lib/wasm32-wasi/libc.a=wasi-libc libclang-rt-14-dev-wasm32" \
         "/usr/lib/wasm32-wasi/libc++.a=libc++-14-dev-wasm32 libc++abi-14-dev-wasm32"
 }
