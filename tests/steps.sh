@@ -9,6 +9,8 @@ trap 'rm -rf "$work"' EXIT
 chmod 755 "$work"
 mkdir -m 1777 "$work/tmp"
 export TMPDIR=$work/tmp
+# Hundreds of nodes load the same Wasm plugins.
+export ZEPTO_PLUGIN_CACHE=$TMPDIR
 : >"$work/all"
 
 # Installs the packages whose commands or files are missing: provide COMMAND=PACKAGES...

@@ -35,7 +35,7 @@ pub const LONG: Duration = Duration::from_secs(180);
 /// Time between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The same after a long wait: many checks start a process.
-const POLL_INTERVAL_MAX: Duration = Duration::from_millis(150);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(400);
 
 /// The variable that names a secret file.
 pub const SECRET_VARIABLE: &str = "ZEPTO_CLUSTER_SECRET_FILE";

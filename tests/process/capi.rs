@@ -55,7 +55,7 @@ pub(crate) fn build(directory: &Path, compiler: &str, source: &str, flags: &[&st
     let is_cpp = source.extension().is_some_and(|extension| extension == "cpp");
     let mut command = Command::new(compiler);
     command.arg(if is_cpp { "-std=c++17" } else { "-std=c11" });
-    command.args(["-O1", "-g", "-Wall", "-Wextra", "-Werror", "-pthread"]).args(flags);
+    command.args(["-O1", "-g1", "-Wall", "-Wextra", "-Werror", "-pthread"]).args(flags);
     command.arg("-I").arg(prefix().join("include")).arg(&source).arg("-o").arg(&program);
     command.arg("-L").arg(prefix().join("lib")).arg("-lzepto");
     command.arg(format!("-Wl,-rpath,{}", prefix().join("lib").display()));
@@ -85,7 +85,7 @@ fn compilers() -> Vec<(&'static str, &'static str, &'static [&'static str])> {
     let all: [(_, _, &[&str]); 3] = [
         ("cc", "c++", &[]),
         ("clang", "clang++", &[]),
-        ("gcc", "g++", &["-fsanitize=address,undefined", "-fno-sanitize-recover=all"]),
+        ("gcc", "g++", &["-O0", "-fsanitize=address,undefined", "-fno-sanitize-recover=all"]),
     ];
     let is_installed = |(c, cpp, _): &(&str, &str, &[&str])| {
         let both = system::works(c, &["--version"]) && system::works(cpp, &["--version"]);

@@ -1,5 +1,6 @@
 //! Plugins: discovery that forms a cluster, plugins that fail, new versions, and refusals.
 
+mod cache;
 mod deploy;
 mod dns;
 mod s3;

@@ -25,8 +25,8 @@ use zepto_console::failure::Failure;
 use zepto_console::launch::{Announcement, log_tail, node_command};
 use zepto_core::lock::Lock;
 
-/// Time for a node to serve.
-const START_WITHIN: Duration = Duration::from_secs(30);
+/// Time for a node to compile its plugin and serve, on a slow and busy machine.
+const START_WITHIN: Duration = Duration::from_secs(120);
 /// Time for a node to end after it closed its output.
 const END_WITHIN: Duration = Duration::from_secs(10);
 /// Time for a signal to take effect.
@@ -37,6 +37,8 @@ const WATCH_EVERY: Duration = Duration::from_millis(50);
 const MEASURE_EVERY: Duration = Duration::from_millis(2);
 /// The address of a node that chooses its port.
 const ANY_PORT: &str = "127.0.0.1:0";
+/// The variable with the folder in which nodes share compiled plugins.
+const PLUGIN_CACHE: &str = "ZEPTO_PLUGIN_CACHE";
 
 /// The nodes, and the directory with their logs and data.
 #[derive(Debug)]
@@ -254,6 +256,10 @@ impl Cluster {
         let nodes = json!({"nodes": nodes.collect::<Vec<_>>()});
         command.args(["--plugin", "static.wasm", "--expect", "1"]);
         command.args(["--plugin-config", &format!("static={nodes}")]);
+        // Only the first node compiles the plugin.
+        if std::env::var_os(PLUGIN_CACHE).is_none() {
+            command.env(PLUGIN_CACHE, self.dir.path());
+        }
         let log = OpenOptions::new().append(true).create(true).open(log)?;
         command.env_remove("ZEPTO_LOG").process_group(0).kill_on_drop(true);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);

@@ -9,12 +9,23 @@ use crate::kv::Kv;
 use crate::native::{self, Library, NativeInstance};
 use crate::verdict::{judge, known_capabilities};
 use crate::wasm::{Engines, Module, Scan, WasmInstance};
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use zepto_message::Info;
 
 /// Subdirectories for compiled modules and for copies of native libraries.
 const COMPILED: &str = "compiled";
 const NATIVE: &str = "native";
+
+/// Where this process keeps compiled modules: in the folder that `ZEPTO_PLUGIN_CACHE` names, or
+/// else in its own directory. The cache removes files, so it gets a subdirectory in either place.
+fn cache_directory(own: &Path) -> PathBuf {
+    let shared = std::env::var_os("ZEPTO_PLUGIN_CACHE").filter(|folder| !folder.is_empty());
+    let Some(shared) = shared else { return own.join(COMPILED) };
+    let user = rustix::process::geteuid().as_raw();
+    Path::new(&shared).join(format!("zepto-{COMPILED}-{user}"))
+}
 
 /// Loads plugins for one process.
 pub struct Loader {
@@ -50,11 +61,6 @@ impl Loaded {
         }
     }
 
-    /// Whether its compiled form came from the cache.
-    pub fn is_cached(&self) -> bool {
-        matches!(&self.code, Code::Wasm(module) if module.is_cached)
-    }
-
     /// Creates an instance.
     ///
     /// # Errors
@@ -77,6 +83,9 @@ impl Loader {
     /// # Errors
     /// When the compiler does not support this machine, or the directory cannot be used.
     pub fn new(directory: &Path, allow_native: bool, signals: bool) -> Result<Self, LoadError> {
+        if let Err(error) = DirBuilder::new().recursive(true).mode(0o700).create(directory) {
+            tracing::warn!(%error, directory = %directory.display(), "plugins cannot store files");
+        }
         let copies = directory.join(NATIVE);
         match std::fs::remove_dir_all(&copies) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -85,7 +94,7 @@ impl Loader {
             // The copies of an earlier process are removed.
             _ => {}
         }
-        let engines = Engines::new(Some(&directory.join(COMPILED)), signals)?;
+        let engines = Engines::new(Some(&cache_directory(directory)), signals)?;
         Ok(Self { engines, directory: directory.to_owned(), allow_native })
     }
 
@@ -94,7 +103,7 @@ impl Loader {
         &self.engines
     }
 
-    /// Loads a plugin. Compiling a module takes milliseconds.
+    /// Loads a plugin. Compiling a module may take seconds.
     ///
     /// # Errors
     /// The reason why the file is refused.

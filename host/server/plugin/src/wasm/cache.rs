@@ -1,13 +1,17 @@
 //! A cache of compiled modules in a directory of the host. Its files are run as machine code, so a
 //! directory or file that other users may access is not used.
+//!
+//! Processes may share the directory without a lock: a file gets its name when it is complete, and
+//! ends with its own hash.
 
 use crate::file::Sha256;
-use crate::kv::replace;
 use core::hash::{Hash, Hasher};
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_NOW, utimensat};
 use std::fs::{self, DirBuilder, Permissions};
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use tempfile::NamedTempFile;
 use wasmtime::{Engine, Module};
 use zepto_core::limits::PLUGINS_MAX;
 
@@ -15,6 +19,11 @@ use zepto_core::limits::PLUGINS_MAX;
 const OTHERS: u32 = 0o077;
 /// Files that are kept: enough for two versions of each plugin.
 const FILES_MAX: usize = 2 * PLUGINS_MAX;
+/// The times of a file that is used at this moment.
+const USED_NOW: Timestamps = {
+    let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
+    Timestamps { last_access: now, last_modification: now }
+};
 
 /// A directory of compiled modules.
 #[derive(Debug)]
@@ -59,6 +68,9 @@ impl Cache {
             tracing::warn!(path = %path.display(), "a compiled module is damaged; compiling again");
             return None;
         }
+        if let Err(error) = utimensat(CWD, &path, &USED_NOW, AtFlags::empty()) {
+            tracing::debug!(%error, "cannot mark a compiled module as used");
+        }
         // SAFETY: `put` wrote these bytes after `Module::serialize`: their hash matches, and owner
         // and mode of file and directory exclude writes by other users. wasmtime refuses modules
         // of another version or configuration.
@@ -73,22 +85,40 @@ impl Cache {
             let hash = Sha256::of(&code);
             code.extend(hash.0);
             self.make_room()?;
-            replace(&path, &code)
+            let mut file = NamedTempFile::new_in(&self.directory)?;
+            file.write_all(&code)?;
+            file.as_file().sync_data()?;
+            file.persist(&path)?;
+            Ok(())
         });
         if let Err(error) = written {
             tracing::warn!(%error, path = %path.display(), "cannot store a compiled module");
         }
     }
 
-    /// Removes the oldest files, so that one more fits. Their modules can be compiled again.
+    /// Removes the files that were unused for the longest time, so that one more fits. Their
+    /// modules can be compiled again.
     fn make_room(&self) -> io::Result<()> {
-        let aged = |file: io::Result<fs::DirEntry>| {
+        let mut files = Vec::new();
+        for file in fs::read_dir(&self.directory)? {
             let file = file?;
-            Ok((file.metadata()?.modified()?, file.path()))
-        };
-        let mut files = fs::read_dir(&self.directory)?.map(aged).collect::<io::Result<Vec<_>>>()?;
+            if let Some(metadata) = unless_gone(file.metadata())? {
+                files.push((metadata.modified()?, file.path()));
+            }
+        }
         files.sort();
-        files.iter().rev().skip(FILES_MAX - 1).try_for_each(|(_, path)| fs::remove_file(path))
+        for (_, path) in files.iter().rev().skip(FILES_MAX - 1) {
+            unless_gone(fs::remove_file(path))?;
+        }
+        Ok(())
+    }
+}
+
+/// The result of a call, or `None` if another process has removed the file.
+fn unless_gone<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
     }
 }
 
@@ -135,6 +165,24 @@ mod tests {
             assert!(cache.get(&engine, sha256).is_some());
         }
         assert_eq!(fs::read_dir(scratch.path()).unwrap().count(), FILES_MAX);
+    }
+
+    #[test]
+    fn module_in_use_outlasts_newer_ones() {
+        let scratch = tempfile::tempdir().unwrap();
+        let engine = Engine::default();
+        let module = Module::new(&engine, b"\0asm\x01\0\0\0").unwrap();
+        let cache = Cache::open(scratch.path(), &engine).unwrap();
+        let version = |number: u64| Sha256::of(&number.to_le_bytes());
+        for number in 0..FILES_MAX as u64 {
+            cache.put(version(number), &module);
+            let stored = std::time::UNIX_EPOCH + core::time::Duration::from_secs(number);
+            fs::File::open(cache.path(version(number))).unwrap().set_modified(stored).unwrap();
+        }
+        assert!(cache.get(&engine, version(0)).is_some());
+        cache.put(version(1000), &module);
+        assert!(cache.get(&engine, version(0)).is_some());
+        assert!(cache.get(&engine, version(1)).is_none());
     }
 
     #[test]

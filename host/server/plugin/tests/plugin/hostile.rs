@@ -18,8 +18,8 @@ use zepto_plugin::context::Effect;
 use zepto_plugin::file::{PluginFile, Target};
 use zepto_plugin::instance::FaultKind;
 use zepto_plugin::kv::Kv;
-use zepto_plugin::loader::Loader;
 use zepto_plugin::runner::{Delivery, Opening, Runner};
+use zepto_plugin::wasm::Engines;
 
 /// The error from opening a variant of the valid module.
 fn without(part: &str, instead: &str) -> String {
@@ -250,14 +250,11 @@ fn calls_outside_a_handler_are_refused() {
 #[test]
 fn cache_ignores_unsafe_files() {
     let directory = tempfile::tempdir().unwrap();
-    let is_cached = || {
-        let loader = Loader::new(directory.path(), false, true).unwrap();
-        let setting = setting(&[], Limits::default(), &Arc::new(ManualEnv::default()));
-        loader.load(&module(GOOD), &setting).unwrap().is_cached()
-    };
+    let compiled = directory.path().join("compiled");
+    let is_cached =
+        || Engines::new(Some(&compiled), true).unwrap().load(&module(GOOD)).unwrap().is_cached;
     assert!(!is_cached());
     assert!(is_cached());
-    let compiled = directory.path().join("compiled");
     let path = fs::read_dir(&compiled).unwrap().next().unwrap().unwrap().path();
     let good = fs::read(&path).unwrap();
     for at in [0, good.len() / 2, good.len() - 1] {
