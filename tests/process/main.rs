@@ -36,6 +36,7 @@ mod producers;
 mod queries;
 mod random;
 mod rebalance;
+mod replace;
 mod restarts;
 mod retention;
 mod secret;

@@ -303,8 +303,9 @@ fn pipes_and_restores_replace_no_levels() {
         feed.take_stdin().write_all(text.as_bytes()).expect("an open pipe");
         feed.wait(LONG)
     };
-    pipe(&[]).code(1).reports(&["levels of `A`", "beside the new ones"]);
+    pipe(&[]).code(1).reports(&["levels of `A`"]);
     assert_eq!(desk.rows("query book A --book levels").len(), 4);
+    assert_eq!(desk.rows("query count A"), ["A,5"]);
     pipe(&["--depth"]).code(0);
     assert_eq!(desk.rows("query count A"), ["A,5"]);
 }

@@ -248,23 +248,21 @@ fn commands_that_begin_together_store_each_row_once() {
 
 #[test]
 fn paused_command_loses_its_turn_and_stores_nothing_afterwards() {
-    let mut site = found(small(1), "");
-    let made = file(&site, 40_000);
-    let text = std::fs::read(&made).expect("the rows");
-    let (most, rest) = text.split_at(text.len() - 1_000);
-    let mut paused = site.feed_with(Path::new("-"), REPLACE);
-    let mut pipe = paused.take_stdin();
-    pipe.write_all(most).expect("a reader");
+    let mut site = journaled(1, "");
+    let made = file(&site, 400_000);
+    // Each sync lets only one lane of rows through.
+    site.nodes[0].disk().faults.set(Fault::JournalSyncMillis, 5_000);
+    let mut paused = site.feed_with(Path::new("-"), &["--overlap=replace", "--durability=synced"]);
+    paused.take_stdin().write_all(&std::fs::read(&made).expect("the rows")).expect("a reader");
     site.until("rows", |site| site.summary(0).filter(|it| it["total_ticks"] != 0));
     let next = site.feed_with(&made, SKIP);
     next.wait_for("waiting for another command", LONG);
     paused.signal(Signal::STOP);
-    next.wait(LONG).code(0);
+    site.nodes[0].disk().faults.clear();
+    assert!(next.wait(LONG).code(0).acknowledged() > 0, "the paused feed has rows left");
     paused.signal(Signal::CONT);
-    // It may have ended already.
-    drop((pipe.write_all(rest), pipe));
     paused.wait(LONG).code(1).reports(&["lost its turn"]);
-    assert_rows(&mut site, 40_000);
+    assert_rows(&mut site, 400_000);
 }
 
 #[test]

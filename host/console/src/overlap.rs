@@ -1,12 +1,16 @@
 //! The flag `--overlap`, and the messages about ticks that the cluster had.
 
-use crate::argument::show_time;
+use crate::argument::{WrittenTime, parse_time, show_time};
+use crate::failure::Failure;
 use crate::format::{count, counted};
 use clap::Args;
+use core::ops::RangeInclusive;
+use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
+use zepto_client::blocking::Blocking;
 use zepto_feed::Flag;
-use zepto_load::overlap::{Counts, Mixed, Overlap};
+use zepto_load::overlap::{Counts, Mixed, Narrowed, Overlap, OverlapError, Replacement};
 
 /// The message of a command that waits for its turn.
 pub const WAITS_FOR_TURN: &str =
@@ -16,13 +20,75 @@ pub const WAITS_FOR_TURN: &str =
 pub const WITHOUT_ROOM: &str = "from before the stored ticks stayed out, since retention would drop \
     newer ones instead; to keep both, raise the limits under [retention] first";
 
-/// The flag.
+/// The flags.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct OverlapArgs {
     /// Where the cluster has ticks of the same symbols, kinds and times: append adds all and warns,
     /// skip adds what is missing, replace deletes the old ticks afterwards
     #[arg(long, value_name = "append|skip|replace")]
     pub overlap: Option<Overlap>,
+    /// With --overlap replace and --replace-to: delete the old ticks from this event time on
+    /// [default: the times that the input stands for]
+    #[arg(long, value_name = "TIME", value_parser = parse_time, requires = "replace_to")]
+    pub replace_from: Option<WrittenTime>,
+    /// The end of these times (exclusive)
+    #[arg(long, value_name = "TIME", value_parser = parse_time, requires = "replace_from")]
+    pub replace_to: Option<WrittenTime>,
+}
+
+impl OverlapArgs {
+    /// The event times to replace, if they are named. `zone` is that of times without one; the
+    /// default is UTC.
+    pub fn replaced_times(
+        &self,
+        zone: Option<&TimeZone>,
+    ) -> Result<Option<RangeInclusive<u64>>, Failure> {
+        let Some((from, to)) = self.replace_from.zip(self.replace_to) else { return Ok(None) };
+        let [from_flag, to_flag] = ["replace-from", "replace-to"].map(Flag::Named);
+        if self.overlap != Some(Overlap::Replace) {
+            let replace = Flag::With("overlap", "replace");
+            return Err(Failure::Usage(format!("{from_flag} and {to_flag} need {replace}")));
+        }
+        let zone = zone.cloned().unwrap_or(TimeZone::UTC);
+        let read = |flag, time: WrittenTime| {
+            time.nanoseconds(&zone).map_err(|why| Failure::Usage(format!("{flag}: {why}")))
+        };
+        let from_ns = read(from_flag, from)?;
+        let to_ns = read(to_flag, to)?;
+        if from_ns >= to_ns {
+            return Err(Failure::Usage(format!("{from_flag} must be before {to_flag}")));
+        }
+        Ok(Some(from_ns..=to_ns - 1))
+    }
+}
+
+/// For a dry run: counts what a replacement would delete, and says what it would spare.
+pub fn count_replaced(
+    cluster: Blocking<'_>,
+    replacement: &Replacement,
+    say: &dyn Fn(String),
+) -> Result<Option<u64>, OverlapError> {
+    replacement.narrowed.iter().map(narrowed).for_each(say);
+    replacement.count(cluster)
+}
+
+/// That count as a line.
+pub fn would_replace(ticks: Option<u64>) -> String {
+    match ticks {
+        Some(ticks) => format!("{} would be deleted\n", counted(ticks, "stored tick")),
+        None => "the stored ticks that would be deleted could not be counted\n".into(),
+    }
+}
+
+fn narrowed(Narrowed { input, times }: &Narrowed) -> String {
+    format!(
+        "{input} replaces the times from {} to {}; ticks of other files lie among its rows, and \
+         stay; {} and {} name the times outright",
+        show_time(*times.start()),
+        show_time(*times.end()),
+        Flag::Named("replace-from"),
+        Flag::Named("replace-to")
+    )
 }
 
 /// Refuses `--again` beside `--overlap skip`.
@@ -44,6 +110,7 @@ pub fn add_json(object: &mut Value, counts: &Counts) {
     let book = |it: &Mixed| json!({"symbol": it.symbol, "time_ns": it.time_ns});
     object["mixed_books"] =
         json!(counts.mixed.as_ref().map(|all| Vec::from_iter(all.iter().map(book))));
+    object["stray"] = json!(counts.stray);
     object["replaced"] = json!(counts.replaced);
 }
 
@@ -102,6 +169,10 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
                 Flag::With("overlap", "skip")
             ),
         ),
+        (
+            counts.stray,
+            "outside of the replaced times got stored; earlier versions, if any, stay".into(),
+        ),
         (counts.without_room, WITHOUT_ROOM.into()),
         (
             counts.concurrent,
@@ -115,6 +186,7 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
     let shown = all.iter().filter(|(rows, _)| *rows > 0);
     let shown = shown.map(|(rows, what)| format!("{name}: {} {what}", counted(*rows, "row")));
     let unchecked = |why| format!("{name} was not checked for overlapping or missing ticks: {why}");
+    let shown = shown.chain(counts.narrowed.iter().map(narrowed));
     shown.chain(mixed(name, counts)).chain(counts.unchecked.as_ref().map(unchecked)).collect()
 }
 

@@ -79,7 +79,7 @@ pub struct DemoArgs {
     /// Seed of the generated ticks: the same seed gives the same ticks
     #[arg(long, value_name = "X", default_value_t = 1, conflicts_with = "input")]
     pub seed: u64,
-    /// File to feed instead: CSV or DBN, plain or compressed with zstd, gzip or zip
+    /// File to feed instead: one in any format that `feed` reads
     #[arg(long, value_name = "FILE")]
     pub input: Option<PathBuf>,
     /// Kill a node after half of the feed, or all nodes, and restart them

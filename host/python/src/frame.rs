@@ -4,7 +4,7 @@ use crate::unwritten::Unwritten;
 use std::thread;
 use zepto_client::sending::Gauges;
 use zepto_feed::{Fault, FeedError, Flag, Frame, Options};
-use zepto_load::inputs::{Input, Rows, read_whole};
+use zepto_load::inputs::{Input, Rows, check_rows};
 
 /// The frame as an input, or why it cannot be read. With `once`, the cluster will remember it.
 pub(crate) fn input(
@@ -14,7 +14,7 @@ pub(crate) fn input(
     gauges: &Gauges,
 ) -> Result<Input, Unwritten> {
     let refusal = |error| Unwritten::input(advised(&error)).at(&error);
-    let check = |part: &Frame| read_whole(part, options, || gauges.is_stopped(), |_| ()).map(drop);
+    let check = |part: &Frame| check_rows(part, options, &|| gauges.is_stopped());
     let parts = frame.parts(options, thread::available_parallelism().map_or(1, usize::from));
     let is_right = parts.len() > 1
         && thread::scope(|scope| {

@@ -46,7 +46,9 @@ impl Settings {
         }
         let Self { table, again, .. } = *self;
         let overlap = flags.overlap.overlap.unwrap_or_default();
-        Plan::new(Choices { options, table, overlap, again, ..Choices::default() })
+        let replaced_times = flags.overlap.replaced_times(options.zone.as_ref());
+        let replaced_times = replaced_times.map_err(|why| InputError::new_err(why.to_string()))?;
+        Plan::new(Choices { options, table, overlap, replaced_times, again, ..Choices::default() })
             .map_err(InputError::new_err)
     }
 }

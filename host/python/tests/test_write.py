@@ -230,6 +230,20 @@ def test_write_skips_or_replaces_what_is_stored(db):
         db.write(table, overlap="merge")
 
 
+def test_stray_row_replaces_only_the_times_that_are_named(db):
+    def write(times, **options):
+        frame = {"time": [f"2024-07-0{it}:00Z" for it in times], "price": [1] * len(times)}
+        return db.write(frame | {"size": frame["price"]}, symbol="X", **options)
+
+    write(["1T10:00", "1T11:00", "1T12:00"])
+    second = ["1T09:00", "2T10:00", "2T11:00"]
+    with pytest.warns(WriteWarning, match="replace_from and replace_to|outside of the replaced"):
+        assert write(second, overlap="replace").replaced == 0
+    times = {"replace_from": dt.datetime(2024, 7, 1, 11, 30), "replace_to": "2024-07-03"}
+    written = write(second, overlap="replace", **times)
+    assert (written.replaced, written.stored, written.stored_before) == (3, 2, 1)
+
+
 def test_all_columns_survive_pandas(db):
     words = {"flags": [4], "user_0": np.uint64([2**64 - 1]), "user_1": [2**53 + 1], "kind": [200]}
     db.write(one(received=[START_NS + 1], price=[Decimal("9223372036.854775807")], **words))

@@ -56,6 +56,10 @@ class ReadOptions(TypedDict, total=False):
     """Whether the oldest or the newest row is first."""
     format: str
     """The vendor, if the columns do not show it."""
+    replace_from: str | int | datetime.date
+    """With `overlap="replace"`: the first event time whose old ticks are deleted."""
+    replace_to: str | int | datetime.date
+    """The end of these times, which is not included."""
 
 
 @dataclass

@@ -25,6 +25,7 @@ pub fn correct(o: &mut Operator) {
     for _ in 0..5 {
         match o.rng.below(if due.is_empty() { 3 } else { 5 }) {
             0 => skip(o, &mut due),
+            1 if o.one_in(2) => replace_some_times(o, &mut due),
             1 => replace(o, &mut due),
             2 => produce(o, &mut due),
             3 => delete_kind(o, &mut due),
@@ -41,8 +42,15 @@ pub fn correct(o: &mut Operator) {
 }
 
 fn skip(o: &mut Operator, due: &mut Vec<Print>) {
+    let new = prints(o);
+    feed(o, &new, &["--overlap=skip"]);
+    add_missing(new, due);
+}
+
+/// `due` is in order.
+fn add_missing(prints: Vec<Print>, due: &mut Vec<Print>) {
     let mut unpaired = due.clone();
-    for print in feed(o, "skip") {
+    for print in prints {
         match unpaired.binary_search(&print) {
             Ok(at) => drop(unpaired.remove(at)),
             Err(_) => due.push(print),
@@ -51,11 +59,23 @@ fn skip(o: &mut Operator, due: &mut Vec<Print>) {
 }
 
 fn replace(o: &mut Operator, due: &mut Vec<Print>) {
-    let new = feed(o, "replace");
+    let new = prints(o);
+    feed(o, &new, &["--overlap=replace"]);
     let series: BTreeSet<_> = new.iter().map(|it| (&it.symbol, &it.kind)).collect();
     let times = new.iter().map(|it| it.time).min()..=new.iter().map(|it| it.time).max();
     due.retain(|it| !(series.contains(&(&it.symbol, &it.kind)) && times.contains(&Some(it.time))));
     due.extend(new);
+}
+
+/// The rows outside of the named times are stray.
+fn replace_some_times(o: &mut Operator, due: &mut Vec<Print>) {
+    let new = prints(o);
+    let times = o.rng.within(0, new[0].time)..new[0].time + o.rng.within(1, 100);
+    let [from, to] = [times.start, times.end].map(|time| (START_NS + time).to_string());
+    feed(o, &new, &["--overlap=replace", "--replace-from", &from, "--replace-to", &to]);
+    let series: BTreeSet<_> = new.iter().map(|it| (&it.symbol, &it.kind)).collect();
+    due.retain(|it| !(series.contains(&(&it.symbol, &it.kind)) && times.contains(&it.time)));
+    add_missing(new, due);
 }
 
 /// A named producer is dropped at any point of its source, alone or with all nodes.
@@ -124,15 +144,14 @@ fn prints(o: &mut Operator) -> Vec<Print> {
 }
 
 /// Feeds a new file. In half of the cases, a first attempt is killed, alone or with all nodes.
-fn feed(o: &mut Operator, overlap: &str) -> Vec<Print> {
-    let prints = prints(o);
-    o.note(format!("feed {} rows with --overlap {overlap}", prints.len()));
+fn feed(o: &mut Operator, prints: &[Print], flags: &[&str]) {
+    o.note(format!("feed {} rows with {}", prints.len(), flags.join(" ")));
     let line =
         |it: &Print| format!("{},{},{},{},1\n", START_NS + it.time, it.symbol, it.kind, it.price);
     let file = o.site.path().join("correction.csv");
     std::fs::write(&file, HEADER.to_owned() + &String::from_iter(prints.iter().map(line)))
         .expect("a file");
-    let flags = ["--table", "1", "--overlap", overlap];
+    let flags = [&["--table", "1"], flags].concat();
     if o.one_in(2) {
         let attempt = o.site.feed_with(&file, &flags);
         o.dawdle(120);
@@ -146,7 +165,6 @@ fn feed(o: &mut Operator, overlap: &str) -> Vec<Print> {
     let rival = o.one_in(3).then(|| o.site.feed_with(&file, &flags));
     o.site.feed_with(&file, &flags).wait(LONG).code(0);
     rival.into_iter().for_each(|rival| drop(rival.wait(LONG).code(0)));
-    prints
 }
 
 fn crash(o: &mut Operator) {

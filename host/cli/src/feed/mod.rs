@@ -13,7 +13,7 @@ use crate::ucx::TransportArgs;
 use crate::{cluster, progress};
 use zepto_console::argument::{TableArgs, addresses};
 use zepto_console::failure::Failure;
-use zepto_console::feed::{Plan, unfinished, unreadable};
+use zepto_console::feed::Plan;
 use zepto_console::format;
 use zepto_console::input::InputArgs;
 use zepto_console::overlap::OverlapArgs;
@@ -54,7 +54,8 @@ pub struct FeedArgs {
     #[arg(long, value_name = "ADDR", default_values_t = addresses())]
     #[arg(hide_default_value = true)]
     pub to: Vec<String>,
-    /// Show the first rows as they would be stored, and how the file is read; send nothing
+    /// Show the first rows as they would be stored, and how the file is read; send nothing. With
+    /// --overlap replace, also count the ticks that would be deleted
     #[arg(long)]
     pub dry_run: bool,
     /// Send all rows, also those that an earlier feed of the same file has stored
@@ -115,6 +116,10 @@ impl FeedArgs {
             options: Options { keeps_first_word: true, may_grow, ..self.reading.options() },
             table: self.table.table,
             overlap: self.overlap.overlap.unwrap_or_default(),
+            replaced_times: self
+                .overlap
+                .replaced_times(self.reading.timezone.as_ref())
+                .map_err(of_feed)?,
             again: self.again,
             is_once: false,
             first_row: self.rows_from,
@@ -142,12 +147,7 @@ pub async fn run(args: FeedArgs) -> Result<(), Failure> {
     if !args.dry_run {
         return send_all(plan, inputs, &args).await;
     }
-    for Input { name, rows, .. } in inputs {
-        let mut feed = rows.open(&plan.choices.options).map_err(unreadable).map_err(of_feed)?;
-        preview::show(&name, &mut *feed, &args)?;
-        unfinished(&name, &*feed, &say);
-    }
-    Ok(())
+    preview::run(plan, inputs, &args).await
 }
 
 fn of_feed(failure: Failure) -> Failure {

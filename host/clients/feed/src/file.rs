@@ -65,6 +65,11 @@ pub trait Format: Send {
         None
     }
 
+    /// As [`Feed::marks_cancelled_trades`].
+    fn marks_cancelled_trades(&self) -> bool {
+        false
+    }
+
     /// As [`Feed::unfinished`].
     fn unfinished(&self) -> Option<Unfinished> {
         None
@@ -183,6 +188,10 @@ impl<F: Format> Feed for FileFeed<F> {
 
     fn last_quote_ns(&self) -> Option<u64> {
         self.format.last_quote_ns()
+    }
+
+    fn marks_cancelled_trades(&self) -> bool {
+        self.format.marks_cancelled_trades()
     }
 
     fn facts(&self) -> Vec<Fact> {

@@ -32,6 +32,7 @@ pub mod notes;
 mod options;
 mod origin;
 mod parquet;
+mod pipe;
 mod position;
 mod source;
 mod table;
@@ -47,6 +48,7 @@ pub use growth::{SETTLES_AFTER, Unfinished};
 pub use notes::Notes;
 pub use options::{Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, Vendor};
 pub use origin::Origin;
+pub use pipe::PipeCopy;
 pub use position::{Found, Position};
 pub use table::parse_zone;
 
@@ -174,6 +176,11 @@ pub trait Feed: Send {
     /// The latest time of a quote so far. One that has not changed makes no row.
     fn last_quote_ns(&self) -> Option<u64> {
         None
+    }
+
+    /// Whether its rows of the kind `other` are trades that were cancelled or corrected.
+    fn marks_cancelled_trades(&self) -> bool {
+        false
     }
 
     /// The last line, if it was left out; see [`Options::may_grow`].

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use zepto_feed::{Direction, Feed, FeedError, Options, Origin, Place, Row};
+use zepto_feed::{Direction, Feed, FeedError, Options, Origin, PipeCopy, Place, Row};
 
+use crate::overlap::Overlap;
 use crate::pump::BATCH_ROWS;
+use crate::route::Choices;
 
 /// A file, a pipe or a data frame that can be fed.
 pub struct Input {
@@ -51,20 +53,27 @@ pub fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, FeedError> {
 }
 
 /// Reads the beginning of each file. `empty` is told of those that have nothing, if there are
-/// others: some vendors have an empty file for a day without trades.
+/// others: some vendors have an empty file for a day without trades. For a replacement, which
+/// reads each input twice, it copies a pipe to its end.
 ///
 /// # Errors
 /// A file cannot be read or would be misread, or two files have one symbol of two exchanges.
 pub fn check(
     files: Vec<PathBuf>,
-    options: &Options,
+    Choices { options, overlap, .. }: &Choices,
     mut empty: impl FnMut(FeedError),
 ) -> Result<Vec<Input>, FeedError> {
     let forward = forward(options);
     let (mut inputs, mut exchanges, is_alone) = (Vec::new(), BTreeMap::new(), files.len() == 1);
     for path in files {
         let is_file = path.as_os_str() != "-" && path.is_file();
-        let mut feed = match zepto_feed::open(&path, if is_file { &forward } else { options }) {
+        let needs_copy = !is_file && *overlap == Overlap::Replace;
+        let copy = needs_copy.then(|| PipeCopy::of(&path)).transpose()?;
+        let opened = match &copy {
+            Some(copy) => copy.open(options),
+            None => zepto_feed::open(&path, if is_file { &forward } else { options }),
+        };
+        let mut feed = match opened {
             Err(error @ FeedError::Empty { .. }) if !is_alone => {
                 empty(error);
                 continue;
@@ -82,30 +91,41 @@ pub fn check(
             })?;
         }
         let (name, length) = (path.display().to_string(), feed.progress().total);
-        let rows = if is_file { Rows::Remembered(Box::new(path)) } else { Rows::Open(feed) };
+        let rows = match copy {
+            Some(copy) => Rows::Unremembered(Box::new(copy)),
+            None if is_file => Rows::Remembered(Box::new(path)),
+            None => Rows::Open(feed),
+        };
         inputs.push(Input { name, length, rows });
     }
     Ok(inputs)
 }
 
-/// Gives all rows to `each`, unless `is_stopped` ends that early. Returns the feed at its end.
+/// Reads all rows, unless `is_stopped` ends that early.
 ///
 /// # Errors
 /// That which would end the feed.
-pub fn read_whole(
+pub fn check_rows(
     origin: &dyn Origin,
     options: &Options,
-    is_stopped: impl Fn() -> bool,
-    mut each: impl FnMut(&Row),
-) -> Result<Box<dyn Feed>, FeedError> {
-    let mut feed = origin.open(&forward(options))?;
+    is_stopped: &dyn Fn() -> bool,
+) -> Result<(), FeedError> {
+    read_rows(&mut *origin.open(&forward(options))?, is_stopped, &mut |_| ())
+}
+
+/// The same for an open feed, whose rows go to `each`.
+pub(crate) fn read_rows(
+    feed: &mut dyn Feed,
+    is_stopped: &dyn Fn() -> bool,
+    each: &mut impl FnMut(&Row),
+) -> Result<(), FeedError> {
     feed.forgo_positions();
     let mut rows = Vec::new();
     while !is_stopped() && feed.next_batch(&mut rows, BATCH_ROWS)? > 0 {
-        rows.iter().for_each(&mut each);
+        rows.iter().for_each(&mut *each);
         rows.clear();
     }
-    Ok(feed)
+    Ok(())
 }
 
 /// The options to read from the top. The first row of a file that runs backward is known only when

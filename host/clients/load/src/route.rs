@@ -9,6 +9,7 @@ use crate::overlap::record::{self, Mark};
 use crate::overlap::{Counts, Gate, Overlap};
 use crate::start::{self, Start, StartError};
 use crate::survey::{Reading, Survey};
+use core::ops::RangeInclusive;
 use core::time::Duration;
 use zepto_client::blocking::Blocking;
 use zepto_client::{ClientError, FeedPosition};
@@ -27,6 +28,8 @@ pub struct Choices {
     pub table: u16,
     /// What happens where the cluster has ticks already.
     pub overlap: Overlap,
+    /// The event times that a replacement deletes, if the user has named them.
+    pub replaced_times: Option<RangeInclusive<u64>>,
     /// Whether rows are sent that an earlier feed has stored.
     pub again: bool,
     /// Whether the caller has promised to store an input once. One that has changed since it was
@@ -133,9 +136,13 @@ impl<'a, 'b> Planner<'a, 'b> {
         choices: &'b Choices,
         start: Start,
     ) -> Self {
-        let mut options = Options { direction: start.direction, ..choices.options.clone() };
-        if start.is_first_edition && choices.overlap != Overlap::Replace {
-            options = options.in_first_edition();
+        let mut options = choices.options.clone();
+        // A replacement continues nothing, and must get the rows for which it was planned.
+        if choices.overlap != Overlap::Replace {
+            options.direction = start.direction;
+            if start.is_first_edition {
+                options = options.in_first_edition();
+            }
         }
         Self { cluster, file, choices, options, start }
     }

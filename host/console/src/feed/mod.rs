@@ -12,7 +12,7 @@ use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOption
 use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCERS_PER_SHARD_MAX};
 use zepto_feed::{Feed, FeedError, Flag};
 use zepto_load::inputs::{self, Input};
-use zepto_load::overlap::{Gate, Overlap, Replacement};
+use zepto_load::overlap::{Gate, Overlap, OverlapError, Replacement};
 use zepto_load::pump::{self, BATCH_ROWS, Pumped, SendError, Target};
 use zepto_load::retention::Watch;
 use zepto_load::route::{Choices, Earlier, Route};
@@ -88,7 +88,7 @@ impl Plan {
             return Err(Failure::Failed(why));
         }
         let empty = |error| say(format!("{error}; going on with the other files"));
-        inputs::check(files, &self.choices.options, empty).map_err(unreadable)
+        inputs::check(files, &self.choices, empty).map_err(unreadable)
     }
 
     /// Sends an input, on a thread that may block, and goes on to the `later` ones. With the first
@@ -131,6 +131,9 @@ impl Plan {
             StartError::Cluster(error) => Failure::from(&error),
             StartError::Changed | StartError::Forgotten => {
                 Failure::Usage(format!("{name}: {error}"))
+            }
+            StartError::Overlap(OverlapError::UnclearPeriod { .. }) => {
+                Failure::Failed(error.to_string())
             }
             error => Failure::Failed(format!("{name}: {error}")),
         });
@@ -199,22 +202,22 @@ impl Plan {
     fn begin<'a>(
         &mut self,
         cluster: Blocking<'a>,
-        Input { rows, length, .. }: Input,
+        input: Input,
         later: &[Input],
         say: &impl Fn(String),
     ) -> Result<(Route<'a>, Option<TickProducer>), StartError> {
         match self.choices.overlap {
             Overlap::Append => {}
             // A pipe may never end, and would keep all other commands waiting.
-            Overlap::Skip if length.is_none() => self.end_turn(cluster),
+            Overlap::Skip if input.length.is_none() => self.end_turn(cluster),
             Overlap::Skip | Overlap::Replace => self.take_turn(cluster, say)?,
         }
         if self.choices.overlap == Overlap::Replace && self.replacement.is_none() {
-            let all = [&rows].into_iter().chain(later.iter().map(|input| &input.rows));
+            let all = [&input].into_iter().chain(later);
             self.replacement = Some(Replacement::by_inputs(cluster, all, &self.choices)?);
         }
-        let mut route = Route::find(cluster, rows, &self.choices)?;
-        self.replacement.iter().for_each(|replacement| route.gate.serve(replacement));
+        let mut route = Route::find(cluster, input.rows, &self.choices)?;
+        self.replacement.iter().for_each(|replacement| route.gate.replace(cluster, replacement));
         if matches!(route.earlier, Earlier::Changed | Earlier::Unsure | Earlier::Forgotten) {
             self.take_turn(cluster, say)?;
             route.gate.begin_now(cluster);

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use indicatif::ProgressBar;
 use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::Client;
@@ -90,10 +91,14 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let asked = args.overlap.overlap.or(args.add.then_some(Overlap::Append));
     let checked = overlap::check_again(asked.unwrap_or_default(), args.again);
     checked.map_err(|why| Failure::Usage(format!("snapshot restore: {why}")))?;
+    let replaced_times =
+        args.overlap.replaced_times(None).map_err(|it| it.during("snapshot restore"))?;
     let failed = |error| Failure::failed("snapshot restore", error);
     let choice = choose(&args.directories, &selection).map_err(failed)?;
     warn(&choice);
-    let import = Arc::new(Import::new(choice, selection).map_err(failed)?);
+    let mut import = Import::new(choice, selection).map_err(failed)?;
+    import.replaced_times = replaced_times;
+    let import = Arc::new(import);
     if import.totals.is_empty() {
         let text = format!("snapshot {} has no such ticks", import.choice.manifest.name);
         return Err(Failure::failed("snapshot restore", text));
@@ -130,7 +135,11 @@ async fn restore_in_turn(
     };
     let mut begin = import.check(&client, asked, args.again).await.map_err(failure)?;
     if args.dry_run {
-        return preview(&args, &import, &begin);
+        let replaced = match begin.overlap {
+            Overlap::Replace => count_replaced(client, Arc::clone(&import), &mut signals).await?,
+            _ => None,
+        };
+        return preview(&args, &import, &begin, replaced);
     }
     if let twice @ [first, ..] = &begin.twice[..] {
         let text = format!(
@@ -190,8 +199,33 @@ fn damaged(choice: &Choice) -> Vec<String> {
     choice.damaged.iter().map(ToString::to_string).collect()
 }
 
+/// Counts the stored ticks that a replacement would delete.
+async fn count_replaced(
+    client: Client,
+    import: Arc<Import>,
+    signals: &mut Signals,
+) -> Result<Option<u64>, Failure> {
+    let work = move |gauges: &Gauges| {
+        let cluster = Blocking { client: &client, gauges };
+        let say = |text| eprintln!("zepto-host: {text}");
+        match import
+            .replacement(cluster)
+            .and_then(|it| Ok(overlap::count_replaced(cluster, &it, &say)?))
+        {
+            Err(_) if gauges.is_stopped() => Err(Failure::Interrupted),
+            counted => counted.map_err(|error| Failure::failed("snapshot restore", error)),
+        }
+    };
+    progress::while_sending((&ProgressBar::hidden(), |_| String::new()), signals, work).await?
+}
+
 /// Counts what would be restored.
-fn preview(args: &RestoreArgs, import: &Import, begin: &Begin) -> Result<(), Failure> {
+fn preview(
+    args: &RestoreArgs,
+    import: &Import,
+    begin: &Begin,
+    replaced: Option<u64>,
+) -> Result<(), Failure> {
     let (Import { choice, .. }, Begin { from, twice, overlap, .. }) = (import, begin);
     let counted = import.count().map_err(|error| Failure::failed("snapshot restore", error));
     let (ticks, symbols) = counted?;
@@ -202,6 +236,7 @@ fn preview(args: &RestoreArgs, import: &Import, begin: &Begin) -> Result<(), Fai
             "ticks": ticks,
             "symbols": symbols,
             "restored_before": before,
+            "would_delete": replaced,
             "symbols_with_ticks": twice.len(),
             "damaged": damaged(choice),
             "missing_partitions": choice.missing.len(),
@@ -213,14 +248,11 @@ fn preview(args: &RestoreArgs, import: &Import, begin: &Begin) -> Result<(), Fai
         format::counted(ticks, "tick"),
         format::counted(symbols, "symbol"),
     );
-    text += match overlap {
-        Overlap::Append => "",
-        Overlap::Skip => "those that the cluster has would be left out\n",
-        Overlap::Replace => {
-            "stored ticks of these symbols and kinds would be deleted, from the first to the last \
-             restored time of each table\n"
-        }
-    };
+    match overlap {
+        Overlap::Append => {}
+        Overlap::Skip => text += "those that the cluster has would be left out\n",
+        Overlap::Replace => text += &overlap::would_replace(replaced),
+    }
     if before > 0 {
         text += &format!("an earlier restore has stored {} of them\n", format::count(before));
     }

@@ -9,6 +9,7 @@
 
 use std::io;
 
+use crate::Vendor;
 use crate::decimal;
 use crate::error::{Fault, FeedError, Place};
 use crate::file::{Account, Fact, Format, Step};
@@ -235,6 +236,11 @@ impl<R: Reader> Format for Table<R> {
 
     fn last_quote_ns(&self) -> Option<u64> {
         self.rows.books.last_ns()
+    }
+
+    fn marks_cancelled_trades(&self) -> bool {
+        let Layout { correction, vendor, .. } = &self.rows.layout;
+        correction.is_some() && matches!(vendor, Some(Vendor::Massive | Vendor::Taq))
     }
 
     fn unfinished(&self) -> Option<Unfinished> {

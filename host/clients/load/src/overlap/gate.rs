@@ -3,8 +3,8 @@
 use super::compare::{Comparison, Equality};
 use super::extent::Extent;
 use super::mixture::{Before, Quoted};
+use super::replace::Coverage;
 use super::room::Room;
-use super::scope::InputBooks;
 use super::{Counts, Names, OverlapError, Passed, Replacement, record, review};
 use crate::deleted::Deleted;
 use core::time::Duration;
@@ -59,8 +59,8 @@ pub struct Gate<'a> {
     skips: bool,
     /// The ticks that were sent.
     extent: Extent,
-    /// Their books, for a replacement that could not read them before.
-    books: Option<InputBooks>,
+    /// What a replacement deletes. Rows in there are sent without a comparison.
+    replaced: Option<Arc<Coverage>>,
     quoted: Quoted,
     sent: u64,
     passed_ns: Passed,
@@ -93,15 +93,16 @@ impl<'a> Gate<'a> {
         Self { view: self.view, cut: self.cut, counts: self.counts, .. } = Self::open(cluster);
     }
 
-    /// Has it note what a replacement must know of the input.
-    pub fn serve(&mut self, replacement: &Replacement) {
-        self.books = replacement.unchecked.is_some().then(InputBooks::default);
+    /// Sends the rows whose stored versions a replacement deletes, and of the stray ones those that
+    /// the cluster lacks.
+    pub fn replace(&mut self, cluster: Blocking<'a>, replacement: &Replacement) {
+        self.replaced = Some(Arc::clone(&replacement.deleted));
+        self.comparison = Some(Comparison::new(cluster, Equality::Market));
     }
 
     /// Notes the time of a quote, which may have needed no tick.
     pub(crate) fn include(&mut self, table: u16, time_ns: u64) {
         self.extent.include(table, time_ns);
-        self.books.iter_mut().for_each(|books| books.include(time_ns));
     }
 
     /// Before the first row: checks that what was found out about stored rows still holds.
@@ -120,10 +121,15 @@ impl<'a> Gate<'a> {
         tick: &Tick,
     ) -> Result<(), OverlapError> {
         if let Some(comparison) = &mut self.comparison {
-            return match comparison.holds(names, tick)? {
-                true => Ok(()),
-                false => self.take_missing(sending, names, tick),
-            };
+            let name = &names.texts[tick.symbol as usize];
+            if self.replaced.as_ref().is_some_and(|it| it.find(name, tick).is_some()) {
+                sending.go_to(tick.sequence);
+                return self.send(sending, names, tick);
+            }
+            if comparison.holds(names, tick)? {
+                return Ok(());
+            }
+            return self.take_missing(sending, names, tick);
         }
         // Then the stored ticks no longer give the books of the input.
         let lacks_rows = self.counts.deleted_since > 0;
@@ -163,9 +169,6 @@ impl<'a> Gate<'a> {
     ) -> Result<(), OverlapError> {
         self.extent.add(tick);
         self.quoted.add_sent(tick);
-        if let Some(books) = &mut self.books {
-            books.add(tick);
-        }
         self.sent += 1;
         Ok(sending.take(&names.resolve(tick))?)
     }
@@ -176,6 +179,7 @@ impl<'a> Gate<'a> {
         names: Names<'_>,
         tick: &Tick,
     ) -> Result<(), OverlapError> {
+        self.counts.stray += u64::from(self.replaced.is_some());
         if let (Some(before), Some(view)) = (&mut self.fed_before, &self.view)
             && tick.sequence < before.end
         {
@@ -238,11 +242,7 @@ impl<'a> Gate<'a> {
         self.checked(reviewed);
         match (replacement, self.record) {
             (Some(replacement), position) => {
-                if let (Some(scope), Some(books)) = (&mut replacement.unchecked, self.books.take())
-                {
-                    scope.add(books, names, selections.clone());
-                }
-                replacement.add(selections, position);
+                replacement.add(self.sent + self.counts.stored_before, position);
             }
             (None, Some(position)) => record::keep(cluster, &position)?,
             (None, None) => {}

@@ -16,11 +16,10 @@ pub(crate) mod record;
 mod replace;
 mod review;
 pub(crate) mod room;
-mod scope;
 mod sorter;
 
 pub use gate::Gate;
-pub use replace::Replacement;
+pub use replace::{Ambiguity, Narrowed, Replacement};
 
 use core::str::FromStr;
 use zepto_client::ClientError;
@@ -81,6 +80,10 @@ pub struct Counts {
     pub unchecked: Option<String>,
     /// Old ticks that a replacement has deleted.
     pub replaced: u64,
+    /// Rows outside of its times that it has added.
+    pub stray: u64,
+    /// The inputs of that replacement that have spared ticks of other inputs.
+    pub narrowed: Vec<Narrowed>,
 }
 
 /// A book that is neither that of an input, nor the one that was stored.
@@ -134,6 +137,26 @@ pub enum OverlapError {
          a snapshot have old times; name the files of all these days, or delete them first"
     )]
     ReplacesOtherDay(String),
+    /// The named times are probably a slip.
+    #[error(
+        "no row lies between {} and {}, so nothing was changed; correct them, or use `delete`",
+        Flag::Named("replace-from"),
+        Flag::Named("replace-to")
+    )]
+    NoRowInTimes,
+    /// The times that an input replaces would be a guess.
+    #[error(
+        "it is not clear which times {input} replaces: {why}; nothing was changed; name the \
+         times with {} and {}",
+        Flag::Named("replace-from"),
+        Flag::Named("replace-to")
+    )]
+    UnclearPeriod {
+        /// What messages call the input.
+        input: String,
+        /// The reason.
+        why: Ambiguity,
+    },
 }
 
 /// The symbols of an input so far.

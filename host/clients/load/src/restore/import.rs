@@ -7,6 +7,7 @@ use crate::deleted::Deleted;
 use crate::overlap::record::{self, Mark};
 use crate::overlap::{Counts, Gate, Overlap, OverlapError, Replacement};
 use crate::survey::deletions;
+use core::ops::RangeInclusive;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,6 +35,8 @@ pub struct Import {
     pub restore: Restore,
     /// The totals of the selected symbols.
     pub totals: Vec<Total>,
+    /// The event times that a replacement deletes, if the user has named them.
+    pub replaced_times: Option<RangeInclusive<u64>>,
     attempt: Attempt,
 }
 
@@ -102,7 +105,7 @@ impl Import {
                 && (symbols.is_empty() || symbols.contains(&total.symbol))
                 && !restore.selected_times(total).is_empty()
         });
-        Ok(Self { choice, restore, totals, attempt })
+        Ok(Self { choice, restore, totals, replaced_times: None, attempt })
     }
 
     pub(super) fn ticks(&self) -> Result<Ticks, SnapshotError> {
@@ -174,6 +177,14 @@ impl Import {
         Ok(begin)
     }
 
+    /// Decides which stored ticks it would replace.
+    ///
+    /// # Errors
+    /// That is not clear, or the ticks cannot be read.
+    pub fn replacement(&self, cluster: Blocking<'_>) -> Result<Replacement, ImportError> {
+        Replacement::by_snapshot(cluster, self.ticks()?, self.replaced_times.clone())
+    }
+
     /// Sends the ticks, after [`Import::check`] and [`Import::announce`]. The turn is from before
     /// the check, so that its result still holds. If the stored ticks do not fit its position, it
     /// changes `begin` and compares.
@@ -186,9 +197,10 @@ impl Import {
         begin: &mut Begin,
         turn: Option<&Turn>,
     ) -> Result<(Restored, Counts), ImportError> {
-        let replace = || Replacement::by_snapshot(cluster, self.ticks()?);
+        let replace = || self.replacement(cluster);
         let mut replacement = (begin.overlap == Overlap::Replace).then(replace).transpose()?;
         let mut gate = Gate::open(cluster);
+        replacement.iter().for_each(|replacement| gate.replace(cluster, replacement));
         if let (Some(from), Some(risk)) = (begin.from, begin.risk) {
             match risk {
                 Risk::Overtaken => match self.stored_after(cluster, &begin.view, from.rows)? {

@@ -1,0 +1,246 @@
+//! Deletes the ticks that some inputs replace: those below a cut from before their first row.
+//!
+//! The new ticks are synced by then, and the log refuses the deletion if a partition has lost ticks
+//! since the cut. To a repetition, all that an interrupted attempt has left is old.
+
+mod coverage;
+mod outline;
+mod period;
+mod scope;
+mod stored;
+
+pub(crate) use coverage::Coverage;
+pub use period::Ambiguity;
+
+use super::{Counts, OverlapError, grown, record};
+use crate::inputs::{Input, Rows, read_rows};
+use crate::pump::tick_of;
+use crate::restore::ImportError;
+use crate::route::Choices;
+use crate::start::StartError;
+use core::ops::RangeInclusive;
+use core::time::Duration;
+use coverage::names_of;
+use outline::{Outline, Outliner};
+use scope::{InputBooks, Scope};
+use std::sync::Arc;
+use stored::Stored;
+use zepto_client::blocking::Blocking;
+use zepto_client::message::Role;
+use zepto_client::scan::{Cut, Selection};
+use zepto_client::{ClientError, FeedPosition, admin};
+use zepto_core::{Epoch, Kind, Tick};
+use zepto_snapshot::read::Ticks;
+
+/// Time for one deletion, which syncs all disks twice.
+const DELETE_WITHIN: Duration = Duration::from_secs(60);
+
+/// The inputs of one command. They replace together, so that none deletes the ticks of another.
+///
+/// Invariant: what is deleted is fixed before the first row is sent. A row within it is always
+/// sent, and any other one only if the cluster lacks it.
+#[derive(Debug)]
+pub struct Replacement {
+    pub(super) cut: Cut,
+    pub(super) deleted: Arc<Coverage>,
+    /// The inputs that replace less than all times from their first row to their last.
+    pub narrowed: Vec<Narrowed>,
+    positions: Vec<FeedPosition>,
+    /// Rows that the inputs had at the beginning, and that are not known to be stored yet.
+    rows_left: u64,
+}
+
+/// An input among whose times the cluster has ticks of other inputs, which stay.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Narrowed {
+    /// What messages call it.
+    pub input: String,
+    /// The event times that it replaces.
+    pub times: RangeInclusive<u64>,
+}
+
+/// Collects the rows of all inputs.
+#[derive(Default)]
+struct Planner {
+    /// The event times that the user has named.
+    stated: Option<RangeInclusive<u64>>,
+    rows: u64,
+    /// The input that is being read, by table.
+    tables: Vec<Outliner>,
+    books: InputBooks,
+    /// The inputs before it.
+    outlines: Vec<Outline>,
+    scope: Scope,
+}
+
+impl Planner {
+    fn table(&mut self, table: u16) -> &mut Outliner {
+        grown(&mut self.tables, table.into())
+    }
+
+    fn add(&mut self, tick: &Tick) {
+        self.rows += 1;
+        self.table(tick.table).add(tick);
+        self.books.add(tick);
+    }
+
+    fn end_input(&mut self, input: &str, names: &[String]) {
+        if let Some(times) = &self.stated {
+            self.books.include(*times.start());
+            self.books.include(*times.end());
+        }
+        self.scope.add(core::mem::take(&mut self.books), names);
+        self.outlines.extend(self.tables.drain(..).filter_map(|table| table.finish(input, names)));
+    }
+
+    fn finish(self, cluster: Blocking<'_>, cut: Cut) -> Result<Replacement, OverlapError> {
+        if let Some(times) = &self.stated
+            && !self.outlines.iter().any(|outline| outline.has_rows_within(times))
+        {
+            return Err(OverlapError::NoRowInTimes);
+        }
+        let stored = Stored { cluster, cut: &cut };
+        let mut receipts = Coverage::default();
+        self.outlines.iter().flat_map(Outline::receipts).for_each(|one| receipts.add(one));
+        let mut deleted = Coverage::default();
+        let mut narrowed = Vec::new();
+        for mut outline in self.outlines {
+            let period = match &self.stated {
+                Some(times) => Ok(times.clone().into()),
+                None => outline.find_period(stored, &receipts),
+            };
+            // An error about books comes first, because named times would not mend it.
+            let times = period.as_ref().map_or(outline.times(), |period| period.times.clone());
+            for selection in outline.during(times) {
+                self.scope.check(stored, &selection)?;
+            }
+            let period = period?;
+            outline.cover(&period, &mut deleted)?;
+            if self.stated.is_none() && outline.is_narrowed_by(&period) {
+                narrowed.push(Narrowed { input: outline.input, times: period.times });
+            }
+        }
+        let deleted = Arc::new(deleted);
+        Ok(Replacement { cut, deleted, narrowed, positions: Vec::new(), rows_left: self.rows })
+    }
+}
+
+impl Replacement {
+    /// Takes the cut, reads all inputs, and decides what they replace. It changes nothing. Call it
+    /// before the first tick.
+    ///
+    /// # Errors
+    /// That which would end a feed, or it is not clear what an input stands for.
+    ///
+    /// # Panics
+    /// An input can be read only once. [`inputs::check`](crate::inputs::check) makes no such one
+    /// for a replacement.
+    pub fn by_inputs<'a>(
+        cluster: Blocking<'_>,
+        inputs: impl IntoIterator<Item = &'a Input>,
+        Choices { options, table, replaced_times, .. }: &Choices,
+    ) -> Result<Self, StartError> {
+        let cut = Self::begin(cluster)?;
+        let mut planner = Planner { stated: replaced_times.clone(), ..Planner::default() };
+        for Input { name, rows, .. } in inputs {
+            let (Rows::Remembered(origin) | Rows::Unremembered(origin)) = rows else {
+                panic!("{name} cannot be read twice");
+            };
+            let mut feed = origin.open(options)?;
+            let marks_cancelled = feed.marks_cancelled_trades();
+            read_rows(&mut *feed, &|| cluster.gauges.is_stopped(), &mut |row| {
+                let tick = tick_of(row, *table, 0, 0);
+                planner.add(&tick);
+                if marks_cancelled && tick.kind == Kind::OTHER {
+                    planner.table(*table).extent.add(&Tick { kind: Kind::TRADE, ..tick });
+                }
+            })?;
+            cluster.check()?;
+            if let Some(time_ns) = feed.last_quote_ns() {
+                planner.table(*table).add_last_quote(time_ns);
+                planner.books.include(time_ns);
+            }
+            planner.end_input(name, feed.names());
+        }
+        Ok(planner.finish(cluster, cut)?)
+    }
+
+    /// The same for the ticks of a snapshot.
+    pub(crate) fn by_snapshot(
+        cluster: Blocking<'_>,
+        mut all: Ticks,
+        stated: Option<RangeInclusive<u64>>,
+    ) -> Result<Self, ImportError> {
+        let cut = Self::begin(cluster)?;
+        let mut planner = Planner { stated, ..Planner::default() };
+        let mut batch = Vec::new();
+        while all.next_batch(&mut batch)? {
+            cluster.check()?;
+            batch.drain(..).for_each(|tick| planner.add(&tick));
+        }
+        planner.end_input("the snapshot", all.names());
+        Ok(planner.finish(cluster, cut)?)
+    }
+
+    fn begin(cluster: Blocking<'_>) -> Result<Cut, ClientError> {
+        cluster.wait(cluster.client.check_role(Role::Operator))?;
+        cluster.wait(cluster.client.check_corrections())?;
+        cluster.persist(|| cluster.client.cut())
+    }
+
+    /// Counts the ticks that it would delete; `None` if a disk cannot read some of them.
+    ///
+    /// # Errors
+    /// An owner does not answer.
+    pub fn count(&self, cluster: Blocking<'_>) -> Result<Option<u64>, OverlapError> {
+        let stored = Stored { cluster, cut: &self.cut };
+        let mut ticks = 0;
+        let mut is_whole = true;
+        for (index, selection) in self.deleted.selections().iter().enumerate() {
+            is_whole &= stored.scan(selection, &mut |name, tick| {
+                ticks += u64::from(self.deleted.find(name, tick) == Some(index));
+                Ok(())
+            })?;
+        }
+        Ok(is_whole.then_some(ticks))
+    }
+
+    /// Notes an input whose rows are all stored.
+    pub(super) fn add(&mut self, rows: u64, position: Option<FeedPosition>) {
+        self.rows_left = self.rows_left.saturating_sub(rows);
+        self.positions.extend(position);
+    }
+
+    /// Deletes the old ticks, and counts them. Damage among them does not keep them beside the new
+    /// ones.
+    ///
+    /// # Errors
+    /// Some of them may be left.
+    pub fn finish(self, cluster: Blocking<'_>, counts: &mut Counts) -> Result<(), ClientError> {
+        if self.rows_left > 0 {
+            return Err(ClientError::Failed("an input has lost rows while it was read".into()));
+        }
+        counts.narrowed = self.narrowed;
+        let client = cluster.client.within(DELETE_WITHIN);
+        for selection @ &Selection { table, times, kinds, .. } in self.deleted.selections() {
+            let symbols = admin::Symbols::named(table, names_of(selection)).of_kinds(kinds);
+            let finding =
+                client.find_to_delete(Some(&self.cut), symbols, times.from_ns..times.to_ns);
+            let found = cluster.wait(finding)?;
+            if let Some(why) = &found.unread {
+                counts.unchecked = Some(format!("not all replaced ticks are counted: {why}"));
+            }
+            counts.replaced += cluster.wait(client.delete_found(found))?.ticks;
+        }
+        // These deletions have spared the inputs, so their positions begin after them.
+        cluster.wait(client.feed_positions(DELETE_WITHIN))?;
+        let view = client.view();
+        for mut position in self.positions {
+            if position.is_whole(view.placement()) {
+                position.since = Epoch(view.index());
+            }
+            record::keep(cluster, &position)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,225 @@
+//! Turns the rows of one input and table into the deletions that replace them.
+
+use super::coverage::{Coverage, names_of};
+use super::period::{Ambiguity, RowTimes, SECOND_NS, Timeline, Times};
+use super::stored::Stored;
+use crate::overlap::OverlapError;
+use crate::overlap::extent::Extent;
+use std::collections::{BTreeMap, BTreeSet};
+use zepto_client::scan::{ColumnSet, Selection, Symbols};
+use zepto_core::Tick;
+use zepto_market::is_of_snapshot;
+
+/// The most stray ticks of later inputs that one input spares. Each costs up to two deletions.
+const HOLES_MAX: u64 = 256;
+/// What tells whether a stored tick belongs to an input.
+const COLUMNS: ColumnSet =
+    ColumnSet(ColumnSet::TIME.0 | ColumnSet::KIND.0 | ColumnSet::RECEIVE_TIME.0);
+
+/// Collects an [`Outline`].
+#[derive(Default)]
+pub(super) struct Outliner {
+    pub extent: Extent,
+    times: RowTimes,
+    /// It begins with zero if any row has no receive time.
+    received: Option<Times>,
+    oldest_order: Option<Tick>,
+}
+
+impl Outliner {
+    pub fn add(&mut self, tick: &Tick) {
+        self.extent.add(tick);
+        self.times.add(tick.event_time_ns);
+        let time_ns = tick.receive_time_ns;
+        let known = self.received.take().unwrap_or(time_ns..=time_ns);
+        self.received = Some(time_ns.min(*known.start())..=time_ns.max(*known.end()));
+        if is_of_snapshot(tick)
+            && self.oldest_order.is_none_or(|oldest| tick.event_time_ns < oldest.event_time_ns)
+        {
+            self.oldest_order = Some(*tick);
+        }
+    }
+
+    /// Notes the time of the last quote, which has made no row if it repeats the one before.
+    pub fn add_last_quote(&mut self, time_ns: u64) {
+        self.times.add(time_ns);
+        self.received = self.received.take().map(|it| *it.start()..=time_ns.max(*it.end()));
+    }
+
+    pub fn finish(self, input: &str, names: &[String]) -> Option<Outline> {
+        Some(Outline {
+            input: input.into(),
+            series: self.extent.selections(names),
+            timeline: self.times.finish()?,
+            received: self.received.filter(|times| *times.start() > 0),
+            oldest_order: self.oldest_order.map(|order| Order {
+                symbol: names[order.symbol as usize].clone(),
+                time_ns: order.event_time_ns,
+            }),
+        })
+    }
+}
+
+/// An order of a book's snapshot.
+struct Order {
+    symbol: String,
+    time_ns: u64,
+}
+
+/// The symbols, kinds and times of an input in one table.
+pub(super) struct Outline {
+    /// What messages call the input.
+    pub input: String,
+    /// Their times do not count.
+    series: Vec<Selection>,
+    timeline: Timeline,
+    /// The receive times, if all rows have one.
+    received: Option<Times>,
+    oldest_order: Option<Order>,
+}
+
+/// The event times in which an input replaces the stored ticks.
+pub(super) struct Period {
+    pub times: Times,
+    /// By symbol: the times among these at which a later input has a stray tick.
+    holes: BTreeMap<String, BTreeSet<u64>>,
+    hole_count: u64,
+}
+
+impl From<Times> for Period {
+    fn from(times: Times) -> Self {
+        Self { times, holes: BTreeMap::new(), hole_count: 0 }
+    }
+}
+
+impl Period {
+    fn narrow(&mut self, first_ns: u64, last_ns: u64) {
+        self.times = first_ns.max(*self.times.start())..=last_ns.min(*self.times.end());
+    }
+
+    /// Leaves out a stored tick that was not received during the `own` receive times of the input.
+    fn spare(&mut self, name: &str, tick: &Tick, own: &Times) {
+        let event_ns = tick.event_time_ns;
+        if event_ns > *own.end() {
+            self.narrow(0, event_ns - 1);
+        } else if receipt_ns(tick) < *own.start() && event_ns <= *own.start() {
+            self.narrow(event_ns.saturating_add(1), u64::MAX);
+        } else if self.holes.entry(name.into()).or_default().insert(event_ns) {
+            self.hole_count += 1;
+        }
+    }
+}
+
+/// When a tick was received. Without a receive time, that is its event time.
+fn receipt_ns(tick: &Tick) -> u64 {
+    if tick.receive_time_ns == 0 { tick.event_time_ns } else { tick.receive_time_ns }
+}
+
+impl Outline {
+    /// Its symbols and kinds during some times.
+    pub fn during(&self, times: Times) -> Vec<Selection> {
+        let of = |series: &Selection| Selection { columns: COLUMNS, ..series.clone() };
+        self.series.iter().map(|series| of(series).during(times.clone())).collect()
+    }
+
+    /// The same with its receive times in the place of event times.
+    pub fn receipts(&self) -> Vec<Selection> {
+        self.received.clone().map_or_else(Vec::new, |times| self.during(times))
+    }
+
+    /// Finds the period from the stored ticks. `receipts` has those of all inputs of the command.
+    pub fn find_period(
+        &mut self,
+        stored: Stored<'_>,
+        receipts: &Coverage,
+    ) -> Result<Period, OverlapError> {
+        let mut period = Period::from(self.timeline.times());
+        // One row of quotes makes many ticks, which the scan gives together. They count as one.
+        let mut last_moment = None;
+        for selection in self.during(self.timeline.times()) {
+            let is_whole = stored.scan(&selection, &mut |name, tick| {
+                let as_received = Tick { event_time_ns: receipt_ns(tick), ..*tick };
+                match self.received.as_ref().filter(|own| !own.contains(&receipt_ns(tick))) {
+                    None => {
+                        let moment = (tick.symbol, tick.event_time_ns);
+                        if last_moment.replace(moment) != Some(moment) {
+                            self.timeline.add_stored(tick.event_time_ns);
+                        }
+                    }
+                    Some(_) if receipts.find(name, &as_received).is_some() => {}
+                    Some(own) if self.is_first_row(tick, own) => {}
+                    Some(own) => period.spare(name, tick, own),
+                }
+                if period.hole_count > HOLES_MAX {
+                    return Err(self.unclear(Ambiguity::ReceivedApart));
+                }
+                Ok(())
+            })?;
+            if !is_whole && self.timeline.has_long_pause() {
+                return Err(self.unclear(Ambiguity::Damage));
+            }
+        }
+        let rows = self.timeline.rows_within(&period.times).saturating_sub(period.hole_count);
+        let body = self.timeline.body(self.received.is_some()).map_err(|why| self.unclear(why))?;
+        period.narrow(*body.start(), *body.end());
+        if 2 * rows < self.timeline.rows() || period.times.is_empty() {
+            return Err(self.unclear(Ambiguity::ReceivedApart));
+        }
+        Ok(period)
+    }
+
+    /// Whether a tick without a receive time is the old version of a first row that came on time.
+    fn is_first_row(&self, tick: &Tick, received: &Times) -> bool {
+        tick.receive_time_ns == 0
+            && tick.event_time_ns == *self.times().start()
+            && received.start().abs_diff(tick.event_time_ns) < SECOND_NS
+    }
+
+    pub fn has_rows_within(&self, times: &Times) -> bool {
+        self.timeline.rows_within(times) > 0
+    }
+
+    fn unclear(&self, why: Ambiguity) -> OverlapError {
+        OverlapError::UnclearPeriod { input: self.input.clone(), why }
+    }
+
+    /// The event times from its first to its last row.
+    pub fn times(&self) -> Times {
+        self.timeline.times()
+    }
+
+    /// Whether a period leaves out any time between the first and the last row.
+    pub fn is_narrowed_by(&self, period: &Period) -> bool {
+        period.times != self.timeline.times() || !period.holes.is_empty()
+    }
+
+    /// Adds the deletions of a period.
+    pub fn cover(&self, period: &Period, deleted: &mut Coverage) -> Result<(), OverlapError> {
+        let (first_ns, last_ns) = period.times.clone().into_inner();
+        // The orders of a snapshot must be stored after its clear, so they cannot stay without it.
+        if let Some(order) = self.oldest_order.as_ref().filter(|order| order.time_ns < first_ns) {
+            return Err(OverlapError::ReplacesOtherDay(order.symbol.clone()));
+        }
+        for all in self.during(period.times.clone()) {
+            let of = |names| Selection { symbols: Symbols::Named(names), ..all };
+            let mut whole = Vec::new();
+            for name in names_of(&all) {
+                let Some(holes) = period.holes.get(name) else {
+                    whole.push(name.clone());
+                    continue;
+                };
+                let mut from_ns = first_ns;
+                for to_ns in holes.range(first_ns..=last_ns).chain([&all.times.to_ns]) {
+                    if from_ns < *to_ns {
+                        deleted.add(of(vec![name.clone()]).during(from_ns..*to_ns));
+                    }
+                    from_ns = to_ns.saturating_add(1);
+                }
+            }
+            if !whole.is_empty() {
+                deleted.add(of(whole));
+            }
+        }
+        Ok(())
+    }
+}

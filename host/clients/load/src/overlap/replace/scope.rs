@@ -1,0 +1,86 @@
+//! Keeps a replacement from deleting parts of books that none of its inputs has.
+//!
+//! A replacement deletes by symbol, kind and event time. That would also take the levels beside a
+//! file of best prices. And the orders of a snapshot have the event times of earlier days, so the
+//! file of one day would take ticks of another one.
+
+use super::coverage::names_of;
+use super::stored::Stored;
+use crate::overlap::books::BookKinds;
+use crate::overlap::{OverlapError, grown};
+use core::ops::RangeInclusive;
+use std::collections::BTreeMap;
+use zepto_client::market::{BookKind, effective_ns};
+use zepto_client::scan::{ColumnSet, Selection, Symbols};
+use zepto_core::Tick;
+
+/// The books that one input changes, and when.
+#[derive(Default)]
+pub(super) struct InputBooks {
+    /// By table and name.
+    kinds: Vec<Vec<BookKinds>>,
+    times: Option<(u64, u64)>,
+}
+
+impl InputBooks {
+    pub fn add(&mut self, tick: &Tick) {
+        grown(grown(&mut self.kinds, tick.table.into()), tick.symbol as usize).add(tick);
+        self.include(effective_ns(tick));
+    }
+
+    pub fn include(&mut self, time_ns: u64) {
+        let (first_ns, last_ns) = self.times.unwrap_or((time_ns, time_ns));
+        self.times = Some((first_ns.min(time_ns), last_ns.max(time_ns)));
+    }
+}
+
+/// What the inputs of a replacement stand for.
+#[derive(Debug, Default)]
+pub(super) struct Scope {
+    /// By table.
+    books: Vec<BTreeMap<String, BookKinds>>,
+    /// For each input: when its ticks take effect.
+    times: Vec<RangeInclusive<u64>>,
+}
+
+impl Scope {
+    /// Adds an input.
+    pub fn add(&mut self, input: InputBooks, names: &[String]) {
+        for (table, all) in input.kinds.into_iter().enumerate() {
+            for (name, kinds) in names.iter().zip(all) {
+                grown(&mut self.books, table).entry(name.clone()).or_default().merge(kinds);
+            }
+        }
+        self.times.extend(input.times.map(|(first_ns, last_ns)| first_ns..=last_ns));
+    }
+
+    /// Looks at the stored ticks that would be deleted.
+    pub fn check(&self, stored: Stored<'_>, deleted: &Selection) -> Result<(), OverlapError> {
+        let is_at_risk = |name: &&String| {
+            let kinds = self.kinds(deleted.table, name);
+            kinds.has(BookKind::Orders) || kinds.excludes(BookKind::Levels)
+        };
+        let symbols =
+            Symbols::Named(names_of(deleted).iter().filter(is_at_risk).cloned().collect());
+        let selection = Selection { symbols, columns: ColumnSet::ALL, ..*deleted };
+        stored.scan(&selection, &mut |name, tick| self.check_tick(name, tick)).map(drop)
+    }
+
+    fn kinds(&self, table: u16, name: &str) -> BookKinds {
+        self.books.get(usize::from(table)).and_then(|it| it.get(name)).copied().unwrap_or_default()
+    }
+
+    fn check_tick(&self, name: &str, stored: &Tick) -> Result<(), OverlapError> {
+        let has_time = |time_ns| self.times.iter().any(|times| times.contains(&time_ns));
+        if BookKind::of(stored) == Some(BookKind::Levels)
+            && self.kinds(stored.table, name).excludes(BookKind::Levels)
+        {
+            return Err(OverlapError::ReplacesLevels(name.into()));
+        }
+        // In the first edition, only the receive time may tell the day of a snapshot.
+        match has_time(effective_ns(stored)) || has_time(stored.receive_time_ns) {
+            true => Ok(()),
+            false => Err(OverlapError::ReplacesOtherDay(name.into())),
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! A replacement deletes only the times that its input stands for.
+
+use crate::journal::{found, small};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use zepto_tests::harness::{Ended, LONG, Site};
+
+const REPLACE: &str = "--overlap=replace";
+const HOUR_S: u64 = 3_600;
+/// 2024-09-19, the first day.
+const START_S: u64 = 19_985 * 24 * HOUR_S;
+
+/// A trade. Its times are in hours since the first day began.
+#[derive(Clone, Copy)]
+struct Trade {
+    symbol: &'static str,
+    event: u64,
+    received: u64,
+    price: u64,
+}
+
+/// Ten trades of a day, which counts from zero.
+fn day(number: u64, price: u64) -> Vec<Trade> {
+    let hours = (10..20).map(|hour| 24 * number + hour);
+    hours.map(|event| Trade { symbol: "A", event, received: event, price }).collect()
+}
+
+/// The second day, with late reports of two trades of the first.
+fn second_day(price: u64) -> Vec<Trade> {
+    let late = |symbol, event| Trade { symbol, event, received: 44, price: 7 };
+    [day(1, price), vec![late("B", 9), late("A", 12)]].concat()
+}
+
+/// A node, and whether its files have receive times.
+struct Desk {
+    site: Site,
+    has_receive_times: bool,
+}
+
+impl Desk {
+    fn new(has_receive_times: bool) -> Self {
+        Self { site: found(small(1), ""), has_receive_times }
+    }
+
+    fn file(&self, name: &str, trades: &[Trade]) -> PathBuf {
+        let last_column = if self.has_receive_times { "local_timestamp" } else { "remark" };
+        let mut text = format!("timestamp,symbol,price,size,{last_column}\n");
+        for Trade { symbol, event, received, price } in trades {
+            let [event, received] = [event, received].map(|hour| START_S + hour * HOUR_S);
+            text += &format!("{event}000000,{symbol},{price},1,{received}000500\n");
+        }
+        let file = self.site.path().join(name);
+        std::fs::write(&file, text).expect("a file");
+        file
+    }
+
+    fn feed(&self, trades: &[Trade], flags: &[&str]) -> Ended {
+        self.site.feed_with(&self.file("day.csv", trades), flags).wait(LONG)
+    }
+
+    /// The cluster has each of these trades once, and no others.
+    #[track_caller]
+    fn assert_has(&self, days: &[Vec<Trade>]) {
+        let all = self.site.run(0, &["export"]).code(0).stdout;
+        let fields = |line: &str| Vec::from_iter(line.split(',').take(4)).join(",");
+        let mut stored = Vec::from_iter(all.lines().skip(1).map(fields));
+        let mut due = Vec::from_iter(days.concat().iter().map(|it| {
+            let time = format!("2024-09-{}T{:02}:00:00", 19 + it.event / 24, it.event % 24);
+            format!("{},{time}.000000000Z,trade,{}", it.symbol, it.price)
+        }));
+        stored.sort();
+        due.sort();
+        assert_eq!(stored, due);
+    }
+}
+
+#[test]
+fn stray_rows_delete_nothing_and_are_stored_once() {
+    for has_receive_times in [true, false] {
+        let desk = Desk::new(has_receive_times);
+        desk.feed(&day(0, 1), &[]).code(0);
+        for (price, replaced) in [(2, 0), (3, 10)] {
+            let counted = desk.feed(&second_day(price), &[REPLACE, "--dry-run"]).code(0).json();
+            assert_eq!(counted["would_delete"], replaced);
+            let fed = desk.feed(&second_day(price), &[REPLACE]).code(0).reports(&["other files"]);
+            assert_eq!(fed.json()["replaced"], replaced);
+            assert_eq!(fed.json()["stray"], if replaced == 0 { 2 } else { 0 });
+            desk.assert_has(&[day(0, 1), second_day(price)]);
+        }
+
+        let mut piped = desk.site.feed_with(Path::new("-"), &[REPLACE]);
+        let text = std::fs::read(desk.file("piped.csv", &second_day(4))).unwrap();
+        piped.take_stdin().write_all(&text).unwrap();
+        piped.wait(LONG).code(0);
+        desk.assert_has(&[day(0, 1), second_day(4)]);
+
+        let first = desk.file("first.csv", &day(0, 5));
+        desk.feed(&second_day(6), &[REPLACE, first.to_str().unwrap()]).code(0);
+        desk.assert_has(&[day(0, 5), second_day(6)]);
+    }
+}
+
+#[test]
+fn replaced_day_spares_the_late_reports_of_the_next() {
+    let desk = Desk::new(true);
+    let mut first = day(0, 1);
+    first.remove(2);
+    desk.feed(&first, &[]).code(0);
+    desk.feed(&second_day(2), &[]).code(0);
+    first.iter_mut().for_each(|trade| trade.price = 3);
+    desk.feed(&first, &[REPLACE]).code(0);
+    desk.assert_has(&[first, second_day(2)]);
+}
+
+#[test]
+fn file_with_receive_times_replaces_one_without() {
+    let mut desk = Desk::new(false);
+    desk.feed(&day(0, 1), &[]).code(0);
+    desk.has_receive_times = true;
+    desk.feed(&day(0, 2), &[REPLACE]).code(0);
+    desk.assert_has(&[day(0, 2)]);
+}
+
+#[test]
+fn unclear_times_are_refused_until_they_are_named() {
+    let desk = Desk::new(false);
+    let old = [0, 1, 2].map(|number| day(number, 1));
+    desk.feed(&old.concat(), &[]).code(0);
+    let new = [day(0, 2), day(2, 2)];
+    desk.feed(&new.concat(), &[REPLACE]).code(1).reports(&["not clear", "--replace-from"]);
+    let times = ["--replace-from=2024-09-19", "--replace-to=2024-09-22"];
+    desk.feed(&new.concat(), &times).code(2).reports(&["need --overlap replace"]);
+    let other_day = [REPLACE, "--replace-from=2024-09-20", "--replace-to=2024-09-21"];
+    desk.feed(&new.concat(), &other_day).code(1).reports(&["no row lies between"]);
+    desk.assert_has(&old);
+    desk.feed(&new.concat(), &[REPLACE, times[0], times[1]]).code(0);
+    desk.assert_has(&new);
+}
+
+#[test]
+fn restore_with_stray_ticks_keeps_the_day_before() {
+    let desk = Desk::new(true);
+    desk.feed(&second_day(2), &[]).code(0);
+    let made = desk.site.run(0, &["snapshot", "create", "--json"]).code(0).json();
+    desk.feed(&day(0, 1), &[]).code(0);
+    let restore = ["snapshot", "restore", made["stored"][0][1].as_str().unwrap(), REPLACE];
+    let counted = desk.site.run(0, &[&restore[..], &["--dry-run"]].concat()).code(0).stdout;
+    assert!(counted.contains("10 stored ticks would be deleted"), "{counted}");
+    desk.site.run(0, &restore).code(0);
+    desk.assert_has(&[day(0, 1), second_day(2)]);
+}
+
+#[test]
+fn busted_trade_goes_also_if_it_was_the_only_one() {
+    let site = found(small(1), "");
+    let file = site.path().join("massive.csv");
+    for correction in [0, 8] {
+        let text = format!(
+            "ticker,conditions,correction,exchange,id,participant_timestamp,price,\
+             sequence_number,sip_timestamp,size,tape,trf_id,trf_timestamp\n\
+             A,,{correction},12,1,{START_S}000000000,100,1,{START_S}000000500,1,3,0,0\n"
+        );
+        std::fs::write(&file, text).unwrap();
+        site.feed_with(&file, &[REPLACE]).wait(LONG).code(0);
+    }
+    assert_eq!(crate::overlap::exported(&site), "0,A,other,100");
+}
