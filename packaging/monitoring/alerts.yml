@@ -126,6 +126,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready"
           description: "`/readyz` and the last line of `zepto-host status` say why."
+      - alert: ZeptoClockJumped
+        expr: zepto_clock_jump_seconds > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} has jumped ahead"
+          description: "Set it back, or restart the node if the new time is right."
+      - alert: ZeptoSnapshotTooOld
+        expr: >-
+          abs(time() - (max by (job) (zepto_snapshot_last_timestamp_seconds) > 0
+          or min by (job) (zepto_process_start_time_seconds)))
+          > 2 * (max by (job) (zepto_snapshot_interval_seconds) > 0)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has missed its scheduled snapshots"
+          description: "Check `zepto-host snapshot list` and the clocks of the nodes."
       - alert: ZeptoSnapshotGivenUp
         expr: >-
           max by (job) (zepto_snapshot_last_failure_timestamp_seconds)

@@ -6,6 +6,7 @@
 mod access;
 mod capi;
 mod cli;
+mod clocks;
 mod config;
 mod config_page;
 mod delete;

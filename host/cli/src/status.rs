@@ -81,7 +81,9 @@ fn emptied_lines(report: &Report) -> String {
 
 /// How old the newest snapshot is, and what returns from snapshots or is missing since.
 fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
-    let newest = list.snapshots.iter().rev().find(|it| it.is_complete() && !it.is_deleted());
+    // The list is in the order of the clocks, which may have jumped.
+    let complete = list.snapshots.iter().filter(|it| it.is_complete() && !it.is_deleted());
+    let newest = complete.max_by_key(|it| it.id);
     let mut text = match newest.and_then(|newest| Some((newest, newest.cut_ms?))) {
         Some((newest, cut_ms)) => {
             let age_s = now.as_second().saturating_sub((cut_ms / 1000) as i64).max(0);

@@ -18,6 +18,7 @@
 
 pub mod balance;
 pub mod breakdown;
+pub mod clock;
 pub mod compat;
 pub mod controllers;
 pub mod departure;

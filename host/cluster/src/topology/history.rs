@@ -13,8 +13,12 @@ use zepto_core::partitions::Partitions;
 use zepto_core::time::DAY_NS;
 use zepto_core::version::Version;
 
-/// The longest step of the clocks that deletes ticks without an operator.
+/// A sweep needs an operator if the last one is further away than the shortest age, within these
+/// bounds. The lower one lets a cluster be off for a long weekend.
+const STEP_NS_MIN: u64 = 4 * DAY_NS;
 const STEP_NS_MAX: u64 = 7 * DAY_NS;
+/// Time after the start of a node in which a time server may still set its clock.
+const SETTLING_NS: u64 = DAY_NS / 24;
 /// The shortest time between two sweeps.
 const SWEEP_NS_MIN: u64 = 1_000_000_000;
 
@@ -90,13 +94,27 @@ impl Keep {
     /// Whether sweeps wait for an operator, because the clocks may be wrong.
     #[must_use]
     pub fn is_paused(&self, now_ns: u64) -> bool {
-        self.shortest_ns().is_some() && now_ns.abs_diff(self.swept_ns) > STEP_NS_MAX
+        let step_ns = now_ns.abs_diff(self.swept_ns);
+        self.shortest_ns().is_some_and(|age_ns| step_ns > age_ns.clamp(STEP_NS_MIN, STEP_NS_MAX))
+    }
+
+    /// Whether a node that has run for so long holds a sweep back. If sweeps were missed, the
+    /// cluster was off or the clock is wrong, and the node cannot tell which.
+    #[must_use]
+    pub fn waits_for_clock(&self, now_ns: u64, running_ns: u64) -> bool {
+        let step_ns = now_ns.saturating_sub(self.swept_ns);
+        self.every_ns().is_some_and(|every_ns| step_ns > 2 * every_ns)
+            && self.shortest_ns().is_some_and(|age_ns| running_ns < age_ns.min(SETTLING_NS))
+    }
+
+    fn every_ns(&self) -> Option<u64> {
+        self.shortest_ns().map(|age_ns| (age_ns / 10).clamp(SWEEP_NS_MIN, DAY_NS))
     }
 
     /// Whether a sweep is due: after midnight in UTC, or after each tenth of a short age.
     #[must_use]
     pub fn is_due(&self, now_ns: u64) -> bool {
-        let every = self.shortest_ns().map(|age| (age / 10).clamp(SWEEP_NS_MIN, DAY_NS));
+        let every = self.every_ns();
         every.is_some_and(|every| now_ns / every > self.swept_ns / every) && !self.is_paused(now_ns)
     }
 }
@@ -261,6 +279,15 @@ mod tests {
         assert_eq!(agreed_time(vec![wrong, NOW], 2), Some(NOW));
         assert_eq!(agreed_time(vec![wrong], 3), None);
         assert!(days(400).is_paused(wrong) && !days(400).is_due(wrong));
+    }
+
+    #[test]
+    fn start_long_after_the_last_sweep_deletes_nothing_at_once() {
+        assert!(days(5).is_paused(NOW + 6 * DAY_NS));
+        let monday = NOW + 3 * DAY_NS;
+        assert!(days(1).is_due(monday) && days(1).waits_for_clock(monday, 0));
+        assert!(!days(1).waits_for_clock(monday, SETTLING_NS));
+        assert!(!days(400).waits_for_clock(NOW + DAY_NS, 0));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use crate::heartbeat::opinions::Opinions;
 use crate::log::Log;
 use crate::shards::ShardPort;
 use std::sync::{Arc, OnceLock};
+use zepto_cluster::clock::Started;
 use zepto_core::env::Env;
 use zepto_core::{Incarnation, NodeId};
 use zepto_plugin::plugins::Plugins;
@@ -25,8 +26,7 @@ pub(crate) struct Local {
     pub peers: Peers,
     /// Clocks.
     pub env: Arc<dyn Env>,
-    /// The wall clock at the start, in nanoseconds since the Unix epoch.
-    pub started_wall_ns: u64,
+    pub started: Started,
     /// The transport between nodes, once for each shard.
     pub transports: Vec<AnyTransport>,
     /// Its lanes to other machines, if that is UCX.
@@ -38,6 +38,19 @@ pub(crate) struct Local {
     pub access: Option<Arc<Access>>,
     /// The plugins, if there are any. They start after the servers, and before the node joins.
     pub plugins: OnceLock<Arc<Plugins>>,
+}
+
+impl Local {
+    /// How far the wall clock has jumped ahead since the start.
+    pub fn clock_jump_ns(&self) -> u64 {
+        self.started.jump_ns(self.env.now(), self.env.wall_ns())
+    }
+
+    /// The wall clock without that jump: the time by which ticks expire.
+    pub fn steady_ns(&self) -> u64 {
+        let wall_ns = self.env.wall_ns();
+        wall_ns - self.started.jump_ns(self.env.now(), wall_ns)
+    }
 }
 
 /// What a node has once it is a member.

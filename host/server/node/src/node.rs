@@ -34,6 +34,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
+use zepto_cluster::clock::Started;
 use zepto_cluster::controllers::stop::is_unannounced;
 use zepto_cluster::topology::MemberState;
 use zepto_control::ControlLog;
@@ -130,7 +131,7 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         address: advertised,
         host,
         peers: Peers::new(rpc.clone(), random(), hello),
-        started_wall_ns: env.wall_ns(),
+        started: Started { at: env.now(), wall_ns: env.wall_ns() },
         env,
         transports,
         lanes: Default::default(),

@@ -6,6 +6,7 @@ use arc_swap::ArcSwap;
 use core::time::Duration;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver as Commands;
+use zepto_cluster::clock::Started;
 use zepto_cluster::view::View;
 use zepto_core::copying::CopyProgress;
 use zepto_core::counters::ShardCounters;
@@ -36,7 +37,8 @@ impl Agent {
         self.0.recover(recorder, producers);
     }
 
-    pub fn do_work(&mut self, now: Nanos, wall_ns: u64) -> usize {
+    pub fn do_work(&mut self, now: Nanos, wall_ns: u64, started: Started) -> usize {
+        self.0.ledger.store.set_clock_jump(started.jump_ns(now, wall_ns));
         self.0.do_work(now, wall_ns)
     }
 

@@ -171,7 +171,7 @@ impl Problem {
             )
         });
         let paused = history.keep.is_paused(history.now_ns).then(|| {
-            "old ticks are not deleted, because the clock of this node is over seven days from the \
+            "old ticks are not deleted, because the clock of this node is several days away from the \
              last sweep; check the clocks, then repeat `zepto-host history keep`"
                 .into()
         });

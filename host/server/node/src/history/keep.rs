@@ -37,10 +37,20 @@ impl History {
 
     /// Sweeps while this node leads the log. Never returns.
     pub(super) async fn sweep_regularly(self: Arc<Self>) {
+        let mut has_jumped = false;
         loop {
             sleep(LOOK_EVERY).await;
+            let ahead_s = Duration::from_nanos(self.local.clock_jump_ns()).as_secs();
+            if ahead_s > 0 && !has_jumped {
+                tracing::warn!(
+                    ahead_s,
+                    "the clock has jumped ahead, and ticks expire as if it had not; set the clock \
+                     back, or restart this node if the new time is right"
+                );
+            }
+            has_jumped = ahead_s > 0;
             if self.joined.log.is_leader()
-                && self.retention().is_due(self.local.env.wall_ns())
+                && self.is_sweep_due(&self.retention(), self.local.steady_ns())
                 && let Err(HandlerError::Refused(_, why) | HandlerError::Unknown(why)) =
                     self.sweep_if_due().await
             {
@@ -50,10 +60,15 @@ impl History {
         }
     }
 
+    fn is_sweep_due(&self, keep: &Keep, now_ns: u64) -> bool {
+        let running = self.local.env.now().since(self.local.started.at);
+        keep.is_due(now_ns) && !keep.waits_for_clock(now_ns, running.as_nanos() as u64)
+    }
+
     async fn sweep_if_due(&self) -> Result<()> {
         let (seen, until) = (self.retention(), Instant::now() + SWEEP_WITHIN);
         let next = Keep { swept_ns: self.now(until).await?, ..seen.clone() };
-        if seen.is_due(next.swept_ns) {
+        if self.is_sweep_due(&seen, next.swept_ns) {
             self.sweep(&next, false, until).await?;
             self.propose(HistoryStep::Keep(seen, next), until).await?;
         }

@@ -23,7 +23,7 @@ impl History {
             has_begun: journal.is_some_and(Journal::has_history),
             keep: placement.journals.history.keep.clone(),
             restarting: restarting.map(|member| member.name.clone()).collect(),
-            now_ns: self.local.env.wall_ns(),
+            now_ns: self.local.steady_ns(),
             has_retention: self.has_retention,
             disk_bytes: space.map_or(0, |space| space.used),
             free_bytes: space.map_or(0, |space| space.spare),

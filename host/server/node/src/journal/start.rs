@@ -105,7 +105,7 @@ impl NodeJournal {
         }
         let Some((cluster, bits)) = found.cluster() else { return Ok(starting) };
 
-        let (begun, wall_ns) = (Instant::now(), local.env.wall_ns());
+        let (begun, wall_ns) = (Instant::now(), local.steady_ns());
         let stores = open_stores(config, bits, take(&mut starting.memory))?;
         let replays = (0..).zip(stores).map(|(shard, mut store)| {
             let (this, found) = (Arc::clone(self), Arc::clone(&found));

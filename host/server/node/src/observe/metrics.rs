@@ -90,6 +90,7 @@ impl Collector for Numbers {
             &mut page,
             state.and_then(|state| state.snapshots()).as_deref(),
             is_returning,
+            member.get().and_then(|(_, own)| own.every),
         )?;
         history::write(
             &mut page,
@@ -215,8 +216,10 @@ impl Numbers {
         page.gauge(
             "zepto_process_start_time_seconds",
             help,
-            plain(local.started_wall_ns as f64 / 1e9),
+            plain(local.started.wall_ns as f64 / 1e9),
         )?;
+        let help = "How far the wall clock has jumped ahead since the process started";
+        page.gauge("zepto_clock_jump_seconds", help, plain(local.clock_jump_ns() as f64 / 1e9))?;
         let help = "1 while every thread of the node makes progress (/healthz)";
         page.gauge("zepto_node_alive", help, flag(observer.not_alive().is_none()))?;
         let help = "1 while the node serves and has its share of the partitions (/readyz)";

@@ -62,7 +62,7 @@ pub(crate) fn start(
     (config, others): (&Config, Option<CoreSet>),
     (node, incarnation): (NodeId, Incarnation),
     (views, starts): (&Arc<ArcSwap<View>>, Vec<ShardStart>),
-    Local { env, transports, .. }: &Local,
+    local @ Local { transports, .. }: &Local,
     tasks: &mut Tasks,
 ) -> Result<(Vec<ShardPort>, Vec<Round>), StartError> {
     let failed = |error| StartError::system("the shards", error);
@@ -76,7 +76,7 @@ pub(crate) fn start(
         memory::start(shard, (start.store.0.preparer(), config.prefault), core.zip(others), tasks)?;
         let copier = Copier::start(shard, tasks)?;
         let (mut runner, port) =
-            Runner::new((identity, copier), start, views, transport, &idle, env, &stop)
+            Runner::new((identity, copier), start, views, transport, &idle, local, &stop)
                 .map_err(failed)?;
         if config.polled {
             rounds.push(Box::new(move || runner.round()));

@@ -2,6 +2,7 @@
 
 use super::{Copier, ShardPort, ShardStart};
 use crate::config::IdleConfig;
+use crate::context::Local;
 use arc_swap::ArcSwap;
 use core::time::Duration;
 use std::io;
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
 use tokio::sync::watch;
+use zepto_cluster::clock::Started;
 use zepto_cluster::view::View;
 use zepto_core::counters::ShardCounters;
 use zepto_core::env::Env;
@@ -30,6 +32,7 @@ pub(super) struct Runner {
     agent: Agent,
     port: ShardPort,
     env: Arc<dyn Env>,
+    started: Started,
     stop: Arc<AtomicBool>,
     policy: IdlePolicy,
     counted: Nanos,
@@ -48,7 +51,7 @@ impl Runner {
         views: &Arc<ArcSwap<View>>,
         transport: &AnyTransport,
         idle: &IdleConfig,
-        env: &Arc<dyn Env>,
+        local: &Local,
         stop: &Arc<AtomicBool>,
     ) -> io::Result<(Self, ShardPort)> {
         let (sender, commands) = sync_channel(SHARD_COMMANDS_MAX);
@@ -80,7 +83,8 @@ impl Runner {
         let runner = Self {
             agent,
             port: port.clone(),
-            env: Arc::clone(env),
+            env: Arc::clone(&local.env),
+            started: local.started,
             stop: Arc::clone(stop),
             policy: idle.policy(),
             counted: Nanos(0),
@@ -142,7 +146,7 @@ impl waiting::Agent for Runner {
 
     fn work(&mut self, now: Nanos) -> usize {
         let Self { agent, port, env, announce, .. } = self;
-        let work = agent.do_work(now, env.wall_ns());
+        let work = agent.do_work(now, env.wall_ns(), self.started);
         port.rounds.store(port.rounds.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
         port.view_index.store(agent.view_index(), Ordering::Relaxed);
         port.subscribers.store(agent.subscribers(), Ordering::Relaxed);

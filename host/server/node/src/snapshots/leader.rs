@@ -34,6 +34,8 @@ const AGAIN_AFTER_MS: u64 = 60_000;
 const VETO_MS_MIN: u64 = 10_000;
 /// Time after the start of a node in which other nodes may be starting, too.
 const SETTLED_MS: u64 = 30_000;
+/// How far the clock of an earlier leader may be ahead.
+const CLOCKS_DIFFER_MS: u64 = 60_000;
 
 /// Runs until the node ends.
 pub(super) async fn run(snapshots: Arc<Snapshots>) {
@@ -64,7 +66,8 @@ async fn begin_if_due(snapshots: &Snapshots, known: &Known) {
     let now_ms = snapshots.env.wall_ms();
     let own = known.iter().rev().filter(|snapshot| snapshot.asked_by.is_empty());
     let started_ms = snapshots.notes.kept.locked().scheduled_since_ms.unwrap_or(now_ms);
-    if now_ms < due_ms(own, every.as_millis() as u64, started_ms) || is_early(snapshots) {
+    let every_ms = every.as_millis() as u64;
+    if !is_due(due_ms(own, every_ms, started_ms), every_ms, now_ms) || is_early(snapshots) {
         return;
     }
     let begin = SnapshotStep::Begin {
@@ -75,6 +78,12 @@ async fn begin_if_due(snapshots: &Snapshots, known: &Known) {
         deadline_ms: deadline_ms(now_ms, USUAL_MS, snapshots.has_history()),
     };
     propose_step(snapshots, begin).await;
+}
+
+/// Whether the time of the next snapshot has come. No pause is longer than `every_ms`, so a time
+/// beyond that is from a clock that was ahead, and is not waited for.
+fn is_due(due_ms: u64, every_ms: u64, now_ms: u64) -> bool {
+    due_ms <= now_ms || due_ms - now_ms > every_ms.saturating_add(CLOCKS_DIFFER_MS)
 }
 
 /// Whether ticks are returning, or may be about to. Just after a start, the log still counts on

@@ -94,7 +94,7 @@ pub(crate) struct Snapshots {
     /// The other ones that a snapshot may name.
     allowed: allowed::Allowed,
     /// Time between two snapshots that the cluster makes by itself.
-    every: Option<Duration>,
+    pub every: Option<Duration>,
     /// Number of these that are kept.
     keep: Option<usize>,
     /// Bytes that this node writes per second at most.
@@ -138,7 +138,7 @@ impl Snapshots {
             opinions: joined.opinions.clone(),
             peers: local.peers.clone(),
             env: Arc::clone(&local.env),
-            started_ms: local.started_wall_ns / 1_000_000,
+            started_ms: local.started.wall_ns / 1_000_000,
             emptied,
             hooks: Hooks::among(local.plugins.get()),
             base: config.snapshot_dir(),

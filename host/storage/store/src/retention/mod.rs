@@ -39,6 +39,8 @@ pub(crate) struct Expiry {
     pub(crate) allowance: Allowance,
     /// The time of the last call that had one.
     pub(crate) now_ns: u64,
+    /// How far that time may be ahead.
+    clock_jump_ns: u64,
     /// What the last call has dropped.
     dropped: Vec<Expired>,
     /// Series with a new segment, whose rows have to be counted. Used only if rows are limited.
@@ -55,6 +57,7 @@ impl Expiry {
             queue: Queue::new(retention.bytes_max.is_some()),
             allowance: Allowance::default(),
             now_ns: 0,
+            clock_jump_ns: 0,
             dropped: Vec::new(),
             grown: VecDeque::new(),
             next_series: 0,
@@ -103,6 +106,13 @@ impl Store {
         self.expiry.retention != Retention::default()
     }
 
+    /// Says how far the clock has jumped ahead. Ticks then expire by the time without the jump, and
+    /// count as from the future by the time with it, so none goes early whichever is right.
+    #[inline]
+    pub fn set_clock_jump(&mut self, jump_ns: u64) {
+        self.expiry.clock_jump_ns = jump_ns;
+    }
+
     /// Drops some ticks beyond the limits of [`Retention`], and returns how many. `now_ns` is the
     /// current time on the clock of the event times. Call this regularly: each call checks only
     /// some of the series.
@@ -136,7 +146,8 @@ impl Store {
         let mut left = EXPIRE_SEGMENTS_MAX;
         let Retention { rows_per_series_max, age_max_ns, .. } = self.expiry.retention;
         let by_count = rows_per_series_max.map_or(0, |max| self.by_count(max, &mut left));
-        let kept = age_max_ns.and_then(|max| Kept::at(now_ns, max));
+        let kept = age_max_ns
+            .and_then(|max| Kept::at(now_ns, max.saturating_add(self.expiry.clock_jump_ns)));
         let by_age = kept.map_or(0, |kept| self.by_age(kept, &mut left));
         let counters = &self.shared.counters;
         counters.appended.set(self.appended);

@@ -2,6 +2,7 @@
 
 use super::{Page, plain};
 use core::fmt;
+use core::time::Duration;
 use zepto_cluster::topology::snapshots::{Snapshot, Snapshots, Stage};
 
 /// Writes them; without samples before the node is a member.
@@ -9,6 +10,7 @@ pub(super) fn write(
     page: &mut Page<'_>,
     known: Option<&Snapshots>,
     is_returning: bool,
+    every: Option<Duration>,
 ) -> fmt::Result {
     let mut gauge = |name: &str, help: &str, value: Option<f64>| {
         page.gauge(name, help, value.into_iter().flat_map(plain))
@@ -30,6 +32,9 @@ pub(super) fn write(
         _ => None,
     });
     gauge("zepto_snapshot_last_failure_timestamp_seconds", help, failed)?;
+    let help = "Time between two scheduled snapshots; 0 without a schedule";
+    let every_s = every.unwrap_or_default().as_secs_f64();
+    gauge("zepto_snapshot_interval_seconds", help, known.map(|_| every_s))?;
     let help = "1 while a snapshot is being written";
     let running = known.map(|known| f64::from(u8::from(known.running().is_some())));
     gauge("zepto_snapshot_running", help, running)?;
