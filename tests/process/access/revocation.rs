@@ -8,7 +8,8 @@ use rustix::process::Signal;
 use std::fs;
 use std::net::UdpSocket;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use zepto_client::{ClientOptions, ProducerOptions};
+use zepto_client::scan::{Selection, Symbols};
+use zepto_client::{ClientError, ClientOptions, ProducerOptions};
 use zepto_core::heartbeat::{Heartbeat, Trailer};
 use zepto_rpc::HeartbeatKeys;
 use zepto_tests::harness::faults::Fault;
@@ -155,6 +156,30 @@ fn subscriber_that_loses_a_symbol_says_so_and_misses_nothing() {
     firm.run("root", "feed es.csv").code(0);
     put(&file, &text);
     assert_eq!(watch.wait(SOON).code(0).stdout.matches("ES").count(), 2);
+}
+
+#[test]
+fn scan_that_loses_a_symbol_is_denied() {
+    let mut firm = Firm::new(1);
+    add(&firm.0, "ann", "reader --symbols ES");
+    firm.write("es.csv", &["ES"], 600_000);
+    firm.run("root", "feed es.csv").code(0);
+    let (runtime, client) = firm.connect("ann");
+    let selected = [Symbols::Named(vec!["ES".into()]), Symbols::Prefix("E".into()), Symbols::All];
+    let scans = selected.map(|symbols| {
+        let mut scan =
+            runtime.block_on(client.uncounted_scan(None, Selection::of(symbols))).unwrap();
+        assert!(runtime.block_on(scan.next_block()).unwrap().is_some());
+        scan
+    });
+    let file = firm.0.path().join("access.toml");
+    put(&file, &fs::read_to_string(&file).unwrap().replace("ES", "NQ"));
+    firm.wait_logged("closing connections and lanes", 1);
+    for mut scan in scans {
+        let mut blocks = core::iter::from_fn(|| runtime.block_on(scan.next_block()).transpose());
+        let error = blocks.find_map(Result::err);
+        assert!(matches!(error, Some(ClientError::Denied(_))), "{error:?}");
+    }
 }
 
 #[test]

@@ -99,6 +99,7 @@ fn lacking_symbol(own: &Restriction, name: &str) -> Option<String> {
 fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> Option<String> {
     let table = |table| lacking_table(own, table);
     let symbol = |name: &String| lacking_symbol(own, name);
+    let lacks = |table, id| state.and_then(|it| is_within(it, own, (table, id))) == Some(false);
     match request {
         Request::Query(Query {
             ask: QueryKind::Series { table: of, symbol: name, .. }, ..
@@ -108,15 +109,20 @@ fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> 
         Request::KeepFeedPosition(position) => table(position.table),
         Request::Writer(_, WriterStep::Take { scope: Scope::Turn(Some(of)), .. }) => table(*of),
         Request::Read(read) | Request::ReadAt(_, read) => match read {
-            ReadRequest::Step(step) => table(step.question.table?),
+            ReadRequest::Step(step) => {
+                // The owner would skip a symbol that the caller has lost since the scan began.
+                let of = step.question.table?;
+                let named = step.parts.iter().filter_map(|part| part.symbols.as_ref()).flatten();
+                let begun = step.cursor.filter(|it| it.within.is_some()).map(|it| it.series.1);
+                let has_lost = named.copied().chain(begun).any(|id| lacks(of, id));
+                table(of).or_else(|| has_lost.then(|| "the right to a scanned symbol".into()))
+            }
             ReadRequest::Subscribe(lane) => {
                 // A subscriber that has lost a symbol must not go on without it.
                 let of = lane.terms.interest.table;
                 let mut ids = lane.terms.cursors.iter().flat_map(|cursor| &cursor.symbols);
-                let lacks =
-                    |id: &u32| state.and_then(|it| is_within(it, own, (of, *id))) == Some(false);
-                table(of)
-                    .or_else(|| ids.any(lacks).then(|| "the right to a subscribed symbol".into()))
+                let has_lost = ids.any(|id| lacks(of, *id));
+                table(of).or_else(|| has_lost.then(|| "the right to a subscribed symbol".into()))
             }
             // Clients first try whether a prefix is a name.
             ReadRequest::Find(names) => {
