@@ -181,3 +181,37 @@ fn snapshot_has_more_cold_symbols_than_it_sorts_at_a_time() {
     assert_eq!(written(&create(node)), [1]);
     assert!(written(&create(node)).is_empty());
 }
+
+#[test]
+fn each_day_is_restored_from_a_copy_that_is_intact() {
+    let cluster = Cluster::start(&HISTORY);
+    let node = &cluster.nodes[0];
+    feed_days(node, &[1, 2, 3, 4], 1_000, 100);
+    let expected = node.summary();
+    let snapshot = create(node);
+    let restore = |flags: &[&str]| {
+        let paths = Vec::from_iter(snapshot.iter().map(|path| text(path)));
+        node.run(&[&["snapshot", "restore"], &paths[..], flags].concat())
+    };
+    let damage = |directory: &Path, day: u64| {
+        for (_, file) in files(directory).into_iter().filter(|(of, _)| *of == day) {
+            let mut bytes = fs::read(&file).expect("a file");
+            bytes[100] ^= 4;
+            fs::write(file, bytes).expect("a file");
+        }
+    };
+    snapshot.iter().zip(1..).for_each(|(directory, day)| damage(directory, day));
+    node.run(&["delete", "--all-symbols", "--yes"]).code(0);
+    restore(&[]).code(0).reports(&["another copy is used"]);
+    assert_eq!(node.summary(), expected);
+
+    // The symbols keep the days around a deleted one.
+    let second = ["--from=2024-01-02", "--to=2024-01-03"];
+    restore(&second).code(1).reports(&["from the same time"]);
+    node.run(&["delete", "--all-symbols", "--yes", second[0], second[1]]).code(0);
+    restore(&second).code(0);
+    assert_eq!(node.summary(), expected);
+
+    damage(&snapshot[0], 2);
+    restore(&["--dry-run"]).code(1).reports(&["date=2024-01-02"]);
+}

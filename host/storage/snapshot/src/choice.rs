@@ -1,6 +1,8 @@
-//! Chooses one intact copy of each partition from the directories of a snapshot.
+//! Chooses one intact copy of each partition from the directories of a snapshot, or else one of
+//! each of its days.
 
 use crate::SnapshotError;
+use crate::file::open_checked;
 use crate::manifest::{Manifest, Part, Source};
 use crate::read::Selection;
 use crate::verify::check_selected;
@@ -60,11 +62,11 @@ pub fn choose(directories: &[PathBuf], selection: &Selection) -> Result<Choice, 
     if !missing.is_empty() && manifest.stop.is_none() {
         return Err(no_snapshot(first, elsewhere(&folders, &missing)));
     }
-    let sources = intact(parts, manifest.stop.is_some(), selection, &mut damaged);
+    let mut sources = intact(parts.clone(), manifest.stop.is_some(), selection, &mut damaged);
     let chosen = sources.iter().flat_map(|source| source.partitions.iter()).collect();
-    let lost = without(&present, &chosen);
-    if !lost.is_empty() {
-        return Err(no_copy(&damaged, &lost));
+    let broken = without(&present, &chosen);
+    if !broken.is_empty() {
+        sources.extend(intact_days(parts, &broken, selection, &mut damaged)?);
     }
     let manifests = || folders.iter().map(|(_, manifest)| manifest);
     let oldest = manifests().min_by_key(|manifest| manifest.index).filter(|_| missing.is_empty());
@@ -145,6 +147,57 @@ fn intact(
         parts.reverse();
     }
     parts
+}
+
+/// Takes each day of some partitions from the first part in which its files are intact.
+fn intact_days(
+    mut parts: Vec<Source>,
+    broken: &Partitions,
+    selection: &Selection,
+    damaged: &mut Vec<SnapshotError>,
+) -> Result<Vec<Source>, SnapshotError> {
+    parts.retain(|source| source.partitions.iter().any(|id| broken.contains(id)));
+    let files = parts.iter().flat_map(|it| &it.part.files).filter(|file| selection.needs(file));
+    let mut lacking: BTreeMap<u64, Partitions> =
+        files.filter_map(|file| Some((file.day()?, broken.clone()))).collect();
+    let mut sources = Vec::new();
+    for source in parts {
+        let Some(bad_days) = damaged_days(&source, selection, damaged) else { continue };
+        // The days of this part, by the partitions that they are read for.
+        let mut groups = BTreeMap::<Vec<PartitionId>, BTreeSet<u64>>::new();
+        for (day, left) in lacking.iter_mut().filter(|(day, _)| !bad_days.contains(day)) {
+            let taken = left.iter().filter(|id| source.partitions.contains(*id)).collect();
+            groups.entry(taken).or_default().insert(*day);
+            *left = without(left, &source.partitions);
+        }
+        for (taken, days) in groups.into_iter().filter(|(taken, _)| !taken.is_empty()) {
+            let partitions = taken.into_iter().collect();
+            sources.push(Source { partitions, days: Some(days), ..source.clone() });
+        }
+    }
+    if sources.is_empty() {
+        return Err(no_copy(damaged, broken));
+    }
+    let lost: Partitions = lacking.values().flat_map(Partitions::iter).collect();
+    if lost.is_empty() { Ok(sources) } else { Err(no_copy(damaged, &lost)) }
+}
+
+/// The selected days of which a part has a damaged file. `None` if it cannot be read day by day:
+/// its totals, which tell the partition of each symbol, are damaged, or ticks have no day.
+fn damaged_days(
+    source: &Source,
+    selection: &Selection,
+    damaged: &mut Vec<SnapshotError>,
+) -> Option<BTreeSet<u64>> {
+    let mut days = BTreeSet::new();
+    for file in source.part.files.iter().filter(|file| selection.needs(file)) {
+        let Err(error) = open_checked(&source.directory, file) else { continue };
+        if damaged.iter().all(|known| known.to_string() != error.to_string()) {
+            damaged.push(error);
+        }
+        days.insert(file.day()?);
+    }
+    source.part.tick_files().all(|file| file.day().is_some()).then_some(days)
 }
 
 fn without(all: &Partitions, some: &Partitions) -> Partitions {

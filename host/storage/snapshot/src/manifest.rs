@@ -104,6 +104,13 @@ pub struct FileEntry {
     pub day_digest: Option<String>,
 }
 
+impl FileEntry {
+    /// The first nanosecond of its day, if it has ticks.
+    pub(crate) fn day(&self) -> Option<u64> {
+        crate::write::times_of(&self.path).map(|times| *times.start())
+    }
+}
+
 impl Part {
     /// Its files with ticks.
     pub(crate) fn tick_files(&self) -> impl Iterator<Item = &FileEntry> {
@@ -125,6 +132,21 @@ pub struct Source {
     pub part: Part,
     /// The partitions to read from it.
     pub partitions: Partitions,
+    /// The first nanosecond of each day to read, if other parts give the other days.
+    pub days: Option<BTreeSet<u64>>,
+}
+
+impl Source {
+    /// Says which ticks it gives. Clusters keep a digest of this text, so it must not change.
+    pub fn key(&self) -> String {
+        let days = self.days.iter().flatten().map(|day| format!(" {day}"));
+        format!("{} {}{}", self.part.node, self.partitions, String::from_iter(days))
+    }
+
+    /// Whether a file of its part is read.
+    pub(crate) fn needs(&self, file: &FileEntry) -> bool {
+        self.days.as_ref().zip(file.day()).is_none_or(|(days, day)| days.contains(&day))
+    }
 }
 
 /// The digest of files in [`Written::files`].
@@ -254,7 +276,7 @@ impl Manifest {
             let partitions: Partitions = part.partitions.iter().filter(|p| take(*p)).collect();
             if !partitions.is_empty() {
                 let (directory, part) = (directory.to_owned(), part.clone());
-                sources.push(Source { directory, part, partitions });
+                sources.push(Source { directory, part, partitions, days: None });
             }
         }
         sources

@@ -117,7 +117,9 @@ impl Ticks {
         let mut files = VecDeque::new();
         for source in sources {
             let excluded = Arc::new(excluded(source)?);
-            for file in source.part.tick_files().filter(|file| selection.needs(file)) {
+            for file in
+                source.part.tick_files().filter(|file| selection.needs(file) && source.needs(file))
+            {
                 files.push_back((source.directory.clone(), file.clone(), Arc::clone(&excluded)));
             }
         }

@@ -11,6 +11,7 @@ use parquet::data_type::{
 };
 use parquet::errors::{ParquetError, Result};
 use parquet::file::reader::{FileReader, SerializedFileReader};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 use zepto_core::PartitionId;
@@ -69,10 +70,13 @@ impl Total {
 /// A file is damaged or cannot be read.
 pub fn of(sources: &[Source]) -> core::result::Result<Vec<Total>, SnapshotError> {
     let mut all = Vec::new();
+    // Each source of some days of a partition has the totals of all days.
+    let mut counted = BTreeSet::new();
     for source in sources {
+        let new = BTreeSet::from_iter(source.partitions.iter().filter(|id| counted.insert(*id)));
         for file in source.part.total_files() {
             let mut totals = read(&source.directory, file)?;
-            totals.retain(|total| source.partitions.contains(PartitionId(total.partition)));
+            totals.retain(|total| new.contains(&PartitionId(total.partition)));
             all.extend(totals);
         }
     }

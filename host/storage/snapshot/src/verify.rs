@@ -37,7 +37,8 @@ pub fn check(source: &Source) -> Result<(), SnapshotError> {
 
 /// The same for the files that a selection needs.
 pub(crate) fn check_selected(source: &Source, selection: &Selection) -> Result<(), SnapshotError> {
-    let mut files = source.part.files.iter().filter(|file| selection.needs(file));
+    let mut files =
+        source.part.files.iter().filter(|file| selection.needs(file) && source.needs(file));
     files.try_for_each(|file| open_checked(&source.directory, file).map(drop))
 }
 
@@ -61,6 +62,7 @@ pub fn verify(directory: &Path, manifest: &Manifest) -> Result<Verified, Snapsho
             directory: directory.into(),
             part: part.clone(),
             partitions: part.partitions.clone(),
+            days: None,
         };
         let (found, late) = summarize(&source)?;
         verified.symbols_after_2262 += late;

@@ -28,8 +28,7 @@ impl Attempt {
         let selected = format!("{table:?} {symbols:?} {} {}", range.from_ns, range.to_ns);
         let ids =
             choice.names.iter().map(|name| id(format!("{} {name} {selected}", manifest.cluster)));
-        let parts =
-            choice.sources.iter().map(|one| format!(";{} {}", one.part.node, one.partitions));
+        let parts = choice.sources.iter().map(|one| format!(";{}", one.key()));
         Self { ids: ids.collect(), sources: id(manifest.name.clone() + &parts.collect::<String>()) }
     }
 

@@ -14,9 +14,10 @@ use std::sync::Arc;
 use zepto_client::blocking::Blocking;
 use zepto_client::query::Summary;
 use zepto_client::turn::Turn;
-use zepto_client::{Client, ClientError, FeedPosition};
+use zepto_client::{Client, ClientError, FeedPosition, scan};
 use zepto_cluster::view::View;
 use zepto_core::Epoch;
+use zepto_core::time_unit::is_nanoseconds;
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::choice::Choice;
 use zepto_snapshot::read::{Selection, Ticks};
@@ -262,15 +263,37 @@ impl Import {
         let rows = client.within(SUMMARY_WITHIN).summaries().await?.rows;
         let known: BTreeMap<(u16, String), Summary> =
             rows.into_iter().map(|(table, name, summary)| ((table, name), summary)).collect();
-        let is_stored = |total: &&Total| {
-            let summary = known.get(&(total.table, total.symbol.clone()));
-            let times = summary.and_then(|summary| summary.first_time_ns.zip(summary.last_time_ns));
-            let own = self.restore.selected_times(total);
-            times.is_some_and(|(first_ns, last_ns)| {
-                first_ns <= *own.end() && *own.start() <= last_ns
-            })
-        };
-        Ok(self.totals.iter().filter(is_stored).map(|total| total.symbol.clone()).collect())
+        let mut by_table = BTreeMap::<u16, Vec<&Total>>::new();
+        for total in &self.totals {
+            if self.overlaps(total, known.get(&(total.table, total.symbol.clone()))) {
+                by_table.entry(total.table).or_default().push(total);
+            }
+        }
+        let mut symbols = Vec::new();
+        for (table, mut totals) in by_table {
+            // Their stored ticks may all lie before and after the restored ones.
+            let times = || totals.iter().map(|total| self.restore.selected_times(total));
+            let first_ns = times().map(|times| *times.start()).min().unwrap_or_default();
+            let last_ns = times().map(|times| *times.end()).max().unwrap_or_default();
+            let names = Vec::from_iter(totals.iter().map(|total| total.symbol.clone()));
+            let selection = scan::Selection { table, ..scan::Selection::of(names) };
+            if client.cluster_version().await?.can_scan() && is_nanoseconds(first_ns) {
+                let patient = client.within(SUMMARY_WITHIN);
+                let scan =
+                    patient.uncounted_scan(None, selection.during(first_ns..=last_ns)).await?;
+                let within = BTreeMap::from_iter(scan.summaries().await?);
+                totals.retain(|total| self.overlaps(total, within.get(&total.symbol)));
+            }
+            symbols.extend(totals.iter().map(|total| total.symbol.clone()));
+        }
+        Ok(symbols)
+    }
+
+    /// Whether the restored times of a symbol reach into those of some stored ticks.
+    fn overlaps(&self, total: &Total, stored: Option<&Summary>) -> bool {
+        let own = self.restore.selected_times(total);
+        let times = stored.and_then(|summary| summary.first_time_ns.zip(summary.last_time_ns));
+        times.is_some_and(|(first_ns, last_ns)| first_ns <= *own.end() && *own.start() <= last_ns)
     }
 }
 

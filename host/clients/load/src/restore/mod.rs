@@ -96,8 +96,7 @@ type Batch = Result<(Vec<String>, Vec<Tick>), SnapshotError>;
 impl Restore {
     /// What to restore from a snapshot.
     pub fn new(manifest: &Manifest, sources: Vec<Source>, selection: Selection) -> Self {
-        let parts =
-            sources.iter().map(|source| format!("{} {}", source.part.node, source.partitions));
+        let parts = sources.iter().map(Source::key);
         let Selection { table, symbols, range } = &selection;
         let text = format!(
             "{} {} {} {table:?} {symbols:?} {range:?} {}",
