@@ -134,7 +134,7 @@ fn every_field_is_exported_and_fed_back() {
         let export = format!("zepto-host export {words} | tail -n +2");
         shell.output(&format!("{export} | cut -d, -f1 | LC_ALL=C sort | tr '\\n' ' '"))
     };
-    assert_eq!(symbols("--table 1 'S*'"), "S* ", "a symbol has this name");
+    assert_eq!(symbols("--table 1 'S*' --star name"), "S* ");
     assert_eq!(symbols("--table 1 'L*' 'LA*' LATE @a @a"), "'@a LATE ");
     assert_eq!(symbols("--table 1 --kinds ask,200"), "'+1 '-x ");
     assert_eq!(
@@ -295,4 +295,28 @@ fn export_fails_if_retention_has_taken_ticks_from_it() {
             wc -l
         }";
     shell.run(script).code(1).reports(&["the export lacks", "retention"]);
+}
+
+#[test]
+fn name_hides_a_prefix_only_while_it_has_ticks_in_the_table() {
+    let site = crate::journal::found(crate::journal::small(1), "");
+    let feed = |text, table| {
+        site.feed_with(&crate::overlap::rows(&site, "ticks", text), &[table]).wait(LONG).code(0)
+    };
+    let read = |words: &[&str]| {
+        let ended = site.run(0, words).code(0);
+        (ended.stdout.matches("trade").count(), ended.stderr.contains("--star prefix"))
+    };
+    feed("1,ESU4,trade,1 2,ESZ4,trade,1", "--table=0");
+    feed("3,ES*,trade,1", "--table=9").reports(&["ends with a star"]);
+    assert_eq!(read(&["export", "ES*"]), (2, false));
+    feed("3,ES*,trade,1", "--table=0");
+    for command in ["export", "replay"] {
+        assert_eq!(read(&[command, "ES*"]), (1, true));
+        assert_eq!(read(&[command, "ES*", "--star=name"]), (1, false));
+        assert_eq!(read(&[command, "ES*", "--star=prefix"]), (3, false));
+    }
+    site.run(0, &["delete", "ES*", "--yes"]).code(0);
+    assert_eq!(read(&["export", "ES*"]), (2, false));
+    assert_eq!(read(&["watch", "ES*", "--from=0", "--limit=2"]), (2, false));
 }

@@ -16,6 +16,7 @@ mod progress;
 mod query;
 mod replay;
 mod shown;
+mod star;
 mod status;
 mod symbols;
 mod times;

@@ -15,6 +15,7 @@ use zepto_console::signal::Signals;
 use crate::cluster::{self, ClusterArgs};
 use crate::gaps;
 use crate::shown::{Shown, print};
+use crate::star::StarArgs;
 use crate::times::{self, TimeArgs};
 
 /// Print stored ticks of many symbols, merged by time
@@ -30,6 +31,9 @@ pub struct ReplayArgs {
     /// Names of symbols, or prefixes such as 'spot:*'; '*' is all symbols
     #[arg(required = true, value_name = "SYMBOL")]
     pub symbols: Vec<String>,
+    /// How they are read
+    #[command(flatten)]
+    pub star: StarArgs,
     /// Keep the pauses between the ticks, so many times as fast [default: no pauses]
     #[arg(long, value_name = "FACTOR")]
     pub speed: Option<Speed>,
@@ -81,7 +85,8 @@ async fn replay(
     zone: TimeZone,
 ) -> Result<(), Failure> {
     let (cluster, table) = (&args.cluster, args.table.table);
-    let symbols = cluster.explain("replay", client.select_symbols(&args.symbols).await)?;
+    let parts = cluster.explain("replay", args.star.resolve(client, table, &args.symbols).await)?;
+    let symbols = cluster.explain("replay", client.join_symbols(parts).await)?;
     let series = Series::only(table, core::slice::from_ref(&symbols));
     let kinds = args.kinds.unwrap_or(KindSet::ALL);
     let selection = Selection { table, times, kinds, ..Selection::of(symbols) };

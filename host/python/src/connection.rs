@@ -171,7 +171,7 @@ impl Connection {
 
     /// The ticks of a filter as one split, at a cut or now.
     fn select(&self, py: Python<'_>, filter: Filter, cut: Option<&Cut>) -> PyResult<Vec<u8>> {
-        let selection = self.ask(py, |client| filter.selection(client))?;
+        let selection = filter.selection(py, self)?;
         let scan = match cut {
             Some(Cut(cut)) => self.ask(py, |client| client.scan_at(cut, selection.clone()))?,
             None => self.ask(py, |client| client.scan(selection.clone()))?,
@@ -180,7 +180,7 @@ impl Connection {
     }
 
     fn summary(&self, py: Python<'_>, filter: Filter) -> PyResult<(Batch, Late)> {
-        let selection = self.ask(py, |client| filter.selection(client))?;
+        let selection = filter.selection(py, self)?;
         let scan = self.ask(py, |client| client.uncounted_scan(None, selection.clone()))?;
         let rows = self.ask(py, |_| scan.summaries())?;
         let times = rows.iter().flat_map(|(_, it)| [it.first_time_ns, it.last_time_ns]);
@@ -207,7 +207,7 @@ impl Connection {
     }
 
     fn last_ticks(&self, py: Python<'_>, filter: Filter) -> PyResult<(Batch, Late)> {
-        let selection = self.ask(py, |client| filter.selection(client))?;
+        let selection = filter.selection(py, self)?;
         let all = self.ask(py, |client| client.last_ticks(selection.clone()))?;
         let (names, ticks): (BTreeMap<_, _>, Vec<_>) =
             all.into_iter().map(|(name, tick)| ((tick.symbol, name), tick)).unzip();

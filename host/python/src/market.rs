@@ -223,7 +223,7 @@ impl Replay {
     ) -> PyResult<Self> {
         let wrong = || invalid("speed")("give a number above zero, or None");
         let speed = speed.map(|factor| Speed::new(factor).ok_or_else(wrong)).transpose()?;
-        let selection = connection.ask(py, |client| filter.selection(client))?;
+        let selection = filter.selection(py, connection)?;
         let replay = connection.ask(py, |client| client.replay(selection.clone()))?;
         let replay = speed.into_iter().fold(replay, market::Replay::at_speed);
         Ok(Self(Local::new((Mutex::new(replay), connection.watchdog()?.clone(), Notify::new()))))

@@ -56,9 +56,9 @@ impl Subscriber {
         issues_symbols: bool,
         position: Option<&str>,
     ) -> PyResult<Self> {
-        let Filter { symbols, start_ns: from_ns, kinds, table, .. } = filter;
-        let (words, mut wanted) = (symbols.unwrap_or_default(), Vec::new());
-        for symbols in connection.ask(py, |client| client.resolve_symbols(&words))? {
+        let Filter { start_ns: from_ns, kinds, table, .. } = filter;
+        let mut wanted = Vec::new();
+        for symbols in filter.parts(py, connection)? {
             let (all, kinds) = (SubscriberOptions::of(symbols), kinds.unwrap_or(KindSet::ALL));
             let options = SubscriberOptions { table, kinds, from_ns, issues_symbols, ..all };
             wanted.push(options);

@@ -1,5 +1,6 @@
 //! Arguments and results that need no cluster.
 
+use crate::connection::Connection;
 use crate::errors::{failed, invalid, of_argument};
 use arrow_array::cast::AsArray as _;
 use arrow_array::{Array as _, make_array};
@@ -9,7 +10,7 @@ use pyo3::prelude::*;
 use zepto_arrow::{ArrowError, LateTimes, RecordBatch};
 use zepto_client::query::{KindSet, Series};
 use zepto_client::scan::{ColumnSet, Selection, Symbols, TimeRange};
-use zepto_client::{Client, ClientError, Kind};
+use zepto_client::{Kind, Star};
 use zepto_console::argument::{self, parse_kinds, parse_time, parse_zone};
 
 /// A batch that becomes one of pyarrow.
@@ -34,6 +35,7 @@ pub(crate) struct Filter {
     end_ns: Option<u64>,
     pub kinds: Option<KindSet>,
     pub table: u16,
+    star: Star,
 }
 
 // Not derived, because that would turn the error about a kind into a `TypeError`.
@@ -41,10 +43,11 @@ impl FromPyObject<'_, '_> for Filter {
     type Error = PyErr;
 
     fn extract(value: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
-        let (symbols, start_ns, end_ns, kinds, table): (_, _, _, Option<String>, _) =
+        let (symbols, start_ns, end_ns, kinds, table, are_names): (_, _, _, Option<String>, _, _) =
             value.extract()?;
         let kinds = kinds.as_deref().map(parse_kinds).transpose().map_err(invalid("kinds"))?;
-        Ok(Self { symbols, start_ns, end_ns, kinds, table })
+        let star = if are_names { Star::Name } else { Star::Auto };
+        Ok(Self { symbols, start_ns, end_ns, kinds, table, star })
     }
 }
 
@@ -61,11 +64,27 @@ impl Filter {
         Ok(Series { table: self.table, symbol: symbol.clone(), kinds: self.kinds })
     }
 
-    pub(crate) async fn selection(&self, client: &Client) -> Result<Selection, ClientError> {
+    /// The selections of its names and prefixes. It warns of names that hide a prefix.
+    pub(crate) fn parts(&self, py: Python<'_>, connection: &Connection) -> PyResult<Vec<Symbols>> {
+        let words = self.symbols.as_deref().unwrap_or_default();
+        let resolved =
+            connection.ask(py, |client| client.resolve_in_table(self.table, words, self.star))?;
+        for warning in resolved.warnings {
+            let category = py.import("zepto_client.errors")?.getattr("ZeptoWarning")?;
+            let text = format!("{warning}; `symbols(pattern)` lists all names with the prefix");
+            py.import("zepto_client._messages")?.call_method1("warn", (category, text))?;
+        }
+        Ok(resolved.parts)
+    }
+
+    pub(crate) fn selection(&self, py: Python<'_>, connection: &Connection) -> PyResult<Selection> {
         let symbols = match self.symbols.as_deref() {
             None => Symbols::All,
             Some([]) => Symbols::Named(Vec::new()),
-            Some(words) => client.select_symbols(words).await?,
+            Some(_) => {
+                let parts = self.parts(py, connection)?;
+                connection.ask(py, |client| client.join_symbols(parts.clone()))?
+            }
         };
         let (table, kinds) = (self.table, self.kinds.unwrap_or(KindSet::ALL));
         Ok(Selection { table, kinds, ..Selection::of(symbols) }.during(self.times()))

@@ -78,7 +78,8 @@ SOURCES = [
 @pytest.fixture(scope="module")
 def db(node):
     frame = generate(ROWS - 3, ["ES", "E*", "NQ", "o'clock"], step_ns=30 * 10**9 + 1).to_pandas()
-    node.client.write(frame.assign(received=frame.time + pd.Timedelta(hours=11)))
+    with pytest.warns(UserWarning, match="ends with a star"):
+        node.client.write(frame.assign(received=frame.time + pd.Timedelta(hours=11)))
     for step in (-1, 0, 1):
         node.client.write(one(time=[MIDNIGHT_NS + step]))
     return node.client

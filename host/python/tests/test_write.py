@@ -306,3 +306,13 @@ def test_wrong_argument_is_a_field(db, options, argument):
     with pytest.raises(InputError, match=argument) as error:
         db.write(one(), **options)
     assert error.value.argument == argument
+
+
+def test_name_hides_a_prefix_only_while_it_has_ticks(db):
+    with pytest.warns(WriteWarning, match="ends with a star"):
+        db.write(generate(100, ["ESU4", "ESZ4", "ES*"]))
+    with pytest.warns(UserWarning, match="not read as a prefix"):
+        named = len(db.ticks("ES*").to_pandas())
+    db.delete("ES*")
+    assert 0 < len(db.ticks("ES*").to_pandas()) == 100 - named
+    assert len(db.sql("from ticks where symbol = 'ES*'").to_pandas()) == 0

@@ -39,6 +39,8 @@ class Filter(NamedTuple):
     end_ns: int | None = None
     kinds: str | None = None
     table: int = 0
+    are_names: bool = False
+    """Whether no symbol is a prefix, even if it ends with a star."""
 
 
 def filter_of(

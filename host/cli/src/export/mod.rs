@@ -22,6 +22,7 @@ use zepto_export::{ExportError, Format, Output, Writer};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::{self, ClusterArgs};
+use crate::star::StarArgs;
 use crate::times::{self, TimeArgs};
 use crate::{gaps, progress};
 use output::{OutputArgs, usage};
@@ -41,6 +42,9 @@ pub struct ExportArgs {
     /// Names of symbols, or prefixes such as 'spot:*' [default: all symbols]
     #[arg(value_name = "SYMBOL")]
     pub symbols: Vec<String>,
+    /// How they are read
+    #[command(flatten)]
+    pub star: StarArgs,
     /// The file
     #[command(flatten)]
     pub file: OutputArgs,
@@ -109,11 +113,12 @@ async fn export(
     (mut output, format): (Output, Format),
 ) -> Result<u64, Failure> {
     let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
+    let parts =
+        args.cluster.explain("export", args.star.resolve(client, table, &args.symbols).await)?;
     let symbols = match args.order {
-        Order::Symbol => client.resolve_symbols(&args.symbols).await,
-        Order::Time => client.select_symbols(&args.symbols).await.map(|all| vec![all]),
+        Order::Symbol => parts,
+        Order::Time => vec![args.cluster.explain("export", client.join_symbols(parts).await)?],
     };
-    let symbols = args.cluster.explain("export", symbols)?;
     let series = Series::only(table, &symbols);
     let of = |symbols| Selection { table, times, kinds, ..Selection::of(symbols) };
     let selections: Vec<Selection> = symbols.into_iter().map(of).collect();

@@ -23,6 +23,7 @@ use zepto_console::signal::Signals;
 use crate::cluster::{self, ClusterArgs};
 use crate::gaps;
 use crate::shown::{Shown, print};
+use crate::star::StarArgs;
 use crate::ucx::TransportArgs;
 use missed::Missed;
 use position_file::PositionFile;
@@ -47,6 +48,9 @@ pub struct WatchArgs {
     /// Names of symbols, or prefixes such as 'spot:*'; '*' is all symbols
     #[arg(required = true, value_name = "SYMBOL")]
     pub symbols: Vec<String>,
+    /// How they are read
+    #[command(flatten)]
+    pub star: StarArgs,
     /// The table
     #[command(flatten)]
     pub table: TableArgs,
@@ -122,7 +126,8 @@ async fn watch(
     (file, stop): (Option<&PositionFile>, &Notify),
 ) -> Result<(), Failure> {
     let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
-    let selected = args.cluster.explain("watch", client.resolve_symbols(&args.symbols).await)?;
+    let selected =
+        args.cluster.explain("watch", args.star.resolve(client, table, &args.symbols).await)?;
     let series = Series::only(table, &selected);
     let options = selected.into_iter().map(|symbols| {
         let all = SubscriberOptions::of(symbols);

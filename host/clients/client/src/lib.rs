@@ -59,6 +59,7 @@ pub use producer::tick_producer::{ProducerOptions, TickProducer};
 pub use producer::turn;
 pub use subscriber::series::Subscription;
 pub use subscriber::{Subscriber, SubscriberOptions};
+pub use symbols::patterns::{Resolved, Star};
 pub use zepto_cluster::topology::FeedPosition;
 pub use zepto_core::{Kind, Refusal, Tick};
 /// The name of `ask_part` in the first release.

@@ -25,6 +25,7 @@ use crate::pumped::unacknowledged;
 use outcome::HALF_REPLACED;
 pub use outcome::{Outcome, unfinished};
 
+mod names;
 mod outcome;
 mod retention;
 
@@ -174,6 +175,9 @@ impl Plan {
         }
         watch.gone = gate.counts.gone;
         unfinished(&name, &*feed, say);
+        if pumped.account.accepted > 0 {
+            names::warning(&name, feed.names()).into_iter().for_each(say);
+        }
         retention::report(&watch, say);
         let counts = gate.counts;
         warnings(&name, &counts, overlap).into_iter().for_each(say);

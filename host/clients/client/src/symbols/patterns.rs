@@ -1,8 +1,30 @@
 //! Symbols as people name them: names, prefixes such as `spot:*`, and patterns.
 
 use crate::query::Series;
-use crate::scan::Symbols;
+use crate::scan::{Selection, Symbols};
 use crate::{Client, ClientError};
+
+/// What a word that ends with `*` means.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Star {
+    /// A prefix, unless a symbol with exactly that name has ticks in the table.
+    #[default]
+    Auto,
+    /// A name.
+    Name,
+    /// A prefix.
+    Prefix,
+}
+
+/// The symbols that some words stand for.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Resolved {
+    /// Selections that together have each of the symbols once.
+    pub parts: Vec<Symbols>,
+    /// A message for each word that [`Star::Auto`] has taken as a name.
+    pub warnings: Vec<String>,
+}
 
 impl Client {
     /// As [`Client::list_symbols`], for a pattern: `*` is any number of characters, and `?` is one.
@@ -13,27 +35,53 @@ impl Client {
         Ok(symbols)
     }
 
-    /// Selections that together have each of the symbols once. A word that ends with `*` is a
-    /// prefix, unless a symbol has exactly that name. No words are all symbols.
-    pub async fn resolve_symbols(&self, words: &[String]) -> Result<Vec<Symbols>, ClientError> {
-        let (starred, mut names): (Vec<String>, Vec<String>) =
-            words.iter().cloned().partition(|word| word.ends_with('*'));
-        let ids = if starred.is_empty() { Vec::new() } else { self.find_symbols(&starred).await? };
-        let mut prefixes = Vec::from_iter(words.is_empty().then(String::new));
-        for (mut word, id) in starred.into_iter().zip(ids) {
-            if id.is_some() {
-                names.push(word);
-            } else {
-                word.pop();
-                prefixes.push(word);
+    /// The symbols of a table that some names and prefixes stand for. No words are all symbols.
+    pub async fn resolve_in_table(
+        &self,
+        table: u16,
+        words: &[String],
+        star: Star,
+    ) -> Result<Resolved, ClientError> {
+        let mut names = Vec::new();
+        if star == Star::Auto {
+            for name in self.starred_names(words).await? {
+                let selection = Selection { table, ..Selection::of(vec![name.clone()]) };
+                if self.uncounted_scan(None, selection).await?.count().await? > 0 {
+                    names.push(name);
+                }
             }
         }
-        Ok(disjoint(names, prefixes))
+        let warning = |name| {
+            format!("{name:?} is not read as a prefix, since a symbol with this name has ticks")
+        };
+        Ok(Resolved {
+            parts: parts(words, if star == Star::Name { words } else { &names }),
+            warnings: names.iter().map(warning).collect(),
+        })
     }
 
-    /// The same as one selection. Prefixes among other words become the names that they have now.
+    /// The same without a table. A name that ends with `*` then hides its prefix even if it has no
+    /// ticks, so prefer [`Client::resolve_in_table`].
+    pub async fn resolve_symbols(&self, words: &[String]) -> Result<Vec<Symbols>, ClientError> {
+        Ok(parts(words, &self.starred_names(words).await?))
+    }
+
+    /// [`Client::resolve_symbols`] as one selection.
     pub async fn select_symbols(&self, words: &[String]) -> Result<Symbols, ClientError> {
-        let (parts, mut all) = (self.resolve_symbols(words).await?, Vec::new());
+        self.join_symbols(self.resolve_symbols(words).await?).await
+    }
+
+    /// The words that end with `*` and are names of symbols.
+    async fn starred_names(&self, words: &[String]) -> Result<Vec<String>, ClientError> {
+        let starred = Vec::from_iter(words.iter().filter(|word| word.ends_with('*')).cloned());
+        let ids = if starred.is_empty() { Vec::new() } else { self.find_symbols(&starred).await? };
+        Ok(starred.into_iter().zip(ids).filter_map(|(word, id)| id.and(Some(word))).collect())
+    }
+
+    /// [`Resolved::parts`] as one selection. Prefixes among other parts become the names that they
+    /// have now.
+    pub async fn join_symbols(&self, parts: Vec<Symbols>) -> Result<Symbols, ClientError> {
+        let mut all = Vec::new();
         let is_alone = parts.len() == 1;
         for part in parts {
             match part {
@@ -57,7 +105,16 @@ impl Series {
     }
 }
 
-fn disjoint(mut names: Vec<String>, mut prefixes: Vec<String>) -> Vec<Symbols> {
+/// Selections without common symbols. A word that ends with `*` is a prefix unless it is `literal`.
+fn parts(words: &[String], literal: &[String]) -> Vec<Symbols> {
+    let mut names = Vec::new();
+    let mut prefixes = Vec::from_iter(words.is_empty().then(String::new));
+    for word in words {
+        match word.strip_suffix('*') {
+            Some(prefix) if !literal.contains(word) => prefixes.push(prefix.into()),
+            _ => names.push(word.clone()),
+        }
+    }
     prefixes.sort();
     prefixes.dedup_by(|longer, prefix| longer.starts_with(&**prefix));
     names.retain(|name| !prefixes.iter().any(|prefix| name.starts_with(prefix)));

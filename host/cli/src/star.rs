@@ -1,0 +1,38 @@
+//! The flag `--star`: whether a word such as `ES*` is a prefix or a name.
+
+use clap::Args;
+use zepto_client::scan::Symbols;
+use zepto_client::{Client, ClientError, Star};
+
+/// The flag.
+#[derive(Args, Clone, Copy, Debug)]
+pub struct StarArgs {
+    /// What a SYMBOL that ends with * is [default: a prefix, unless a symbol with this name has
+    /// ticks in the table]
+    #[arg(long, value_name = "prefix|name", value_parser = parse_star)]
+    pub star: Option<Star>,
+}
+
+fn parse_star(text: &str) -> Result<Star, &'static str> {
+    match text {
+        "prefix" => Ok(Star::Prefix),
+        "name" => Ok(Star::Name),
+        _ => Err("write prefix or name"),
+    }
+}
+
+impl StarArgs {
+    /// The selections of some words. It warns of names that hide a prefix.
+    pub async fn resolve(
+        self,
+        client: &Client,
+        table: u16,
+        words: &[String],
+    ) -> Result<Vec<Symbols>, ClientError> {
+        let resolved = client.resolve_in_table(table, words, self.star.unwrap_or_default()).await?;
+        for warning in resolved.warnings {
+            eprintln!("zepto-host: warning: {warning}; choose with --star prefix or --star name");
+        }
+        Ok(resolved.parts)
+    }
+}
