@@ -11,8 +11,9 @@ use tokio::time::timeout;
 use zepto_console::failure::Failure;
 use zepto_console::launch::log_tail;
 
-/// Time for a node to stop after the end of its standard input.
-const STOP_WITHIN: Duration = Duration::from_secs(10);
+/// Time for a node to stop after the end of its standard input. It hands over its partitions,
+/// writes a checkpoint and waits for open requests, which takes over ten seconds on a busy machine.
+const STOP_WITHIN: Duration = Duration::from_secs(60);
 
 /// A node of the demo.
 #[derive(Debug)]
