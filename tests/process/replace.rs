@@ -3,7 +3,8 @@
 use crate::journal::{found, small};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use zepto_tests::harness::{Ended, LONG, Site};
+use std::process::Command;
+use zepto_tests::harness::{Ended, LONG, Process, Site};
 
 const REPLACE: &str = "--overlap=replace";
 const HOUR_S: u64 = 3_600;
@@ -164,4 +165,17 @@ fn busted_trade_goes_also_if_it_was_the_only_one() {
         site.feed_with(&file, &[REPLACE]).wait(LONG).code(0);
     }
     assert_eq!(crate::overlap::exported(&site), "0,A,other,100");
+}
+
+#[test]
+fn half_written_line_of_a_redirected_file_is_left_out() {
+    let desk = Desk::new(false);
+    let file = desk.file("day.csv", &day(0, 1));
+    let mut writer = std::fs::File::options().append(true).open(&file).unwrap();
+    write!(writer, "{}000000,A,1,1,17", START_S + 20 * HOUR_S).unwrap();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"exec "$0" feed - --overlap=replace --to "$1" < "$2""#]);
+    shell.arg(&desk.site.program).arg(&desk.site.nodes[0].address).arg(&file);
+    Process::spawn(shell).wait(LONG).code(0).reports(&["the line is left out"]);
+    desk.assert_has(&[day(0, 1)]);
 }

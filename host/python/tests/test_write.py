@@ -237,8 +237,10 @@ def test_stray_row_replaces_only_the_times_that_are_named(db):
 
     write(["1T10:00", "1T11:00", "1T12:00"])
     second = ["1T09:00", "2T10:00", "2T11:00"]
-    with pytest.warns(WriteWarning, match="replace_from and replace_to|outside of the replaced"):
+    with pytest.warns(WriteWarning) as caught:
         assert write(second, overlap="replace").replaced == 0
+    added, spared = (str(warning.message) for warning in caught)
+    assert "1 row outside of the replaced" in added and "replace_from and replace_to" in spared
     times = {"replace_from": dt.datetime(2024, 7, 1, 11, 30), "replace_to": "2024-07-03"}
     written = write(second, overlap="replace", **times)
     assert (written.replaced, written.stored, written.stored_before) == (3, 2, 1)

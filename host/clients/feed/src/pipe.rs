@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::source::Source;
 use crate::{Feed, FeedError, Options, Origin, Place};
 
 /// All bytes of a pipe, in a temporary file without a name.
@@ -13,6 +14,7 @@ use crate::{Feed, FeedError, Options, Origin, Place};
 pub struct PipeCopy {
     /// What errors call the pipe.
     name: String,
+    is_standard_input: bool,
     file: Arc<File>,
     /// Where this handle reads next.
     offset: u64,
@@ -25,7 +27,8 @@ impl PipeCopy {
     /// The pipe cannot be read, or the temporary folder has no room.
     pub fn of(path: &Path) -> Result<Self, FeedError> {
         if path.as_os_str() == "-" {
-            return Self::read_all("standard input".into(), &mut io::stdin());
+            let copy = Self::read_all("standard input".into(), &mut io::stdin())?;
+            return Ok(Self { is_standard_input: true, ..copy });
         }
         let name = path.display().to_string();
         match File::open(path) {
@@ -36,7 +39,9 @@ impl PipeCopy {
 
     fn read_all(name: String, pipe: &mut dyn Read) -> Result<Self, FeedError> {
         match tempfile::tempfile().and_then(|mut file| io::copy(pipe, &mut file).map(|_| file)) {
-            Ok(file) => Ok(Self { name, file: Arc::new(file), offset: 0 }),
+            Ok(file) => {
+                Ok(Self { name, is_standard_input: false, file: Arc::new(file), offset: 0 })
+            }
             Err(error) => {
                 let why = format!("its copy has failed: {error}; set TMPDIR to a folder with room");
                 let source = io::Error::new(error.kind(), why);
@@ -54,6 +59,8 @@ impl Read for PipeCopy {
 
 impl Origin for PipeCopy {
     fn open(&self, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
-        crate::from_reader(&self.name, Self { offset: 0, ..self.clone() }, options)
+        let source = Source::new(&self.name, Box::new(Self { offset: 0, ..self.clone() }))?;
+        let source = if self.is_standard_input { source.with_redirected_file() } else { source };
+        crate::start(source, None, options)
     }
 }

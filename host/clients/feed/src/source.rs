@@ -82,12 +82,7 @@ impl Source {
     /// Opens a path for reading; `-` is standard input.
     pub(super) fn open(path: &Path) -> Result<Self, FeedError> {
         if path.as_os_str() == "-" {
-            let source = Self::new("standard input", Box::new(io::stdin()))?;
-            // It may be a file that is still being written.
-            let open = io::stdin().as_fd().try_clone_to_owned().map(File::from).ok();
-            let open = open.filter(|open| open.metadata().is_ok_and(|meta| meta.is_file()));
-            let plain = open.filter(|_| source.compression.is_none()).map(Arc::new);
-            return Ok(Self { plain, ..source });
+            return Ok(Self::new("standard input", Box::new(io::stdin()))?.with_redirected_file());
         }
         let file = path.display().to_string();
         let not_open = |source| FeedError::Open { file: file.clone(), source };
@@ -116,6 +111,14 @@ impl Source {
         let source = Self::new(&file, Box::new(Arc::clone(&open)))?;
         let plain = (meta.is_file() && source.compression.is_none()).then_some(open);
         Ok(Self { total_bytes, plain, ..source })
+    }
+
+    /// For the bytes of standard input: notes the file behind it, which may still be written.
+    pub(super) fn with_redirected_file(self) -> Self {
+        let open = io::stdin().as_fd().try_clone_to_owned().map(File::from).ok();
+        let open = open.filter(|open| open.metadata().is_ok_and(|meta| meta.is_file()));
+        let plain = open.filter(|_| self.compression.is_none()).map(Arc::new);
+        Self { plain, ..self }
     }
 
     fn zipped(file: &str, path: &Path, open: File) -> Result<Self, FeedError> {
