@@ -21,6 +21,7 @@ const ORDER: &[&str] = &[
     "zepto-migrate-steady",
     "zepto-snapshot-veto",
     "zepto-apiserver",
+    "zepto-cgroup",
     "zepto-core",
     "zepto-store",
     "zepto-chunk",

@@ -20,10 +20,12 @@ use super::source::Source;
 use super::table::column::{Column, Meaning};
 use super::table::typed::{self, BATCH_ROWS};
 use super::table::{Batch, Input, Reader, Rows, Table};
+use budget::{Budget, Metered, TooLarge};
 use chunk::Chunk;
 use pages::{Stored, guarded};
 
 mod binary;
+mod budget;
 mod chunk;
 mod pages;
 mod types;
@@ -127,9 +129,10 @@ impl Parquet {
             }
             let group = self.file.metadata().row_group(self.group);
             self.chunks.clear();
+            let budget = Budget::default();
             for index in &self.read {
                 let pages = unpack::pages(
-                    &self.stored,
+                    &Metered::new(&self.stored, &budget),
                     group.column(*index),
                     group.num_rows().try_into()?,
                 )?;
@@ -151,11 +154,19 @@ impl Reader for Parquet {
         if !self.batch.is_done() {
             return self.batch.step(rows, out).map(|()| Step::Taken);
         }
-        let count = guarded(|| self.decode()).map_err(|error| FeedError::Corrupt {
-            file: rows.account.file.clone(),
-            compression: "Parquet",
-            after: self.place(),
-            source: io::Error::other(reason_of(&error)),
+        let count = guarded(|| self.decode()).map_err(|error| {
+            let file = rows.account.file.clone();
+            match error {
+                ParquetError::External(why) if why.is::<TooLarge>() => FeedError::Unclear {
+                    file,
+                    place: Place::Row(self.batch.taken() + 1),
+                    reason: why.to_string(),
+                },
+                _ => {
+                    let source = io::Error::other(reason_of(&error));
+                    FeedError::Corrupt { file, compression: "Parquet", after: self.place(), source }
+                }
+            }
         })?;
         if count == 0 {
             return Ok(Step::End);

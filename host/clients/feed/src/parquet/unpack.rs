@@ -13,27 +13,27 @@ use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::ColumnChunkMetaData;
 use parquet::file::serialized_reader::SerializedPageReader;
 
-use super::pages::{Pages, Stored};
+use super::budget::Metered;
+use super::pages::Pages;
 
-/// A page may have so many bytes whatever its column claims, in case a program has miscounted.
-const PAGE_BYTES_GRANTED: i64 = 16 << 20;
-/// The most that the header of a page can say.
-const PAGE_BYTES_MAX: i64 = i32::MAX as i64;
+/// A page may have so many bytes whatever its header claims, in case a program has miscounted.
+const PAGE_BYTES_GRANTED: u64 = 16 << 20;
 const BROTLI_BUFFER_BYTES: usize = 32 << 10;
 
 /// The unpacked pages of a column chunk with so many rows.
 pub(super) fn pages(
-    file: &Arc<Stored>,
+    file: &Arc<Metered>,
     chunk: &ColumnChunkMetaData,
     rows: usize,
 ) -> Result<Box<dyn PageReader>> {
     let codec = chunk.compression();
-    let limit = chunk.uncompressed_size().clamp(PAGE_BYTES_GRANTED, PAGE_BYTES_MAX).try_into()?;
     let read = |codec| {
         let chunk = chunk.clone().into_builder().set_compression(codec).build()?;
         SerializedPageReader::new(Arc::clone(file), &chunk, rows, None)
     };
-    let limited = read(Compression::UNCOMPRESSED)?.map(move |page| unpack(page?, codec, limit));
+    let metered = Arc::clone(file);
+    let limited = read(Compression::UNCOMPRESSED)?
+        .map(move |page| unpack(page?, codec, metered.claimed().max(PAGE_BYTES_GRANTED)));
     Ok(match codec {
         Compression::GZIP(_) | Compression::BROTLI(_) => Pages::checked(limited),
         // The library tells the three forms of this codec apart, once a page has been measured.
@@ -58,6 +58,10 @@ fn unpack(mut page: Page, codec: Compression, limit: u64) -> Result<Page> {
     let short = || ParquetError::General("a page is shorter than it claims".into());
     let (levels, packed) = buf.split_at_checked(levels).ok_or_else(short)?;
     let mut plain = levels.to_vec();
+    if limit > PAGE_BYTES_GRANTED {
+        // Growth by doubling would exceed the budget.
+        plain.reserve_exact(limit as usize + 1);
+    }
     let mut append = |from: &mut dyn Read| io::copy(&mut from.take(limit + 1), &mut plain);
     let bytes = match codec {
         _ if packed.is_empty() => 0,
@@ -67,7 +71,7 @@ fn unpack(mut page: Page, codec: Compression, limit: u64) -> Result<Page> {
         _ => append(&mut FrameDecoder::new(packed)).unwrap_or(0),
     };
     if bytes > limit {
-        return Err(ParquetError::General("a page is larger than its column".into()));
+        return Err(ParquetError::General("a page is larger than it claims".into()));
     }
     *buf = plain.into();
     Ok(page)

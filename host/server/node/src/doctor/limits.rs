@@ -32,7 +32,7 @@ pub(super) fn cores(config: &Config) -> Finding {
         Some(Ok(others)) => (shards + 1, shards + others.count()),
         None => (shards, thread::available_parallelism().map_or(1, usize::from)),
     };
-    let usable = container::millicores().unwrap_or(u64::MAX).min(1000 * usable as u64);
+    let usable = zepto_cgroup::millicores().unwrap_or(u64::MAX).min(1000 * usable as u64);
     let text = format!("a busy node needs {needed}, and may use {}", usable as f64 / 1000.0);
     let remedy = "ticks will wait, so allow the process more cores, or run fewer shards";
     Level::Ok.of("cores", text).warn_if(usable < 1000 * needed as u64, remedy)

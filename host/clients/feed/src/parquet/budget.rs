@@ -1,0 +1,153 @@
+//! Limits the memory for the pages of all columns together.
+//!
+//! The library unpacks a page at once, into as many bytes as its header claims, and aborts the
+//! process if it gets none. It shows no header, so the sizes are read here before it sees them.
+
+use std::io::{BufRead, BufReader};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock};
+
+use bytes::Bytes;
+use parquet::errors::{ParquetError, Result};
+use parquet::file::reader::{ChunkReader, Length};
+
+use super::pages::Stored;
+
+/// Half of a container's memory, because a column keeps its page while it unpacks the next one.
+static BYTES_MAX: LazyLock<u64> =
+    LazyLock::new(|| (zepto_cgroup::memory_bytes().unwrap_or(u64::MAX) / 2).min(8 << 30));
+/// Beside a page of this size or more, as much must stay free for the rest of the feed.
+const LARGE_BYTES: u64 = 16 << 20;
+/// In Thrift's compact protocol: the next field follows, and is a number of 32 bits.
+const NEXT_NUMBER: u8 = 0x15;
+const DICTIONARY_PAGE: u64 = 2;
+
+/// The pages of a row group do not fit.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the pages of its columns need {} MiB or more at once, and there is not that much memory for \
+     them; write the file with smaller pages or row groups",
+    .0.div_ceil(1 << 20)
+)]
+pub(super) struct TooLarge(u64);
+
+/// The bytes that the columns of a row group hold.
+#[derive(Clone, Default)]
+pub(super) struct Budget(Arc<AtomicU64>);
+
+/// The file as one column reads it.
+pub(super) struct Metered {
+    file: Arc<Stored>,
+    budget: Budget,
+    /// The share of its current page of values.
+    held: AtomicU64,
+    /// The unpacked size of its last page.
+    claimed: AtomicU64,
+}
+
+#[derive(Debug, PartialEq)]
+struct Header {
+    kind: u64,
+    unpacked_bytes: u64,
+    packed_bytes: u64,
+}
+
+impl Header {
+    /// Reads the first three fields, which all writers put in this order.
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let mut bytes = bytes.iter().copied();
+        let mut field = || {
+            bytes.next().filter(|tag| *tag == NEXT_NUMBER)?;
+            let mut zigzag = 0;
+            for (shift, byte) in (0..35).step_by(7).zip(&mut bytes) {
+                zigzag |= u64::from(byte & 0x7f) << shift;
+                if byte < 0x80 {
+                    return Some(u64::from(zigzag as u32 >> 1));
+                }
+            }
+            None
+        };
+        Some(Self { kind: field()?, unpacked_bytes: field()?, packed_bytes: field()? })
+    }
+}
+
+impl Metered {
+    pub fn new(file: &Arc<Stored>, budget: &Budget) -> Arc<Self> {
+        Arc::new(Self {
+            file: Arc::clone(file),
+            budget: budget.clone(),
+            held: 0.into(),
+            claimed: 0.into(),
+        })
+    }
+
+    /// The bytes that the budget has granted to the last page.
+    pub fn claimed(&self) -> u64 {
+        self.claimed.load(Relaxed)
+    }
+
+    fn admit(&self, header: &Header, bytes_max: u64) -> Result<(), TooLarge> {
+        self.claimed.store(header.unpacked_bytes, Relaxed);
+        let mut bytes = header.unpacked_bytes;
+        if header.kind == DICTIONARY_PAGE {
+            // It is decoded into a copy, which stays to the end of the row group.
+            bytes *= 2;
+        } else {
+            self.budget.0.fetch_sub(self.held.swap(bytes, Relaxed), Relaxed);
+        }
+        let total = self.budget.0.fetch_add(bytes, Relaxed) + bytes;
+        let is_refused =
+            bytes >= LARGE_BYTES && !can_allocate(bytes + header.packed_bytes + LARGE_BYTES);
+        if total > bytes_max || is_refused { Err(TooLarge(total)) } else { Ok(()) }
+    }
+}
+
+/// Whether the system grants so many bytes now, as under `ulimit`. None of them is touched.
+fn can_allocate(bytes: u64) -> bool {
+    let mut trial = Vec::<u8>::new();
+    let is_granted = trial.try_reserve_exact(bytes as usize).is_ok();
+    // Otherwise the compiler may leave out the allocation.
+    core::hint::black_box(&trial);
+    is_granted
+}
+
+impl Length for Metered {
+    fn len(&self) -> u64 {
+        self.file.len()
+    }
+}
+
+impl ChunkReader for Metered {
+    type T = BufReader<Stored>;
+
+    /// The library reads only the headers of pages this way. It reports malformed ones.
+    fn get_read(&self, from: u64) -> Result<Self::T> {
+        let mut reader = self.file.get_read(from)?;
+        if let Some(header) = Header::parse(reader.fill_buf()?) {
+            self.admit(&header, *BYTES_MAX)
+                .map_err(|error| ParquetError::External(error.into()))?;
+        }
+        Ok(reader)
+    }
+
+    fn get_bytes(&self, from: u64, length: usize) -> Result<Bytes> {
+        self.file.get_bytes(from, length)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_share_one_budget_and_a_page_replaces_the_one_before() {
+        let page = Header::parse(&[0x15, 0, 0x15, 0xa0, 0x06, 0x15, 0x0e]).unwrap();
+        assert_eq!(page, Header { kind: 0, unpacked_bytes: 400, packed_bytes: 7 });
+        let file =
+            Arc::new(Stored { file: tempfile::tempfile().unwrap().into(), from: 0, bytes: 0 });
+        let budget = Budget::default();
+        let columns = [(); 3].map(|()| Metered::new(&file, &budget));
+        let fits = [0, 1, 0, 1, 2].map(|column| columns[column].admit(&page, 1_000).is_ok());
+        assert_eq!(fits, [true, true, true, true, false]);
+    }
+}
