@@ -179,3 +179,21 @@ fn half_written_line_of_a_redirected_file_is_left_out() {
     Process::spawn(shell).wait(LONG).code(0).reports(&["the line is left out"]);
     desk.assert_has(&[day(0, 1)]);
 }
+
+#[test]
+fn file_with_a_corrected_first_row_is_not_stored_twice() {
+    let desk = Desk::new(false);
+    let mut trades = day(0, 1);
+    desk.feed(&trades, &[]).code(0);
+    for price in [2, 3] {
+        trades[0].price = price;
+        let fed = desk.feed(&trades, &[]).code(0);
+        assert_eq!(fed.acknowledged(), 1);
+        fed.reports(&["has changed since it was fed"]);
+    }
+    desk.feed(&trades, &[REPLACE]).code(0);
+    // The next file at this path begins with a second trade that equals the last one.
+    let next = [&trades[9..], &day(1, 1)].concat();
+    desk.feed(&next, &[]).code(0);
+    desk.assert_has(&[trades, next]);
+}

@@ -1,6 +1,6 @@
 //! Input that can be read more than once, so that its feed can continue an earlier one.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use jiff::civil::Time;
 
@@ -12,6 +12,11 @@ use crate::{Feed, FeedError, Options, Place};
 pub trait Origin: Send + Sync {
     /// Begins to read it.
     fn open(&self, options: &Options) -> Result<Box<dyn Feed>, FeedError>;
+
+    /// Where it is, if it is a file.
+    fn path(&self) -> Option<&Path> {
+        None
+    }
 
     /// The furthest of some positions whose bytes it begins with.
     fn furthest_in_bytes(&self, _positions: &[Position]) -> Result<Option<Found>, FeedError> {
@@ -75,6 +80,10 @@ fn furthest_of(
 impl Origin for PathBuf {
     fn open(&self, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
         crate::open(self, options)
+    }
+
+    fn path(&self) -> Option<&Path> {
+        Some(self)
     }
 
     fn furthest_in_bytes(&self, positions: &[Position]) -> Result<Option<Found>, FeedError> {

@@ -9,6 +9,7 @@ mod exchanges;
 pub mod inputs;
 pub mod merge;
 pub mod overlap;
+mod path_tag;
 pub mod pump;
 pub mod restore;
 pub mod retention;

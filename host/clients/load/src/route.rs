@@ -46,7 +46,7 @@ pub struct Choices {
 pub enum Earlier {
     /// No rows, or they do not matter.
     Nothing,
-    /// Rows of a file that begins with the same row, and goes on otherwise.
+    /// Rows of a file with the same first row, or with the same path and mostly the same rows.
     Changed,
     /// Rows of which some may be lost, edited or deleted since.
     Unsure,
@@ -168,12 +168,14 @@ impl<'a, 'b> Planner<'a, 'b> {
                 true => self.forgotten(),
                 false => Err(StartError::Forgotten),
             },
+            None if start.of_same_path.is_some() && can_scan()? && self.is_corrected()? => {
+                self.changed(Gate::open(*cluster))
+            }
             Some(from) if can_scan()? => self.continued(from),
             from => {
-                let new = || cluster.client.new_feed(choices.table, start.first_row);
                 let mut gate = Gate::open(*cluster);
                 gate.is_first = start.kept.is_empty() && !choices.again;
-                Ok(self.numbered(self.open()?, gate, from.unwrap_or_else(new)))
+                Ok(self.numbered(self.open()?, gate, from.unwrap_or_else(|| self.new_feed())))
             }
         }
     }
@@ -209,7 +211,7 @@ impl<'a, 'b> Planner<'a, 'b> {
             return Ok(Route { is_complete: true, ..self.numbered(feed, gate, from) });
         }
         if record::is_record(&from) {
-            from.feed = cluster.client.new_feed(0, 0).feed;
+            from.feed = self.new_feed().feed;
         } else if has_more && from.rows > 0 && start.kept.len() == 1 {
             // This may be a month, and the position that of its first day.
             self.keep_copy(from);
@@ -217,8 +219,21 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(self.numbered(self.open()?, gate, from))
     }
 
+    /// Whether the file is another version of the last one at its path.
+    fn is_corrected(&self) -> Result<bool, StartError> {
+        let Some(earlier) = self.start.of_same_path else { return Ok(false) };
+        let view = self.cluster.client.view();
+        let survey = Survey::new(self.cluster, &view, earlier, self.choices.first_row)?;
+        Ok(survey.shares_most_rows(&mut *self.open()?)?)
+    }
+
     /// It keeps no mark, so a repetition after an interruption comes here again.
     fn forgotten(&self) -> Result<Route<'a>, StartError> {
+        let view = self.cluster.client.view();
+        let survey = Survey::new(self.cluster, &view, self.new_feed(), self.choices.first_row)?;
+        if let rows @ 1.. = survey.count_perhaps_deleted(&mut *self.open()?)? {
+            return Err(StartError::PerhapsDeleted { rows });
+        }
         let mut gate = Gate::open(self.cluster);
         gate.skip_own(self.cluster);
         Ok(Route { earlier: Earlier::Forgotten, ..self.unnumbered(gate, None)? })
@@ -241,7 +256,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         if self.choices.is_once {
             return Err(StartError::Changed);
         }
-        if let Some(first) = self.start.kept.iter().min_by_key(|kept| kept.since) {
+        let earlier = self.start.kept.iter().chain(&self.start.of_same_path);
+        if let Some(first) = earlier.min_by_key(|kept| kept.since) {
             let view = self.cluster.client.view();
             gate.suspected = Survey::new(self.cluster, &view, *first, 0)?.deleted_since();
         }
@@ -283,7 +299,15 @@ impl<'a, 'b> Planner<'a, 'b> {
     }
 
     fn new_record(&self) -> FeedPosition {
-        record::new(self.cluster.client, self.choices.table, self.start.first_row)
+        self.tagged(record::new(self.cluster.client, self.choices.table, self.start.first_row))
+    }
+
+    fn new_feed(&self) -> FeedPosition {
+        self.tagged(self.cluster.client.new_feed(self.choices.table, self.start.first_row))
+    }
+
+    fn tagged(&self, position: FeedPosition) -> FeedPosition {
+        self.start.tag.map_or(position, |tag| tag.on(position))
     }
 
     fn open(&self) -> Result<Box<dyn Feed>, StartError> {

@@ -2,6 +2,7 @@
 
 use crate::overlap::OverlapError;
 use crate::overlap::record::{Mark, is_record};
+use crate::path_tag::PathTag;
 use core::time::Duration;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_core::limits::FEED_POSITIONS_MAX;
@@ -19,7 +20,11 @@ pub(crate) struct Start {
     pub kept: Vec<FeedPosition>,
     /// There are none, but the cluster may have dropped one to make room.
     pub may_be_forgotten: bool,
-    /// The furthest of them that fits the file.
+    /// The tag for its new positions.
+    pub tag: Option<PathTag>,
+    /// If none is kept: the last position of a file at its path, which began with another row.
+    pub of_same_path: Option<FeedPosition>,
+    /// The furthest position that fits the file.
     pub from: Option<FeedPosition>,
     /// The last stored row came from a line without an end, which has more characters now.
     pub is_inside_line: bool,
@@ -67,6 +72,16 @@ pub enum StartError {
         Flag::On("again")
     )]
     Forgotten,
+    /// The input may have been fed, and some of its rows deleted since.
+    #[error(
+        "the cluster may have forgotten it, and a deletion covers {rows} of its rows, so nothing \
+         was written; add {} to store the rows that are missing",
+        Flag::With("overlap", "skip")
+    )]
+    PerhapsDeleted {
+        /// Their number.
+        rows: u64,
+    },
 }
 
 /// Finds where the feed of a file into a table starts; with `again`, at its first row.
@@ -112,7 +127,11 @@ async fn find_among(
     let (from, at) = best.unzip();
     let first_row = first_row.unwrap_or_default();
     let may_be_forgotten = kept.is_empty() && !again && all.len() >= FEED_POSITIONS_MAX;
+    let tag = file.path().and_then(|path| PathTag::new(path, table));
+    let of_same_path = tag.and_then(|tag| all.iter().copied().rfind(|kept| tag.is_on(kept)));
     Ok(Start {
+        tag,
+        of_same_path: of_same_path.filter(|_| kept.is_empty() && !again),
         first_row,
         kept,
         may_be_forgotten,

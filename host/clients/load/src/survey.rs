@@ -9,11 +9,13 @@ use crate::pump::{BATCH_ROWS, tick_of};
 use crate::start::StartError;
 use zepto_client::blocking::Blocking;
 use zepto_client::message::KnownDeletions;
+use zepto_client::scan::{Selection, Symbols};
 use zepto_client::sending::STALLED_AFTER;
 use zepto_client::{ClientError, FeedPosition, Tick};
 use zepto_cluster::view::View;
 use zepto_core::limits::FEED_SAMPLE_ROWS;
 use zepto_core::selector::Selector;
+use zepto_core::symbols::for_programs;
 use zepto_feed::{Feed, Row};
 
 /// A file, and the position that fits it.
@@ -215,6 +217,83 @@ impl<'a> Survey<'a> {
             deleted: self.deleted(|_| true),
             respected,
         })
+    }
+
+    /// Whether the cluster has most rows of the file, or most of as many as the position counts. A
+    /// file that only follows the earlier one may share a trade with it, which is another trade.
+    pub fn shares_most_rows(&self, feed: &mut dyn Feed) -> Result<bool, OverlapError> {
+        let mut rows = 0;
+        let mut stored = 0;
+        self.compare(feed, Equality::Market, &mut |_, is_stored| {
+            rows += 1;
+            stored += u64::from(is_stored);
+        })?;
+        Ok(stored > 1 && 2 * stored > self.from.rows.min(rows))
+    }
+
+    /// For an input that the cluster may have forgotten: counts the rows that it lacks, and that a
+    /// deletion may have taken.
+    pub fn count_perhaps_deleted(&self, feed: &mut dyn Feed) -> Result<u64, OverlapError> {
+        let mut selectors = Vec::new();
+        for selector in self.selectors(|_| true) {
+            selectors.push(self.up_to_later_ticks(selector)?);
+        }
+        let mut rows = 0;
+        if !selectors.is_empty() {
+            let mut deleted = Deleted::new(selectors);
+            self.compare(feed, Equality::Numbered, &mut |tick, is_stored| {
+                rows += u64::from(!is_stored && deleted.takes(tick));
+            })?;
+        }
+        Ok(rows)
+    }
+
+    /// A deletion without an end covers all rows that will ever come. So it counts only up to the
+    /// first tick that was stored in its place.
+    fn up_to_later_ticks(&self, selector: Selector) -> Result<Selector, ClientError> {
+        if selector.last_ns < u64::MAX - 1 || selector.single.is_some() {
+            return Ok(selector);
+        }
+        let client = self.cluster.client;
+        let summaries = self.cluster.persist(async || {
+            let symbols = match &selector.symbols {
+                None => Symbols::All,
+                Some(ids) => {
+                    let ids = Vec::from_iter(ids.iter().copied().map(for_programs));
+                    Symbols::Named(client.symbol_names(&ids).await?.into_iter().flatten().collect())
+                }
+            };
+            let selection = Selection { table: selector.table, ..Selection::of(symbols) };
+            client
+                .uncounted_scan(None, selection.during(selector.first_ns..))
+                .await?
+                .summaries()
+                .await
+        })?;
+        let first_ns = summaries.iter().filter_map(|(_, summary)| summary.first_time_ns).min();
+        Ok(Selector { last_ns: first_ns.unwrap_or(u64::MAX).saturating_sub(1), ..selector })
+    }
+
+    /// Gives all rows as they would be sent, each with whether the cluster has it.
+    fn compare(
+        &self,
+        feed: &mut dyn Feed,
+        equality: Equality,
+        give: &mut dyn FnMut(&Tick, bool),
+    ) -> Result<(), OverlapError> {
+        let mut comparison = Comparison::new(self.cluster, equality);
+        let Reading { ids, .. } = self.read(feed, u64::MAX, |names, _, tick| {
+            if !comparison.holds(names, tick)? {
+                give(&names.resolve(tick), false);
+            }
+            Ok(())
+        })?;
+        let names = Names { texts: feed.names(), ids: &ids };
+        comparison.finish(names, |tick, is_stored| {
+            give(&names.resolve(tick), is_stored);
+            Ok(())
+        })?;
+        Ok(())
     }
 
     /// Gives the rows with numbers below `end`.

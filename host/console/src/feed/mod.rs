@@ -130,7 +130,7 @@ impl Plan {
                 Failure::of_client("positions of earlier feeds", &error)
             }
             StartError::Cluster(error) => Failure::from(&error),
-            StartError::Changed | StartError::Forgotten => {
+            StartError::Changed | StartError::Forgotten | StartError::PerhapsDeleted { .. } => {
                 Failure::Usage(format!("{name}: {error}"))
             }
             StartError::Overlap(OverlapError::UnclearPeriod { .. }) => {

@@ -1,0 +1,35 @@
+//! Finds the earlier feed of a file whose first row has changed.
+//!
+//! A position has no field for a path, so the highest bits of its random id are a digest of it. Two
+//! paths may have the same one, and a path may get another file. So a tag only says that the file
+//! is worth a comparison with the stored ticks.
+
+use std::path::Path;
+use zepto_client::FeedPosition;
+use zepto_core::ProducerId;
+use zepto_core::hash::{digest, mix};
+
+/// The bits of an id that have the tag. The id of a record keeps twelve random ones.
+const MASK: u64 = !0 << 44;
+
+/// A digest of the path of a file, and of its table. Clusters keep it, so it must not change.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PathTag(u64);
+
+impl PathTag {
+    pub fn new(path: &Path, table: u16) -> Option<Self> {
+        // The file itself may be a link that has got another target.
+        let folder = std::path::absolute(path).ok()?.parent()?.canonicalize().ok()?;
+        let path = folder.join(path.file_name()?);
+        Some(Self(mix(digest(path.as_os_str().as_encoded_bytes()) ^ u64::from(table)) & MASK))
+    }
+
+    /// A new position with this tag.
+    pub fn on(self, position: FeedPosition) -> FeedPosition {
+        FeedPosition { feed: ProducerId(position.feed.0 & !MASK | self.0), ..position }
+    }
+
+    pub fn is_on(self, position: &FeedPosition) -> bool {
+        position.feed.0 & MASK == self.0
+    }
+}
