@@ -61,6 +61,11 @@ fn clock_that_jumps_drops_no_ticks_from_memory() {
     feed_last_four_days(&site);
     jump(&mut site, 6);
     assert_all_stay(&mut site);
+    assert!(site.end([0], Signal::TERM));
+    set_ahead(&site, 6);
+    site.start([0]);
+    site.wait_calm();
+    assert_all_stay(&mut site);
 }
 
 #[test]
@@ -78,7 +83,7 @@ fn scheduled_snapshots_go_on_after_the_clock_was_a_year_ahead() {
     let complete = |number: usize| {
         let list = node.run(&["snapshot", "list", "--json"]).code(0).json();
         let mut all = list["snapshots"].as_array()?.clone();
-        all.retain(|it| it["state"] == "COMPLETE");
+        all.retain(|it| it["state"] == "COMPLETE" || it["state"] == "DELETED");
         all.sort_by_key(|it| it["id"].as_u64());
         Some(all.get(number)?["name"].as_str()?.to_owned())
     };

@@ -3,8 +3,11 @@
 //! A time server that adjusts the rate of a clock adjusts both. So they part only when the wall
 //! clock is set, or while the machine is suspended.
 
+use core::time::Duration;
 use zepto_core::time::Nanos;
 
+/// Time for a time server to correct the clock of a machine that has just started.
+const CORRECTED_WITHIN: Duration = Duration::from_secs(600);
 /// The largest jump that counts as a correction.
 const CORRECTION_NS_MAX: u64 = 60_000_000_000;
 
@@ -15,6 +18,8 @@ pub struct Started {
     pub at: Nanos,
     /// The wall clock, in nanoseconds since the Unix epoch.
     pub wall_ns: u64,
+    /// The wall clock when the last run of the node last wrote its journal.
+    pub last_run_ns: Option<u64>,
 }
 
 impl Started {
@@ -26,6 +31,15 @@ impl Started {
         let ahead_ns = wall_ns.saturating_sub(expected_ns);
         if ahead_ns > CORRECTION_NS_MAX { ahead_ns } else { 0 }
     }
+
+    /// How far the wall clock may be ahead. A start with a wrong clock looks like a long stop, so
+    /// at first, time goes on from the end of the last run.
+    #[must_use]
+    pub fn margin_ns(self, now: Nanos, wall_ns: u64) -> u64 {
+        let last_run_ns = self.last_run_ns.filter(|_| now.since(self.at) < CORRECTED_WITHIN);
+        let earliest_ns = self.wall_ns.min(last_run_ns.unwrap_or(u64::MAX));
+        Self { wall_ns: earliest_ns, ..self }.jump_ns(now, wall_ns)
+    }
 }
 
 #[cfg(test)]
@@ -34,8 +48,16 @@ mod tests {
     use zepto_core::time::DAY_NS;
 
     #[test]
+    fn long_stop_counts_only_after_ten_minutes() {
+        let started = Started { at: Nanos(0), wall_ns: 7 * DAY_NS, last_run_ns: Some(DAY_NS) };
+        let after = |minutes: u64| Nanos::from_millis(minutes * 60_000);
+        let margins = [9, 10].map(|it| started.margin_ns(after(it), 7 * DAY_NS + after(it).0));
+        assert_eq!(margins, [6 * DAY_NS, 0]);
+    }
+
+    #[test]
     fn only_a_large_step_ahead_is_a_jump() {
-        let started = Started { at: Nanos(DAY_NS), wall_ns: 100 * DAY_NS };
+        let started = Started { at: Nanos(DAY_NS), wall_ns: 100 * DAY_NS, last_run_ns: None };
         let two_days_later = |wall_ns| started.jump_ns(Nanos(3 * DAY_NS), wall_ns);
         assert_eq!(two_days_later(102 * DAY_NS + CORRECTION_NS_MAX), 0);
         assert_eq!(two_days_later(108 * DAY_NS), 6 * DAY_NS);

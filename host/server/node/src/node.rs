@@ -131,7 +131,11 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         address: advertised,
         host,
         peers: Peers::new(rpc.clone(), random(), hello),
-        started: Started { at: env.now(), wall_ns: env.wall_ns() },
+        started: Started {
+            at: env.now(),
+            wall_ns: env.wall_ns(),
+            last_run_ns: crate::journal::location::last_written_ns(&config.journal_dir()),
+        },
         env,
         transports,
         lanes: Default::default(),

@@ -34,6 +34,13 @@ pub(super) fn noted(data_dir: &Path) -> Option<PathBuf> {
     fs::read_to_string(data_dir.join(NOTE)).ok().filter(|dir| !dir.is_empty()).map(PathBuf::from)
 }
 
+/// When a file of a journal was last written, in nanoseconds since 1970. Its replay reports errors.
+pub(crate) fn last_written_ns(dir: &Path) -> Option<u64> {
+    let times =
+        fs::read_dir(dir).ok()?.filter_map(|file| file.ok()?.metadata().ok()?.modified().ok());
+    times.max()?.duration_since(std::time::UNIX_EPOCH).ok()?.as_nanos().try_into().ok()
+}
+
 /// The warning about a folder whose files are only in memory.
 pub(crate) fn in_memory_warning(dir: &Path) -> String {
     format!(

@@ -10,7 +10,7 @@
 //! * [`offline`]: reads it without the node. [`restore`] sends a cluster the ticks that it lacks.
 
 mod files;
-mod location;
+pub(crate) mod location;
 pub(crate) mod offline;
 mod report;
 mod restore;
