@@ -61,10 +61,14 @@ fn operator_pauses_cancels_and_undoes_moves() {
     let pause = rebalance(a, &["pause", "--json"]).code(0).json();
     let index = pause["index"].as_u64().expect("an index");
     // This one entry stops all moves. `benches/pause.sh` measures how long it takes.
-    let paused = eventually("a has the entry of the pause", SOON, || {
-        Some(a.status()).filter(|status| status["topology_index"].as_u64() >= Some(index))
+    eventually("a has the entry of the pause", SOON, || {
+        (a.status()["topology_index"].as_u64() >= Some(index)).then_some(())
     });
-    assert_eq!(paused["moving"], 0, "{paused}");
+    let owned = || a.member("d").expect("d")["partitions"].as_u64();
+    let at_pause = owned();
+    // A copy that was complete by then counts as moving, until its owner has dropped a surplus one.
+    eventually("nothing moves", SOON, || (a.status()["moving"] == 0).then_some(()));
+    assert_eq!(owned(), at_pause);
     assert_eq!(status(a)["jobs"][0]["state"], "PAUSED");
     rebalance(a, &["resume"]).code(0);
     let job = running_job(a)["id"].to_string();
@@ -81,7 +85,7 @@ fn operator_pauses_cancels_and_undoes_moves() {
         let job = history(a).pop()?;
         (job["state"] == "DONE" && job["kind"] == "balance").then_some(job)
     });
-    let before = a.member("d").expect("d")["partitions"].as_u64();
+    let before = owned();
     rebalance(a, &["undo", &job["id"].to_string()]).code(0);
     eventually("d has given back what the job gave to it", SOON, || {
         let is_over = status(a)["jobs"].as_array()?.is_empty();

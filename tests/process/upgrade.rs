@@ -166,9 +166,6 @@ fn upgrade_from(release: Release) {
         assert_eq!(node.ticks(), given, "asked through {}", node.name);
         assert_eq!(node.status()["journal"]["state"], state, "at {}", node.name);
     }
-    if release.version == Version::NEWEST {
-        return;
-    }
     // The old program does not know the new cluster version, so it is refused.
     let node = nodes.remove(0);
     let name = node.name.clone();

@@ -132,6 +132,21 @@ impl Version {
         self >= Self::ACTIVITY
     }
 
+    /// Whether the partitions of a paused or cancelled job get a new epoch.
+    pub fn fences_stopped_moves(self) -> bool {
+        self >= Self::CHECKS
+    }
+
+    /// Whether all owners tell how many ticks of a producer they have.
+    pub fn tells_producer_numbers(self) -> bool {
+        self >= Self::CHECKS
+    }
+
+    /// Whether all nodes tell which files of their snapshots are missing.
+    pub fn tells_snapshot_parts(self) -> bool {
+        self >= Self::CHECKS
+    }
+
     /// Whether a program knows denials, claims, and shared memory with a node of another user.
     pub fn knows_roles(self) -> bool {
         self >= Self::ROLES

@@ -71,8 +71,11 @@ impl Version {
     /// Since this version, nodes tell their recent rates and the grants of their plugins, and
     /// replicas remember more producers than one owner takes.
     pub const ACTIVITY: Self = Self(25);
+    /// Since this version, a pause fences the moves that owners are about to begin, and nodes tell
+    /// what is left of a snapshot and of the ticks of a named producer.
+    pub const CHECKS: Self = Self(26);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::ACTIVITY;
+    pub const NEWEST: Self = Self::CHECKS;
 
     /// The version after this one.
     #[must_use]

@@ -170,6 +170,9 @@ impl Topology {
                 for one in job.open.values() {
                     self.placement.cancel_move(epoch, one.planned.partition, one.planned.to);
                 }
+                if self.version.fences_stopped_moves() {
+                    job.fence_moves(epoch, &mut self.placement);
+                }
                 job.partitions =
                     (job.done_count as usize + job.failed.len() + job.open.len()) as u32;
                 job.open.clear();
@@ -200,6 +203,9 @@ impl Topology {
             for one in job.open.values_mut().filter(|one| one.has_begun()) {
                 self.placement.cancel_move(epoch, one.planned.partition, one.planned.to);
                 one.session = Epoch(0);
+            }
+            if self.version.fences_stopped_moves() {
+                job.fence_moves(epoch, &mut self.placement);
             }
         }
     }
@@ -333,6 +339,20 @@ impl Job {
 
     pub(super) fn is_balancing(&self) -> bool {
         self.purpose == Purpose::Balance && self.end.is_none()
+    }
+
+    /// Gives the partitions of its open moves a new epoch. An owner may have proposed to begin or
+    /// to complete a move just before the job was stopped, and that proposal no longer fits then.
+    /// Copies that are being rebuilt keep their epochs, so that they need not start again.
+    fn fence_moves(&self, epoch: Epoch, placement: &mut Placement) {
+        for partition in self.open.keys() {
+            let Some(assignment) = placement.assignment(*partition) else { continue };
+            let owner = assignment.owner().and_then(|owner| placement.member(owner));
+            if owner.is_some_and(super::Member::takes_part) && assignment.filling().next().is_none()
+            {
+                placement.assignments[partition.0 as usize].epoch = epoch;
+            }
+        }
     }
 
     fn end(&mut self, at_ms: u64, how: Ending) -> Event {

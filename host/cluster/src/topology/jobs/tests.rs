@@ -197,6 +197,22 @@ fn pause_and_cancel_take_effect_at_once() {
 }
 
 #[test]
+fn move_that_was_proposed_before_a_pause_or_a_cancel_does_not_begin() {
+    for is_cancelled in [false, true] {
+        let mut log = Log::new();
+        log.0.version = Version::NEWEST;
+        let job = log.begin(&[(3, C, 0), (4, B, 0)]);
+        let changes = log.0.jobs.to_begin(&log.0.placement, A, 100, 100);
+        assert_eq!(changes.len(), 2);
+        log.ok(match is_cancelled {
+            true => Command::CancelJob { job, at_ms: 7 },
+            false => Command::Balance { balancing: Balancing::Paused },
+        });
+        log.refused(Command::Change { node: A, incarnation: Incarnation(1), changes });
+    }
+}
+
+#[test]
 fn outdated_plan_is_refused() {
     let mut log = Log::new();
     let plan = log.plan(&[(3, C, 0)]);

@@ -263,16 +263,18 @@ impl Replication {
     ) {
         let found = requests.iter().flat_map(|needs| &needs.changes).copied();
         let found: Vec<AssignmentChange> = found.chain(comparisons.changes()).collect();
-        let mut step = |event: Event<'_>| {
-            let view = self.log.state().view();
-            controller.step(event, self.env.now(), view.placement())
-        };
+        // Read before the jobs: a move must not begin under the epoch of the pause that forbids it.
+        let view = self.log.state().view();
         let (state, now_ms) = (self.log.state(), self.env.wall_ms());
         let (balancing, jobs) = (state.balancing(), state.jobs());
         let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms };
         let (compared, version) = (comparisons.equal(), state.version());
         let look = Look { found: &found, guide, compared, version };
-        let mut effect = step(Event::Look(&look));
+        let mut effect = controller.step(Event::Look(&look), self.env.now(), view.placement());
+        let mut step = |event: Event<'_>| {
+            let view = self.log.state().view();
+            controller.step(event, self.env.now(), view.placement())
+        };
         let mut freeze = None;
         while let Some(next) = effect {
             effect = match next {
