@@ -38,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 16
+#define ZEPTO_ABI_MINOR 17
 
 // Success.
 #define ZEPTO_OK 0
@@ -239,6 +239,9 @@
 // The identity of the client lacks the right. Since 1.16.
 #define ZEPTO_REFUSAL_DENIED 17
 
+// A named producer has replayed other ticks than those that it had stored. Since 1.17.
+#define ZEPTO_REFUSAL_MISMATCH 18
+
 // In the control log, but not active yet.
 #define ZEPTO_MEMBER_JOINING 1
 
@@ -345,8 +348,8 @@
 // Select all symbols of the table, instead of names or a prefix. Since 1.8.
 #define ZEPTO_SELECT_ALL_SYMBOLS 1
 
-// Only for `zepto_scan`: fail after the last batch if retention has dropped ticks before the scan
-// reached them. Since 1.11.
+// Has no effect since 1.17: every scan fails after its last batch if retention has dropped ticks
+// before the scan reached them. Since 1.11.
 #define ZEPTO_SELECT_COMPLETE 2
 
 // The column `sequence` of a scan.
@@ -408,6 +411,10 @@
 // A replay cannot give its other ticks; the text says why. All later events are the same.
 // Since 1.15.
 #define ZEPTO_EVENT_FAILED 10
+
+// The identity has lost the right to a subscribed symbol or its table. Subscribe again without it.
+// Otherwise the subscriber stays interrupted until the right is back. Since 1.17.
+#define ZEPTO_EVENT_DENIED 11
 
 // Begin with the stored ticks also if `from_ns` is 0: with all of them. Since 1.8.
 #define ZEPTO_SUBSCRIBE_PAST 1
@@ -1276,7 +1283,7 @@ zepto_status zepto_producer_open_named(const struct zepto_client *client,
 
 // Returns the position that the cluster has kept, or 0 for a new name. All ticks before it are on
 // the disks. `ended`, which may be NULL, receives 0 or the reason why the producer has ended:
-// open it again, unless that is `ZEPTO_REFUSAL_FENCED`. Since 1.11.
+// open it again, unless that is `ZEPTO_REFUSAL_FENCED` or `ZEPTO_REFUSAL_MISMATCH`. Since 1.11.
 // [owner's thread] [callback-safe]
 //
 // Requirements:
@@ -2006,8 +2013,7 @@ zepto_status zepto_scan(const struct zepto_client *client,
                         struct zepto_error **error);
 
 // Returns, at the end of a stream, how many ticks retention has dropped before the scan reached
-// their symbols. For a stream that an importer takes over, set `ZEPTO_SELECT_COMPLETE` instead.
-// Since 1.11. [callback-safe]
+// their symbols. The stream has ended with `ESTALE` then. Since 1.11. [callback-safe]
 //
 // Requirements:
 // `stream` must be NULL, or come from `zepto_scan` and be in no other thread's use.

@@ -447,7 +447,7 @@ struct selection {
   nanoseconds timeout{};         // for each answer; 0 is 10 seconds
   std::string prefix{};
   bool all_symbols = false;
-  bool complete = false;  // for scan(): fail at the end if retention has dropped ticks meanwhile
+  bool complete = false;  // has no effect: every scan fails if it has missed ticks
 
   static selection of(std::vector<std::string> names) { return {std::move(names)}; }
   // An empty prefix selects all symbols.

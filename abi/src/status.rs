@@ -124,5 +124,7 @@ codes! {
         Fenced = 16, "the name or turn was taken away";
         /// The identity of the client lacks the right.
         Denied = 17, "denied to this identity";
+        /// A named producer has replayed other ticks than those that it had stored.
+        Mismatch = 18, "the replayed ticks differ from the stored ones";
     }
 }

@@ -41,6 +41,7 @@ mod replace;
 mod restarts;
 mod retention;
 mod secret;
+mod short_answers;
 mod shutdown;
 mod snapshot_files;
 mod snapshot_history;

@@ -2,7 +2,6 @@
 
 use crate::capi::build;
 use crate::journal::{assert_rows, cut_power, found, journaled, small};
-use core::ops::Range;
 use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::json;
@@ -42,7 +41,7 @@ impl Program {
         self.open(Durability::Replicated).expect("a producer")
     }
 
-    fn send(&self, producer: &mut TickProducer, rows: Range<u64>) {
+    fn send(&self, producer: &mut TickProducer, rows: impl IntoIterator<Item = u64>) {
         for row in rows {
             let (symbol, price) = (self.ids[(row % SYMBOLS) as usize], ((row + 1) * UNIT) as i64);
             let tick = Tick { symbol, price, size: 2 * UNIT, kind: Kind::TRADE, ..Tick::default() };
@@ -148,6 +147,81 @@ fn named_producer_sends_again_what_a_power_cut_has_lost() {
         (producer.position() == 300).then_some(())
     });
     assert_rows(&mut site, 300);
+}
+
+/// Stores the rows up to `end`, and crashes with its position at row 100.
+fn crash_after(program: &Program, end: u64) {
+    let mut producer = program.named();
+    program.commit(&mut producer, 100);
+    program.send(&mut producer, 100..end);
+    assert_eq!(producer.flush(LONG).settled, end);
+}
+
+#[test]
+fn named_producer_that_replays_other_ticks_is_ended() {
+    let mut site = found(small(3), "");
+    let program = Program::new(&site);
+    crash_after(&program, 1_000);
+    // Now the ticks are on the disks.
+    site.end(site.all(), Signal::TERM);
+    site.start(site.all());
+    site.wait_calm();
+    let others = Vec::from_iter(1_100..2_000);
+    let reordered = Vec::from_iter((100..1_000).rev());
+    let one_twice = Vec::from_iter((100..999).chain([999 - SYMBOLS]));
+    for rows in [others, reordered, one_twice] {
+        let mut producer = program.named();
+        program.send(&mut producer, rows);
+        producer.mark(1_000).expect("a mark");
+        let error = producer.commit(LONG).unwrap_err();
+        assert!(error.to_string().contains("other ticks after its position"), "{error}");
+        assert_eq!((producer.ended(), producer.position()), (Some(Refusal::Mismatch), 100));
+    }
+    program.commit(&mut program.named(), 1_500);
+    assert_rows(&mut site, 1_500);
+}
+
+#[test]
+fn replay_passes_deleted_ticks_and_those_of_other_producers() {
+    let site = found(small(1), "");
+    let program = Program::new(&site);
+    crash_after(&program, 1_000);
+    let mut other = program.client.producer(Default::default());
+    program.send(&mut other, 2_000..3_000);
+    assert_eq!(other.flush(LONG).settled, 1_000);
+    let [from, to] = [50, 450].map(|row| (START_NS + row).to_string());
+    site.run(0, &["delete", "--all-symbols", "--from", &from, "--to", &to, "--yes"]).code(0);
+    program.commit(&mut program.named(), 2_000);
+    assert_eq!(site.summary(0).unwrap()["total_ticks"], 3_000 - 400);
+}
+
+#[test]
+fn replay_passes_ticks_that_retention_has_dropped() {
+    let mut site = found(small(1), "[retention]\nticks_per_symbol = 10\n");
+    let program = Program::new(&site);
+    crash_after(&program, 20_000);
+    site.until("dropped ticks", |site| {
+        site.summary(0)?["total_ticks"].as_u64().filter(|it| *it < 19_000)
+    });
+    let mut producer = program.named();
+    program.commit(&mut producer, 21_000);
+    assert_eq!(producer.account().settled, 21_000 - 100);
+}
+
+#[test]
+fn named_producer_does_not_continue_behind_lost_ticks() {
+    let mut site = found(small(1), "");
+    let program = Program::new(&site);
+    program.commit(&mut program.named(), 100);
+    crate::short_answers::lose_journal(&mut site);
+    for _ in 0..2 {
+        let error = program.open(Durability::Replicated).err().expect("a refusal").to_string();
+        assert!(error.contains("position 100, but ticks before it were lost"), "{error}");
+    }
+    site.feed_with(&crate::journal::file(&site, 100), &["--overlap=skip"]).wait(LONG).code(0);
+    site.run(0, &["losses", "--clear"]).code(0);
+    program.commit(&mut program.named(), 200);
+    assert_rows(&mut site, 200);
 }
 
 #[test]

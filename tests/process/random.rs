@@ -16,6 +16,7 @@ mod operations;
 mod operator;
 mod retention;
 mod subscriber;
+mod surroundings;
 
 use deploys::Deploys;
 use operator::Operator;

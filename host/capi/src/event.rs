@@ -36,6 +36,9 @@ pub const ZEPTO_EVENT_UNKNOWN_DELETIONS: u32 = 9;
 /// A replay cannot give its other ticks; the text says why. All later events are the same.
 /// Since 1.15.
 pub const ZEPTO_EVENT_FAILED: u32 = 10;
+/// The identity has lost the right to a subscribed symbol or its table. Subscribe again without it.
+/// Otherwise the subscriber stays interrupted until the right is back. Since 1.17.
+pub const ZEPTO_EVENT_DENIED: u32 = 11;
 
 /// What an event points to, apart from its ticks.
 #[derive(Default)]
@@ -130,6 +133,10 @@ impl zepto_event {
             Event::Failed(why) => {
                 *text = why;
                 Self::plain(ZEPTO_EVENT_FAILED)
+            }
+            Event::Denied(why) => {
+                *text = why;
+                Self::plain(ZEPTO_EVENT_DENIED)
             }
             _ => Self::plain(0),
         };

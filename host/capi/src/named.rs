@@ -38,7 +38,7 @@ pub unsafe extern "C" fn zepto_producer_open_named(
 
 /// Returns the position that the cluster has kept, or 0 for a new name. All ticks before it are on
 /// the disks. `ended`, which may be NULL, receives 0 or the reason why the producer has ended:
-/// open it again, unless that is `ZEPTO_REFUSAL_FENCED`. Since 1.11.
+/// open it again, unless that is `ZEPTO_REFUSAL_FENCED` or `ZEPTO_REFUSAL_MISMATCH`. Since 1.11.
 /// [owner's thread] [callback-safe]
 ///
 /// # Safety

@@ -37,6 +37,8 @@ pub const ZEPTO_REFUSAL_LIMIT_REACHED: u32 = 15;
 pub const ZEPTO_REFUSAL_FENCED: u32 = 16;
 /// The identity of the client lacks the right. Since 1.16.
 pub const ZEPTO_REFUSAL_DENIED: u32 = 17;
+/// A named producer has replayed other ticks than those that it had stored. Since 1.17.
+pub const ZEPTO_REFUSAL_MISMATCH: u32 = 18;
 
 const _: () = {
     assert!(ZEPTO_REFUSAL_NOT_OWNER == Refusal::NotOwner.code() as u32);
@@ -56,4 +58,5 @@ const _: () = {
     assert!(ZEPTO_REFUSAL_LIMIT_REACHED == Refusal::LimitReached.code() as u32);
     assert!(ZEPTO_REFUSAL_FENCED == Refusal::Fenced.code() as u32);
     assert!(ZEPTO_REFUSAL_DENIED == Refusal::Denied.code() as u32);
+    assert!(ZEPTO_REFUSAL_MISMATCH == Refusal::Mismatch.code() as u32);
 };

@@ -5,7 +5,7 @@ use crate::arrow::{ArrowArray, ArrowSchema};
 use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
 use crate::scanner::zepto_scanner;
-use crate::selection::{ParsedSelection, ZEPTO_SELECT_COMPLETE, with_selection, zepto_selection};
+use crate::selection::{ParsedSelection, with_selection, zepto_selection};
 use crate::status::*;
 use ::zepto_client::scan::ColumnSet;
 use arrow_array::ffi::{FFI_ArrowArray, FFI_ArrowSchema};
@@ -135,8 +135,8 @@ pub unsafe extern "C" fn zepto_scan(
         if out.is_null() {
             return Err(Failure::null("out"));
         }
-        let (columns, flags) = (parsed.selection.columns, parsed.given.flags);
-        let scanner = zepto_scanner::open(shared, parsed, flags & ZEPTO_SELECT_COMPLETE != 0)?;
+        let columns = parsed.selection.columns;
+        let scanner = zepto_scanner::open(shared, parsed)?;
         let stream = ArrowArrayStream {
             get_schema: Some(get_schema),
             get_next: Some(get_next),
@@ -153,8 +153,7 @@ pub unsafe extern "C" fn zepto_scan(
 }
 
 /// Returns, at the end of a stream, how many ticks retention has dropped before the scan reached
-/// their symbols. For a stream that an importer takes over, set `ZEPTO_SELECT_COMPLETE` instead.
-/// Since 1.11. [callback-safe]
+/// their symbols. The stream has ended with `ESTALE` then. Since 1.11. [callback-safe]
 ///
 /// # Safety
 /// `stream` must be NULL, or come from `zepto_scan` and be in no other thread's use.

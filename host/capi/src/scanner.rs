@@ -9,15 +9,12 @@ use crate::ticks::zepto_ticks;
 use ::zepto_client::scan::{Block, Scan};
 use ::zepto_client::{ClientError, Refusal};
 use std::sync::{Arc, Mutex};
-use zepto_core::text::counted;
 
 /// A scan in progress. Free it with `zepto_scanner_free`.
 pub struct zepto_scanner {
     state: HandleState,
     /// With its failure, which stays.
     scan: Mutex<(Scan, Option<Failure>)>,
-    /// Whether ticks that retention has dropped are a failure.
-    must_be_complete: bool,
     /// Keeps the threads of the client running, so it is dropped last.
     shared: Arc<Shared>,
 }
@@ -26,10 +23,9 @@ impl zepto_scanner {
     pub(crate) fn open(
         shared: &Arc<Shared>,
         ParsedSelection { client, selection, .. }: ParsedSelection,
-        must_be_complete: bool,
     ) -> Result<Self, Failure> {
         let scan = Mutex::new((shared.block_on(client.scan(selection))??, None));
-        Ok(Self { state: HandleState::new(), scan, must_be_complete, shared: Arc::clone(shared) })
+        Ok(Self { state: HandleState::new(), scan, shared: Arc::clone(shared) })
     }
 
     /// Waits for the next block, and converts it; `None` after the last one.
@@ -48,16 +44,7 @@ impl zepto_scanner {
     }
 
     fn block(&self, scan: &mut Scan) -> Result<Option<Block>, Failure> {
-        let block = self.shared.block_on(scan.next_block())?.map_err(failure_of)?;
-        if let missed @ 1.. = scan.missed() {
-            let ticks = counted(missed, "tick");
-            let text = format!("retention has dropped {ticks} before the scan reached them");
-            if self.must_be_complete {
-                return Err(Failure::new(ZEPTO_E_GONE, text + "; all others were delivered"));
-            }
-            tracing::warn!("{text}");
-        }
-        Ok(block)
+        self.shared.block_on(scan.next_block())?.map_err(failure_of)
     }
 
     pub(crate) fn missed(&self) -> u64 {
@@ -100,7 +87,7 @@ pub unsafe extern "C" fn zepto_scanner_open(
 ) -> zepto_status {
     // SAFETY: guaranteed by the caller.
     let out = unsafe { Out::clear(out, "out") };
-    let body = |shared: &Arc<Shared>, parsed| out?.put(zepto_scanner::open(shared, parsed, true)?);
+    let body = |shared: &Arc<Shared>, parsed| out?.put(zepto_scanner::open(shared, parsed)?);
     // SAFETY: guaranteed by the caller.
     unsafe { with_selection(client, selection, error, body) }
 }

@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 /// Select all symbols of the table, instead of names or a prefix. Since 1.8.
 pub const ZEPTO_SELECT_ALL_SYMBOLS: u32 = 1;
-/// Only for `zepto_scan`: fail after the last batch if retention has dropped ticks before the scan
-/// reached them. Since 1.11.
+/// Has no effect since 1.17: every scan fails after its last batch if retention has dropped ticks
+/// before the scan reached them. Since 1.11.
 pub const ZEPTO_SELECT_COMPLETE: u32 = 2;
 
 /// The column `sequence` of a scan.

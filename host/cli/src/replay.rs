@@ -13,7 +13,7 @@ use zepto_console::failure::Failure;
 use zepto_console::signal::Signals;
 
 use crate::cluster::{self, ClusterArgs};
-use crate::gaps;
+use crate::gaps::GapArgs;
 use crate::shown::{Shown, print};
 use crate::star::StarArgs;
 use crate::times::{self, TimeArgs};
@@ -58,6 +58,9 @@ pub struct ReplayArgs {
     /// How long to wait for a node; a failover may take three times as long
     #[arg(long, value_name = "LENGTH", default_value = "30s", value_parser = parse_wait)]
     pub timeout: Duration,
+    /// What a loss means
+    #[command(flatten)]
+    pub gaps: GapArgs,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -110,5 +113,5 @@ async fn replay(
         }
         Ok(())
     };
-    gaps::with_warning(client, series.as_ref(), (&cluster.doing("replay"), "replay"), work).await
+    args.gaps.check(client, series.as_ref(), &cluster.doing("replay"), "replay", work).await
 }

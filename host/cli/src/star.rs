@@ -9,16 +9,8 @@ use zepto_client::{Client, ClientError, Star};
 pub struct StarArgs {
     /// What a SYMBOL that ends with * is [default: a prefix, unless a symbol with this name has
     /// ticks in the table]
-    #[arg(long, value_name = "prefix|name", value_parser = parse_star)]
+    #[arg(long, value_name = "prefix|name")]
     pub star: Option<Star>,
-}
-
-fn parse_star(text: &str) -> Result<Star, &'static str> {
-    match text {
-        "prefix" => Ok(Star::Prefix),
-        "name" => Ok(Star::Name),
-        _ => Err("write prefix or name"),
-    }
 }
 
 impl StarArgs {

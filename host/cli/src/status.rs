@@ -82,7 +82,7 @@ fn emptied_lines(report: &Report) -> String {
 /// How old the newest snapshot is, and what returns from snapshots or is missing since.
 fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
     // The list is in the order of the clocks, which may have jumped.
-    let complete = list.snapshots.iter().filter(|it| it.is_complete() && !it.is_deleted());
+    let complete = list.snapshots.iter().filter(|it| it.has_all_parts());
     let newest = complete.max_by_key(|it| it.id);
     let mut text = match newest.and_then(|newest| Some((newest, newest.cut_ms?))) {
         Some((newest, cut_ms)) => {

@@ -51,11 +51,6 @@ impl Reader {
         wait(py, watchdog.guard(async { scan.lock().await.count().await }))?.map_err(of_scan)
     }
 
-    fn missed(&self, py: Python<'_>) -> PyResult<u64> {
-        let (scan, _) = self.0.get()?;
-        wait(py, async { scan.lock().await.missed() })
-    }
-
     fn splits(&self, py: Python<'_>, ticks_max: u64) -> PyResult<Vec<Vec<u8>>> {
         let (scan, watchdog) = self.0.get()?;
         let splits = wait(py, watchdog.guard(async { scan.lock().await.splits(ticks_max).await }))?;

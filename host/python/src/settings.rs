@@ -9,6 +9,7 @@ use zepto_console::feed::Plan;
 use zepto_console::input::InputArgs;
 use zepto_console::overlap::OverlapArgs;
 use zepto_feed::{Column, Flag};
+use zepto_load::overlap::Overlap;
 use zepto_load::route::Choices;
 
 /// `zepto_client._writing.Settings`.
@@ -31,11 +32,20 @@ struct Flags {
     reading: InputArgs,
     #[command(flatten)]
     overlap: OverlapArgs,
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// What a write does with its inputs.
+pub(crate) struct Order {
+    pub plan: Plan,
+    /// It only counts the ticks that it would replace.
+    pub is_dry: bool,
 }
 
 impl Settings {
     /// `column` reads what the user calls a column.
-    pub(crate) fn plan(&self, column: fn(&str) -> Column) -> PyResult<Plan> {
+    pub(crate) fn order(&self, column: fn(&str) -> Column) -> PyResult<Order> {
         let flags = Flags::try_parse_from(&self.flags).map_err(|error| refusal(&error))?;
         let mut options = flags.reading.options();
         (options.keeps_first_word, options.may_grow) = (true, !self.complete);
@@ -48,8 +58,12 @@ impl Settings {
         let overlap = flags.overlap.overlap.unwrap_or_default();
         let replaced_times = flags.overlap.replaced_times(options.zone.as_ref());
         let replaced_times = replaced_times.map_err(|why| InputError::new_err(why.to_string()))?;
-        Plan::new(Choices { options, table, overlap, replaced_times, again, ..Choices::default() })
-            .map_err(InputError::new_err)
+        if flags.dry_run && overlap != Overlap::Replace {
+            return Err(invalid("dry_run")("it counts deleted ticks, so add overlap='replace'"));
+        }
+        let choices =
+            Choices { options, table, overlap, replaced_times, again, ..Choices::default() };
+        Ok(Order { plan: Plan::new(choices).map_err(InputError::new_err)?, is_dry: flags.dry_run })
     }
 }
 

@@ -15,7 +15,7 @@ use zepto_arrow::LateTimes;
 use zepto_client::query::KindSet;
 use zepto_client::scan::ColumnSet;
 use zepto_client::subscriber::{Event, Gap, Position};
-use zepto_client::{SubscriberOptions, Tick};
+use zepto_client::{ClientError, SubscriberOptions, Tick};
 use zepto_core::lock::Lock;
 
 /// Ticks or gaps after which a poll ends. It holds the GIL, for about a millisecond.
@@ -38,6 +38,7 @@ struct State {
     gaps: Vec<Gap>,
     interruption: Option<String>,
     deletions: VecDeque<String>,
+    denial: Option<String>,
 }
 
 impl Subscriber {
@@ -86,8 +87,17 @@ impl Subscriber {
 
     /// Collects what has arrived. Returns the ids whose names it must [`learn`](Self::learn).
     fn poll(&self, py: Python<'_>) -> PyResult<Vec<u32>> {
-        let State { subscribers, behind, names, ticks, late, gaps, interruption, deletions } =
-            &mut *self.state()?;
+        let State {
+            subscribers,
+            behind,
+            names,
+            ticks,
+            late,
+            gaps,
+            interruption,
+            deletions,
+            denial,
+        } = &mut *self.state()?;
         let _entered = runtime(py)?.enter();
         let held = ticks.len();
         // Each is first in turn, so that a busy one does not starve the others.
@@ -107,6 +117,7 @@ impl Subscriber {
                     Some(Event::UnknownDeletions) => {
                         deletions.push_back(Event::UNKNOWN_DELETIONS.into())
                     }
+                    Some(Event::Denied(why)) => *denial = Some(why),
                     Some(_) => {}
                     None => break,
                 }
@@ -160,7 +171,11 @@ impl Subscriber {
     }
 
     fn take_ticks(&self) -> PyResult<Option<Batch>> {
-        let State { names, ticks, .. } = &mut *self.state()?;
+        let State { names, ticks, denial, .. } = &mut *self.state()?;
+        // Other symbols may never pause, so the denial does not wait for their ticks.
+        if let Some(why) = denial.take() {
+            return Err(of_client(ClientError::Denied(why)));
+        }
         let ticks = Some(core::mem::take(ticks)).filter(|ticks| !ticks.is_empty());
         let name = |id| names[&id].clone();
         let made = ticks.map(|ticks| zepto_arrow::answers::ticks(&ticks, name, ColumnSet::ALL));

@@ -43,10 +43,16 @@ impl FromPyObject<'_, '_> for Filter {
     type Error = PyErr;
 
     fn extract(value: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
-        let (symbols, start_ns, end_ns, kinds, table, are_names): (_, _, _, Option<String>, _, _) =
-            value.extract()?;
+        let (symbols, start_ns, end_ns, kinds, table, star): (
+            _,
+            _,
+            _,
+            Option<String>,
+            _,
+            Option<String>,
+        ) = value.extract()?;
         let kinds = kinds.as_deref().map(parse_kinds).transpose().map_err(invalid("kinds"))?;
-        let star = if are_names { Star::Name } else { Star::Auto };
+        let star = star.map_or(Ok(Star::Auto), |it| it.parse()).map_err(invalid("star"))?;
         Ok(Self { symbols, start_ns, end_ns, kinds, table, star })
     }
 }
@@ -71,7 +77,7 @@ impl Filter {
             connection.ask(py, |client| client.resolve_in_table(self.table, words, self.star))?;
         for warning in resolved.warnings {
             let category = py.import("zepto_client.errors")?.getattr("ZeptoWarning")?;
-            let text = format!("{warning}; `symbols(pattern)` lists all names with the prefix");
+            let text = format!("{warning}; choose with star='prefix' or star='name'");
             py.import("zepto_client._messages")?.call_method1("warn", (category, text))?;
         }
         Ok(resolved.parts)

@@ -5,7 +5,7 @@ use crate::errors::failed;
 use crate::frame;
 use crate::patience::Watchdog;
 use crate::runtime::{Local, runtime, wait};
-use crate::settings::Settings;
+use crate::settings::{Order, Settings};
 use crate::unwritten::Unwritten;
 use arrow_array::ffi_stream::RecordBatchStreamReader;
 use arrow_pyarrow::PyArrowType;
@@ -22,10 +22,12 @@ use zepto_client::blocking::Blocking;
 use zepto_client::sending::Gauges;
 use zepto_console::failure::Failure;
 use zepto_console::feed::Plan;
+use zepto_console::overlap::{count_replaced, would_replace};
 use zepto_console::pumped::skipped;
 use zepto_core::lock::Lock;
 use zepto_feed::{Column, Flag, Frame};
 use zepto_load::inputs::Input;
+use zepto_load::overlap::Replacement;
 use zepto_load::pump::PumpError;
 
 /// What has happened so far.
@@ -75,6 +77,16 @@ impl Shared {
         self.silence.get_or_init(|| format!("{why}; status() shows which nodes are missing"));
         self.stopped.notify_one();
         self.gauges.abandon();
+    }
+
+    fn count(&self, client: &Client, plan: &Plan, inputs: &[Input]) -> Result<(), Unwritten> {
+        let cluster = Blocking { client, gauges: &self.gauges };
+        let replacement = Replacement::by_inputs(cluster, inputs, &plan.choices);
+        let ticks = replacement.and_then(|it| Ok(count_replaced(cluster, &it, &self.say())?));
+        let ticks = ticks.map_err(|error| Failure::Failed(error.to_string()))?;
+        let ticks = ticks.ok_or_else(|| Failure::Failed(would_replace(None).trim_end().into()))?;
+        self.report.locked().outcomes.push(format!(r#"{{"replaced": {ticks}}}"#));
+        Ok(())
     }
 
     fn send(&self, client: &Client, mut plan: Plan, inputs: Vec<Input>) -> Result<(), Unwritten> {
@@ -129,7 +141,7 @@ impl Writing {
     fn begin(
         py: Python<'_>,
         connection: &Connection,
-        plan: Plan,
+        Order { plan, is_dry }: Order,
         inputs: impl FnOnce(&Plan, &Shared) -> Result<Vec<Input>, Unwritten> + Send + 'static,
     ) -> PyResult<Self> {
         connection.reach(py)?;
@@ -139,7 +151,10 @@ impl Writing {
         runtime(py)?.spawn_blocking(move || {
             let sent = inputs(&plan, &shared).and_then(|all| {
                 let watching = tokio::spawn(Arc::clone(&shared).end_at_silence(watchdog.clone()));
-                let sent = shared.send(&watchdog.client, plan, all);
+                let sent = match is_dry {
+                    true => shared.count(&watchdog.client, &plan, &all),
+                    false => shared.send(&watchdog.client, plan, all),
+                };
                 watching.abort();
                 let silence = shared.silence.get().cloned().map(Failure::Unreachable);
                 sent.map_err(|error| silence.map_or(error, Unwritten::from))
@@ -161,13 +176,13 @@ impl Writing {
         settings: Settings,
     ) -> PyResult<Self> {
         // The labels of a frame may be numbers, so a number is no position.
-        let mut plan = settings.plan(|label| Column::Named(label.into()))?;
-        plan.choices.is_once = true;
-        plan.counts_rest = true;
+        let mut order = settings.order(|label| Column::Named(label.into()))?;
+        order.plan.choices.is_once = true;
+        order.plan.counts_rest = true;
         if settings.once {
             connection.check_remembers(py)?;
         }
-        Self::begin(py, connection, plan, move |plan, shared| {
+        Self::begin(py, connection, order, move |plan, shared| {
             let (schema, batches) = (table.0.schema(), table.0.collect::<Result<_, _>>());
             let batches = batches.map_err(|error| Unwritten::input(error.to_string()))?;
             let frame = Frame::new(schema, batches);
@@ -182,7 +197,7 @@ impl Writing {
         paths: Vec<PathBuf>,
         settings: Settings,
     ) -> PyResult<Self> {
-        Self::begin(py, connection, settings.plan(|text| text.into())?, move |plan, shared| {
+        Self::begin(py, connection, settings.order(|text| text.into())?, move |plan, shared| {
             plan.inputs(&paths, &shared.say()).map_err(Unwritten::of_input)
         })
     }

@@ -135,7 +135,7 @@ def test_timeout_ends_work_that_has_begun(cluster):
                 result.result()
 
 
-def test_retention_becomes_warnings(cluster):
+def test_retention_warns_writers_and_fails_readers(cluster):
     db = cluster.start(config="[retention]\nticks_per_symbol = 3000")
     db.write(generate(2000, ["ES"]))
     ticks = db.ticks()
@@ -144,8 +144,8 @@ def test_retention_becomes_warnings(cluster):
         db.write(generate(20_000, ["ES"]))
     until(lambda: db.summary().to_polars()["ticks"].item() < 10_000)
     for rows in (ticks, part, *ticks.splits()):
-        with pytest.warns(GapWarning, match=f"retention has dropped {len(rows):,} ticks"):
-            assert len(rows.to_arrow()) == 0
+        with pytest.raises(zepto_client.TicksGoneError, match=f"dropped {len(rows):,} ticks"):
+            rows.to_arrow()
 
 
 def test_reader_with_a_certificate_neither_writes_nor_deletes(cluster, tmp_path):

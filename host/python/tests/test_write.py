@@ -200,6 +200,8 @@ def test_write_appends_unless_the_frame_is_remembered(db):
 def test_frame_that_the_cluster_has_forgotten_is_stored_once(cluster, tmp_path):
     db, table = cluster.start("--journal", "off"), generate(100)
     db.write(table[:60], once=True)
+    db.write(table, once=True, table=20)
+    db.delete(all_symbols=True, table=20)
     # Their rows are stored before, so these files take positions and no producers.
     times, others = range(START_NS, START_NS + 256), range(1, 17)
     for time in times:
@@ -217,6 +219,13 @@ def test_frame_that_the_cluster_has_forgotten_is_stored_once(cluster, tmp_path):
         db.write(table, once=True)
     assert_same(db.ticks(), table)
     assert db.write(table[99:], once=True).stored == 1, "an equal trade in another frame"
+
+    with pytest.raises(InputError, match="a deletion covers 100 of its rows"):
+        db.write(table, once=True, table=20)
+    assert len(db.ticks(table=20)) == 0
+    first, second = (one(time=[START_NS + step * 10**17]) for step in (1, 2))
+    db.write(first, once=True, table=20, overlap="skip")
+    assert db.write(second, once=True, table=20).stored == 1, "it follows a later tick"
 
 
 def test_write_skips_or_replaces_what_is_stored(db):
@@ -242,6 +251,10 @@ def test_stray_row_replaces_only_the_times_that_are_named(db):
     added, spared = (str(warning.message) for warning in caught)
     assert "1 row outside of the replaced" in added and "replace_from and replace_to" in spared
     times = {"replace_from": dt.datetime(2024, 7, 1, 11, 30), "replace_to": "2024-07-03"}
+    dry = write(second, overlap="replace", dry_run=True, **times)
+    assert (dry.replaced, dry.stored) == (3, 0)
+    with pytest.raises(InputError, match="dry_run"):
+        write(second, dry_run=True)
     written = write(second, overlap="replace", **times)
     assert (written.replaced, written.stored, written.stored_before) == (3, 2, 1)
 
@@ -315,6 +328,7 @@ def test_name_hides_a_prefix_only_while_it_has_ticks(db):
         db.write(generate(100, ["ESU4", "ESZ4", "ES*"]))
     with pytest.warns(UserWarning, match="not read as a prefix"):
         named = len(db.ticks("ES*").to_pandas())
+    assert [len(db.ticks("ES*", star=it)) for it in ("name", "prefix")] == [named, 100]
     db.delete("ES*")
     assert 0 < len(db.ticks("ES*").to_pandas()) == 100 - named
     assert len(db.sql("from ticks where symbol = 'ES*'").to_pandas()) == 0

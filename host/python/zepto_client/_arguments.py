@@ -29,6 +29,8 @@ _DERIVED = _native.sides_and_ids(pa.RecordBatch.from_pylist([], SCHEMA)).schema
 _FIELDS = pa.unify_schemas([SCHEMA, _DERIVED])
 USUAL_COLUMNS = ["symbol", "time", "kind", "price", "size", "sequence"]
 TABLES = 256
+Star = Literal["name", "prefix"] | None
+"""What a symbol that ends with a star is. None: a prefix, unless that name has ticks."""
 
 
 class Filter(NamedTuple):
@@ -39,12 +41,17 @@ class Filter(NamedTuple):
     end_ns: int | None = None
     kinds: str | None = None
     table: int = 0
-    are_names: bool = False
-    """Whether no symbol is a prefix, even if it ends with a star."""
+    star: Star = None
 
 
 def filter_of(
-    symbols: Names | None, start: Time, end: Time, kinds: Kinds | None, zone: Zone, table: int
+    symbols: Names | None,
+    start: Time,
+    end: Time,
+    kinds: Kinds | None,
+    zone: Zone,
+    table: int,
+    star: Star = None,
 ) -> Filter:
     """Checks the arguments that most calls have."""
     start_ns, end_ns = time_ns("start", start, zone), time_ns("end", end, zone)
@@ -58,6 +65,7 @@ def filter_of(
         end_ns,
         None if kinds is None else str(kinds),
         table_of(table),
+        star,
     )
 
 

@@ -16,6 +16,7 @@ from ._arguments import (
     Kinds,
     Length,
     Names,
+    Star,
     Time,
     Zone,
     columns_of,
@@ -169,6 +170,7 @@ class Client:
         columns: Names | None = None,
         timezone: Zone = "UTC",
         table: int = 0,
+        star: Star = None,
     ) -> Ticks:
         """The ticks that are stored now: those of a symbol together, by time and sequence.
 
@@ -180,7 +182,7 @@ class Client:
         0 2024-07-01 13:30:01+00:00  5500.25
         1 2024-07-01 13:31:00+00:00  5501.25
         """
-        selected = filter_of(symbols, start, end, kinds, timezone, table)
+        selected = filter_of(symbols, start, end, kinds, timezone, table, star)
         with self._session.reading(selected) as connection:
             return Ticks(self._session, connection.select(selected, None), columns_of(columns))
 
@@ -383,6 +385,7 @@ class Client:
         columns: Names | None = None,
         timezone: Zone = "UTC",
         table: int = 0,
+        star: Star = None,
     ) -> Rows:
         """The last tick of each symbol that has one, sorted by name.
 
@@ -392,7 +395,7 @@ class Client:
             NQ  19900.5
         (2 rows)
         """
-        selected = filter_of(symbols, start, end, kinds, timezone, table)
+        selected = filter_of(symbols, start, end, kinds, timezone, table, star)
         with self._session.reading(selected) as connection:
             ticks, late = connection.last_ticks(selected)
         chosen = columns_of(columns)
@@ -407,6 +410,7 @@ class Client:
         *,
         timezone: Zone = "UTC",
         table: int = 0,
+        star: Star = None,
     ) -> Rows:
         """A row for each symbol, sorted by name: counts, the prices of its trades, and its times.
 
@@ -415,7 +419,7 @@ class Client:
         0     ES      3       2   5501.25
         1     NQ      1       1  19900.50
         """
-        selected = filter_of(symbols, start, end, None, timezone, table)
+        selected = filter_of(symbols, start, end, None, timezone, table, star)
         with self._session.reading(selected) as connection:
             rows, late = connection.summary(selected)
         warn_of_late(late)
@@ -466,6 +470,7 @@ class Client:
         create: bool = False,
         timezone: Zone = "UTC",
         table: int = 0,
+        star: Star = None,
         position: str | None = None,
     ) -> Subscription:
         """Batches of the ticks that arrive from now on; with `start`, the stored ones come first.
@@ -480,7 +485,7 @@ class Client:
         [19900.5]
         """
         selected, chosen = (
-            filter_of(symbols, start, None, kinds, timezone, table),
+            filter_of(symbols, start, None, kinds, timezone, table, star),
             columns_of(columns),
         )
         if selected.symbols == []:
@@ -506,6 +511,7 @@ class Client:
         speed: float | None = None,
         timezone: Zone = "UTC",
         table: int = 0,
+        star: Star = None,
     ) -> Replay:
         """Batches of the ticks that are stored now, by time, for the loop of a subscription.
 
@@ -515,7 +521,7 @@ class Client:
         >>> [name for batch in db.replay(kinds="trade") for name in batch.to_pandas()["symbol"]]
         ['ES', 'ES', 'NQ']
         """
-        selected = filter_of(symbols, start, end, kinds, timezone, table)
+        selected = filter_of(symbols, start, end, kinds, timezone, table, star)
         chosen = columns_of(columns)
         with self._session.reading(selected) as connection:
             replay = Replay(_native.Replay(connection, selected, speed), chosen)

@@ -104,9 +104,7 @@ class _Source(ds.Dataset):  # type: ignore[misc]
             ids = connection.ids(names)
             symbols = [name for name, id in zip(names, ids, strict=True) if id is not None]
         kinds = None if bounds.kinds == KINDS else ",".join(bounds.kinds)
-        selected = Filter(
-            symbols, bounds.start_ns, bounds.end_ns, kinds, self.table, are_names=True
-        )
+        selected = Filter(symbols, bounds.start_ns, bounds.end_ns, kinds, self.table, star="name")
         yield from self._batches(selected, columns)
 
     def _batches(self, selected: Filter, columns: list[str]) -> Iterator[pa.RecordBatch]:

@@ -8,11 +8,11 @@ import pyarrow as pa
 
 from . import _exit, _native
 from ._arguments import schema_of, stored_columns, with_columns
-from ._messages import Progress, require, warn, warn_of_late
+from ._messages import Progress, require, warn_of_late
 from ._rows import HeldRows, Rows
 from ._session import Session
 from ._stream import BareStream, Stream
-from .errors import GapWarning, InputError
+from .errors import InputError
 
 if TYPE_CHECKING:
     import dask.dataframe as dd
@@ -111,8 +111,6 @@ class Ticks(Rows):
             late = late[0] + event, late[1] + received
             yield with_columns(batch, self._columns)
         warn_of_late(late, self._columns)
-        if missed := reader.missed():
-            warn(GapWarning, f"retention has dropped {missed:,} ticks before they were read")
 
     def _shown_batches(self) -> Iterator[pa.RecordBatch]:
         with Progress(self._session.progress, "reading", " ticks", self.__len__) as progress:

@@ -60,6 +60,8 @@ class ReadOptions(TypedDict, total=False):
     """With `overlap="replace"`: the first event time whose old ticks are deleted."""
     replace_to: str | int | datetime.date
     """The end of these times, which is not included."""
+    dry_run: bool
+    """With `overlap="replace"`: change nothing, and count in `replaced` what would be deleted."""
 
 
 @dataclass
@@ -131,13 +133,15 @@ def _written(texts: list[str]) -> Written:
     outcomes = [json.loads(text) for text in texts]
 
     def total(key: str) -> int:
-        return sum(outcome[key] or 0 for outcome in outcomes)
+        return sum(outcome.get(key) or 0 for outcome in outcomes)
 
     return Written(
         stored=total("acked"),
         stored_before=total("stored_before"),
         skipped=total("skipped"),
-        refused=dict(sum((Counter(outcome["refused"]) for outcome in outcomes), Counter[str]())),
+        refused=dict(
+            sum((Counter(outcome.get("refused")) for outcome in outcomes), Counter[str]())
+        ),
         unknown=total("unknown"),
         not_sent=total("not_sent"),
         overlapping=total("overlapping"),

@@ -9,7 +9,8 @@ use std::fs;
 use std::net::UdpSocket;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use zepto_client::scan::{Selection, Symbols};
-use zepto_client::{ClientError, ClientOptions, ProducerOptions};
+use zepto_client::subscriber::Event;
+use zepto_client::{ClientError, ClientOptions, ProducerOptions, SubscriberOptions};
 use zepto_core::heartbeat::{Heartbeat, Trailer};
 use zepto_rpc::HeartbeatKeys;
 use zepto_tests::harness::faults::Fault;
@@ -146,16 +147,22 @@ fn subscriber_that_loses_a_symbol_says_so_and_misses_nothing() {
     add(&firm.0, "ann", "reader --symbols ES");
     firm.write("es.csv", &["ES"], 1);
     firm.run("root", "feed es.csv").code(0);
-    let watch = firm.spawn("ann", "watch ES --from 0 --csv --limit 2");
+    let (runtime, client) = firm.connect("ann");
+    let mut subscriber =
+        runtime.block_on(client.subscriber(SubscriberOptions::of(["ES"]))).unwrap();
+    let watch = firm.spawn("ann", "watch ES --from 0 --csv");
     watch.wait_for("new ones follow", SOON);
     let file = firm.0.path().join("access.toml");
     let text = fs::read_to_string(&file).unwrap();
     put(&file, &text.replace("ES", "NQ"));
-    watch.wait_for("lacks the right to a subscribed symbol", SOON);
+    watch.wait(SOON).code(1).reports(&["lacks the right to a subscribed symbol"]);
+    let mut events = core::iter::from_fn(|| subscriber.wait(SOON));
+    assert!(events.any(|event| matches!(event, Event::Denied(_))));
     firm.write("es.csv", &["ES"], 2);
     firm.run("root", "feed es.csv").code(0);
     put(&file, &text);
-    assert_eq!(watch.wait(SOON).code(0).stdout.matches("ES").count(), 2);
+    assert!(events.any(|event| event == Event::Ticks));
+    assert_eq!(Vec::from_iter(subscriber.ticks().iter().map(|tick| tick.sequence)), [2]);
 }
 
 #[test]
@@ -172,14 +179,17 @@ fn scan_that_loses_a_symbol_is_denied() {
         assert!(runtime.block_on(scan.next_block()).unwrap().is_some());
         scan
     });
+    let of_all = || runtime.block_on(client.uncounted_scan(None, Selection::of(Symbols::All)));
+    let not_begun = of_all().unwrap();
     let file = firm.0.path().join("access.toml");
     put(&file, &fs::read_to_string(&file).unwrap().replace("ES", "NQ"));
     firm.wait_logged("closing connections and lanes", 1);
-    for mut scan in scans {
+    for mut scan in scans.into_iter().chain([not_begun]) {
         let mut blocks = core::iter::from_fn(|| runtime.block_on(scan.next_block()).transpose());
         let error = blocks.find_map(Result::err);
         assert!(matches!(error, Some(ClientError::Denied(_))), "{error:?}");
     }
+    assert!(runtime.block_on(of_all().unwrap().next_block()).unwrap().is_none());
 }
 
 #[test]

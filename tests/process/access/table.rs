@@ -35,7 +35,8 @@ const TABLE: [&str; 6] = [
     "Bootstrap Join Consensus HashAt SilenceOf SubQuery RestrictedStep OfferLane Copies SyncNode \
      Cut Fetch Contents NoteSecondCluster History.Tables Deploy.Fetch OpenLane.Replica \
      Operate.NoteFork ReadAt.Subscribe Snapshot.Part Snapshot.Prepare Snapshot.Ends Snapshot.Write \
-     Snapshot.Files Snapshot.Seal Snapshot.Stored Snapshot.Offers Snapshot.Folder",
+     Snapshot.Files Snapshot.Seal Snapshot.Stored Snapshot.Offers Snapshot.Folder Snapshot.Parts \
+     ProducerNumbers",
 ];
 
 fn row_of(request: &Request) -> String {

@@ -3,6 +3,7 @@
 
 use super::operations::{Operation, always, has_peers, row, start_feed};
 use super::operator::{Feed, Operator};
+use super::surroundings;
 use rustix::io::Errno;
 use rustix::process::Signal;
 use std::collections::BTreeSet;
@@ -29,6 +30,8 @@ pub const SLIPS: &[Operation] = &[
     row("rot", 1, always, rot),
     row("rot-at-night", 1, |o| o.copies > 1, rot_at_night),
     row("correct", 1, always, super::corrections::correct),
+    row("clock-jump", 1, |o| o.site.has_history, surroundings::clock_jump),
+    row("narrowed-key", 1, |o| o.has_roles, surroundings::narrowed_key),
 ];
 
 /// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.

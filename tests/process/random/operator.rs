@@ -31,7 +31,7 @@ pub struct Operator<'a> {
     pub rng: Rng,
     pub copies: usize,
     pub has_journal: bool,
-    has_roles: bool,
+    pub has_roles: bool,
     /// The directories of the newest snapshot, and the rows that the files had then.
     pub snapshot: Option<(Vec<String>, Vec<u64>)>,
     /// Whether ticks may have been lost since the last start of all nodes.

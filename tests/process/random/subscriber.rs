@@ -36,6 +36,7 @@ impl Received {
             Event::Gap(gap) => drop(self.fault.get_or_insert(format!("no retention, but {gap}"))),
             Event::Interrupted(why) => self.interruption = Some(why),
             Event::Resumed => self.interruption = None,
+            Event::Denied(why) => drop(self.fault.get_or_insert(why)),
             _ => {}
         }
     }

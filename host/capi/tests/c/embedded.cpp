@@ -110,12 +110,13 @@ static void test_gaps(std::string position) {
   zepto::selection complete = all;
   complete.complete = true;
   auto ticks = client.scan_ticks(all);
-  auto lenient = client.scan(all), strict = client.scan(complete);
+  auto by_default = client.scan(all), strict = client.scan(complete);
   send(client, "A", start + 3, 200'000);
   EXPECT(replay(client, position) == "3");
   THROWS(ZEPTO_E_GONE, rows(ticks));
   THROWS(ZEPTO_E_GONE, rows(strict));
-  EXPECT(rows(lenient) == 5 && lenient.missed() == 3 && ticks.missed() == 3);
+  THROWS(ZEPTO_E_GONE, rows(by_default));
+  EXPECT(by_default.missed() == 3 && ticks.missed() == 3);
 }
 
 static void test_scans_and_units() {

@@ -22,9 +22,10 @@ use zepto_export::{ExportError, Format, Output, Writer};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::{self, ClusterArgs};
+use crate::gaps::GapArgs;
+use crate::progress;
 use crate::star::StarArgs;
 use crate::times::{self, TimeArgs};
-use crate::{gaps, progress};
 use output::{OutputArgs, usage};
 
 /// Write ticks to a CSV, JSON Lines or Parquet file
@@ -66,6 +67,9 @@ pub struct ExportArgs {
     /// How long to wait for a node; a failover may take three times as long
     #[arg(long, value_name = "LENGTH", default_value = "30s", value_parser = parse_wait)]
     pub timeout: Duration,
+    /// What a loss means
+    #[command(flatten)]
+    pub gaps: GapArgs,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -131,8 +135,7 @@ async fn export(
             .await
     };
     let doing = args.cluster.doing("export");
-    let (ticks, missed) =
-        gaps::with_warning(client, series.as_ref(), (&doing, "export"), work).await?;
+    let (ticks, missed) = args.gaps.check(client, series.as_ref(), &doing, "export", work).await?;
     args.file.on_output(|| output.complete()).await?;
     if missed > 0 {
         let why = format!(
@@ -229,7 +232,13 @@ impl Scans<'_> {
         let mut missed = 0;
         for mut scan in scans {
             let before = self.ticks.get();
-            while let Some(block) = cluster.explain("export", scan.next_block().await)? {
+            loop {
+                let next = scan.next_block().await;
+                // What retention has left may be gone by the next attempt, so the file is kept.
+                if scan.missed() > 0 {
+                    break;
+                }
+                let Some(block) = cluster.explain("export", next)? else { break };
                 self.advance(bar, block.len());
                 if let Err(error) = writer.push(block).await {
                     return Ok(Err(error));

@@ -8,6 +8,7 @@ use serde_json::json;
 use zepto_client::ClientError;
 use zepto_client::admin::{Deleted, Symbols};
 use zepto_client::query::KindSet;
+use zepto_cluster::topology::MemberState;
 
 use crate::cluster::ClusterArgs;
 use crate::times::{self, TimeArgs};
@@ -93,6 +94,9 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
         return Err(Failure::failed(&cluster.doing("delete"), format!("{why}{hint}")));
     }
     let Deleted { ticks, symbols } = cluster.explain("delete", answer)?;
+    if args.yes && ticks > 0 {
+        warn_of_absent_nodes(cluster).await;
+    }
     let which = format!(
         "{} of {} in table {table}",
         format::counted(ticks, "tick"),
@@ -104,4 +108,21 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
         (_, false) => format!("{which} would be deleted; add --yes to do it"),
     };
     cluster.print(&json!({"ticks": ticks, "symbols": symbols, "deleted": args.yes}), &sentence)
+}
+
+/// A node learns of a deletion only from the others, so it never does if all of them are lost.
+async fn warn_of_absent_nodes(cluster: &ClusterArgs) {
+    let members = match cluster.status("delete").await {
+        Ok(status) => status.members,
+        Err(error) => {
+            return eprintln!("zepto-host: warning: cannot tell which nodes are down: {error}");
+        }
+    };
+    for member in members.iter().filter(|member| member.state == MemberState::Dead) {
+        eprintln!(
+            "zepto-host: warning: node {} is down, and deletes its copies when it rejoins; if \
+             `recover --without` lets it go on alone before that, repeat this deletion",
+            member.name
+        );
+    }
 }

@@ -20,7 +20,7 @@ use zepto_client::{Client, ClientError};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
-use crate::gaps;
+use crate::gaps::GapArgs;
 use crate::times::{self, TimeArgs};
 use market::MarketArgs;
 use show::{MissingNodes, Pages};
@@ -88,11 +88,14 @@ pub struct QueryArgs {
     #[arg(long, conflicts_with = "json")]
     pub csv: bool,
     /// Accept an answer that lacks the nodes that failed; it names them
-    #[arg(long)]
+    #[arg(long, conflicts_with = "fail_on_loss")]
     pub partial: bool,
     /// How long to wait for an answer
     #[arg(long, value_name = "LENGTH", default_value = "30s", value_parser = parse_wait)]
     pub timeout: Duration,
+    /// What a loss means
+    #[command(flatten)]
+    pub gaps: GapArgs,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -184,8 +187,7 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
             None => all_symbols(&args, &client).await,
         }
     };
-    gaps::with_warning(&client, series.as_ref(), (&args.cluster.doing("query"), "answer"), answer)
-        .await
+    args.gaps.check(&client, series.as_ref(), &args.cluster.doing("query"), "answer", answer).await
 }
 
 /// Refuses flags that the query would ignore.

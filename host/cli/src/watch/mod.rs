@@ -21,7 +21,7 @@ use zepto_console::failure::Failure;
 use zepto_console::signal::Signals;
 
 use crate::cluster::{self, ClusterArgs};
-use crate::gaps;
+use crate::gaps::GapArgs;
 use crate::shown::{Shown, print};
 use crate::star::StarArgs;
 use crate::ucx::TransportArgs;
@@ -77,6 +77,9 @@ pub struct WatchArgs {
     /// The transport
     #[command(flatten)]
     pub transport: TransportArgs,
+    /// What a loss means
+    #[command(flatten)]
+    pub gaps: GapArgs,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -150,7 +153,7 @@ async fn watch(
         return shown.await;
     }
     let doing = args.cluster.doing("watch");
-    gaps::with_warning(client, series.as_ref(), (&doing, "output"), shown).await
+    args.gaps.check(client, series.as_ref(), &doing, "output", shown).await
 }
 
 /// Prints ticks and events up to the limit, or until `stop`.
@@ -198,6 +201,17 @@ async fn show(
             }
             Event::CaughtUp if behind > 1 => behind -= 1,
             Event::CaughtUp => eprintln!("zepto-host: all stored ticks are shown; new ones follow"),
+            // No position is saved behind the gap, so the next run meets it again.
+            Event::Gap(gap) if args.gaps.fail_on_loss => {
+                return Err(Failure::failed(
+                    &args.cluster.doing("watch"),
+                    gap.describe(&shown.names),
+                ));
+            }
+            Event::Denied(why) => {
+                save(&subscribers)?;
+                return args.cluster.explain("watch", Err(ClientError::Denied(why)));
+            }
             Event::Gap(gap) if missed.shows(&gap) => {
                 // The warning does not depend on the name.
                 drop(shown.learn_names(client, gap.symbol.into_iter()).await);

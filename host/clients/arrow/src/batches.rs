@@ -23,7 +23,7 @@ impl Batches {
         schema(self.scan.selection().columns)
     }
 
-    /// As [`Scan::missed`]. The log has it, too.
+    /// As [`Scan::missed`].
     pub fn missed(&self) -> u64 {
         self.scan.missed()
     }
@@ -42,9 +42,6 @@ impl Batches {
     pub async fn next_batch(&mut self) -> Result<Option<RecordBatch>, ArrowError> {
         let block = self.scan.next_block().await;
         let block = block.map_err(|error| ArrowError::ExternalError(error.into()))?;
-        if let missed @ 1.. = self.scan.missed() {
-            tracing::warn!(missed, "retention has dropped ticks before a scan reached them");
-        }
         let columns = self.scan.selection().columns;
         if let Some(block) = &block {
             self.late += LateTimes::of_block(block, columns);

@@ -123,6 +123,11 @@ impl Writers {
         self.0.iter().find(|(writer, _)| writer.holder == holder)
     }
 
+    /// The last holder of a scope.
+    pub fn of_scope(&self, scope: &Scope) -> Option<&(Writer, Numbers)> {
+        self.0.iter().find(|(writer, _)| writer.scope == *scope)
+    }
+
     /// What shards need to know.
     pub fn tokens(&self) -> Arc<Tokens> {
         Arc::new(self.iter().map(|writer| (writer.token, writer.producer)).collect())

@@ -11,6 +11,7 @@ use crate::replicate::receive::ReceiveLane;
 use crate::terms::{IngestLaneTerms, LaneOrigin, ReceiveLaneTerms};
 use std::sync::mpsc::SyncSender;
 use zepto_cluster::controllers::stop::Last;
+use zepto_cluster::topology::writers::Numbers;
 use zepto_core::copying::ContentsOf;
 use zepto_core::fetch::{Fetch, NoPage};
 use zepto_core::limits::LANES_PER_SHARD_MAX;
@@ -45,6 +46,8 @@ pub enum ShardCommand<T: Transport> {
     Confirm(Vec<PartitionId>, Reply<bool>),
     /// Answers what these partitions hold; `None` for one of which that cannot be told now.
     Contents(Vec<ContentsOf>, Reply<Vec<Option<Uncounted>>>),
+    /// Answers with the number of a producer's last tick in each partition that the shard owns.
+    ProducerNumbers(ProducerId, Reply<Numbers>),
     /// Makes settled ticks of partitions readable. Answers with the partitions of which this shard
     /// has all these ticks, and their ends.
     RaiseWatermark(Vec<Watermark>, SyncSender<Vec<(PartitionId, u64)>>),
@@ -157,6 +160,10 @@ impl<T: Transport> Shard<T> {
             }
             ShardCommand::Contents(of, answer) => {
                 answer(of.iter().map(|of| self.ledger.contents(of)).collect())
+            }
+            ShardCommand::ProducerNumbers(producer, answer) => {
+                self.install();
+                answer(self.ledger.numbers_of(producer));
             }
             ShardCommand::RaiseWatermark(watermarks, answer) => {
                 // A snapshot must not have ticks that were deleted before its cut.

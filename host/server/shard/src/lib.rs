@@ -197,7 +197,13 @@ impl<T: Transport> Shard<T> {
             true => self.receive_lanes.iter_mut().for_each(ReceiveLane::ignore),
             false => work += self.drain_receive_lanes(now),
         }
-        work += self.ingest_lanes.drain(&mut self.run, &mut self.ledger, &mut self.send_lanes, now);
+        work += self.ingest_lanes.drain(
+            &mut self.run,
+            &mut self.ledger,
+            &mut self.send_lanes,
+            &mut self.fetcher.errands,
+            now,
+        );
         self.ledger.hand_over();
         let filled = self.send_lanes.fill(&mut self.ledger, now);
         work += usize::from(self.send_lanes.poll(&mut self.ledger, now));

@@ -79,7 +79,7 @@ impl ClusterView {
             "rates": self.rates.columns(asked_ms),
             "groups": partitions::groups(placement, &silent),
             "jobs": jobs.map_or_else(failure, |all| json!(all)),
-            "snapshots": snapshots.map_or_else(failure, with_shown_states),
+            "snapshots": snapshots.map_or_else(failure, |list| json!(list.with_shown_states())),
             "uploads": report.uploads,
         });
         self.last.insert((Instant::now(), view.to_string())).1.clone()
@@ -97,11 +97,6 @@ async fn jobs(client: &Client) -> Result<JobsReport, ClientError> {
     all.moves.sort_by_key(|it| core::cmp::Reverse((it.failures, it.ticks)));
     all.moves.truncate(ROWS);
     Ok(all)
-}
-
-fn with_shown_states(mut list: SnapshotList) -> serde_json::Value {
-    list.snapshots.iter_mut().for_each(|it| it.state = it.shown_state().to_owned());
-    json!(list)
 }
 
 /// The last list in which nothing ran, with its time and the index of the log.

@@ -233,6 +233,16 @@ impl Manifest {
         }
     }
 
+    /// The partitions of which its directory does not have all files at their sizes. It reads none.
+    pub fn lacking(&self, directory: &Path) -> Partitions {
+        let is_there = |file: &FileEntry| {
+            fs::metadata(directory.join(&file.path)).is_ok_and(|found| found.len() == file.bytes)
+        };
+        let whole = self.here().filter(|part| part.files.iter().all(is_there));
+        let present: Partitions = whole.flat_map(|part| part.partitions.iter()).collect();
+        Partitions::all(self.partitions).iter().filter(|id| !present.contains(*id)).collect()
+    }
+
     /// Writes the manifest, and syncs it. It replaces an earlier one in one step, because nodes
     /// that share the directory write and read it at the same time.
     pub(crate) fn write(&self, directory: &Path) -> Result<(), SnapshotError> {

@@ -50,6 +50,7 @@ pub use memory::prepare::{Prefaulted, Preparer};
 pub use read::extent::Extent;
 pub use read::load::{Load, SAVED_TICK_BYTES};
 pub use read::reader::StoreReader;
+pub use read::search::{ReadAhead, Search};
 pub use read::vectors::with_new_instructions;
 pub use write::copy::PartitionCopy;
 pub use write::delete::{Removed, RowFilter};

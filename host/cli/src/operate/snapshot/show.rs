@@ -10,7 +10,7 @@ use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
 
 pub(super) async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
-    let all = snapshots(cluster, "snapshot list").await?;
+    let all = snapshots(cluster, "snapshot list").await?.with_shown_states();
     if cluster.json {
         return format::print(&format!("{}\n", json!(all)));
     }
@@ -25,7 +25,7 @@ pub(super) async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     };
     let mut text = Table::of(&all)
         .left("NAME", |one| &*one.name)
-        .left("STATE", |one| one.shown_state())
+        .left("STATE", |one| &*one.state)
         .left("TIME", |one| time(one.cut_ms.or(one.begun_ms)))
         .count("TICKS", |one| one.ticks)
         .right("BYTES", |one| format::bytes(one.bytes))
@@ -60,7 +60,7 @@ fn returned(restores: &[RestoreReport]) -> String {
 }
 
 pub(super) async fn show(NameArgs { name, cluster }: &NameArgs) -> Result<(), Failure> {
-    let all = snapshots(cluster, "snapshot show").await?.snapshots;
+    let all = snapshots(cluster, "snapshot show").await?.with_shown_states().snapshots;
     let Some(report) = all.iter().rev().find(|report| report.name == *name) else {
         let text = format!("there is no snapshot {name}; `zepto-host snapshot list` shows them");
         return Err(Failure::failed(&cluster.doing("snapshot show"), text));

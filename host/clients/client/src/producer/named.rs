@@ -26,7 +26,7 @@ pub struct ProducerName {
 impl Client {
     /// Opens the producer with a name, and fences an earlier one. Send the ticks that your source
     /// has after [`TickProducer::position`]: **the same ones as before, in the same order**. Owners
-    /// recognise those that they have by their places, not by their values.
+    /// compare those that they have, and refuse others with [`Refusal::Mismatch`].
     ///
     /// The first refused tick ends the producer. Open it again to go on.
     ///
@@ -48,7 +48,8 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Unsupported`] if the cluster has no journal, or a node runs an older program.
-    /// [`Durability::Memory`] and [`ProducerOptions::feed`] are refused.
+    /// [`Durability::Memory`] and [`ProducerOptions::feed`] are refused. So is a name whose
+    /// position follows ticks that the cluster has lost, until an operator clears the loss.
     pub async fn named_producer(
         &self,
         name: &str,
@@ -171,6 +172,10 @@ impl TickProducer {
                     Refusal::Fenced => {
                         "another process has the name of the producer, or it was forgotten; stop"
                     }
+                    Refusal::Mismatch => {
+                        "the producer has sent other ticks after its position than before; replay \
+                         the same ticks in the same order, or use a new name"
+                    }
                     _ => "the producer has ended; open it again, and go on from its position",
                 };
                 ClientError::Refused { reason, text: text.into() }
@@ -182,7 +187,8 @@ impl TickProducer {
     }
 
     /// Why the producer takes no more ticks. After [`Refusal::Fenced`], another process has its
-    /// name. After any other reason, open it again.
+    /// name, and after [`Refusal::Mismatch`], its source has not repeated itself. After any other
+    /// reason, open it again.
     pub fn ended(&self) -> Option<Refusal> {
         self.producer.ended()
     }

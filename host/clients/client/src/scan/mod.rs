@@ -44,6 +44,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use zepto_chunk::decode_page;
 use zepto_core::Tick;
+use zepto_core::text::counted;
 use zepto_store::reading::{Page, Question, Wanted};
 
 /// Which ticks a scan reads, and which of their columns.
@@ -187,7 +188,8 @@ impl Scan {
     /// # Errors
     /// An owner has failed, and no other node has taken its place within three times the timeout of
     /// the client. [`ClientError::Failed`] if ticks of the cut are gone: they were lost or deleted,
-    /// or retention has overtaken the scan within a symbol. Later calls give the same error.
+    /// or retention has overtaken the scan. If it has taken only ticks of symbols that the scan had
+    /// not reached, the error follows the last block. Later calls give the same error.
     pub async fn next_block(&mut self) -> Result<Option<Block>, ClientError> {
         if let Some(failure) = &self.failure {
             return Err(failure.clone());
@@ -204,6 +206,14 @@ impl Scan {
         let block = block.inspect_err(|error| self.failure = Some(error.clone()))?;
         self.is_over = block.is_none();
         self.returned += block.as_ref().map_or(0, Block::len) as u64;
+        if let missed @ 1.. = self.missed() {
+            let failure = ClientError::Failed(format!(
+                "retention has dropped {} before the scan reached them, or the identity has lost \
+                 their symbols; all others were delivered",
+                counted(missed, "tick")
+            ));
+            return Err(self.failure.insert(failure).clone());
+        }
         Ok(block)
     }
 

@@ -30,6 +30,9 @@ pub enum Event {
     Ended,
     /// A replay cannot give its other ticks, for this reason. Each later call says so again.
     Failed(String),
+    /// The identity has lost the right to a subscribed symbol or its table. Subscribe again without
+    /// it. Otherwise the subscriber stays interrupted until the right is back.
+    Denied(String),
 }
 
 /// Live or stored ticks for the same loop: a [`Subscriber`](super::Subscriber), or a

@@ -209,12 +209,21 @@ impl Subscriber {
     }
 
     fn take(&mut self) -> Option<Event> {
-        if let Some(deletion) = self.deletions.poll() {
+        if let Some(event) = self.deletions.poll().or_else(|| self.take_denial()) {
             if self.held.is_none() {
                 self.ticks.clear();
             }
-            return Some(deletion);
+            return Some(event);
         }
+        // The lanes may learn of a denial only now, and its wakeup is used up.
+        self.take_from_lanes().or_else(|| self.take_denial())
+    }
+
+    fn take_denial(&mut self) -> Option<Event> {
+        self.receiver.lanes().denial.take().map(Event::Denied)
+    }
+
+    fn take_from_lanes(&mut self) -> Option<Event> {
         let Self { receiver, views, ticks, ticks_max, prefix, held, poller, .. } = self;
         let view = views.load();
         let Some(prefix) = prefix else { return receiver.poll(view, ticks, *ticks_max) };

@@ -2,7 +2,8 @@
 
 use super::receiver::{Lanes, WantedLane};
 use crate::client::Inner;
-use crate::message::SubscribeRequest;
+use crate::connection::placement::ANSWER_WITHIN;
+use crate::message::{Request, SubscribeRequest};
 use crate::producer::connect::{RETRY_AFTER, on_new_views};
 use crate::real::random_128;
 use crate::task::{Task, spawn};
@@ -12,12 +13,21 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::Notify;
 use zepto_cluster::view::{Destination, View};
+use zepto_protocol::ask;
 use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
 use zepto_transport::AnyTransport;
 use zepto_transport::mailbox::LaneReceiver;
 use zepto_transport::waiting::Poller;
 
-type Answer = (u64, String, Result<LaneReceiver<AnyTransport>, ClientError>);
+/// The result of a request for a lane.
+struct Answer {
+    number: u64,
+    /// The name of the node.
+    name: String,
+    opened: Result<LaneReceiver<AnyTransport>, ClientError>,
+    /// The node knows the key, and has denied the lane all the same.
+    lacks_right: bool,
+}
 
 pub(super) struct Opener {
     client: Arc<Inner>,
@@ -36,6 +46,10 @@ pub(super) struct Opener {
     pub refusal: Option<ClientError>,
     /// Whether a lane has opened since the last denial that was logged.
     had_access: bool,
+    /// A lost right that the subscriber has not reported yet.
+    pub denial: Option<String>,
+    /// Whether there was one since a lane has last opened.
+    is_denied: bool,
 }
 
 impl Opener {
@@ -59,6 +73,8 @@ impl Opener {
             answered,
             refusal: None,
             had_access: false,
+            denial: None,
+            is_denied: false,
         }
     }
 }
@@ -75,13 +91,24 @@ impl Lanes for Opener {
             SubscribeRequest { node, incarnation, shard, slots, nonce, is_shared: true, terms };
         let (dialer, poller) = (Arc::clone(&self.dialer), Arc::clone(&self.poller));
         let (answer, answered) = (self.answers.0.clone(), Arc::clone(&self.answered));
+        let peers = self.client.peers.clone();
         let task = spawn(&self.client.runtime, async move {
             if follows_failure {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
-            let opened = dialer.open_subscriber_lane(&at, request).await;
+            let is_denied = |opened: &Result<_, _>| matches!(opened, Err(ClientError::Denied(_)));
+            let mut opened = dialer.open_subscriber_lane(&at, request.clone()).await;
+            let mut lacks_right = false;
+            // A key that is being replaced is denied, too, but only until its file has the new one.
+            if is_denied(&opened)
+                && ask(&peers, &at.address, &Request::Ping, ANSWER_WITHIN).await.is_ok()
+            {
+                let again = SubscribeRequest { nonce: random_128(), ..request };
+                opened = dialer.open_subscriber_lane(&at, again).await;
+                lacks_right = is_denied(&opened);
+            }
             // If the subscriber is gone, the lane closes with the message.
-            drop(answer.send((number, at.name, opened)));
+            drop(answer.send(Answer { number, name: at.name, opened, lacks_right }));
             poller.wake();
             answered.notify_one();
         });
@@ -91,12 +118,16 @@ impl Lanes for Opener {
     fn poll(&mut self) -> Option<(u64, Result<LaneReceiver<AnyTransport>, String>)> {
         use ClientError::{Denied, Refused, Unsupported};
         use zepto_core::Refusal::{LimitReached, Malformed};
-        let (number, name, opened) = self.answers.1.try_recv().ok()?;
+        let Answer { number, name, opened, lacks_right } = self.answers.1.try_recv().ok()?;
         self.had_access |= opened.is_ok();
+        self.is_denied &= opened.is_err();
         let opened = opened.map_err(|error| {
             let why = format!("cannot subscribe at node {name:?}: {error}");
             if matches!(error, Denied(_)) && core::mem::take(&mut self.had_access) {
                 tracing::warn!("{why}");
+            }
+            if lacks_right && !core::mem::replace(&mut self.is_denied, true) {
+                self.denial = Some(why.clone());
             }
             if let Denied(_) | Unsupported(_) | Refused { reason: LimitReached | Malformed, .. } =
                 error

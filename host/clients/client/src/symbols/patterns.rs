@@ -16,6 +16,18 @@ pub enum Star {
     Prefix,
 }
 
+impl core::str::FromStr for Star {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "prefix" => Ok(Self::Prefix),
+            "name" => Ok(Self::Name),
+            _ => Err("write prefix or name"),
+        }
+    }
+}
+
 /// The symbols that some words stand for.
 #[derive(Clone, Debug)]
 #[non_exhaustive]

@@ -69,6 +69,20 @@ impl Restriction {
         self.symbols.as_ref().is_none_or(|words| words.iter().any(fits))
     }
 
+    /// Whether it has all series of another one.
+    pub fn includes(&self, other: &Self) -> bool {
+        // Only a prefix fits a word that ends with `*`.
+        let has_symbols = match &other.symbols {
+            Some(words) => words.iter().all(|word| self.has_symbol(word)),
+            None => self.has_symbol("*"),
+        };
+        let has_tables = match &other.tables {
+            Some(tables) => tables.iter().all(|table| self.has_table(*table)),
+            None => self.tables.is_none(),
+        };
+        has_symbols && has_tables
+    }
+
     /// Whether it has a table.
     pub fn has_table(&self, table: u16) -> bool {
         self.tables.as_ref().is_none_or(|tables| tables.contains(&table))
@@ -179,6 +193,7 @@ impl Request {
             | Self::OfferLane(_)
             | Self::Copies
             | Self::SyncNode { .. }
+            | Self::ProducerNumbers(_)
             | Self::Cut(_)
             | Self::Fetch(_)
             | Self::History(HistoryRequest::Tables(_))
@@ -264,6 +279,7 @@ impl SnapshotRequest {
             | Self::Files { .. }
             | Self::Seal { .. }
             | Self::Stored
+            | Self::Parts
             | Self::Offers
             | Self::Folder => Role::Node,
         }

@@ -40,7 +40,8 @@ pub use query::{
 pub use reading::{ReadAnswer, ReadRequest, SubscribeRequest};
 pub use recovery::{KnownDeletions, RecoveryReport};
 pub use snapshots::{
-    RestoreReport, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot,
+    RestoreReport, SnapshotAnswer, SnapshotList, SnapshotParts, SnapshotReport, SnapshotRequest,
+    StoredSnapshot,
 };
 pub use status::{
     Activity, ActivitySample, BudgetCounters, Emptied, Gaps, HeartbeatCounters, LogCounters,
@@ -230,6 +231,8 @@ pub enum Request {
     RestrictedStep(Box<(Restriction, zepto_store::reading::Step)>),
     /// What the node has done in the last minutes.
     Activity,
+    /// The number of a producer's last tick in each partition that the node owns.
+    ProducerNumbers(zepto_core::ProducerId),
 }
 
 impl Request {
@@ -243,6 +246,7 @@ impl Request {
             Self::History(_) => Version::HISTORY,
             Self::Whoami(_) | Self::RestrictedStep(_) => Version::ROLES,
             Self::Activity => Version::ACTIVITY,
+            Self::ProducerNumbers(_) => Version::CHECKS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
             | Self::Copies
@@ -463,6 +467,8 @@ pub enum Response {
     Whoami(Box<Whoami>),
     /// To [`Request::Activity`].
     Activity(Box<Activity>),
+    /// To [`Request::ProducerNumbers`].
+    ProducerNumbers(Numbers),
 }
 
 /// A command of an operator about plugins.

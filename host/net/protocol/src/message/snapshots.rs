@@ -77,6 +77,8 @@ pub enum SnapshotRequest {
         /// The operator.
         asked_by: String,
     },
+    /// What is left of the snapshots in the folders of the node.
+    Parts,
 }
 
 impl SnapshotRequest {
@@ -84,6 +86,7 @@ impl SnapshotRequest {
     pub(super) fn since(&self) -> Version {
         match self {
             Self::Folder | Self::CancelReturn { .. } => Version::RETURNS,
+            Self::Parts => Version::CHECKS,
             Self::List
             | Self::Part { .. }
             | Self::Prepare { .. }
@@ -136,6 +139,17 @@ pub enum SnapshotAnswer {
         /// Index of a log entry after the end of the return.
         index: u64,
     },
+    /// To [`SnapshotRequest::Parts`].
+    Parts(Vec<SnapshotParts>),
+}
+
+/// What a folder has of a snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotParts {
+    /// The snapshot.
+    pub snapshot: StoredSnapshot,
+    /// The partitions of which the folder lacks a file, or never had any.
+    pub lacking: Partitions,
 }
 
 /// The snapshots of a cluster.
@@ -145,6 +159,15 @@ pub struct SnapshotList {
     pub snapshots: Vec<SnapshotReport>,
     /// What has returned from them by itself.
     pub restores: Vec<RestoreReport>,
+}
+
+impl SnapshotList {
+    /// The list with the [states for people](SnapshotReport::shown_state).
+    #[must_use]
+    pub fn with_shown_states(mut self) -> Self {
+        self.snapshots.iter_mut().for_each(|it| it.state = it.shown_state().to_owned());
+        self
+    }
 }
 
 /// A complete snapshot in the folder of a node.
@@ -208,7 +231,7 @@ pub struct SnapshotReport {
     pub name: String,
     /// `PREPARING`, `WRITING`, `COMPLETE` or `ABORTED`.
     pub state: String,
-    /// Why it was given up, or empty.
+    /// Why it was given up, what it has lost since it was completed, or empty.
     pub error: String,
     /// The operator who asked for it; empty if the cluster began it by itself.
     pub asked_by: String,
@@ -239,9 +262,19 @@ impl SnapshotReport {
         self.is_complete() && self.stored.is_empty()
     }
 
-    /// Its state for people, which may also be `DELETED`.
+    /// Its state for people, which may also be `DELETED` or `INCOMPLETE`. Released clients would
+    /// wait forever for the end of such a state, so nodes do not send it.
     pub fn shown_state(&self) -> &str {
-        if self.is_deleted() { "DELETED" } else { &self.state }
+        match self.is_complete() {
+            true if self.is_deleted() => "DELETED",
+            true if !self.has_all_parts() => "INCOMPLETE",
+            _ => &self.state,
+        }
+    }
+
+    /// Whether it was completed, and the nodes that answer still have files of all partitions.
+    pub fn has_all_parts(&self) -> bool {
+        self.is_complete() && !self.is_deleted() && self.error.is_empty()
     }
 
     /// Whether it was given up.

@@ -615,6 +615,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_chunks(),
             of_roles(),
             of_activity(),
+            of_checks(),
         ])
         .collect()
 }
@@ -783,6 +784,14 @@ fn of_activity() -> (Vec<Request>, Vec<Response>) {
         commit: Some("d".into()),
     };
     (vec![Request::Activity], vec![Response::Activity(Box::new(activity))])
+}
+
+fn of_checks() -> (Vec<Request>, Vec<Response>) {
+    let parts = SnapshotAnswer::Parts(vec![zepto_protocol::message::SnapshotParts::default()]);
+    (
+        vec![Request::ProducerNumbers(ProducerId(9)), Request::Snapshot(SnapshotRequest::Parts)],
+        vec![Response::ProducerNumbers([(PARTITION, 6)].into()), Response::Snapshot(parts)],
+    )
 }
 
 fn of_writers() -> (Vec<Request>, Vec<Response>) {

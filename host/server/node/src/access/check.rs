@@ -31,6 +31,12 @@ impl Caller {
         {
             return Err(self.deny(&name_of(&request), &right).into());
         }
+        if self.restriction().is_some()
+            && !self.access.narrowings.admits(&self.identity().name, &request)
+        {
+            let right = "the right to a scanned symbol";
+            return Err(self.deny(&name_of(&request), right).into());
+        }
         let mut _turn = None;
         if self.role() < Role::Node {
             self.sign(&mut request);

@@ -8,6 +8,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::SetOnce;
+use zepto_control::ControlLog;
 use zepto_core::lock::Lock;
 use zepto_protocol::message::{Restriction, Role};
 use zepto_rpc::secure::{Chain, Key};
@@ -83,7 +84,14 @@ impl Access {
         for (proved, login) in all {
             let why = match self.identity(&proved) {
                 Ok(now) if now == login.identity => continue,
-                Ok(_) => "its rights have changed".into(),
+                Ok(now) => {
+                    if let Some(joined) = self.joined.get()
+                        && !now.restriction.includes(&login.identity.restriction)
+                    {
+                        self.narrowings.note(&now.name, joined.log.state().view().index());
+                    }
+                    "its rights have changed".into()
+                }
                 Err(why) => why,
             };
             self.logins.locked().remove(&proved);

@@ -14,6 +14,7 @@ mod file;
 mod hide;
 mod lanes;
 mod logins;
+mod narrowing;
 
 pub(crate) use caller::Caller;
 pub use file::{AccessFile, Entry};
@@ -26,6 +27,7 @@ use arc_swap::ArcSwap;
 use audit::Audit;
 use core::time::Duration;
 use logins::{Directory, Logins};
+use narrowing::Narrowings;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -56,6 +58,7 @@ pub(crate) struct Access {
     /// Why a file is not followed, by what it is.
     problems: Mutex<BTreeMap<&'static str, String>>,
     logins: Logins,
+    narrowings: Narrowings,
     pub audit: Audit,
     /// Set once the node is a member.
     pub joined: OnceLock<Joined>,
@@ -94,6 +97,7 @@ pub(crate) fn open(
         read_at: Instant::now().into(),
         problems: Mutex::default(),
         logins: Logins::default(),
+        narrowings: Narrowings::default(),
         audit: Audit::new(config),
         joined: OnceLock::new(),
     };

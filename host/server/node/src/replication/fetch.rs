@@ -75,7 +75,7 @@ async fn run(errand: Errand, joined: Arc<Joined>, peers: Peers, limit: Arc<Limit
         Errand::Read(read) => {
             let (partition, port) = (read.partition, port_of(&joined.shards, read.partition));
             if let Some((Err(error), _awaited)) = port.copier().run(|| (read.run(), read)).await {
-                tracing::error!(%partition, %error, "a subscriber or a fill waits for cold ticks");
+                tracing::error!(%partition, %error, "a lane or a fill waits for cold ticks");
                 port.send(ShardCommand::Wake);
                 tokio::time::sleep(WRONG_PAUSE).await;
             }

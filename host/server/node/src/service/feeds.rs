@@ -78,6 +78,9 @@ pub(crate) async fn step(
     if matches!(step, WriterStep::Keep { .. }) {
         sync::cluster((joined, peers), until).await?;
     }
+    if let WriterStep::Take { scope: Scope::Name(name), .. } = &step {
+        super::lost_position::check(joined, peers, name, until).await?;
+    }
     let takes = matches!(step, WriterStep::Take { .. });
     let index = committed(log.propose(Command::Writer { holder, step }, sync::left(until)).await)?;
     let applied = state.wait_for(index, sync::left(until)).await;

@@ -4,6 +4,7 @@
 //! then it refuses most requests.
 
 pub(crate) mod feeds;
+mod lost_position;
 pub(crate) mod operate;
 pub(crate) mod placement;
 pub(crate) mod reading;
@@ -255,6 +256,9 @@ impl Service {
             Request::SyncNode { index } => {
                 let own = (joined()?, &*self.observer.journal);
                 Response::Synced { has_journal: sync::node(own, index, deadline).await? }
+            }
+            Request::ProducerNumbers(producer) => {
+                lost_position::numbers(joined()?, producer).await?
             }
             Request::Cut(request) => delete::cut(joined()?, request, deadline).await?,
             Request::Fetch(request) => Response::Fetched(fetch::answer(joined()?, request).await),

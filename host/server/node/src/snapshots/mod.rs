@@ -289,7 +289,10 @@ impl Snapshots {
                     self.hooks.may_restore(&name, &path, (ticks, bytes)).await?;
                     SnapshotAnswer::MayRestore
                 }
-                SnapshotRequest::Stored => SnapshotAnswer::Stored(self.stored().await),
+                SnapshotRequest::Stored => SnapshotAnswer::Stored(
+                    self.stored().await.into_iter().map(|it| it.snapshot).collect(),
+                ),
+                SnapshotRequest::Parts => SnapshotAnswer::Parts(self.stored().await),
                 SnapshotRequest::Delete { name } => tidy::delete(self, name).await?,
             })
         })

@@ -11,8 +11,10 @@ use zepto_cluster::topology::restores::{RestoreEnd, RestorePart};
 use zepto_cluster::topology::returns::{Part, PartStage};
 use zepto_cluster::topology::snapshots::{Snapshot, Stage};
 use zepto_control::ControlLog;
+use zepto_core::partitions::Partitions;
+use zepto_core::text::counted;
 use zepto_protocol::message::{
-    RestoreReport, SnapshotAnswer, SnapshotReport, SnapshotRequest, StoredSnapshot,
+    RestoreReport, SnapshotAnswer, SnapshotParts, SnapshotReport, SnapshotRequest, StoredSnapshot,
 };
 use zepto_snapshot::directory;
 use zepto_snapshot::manifest::Manifest;
@@ -23,17 +25,33 @@ const PUBLISHED_WITHIN: Duration = Duration::from_secs(1);
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
 /// The complete snapshots in a folder.
-async fn listed(base: &Path) -> Vec<Manifest> {
+async fn listed(base: &Path) -> Vec<SnapshotParts> {
     let from = base.to_owned();
-    blocking(move || directory::list(&from)).await.unwrap_or_else(|error| {
+    let list =
+        move || Ok(directory::list(&from)?.into_iter().map(|it| parts_of(&from, it)).collect());
+    blocking(list).await.unwrap_or_else(|error| {
         tracing::warn!(error, folder = %base.display(), "a folder of snapshots cannot be read");
         Vec::new()
     })
 }
 
+fn parts_of(base: &Path, manifest: Manifest) -> SnapshotParts {
+    let directory = base.join(&manifest.name);
+    let lacking = manifest.lacking(&directory);
+    let snapshot = StoredSnapshot {
+        cut_ms: manifest.cut_ms,
+        ticks: manifest.ticks,
+        bytes: manifest.bytes(),
+        is_stop: manifest.stop.is_some(),
+        path: directory.display().to_string(),
+        name: manifest.name,
+    };
+    SnapshotParts { snapshot, lacking }
+}
+
 impl Snapshots {
     /// The complete snapshots in this node's folders.
-    pub(super) async fn stored(&self) -> Vec<StoredSnapshot> {
+    pub(super) async fn stored(&self) -> Vec<SnapshotParts> {
         // The asking node may know already that this part is complete.
         let until = Instant::now() + PUBLISHED_WITHIN;
         while let Some(work) = self.parts.any()
@@ -44,14 +62,7 @@ impl Snapshots {
         }
         let mut stored = Vec::new();
         for base in self.accepted_bases() {
-            stored.extend(listed(&base).await.into_iter().map(|manifest| StoredSnapshot {
-                cut_ms: manifest.cut_ms,
-                ticks: manifest.ticks,
-                bytes: manifest.bytes(),
-                is_stop: manifest.stop.is_some(),
-                path: base.join(&manifest.name).display().to_string(),
-                name: manifest.name,
-            }));
+            stored.extend(listed(&base).await);
         }
         stored
     }
@@ -63,11 +74,17 @@ impl Snapshots {
             known.iter().map(|snapshot| (snapshot.name.clone(), describe(snapshot))).collect();
         // Operators need the list most when a node is silent.
         let heard = || view.placement().members.iter().filter(|it| !self.opinions.suspects(it));
-        let stored = SnapshotRequest::Stored;
+        let stored = match self.log.state().version().tells_snapshot_parts() {
+            true => SnapshotRequest::Parts,
+            false => SnapshotRequest::Stored,
+        };
+        let mut lacked_by_all = BTreeMap::<String, Partitions>::new();
         let answers = self.ask_all(heard(), &stored, ANSWER_WITHIN);
         for (node, answer) in answers.await {
-            let Ok(SnapshotAnswer::Stored(stored)) = answer else { continue };
-            for StoredSnapshot { name, cut_ms, ticks, bytes, path, is_stop } in stored {
+            for SnapshotParts { snapshot, lacking } in answer.map(parts_in).unwrap_or_default() {
+                let StoredSnapshot { name, cut_ms, ticks, bytes, path, is_stop } = snapshot;
+                let common = lacked_by_all.entry(name.clone()).or_insert_with(|| lacking.clone());
+                *common = common.iter().filter(|partition| lacking.contains(*partition)).collect();
                 let report = reports.entry(name.clone()).or_insert_with(|| SnapshotReport {
                     name,
                     state: if is_stop { "STOP" } else { "COMPLETE" }.into(),
@@ -77,6 +94,15 @@ impl Snapshots {
                 });
                 report.cut_ms.get_or_insert(cut_ms);
                 report.stored.push((node.name.clone(), path));
+            }
+        }
+        for report in reports.values_mut().filter(|report| report.is_complete()) {
+            if let Some(lacked) = lacked_by_all.get(&report.name).filter(|it| !it.is_empty()) {
+                report.error = format!(
+                    "no node that answers has all files of {}; start the missing nodes, or make a \
+                     new snapshot",
+                    counted(lacked.len() as u64, "partition")
+                );
             }
         }
         if let Some(running) = known.running()
@@ -145,6 +171,16 @@ impl Snapshots {
             reports.push(RestoreReport { is_whole: true, ..rest });
         }
         reports
+    }
+}
+
+/// Before all nodes are upgraded, none tells what it lacks.
+fn parts_in(answer: SnapshotAnswer) -> Vec<SnapshotParts> {
+    let whole = |snapshot| SnapshotParts { snapshot, lacking: Partitions::default() };
+    match answer {
+        SnapshotAnswer::Parts(parts) => parts,
+        SnapshotAnswer::Stored(stored) => stored.into_iter().map(whole).collect(),
+        _ => Vec::new(),
     }
 }
 

@@ -208,7 +208,11 @@ async fn prefix_covers_later_symbols_and_dropped_ticks_are_reported() {
 
     let mut late = client.scan(Selection::of(Symbols::Prefix("fx:".into()))).await.unwrap();
     write_to(&client, vec!["fx:EUR".into()], 200_000..500_000).await;
-    assert_eq!((read(&mut late).await.len(), late.missed()), (40_000, 40_005));
+    let mut left = 0;
+    while let Ok(block) = late.next_block().await {
+        left += block.expect("an error at the end").len();
+    }
+    assert_eq!((left, late.missed()), (40_000, 40_005));
     let (mut rows, mut gaps) = (Vec::new(), Vec::new());
     while rows.last() != Some(&499_999) {
         match timeout(SOON, subscriber.next()).await.unwrap() {

@@ -1,5 +1,7 @@
 //! A lane from a producer: takes batches, checks every tick, and settles what is safe.
 
+use super::replay::Replay;
+use crate::fetch::{Errand, Errands};
 use crate::guard::Guard;
 use crate::ledger::role::PartitionRole;
 use crate::ledger::{Bound, Ledger};
@@ -29,7 +31,8 @@ pub(crate) struct IngestLane<X: Transport> {
     lane: LaneReceiver<X>,
     terms: IngestLaneTerms,
     guard: Option<Guard>,
-    /// Why its ticks are refused, once it has named the producer of another identity.
+    /// Why its ticks are refused, once it has named the producer of another identity, or has
+    /// replayed other ticks.
     denial: Option<Refusal>,
     /// By the lane's index of a producer.
     bound: Vec<Option<Bound>>,
@@ -41,6 +44,8 @@ pub(crate) struct IngestLane<X: Transport> {
     token: Option<Epoch>,
     /// Once the token is no longer valid: what the lane had bound.
     fenced: Option<Vec<Option<Bound>>>,
+    /// Set once the lane has bound a named producer.
+    replay: Option<Box<Replay>>,
 }
 
 /// Slots to check again before anything settles: this shard may no longer own their partitions, or
@@ -54,7 +59,8 @@ struct Recheck {
 /// What happened to a slot.
 enum Step {
     Done,
-    /// Try again later: the view is old, or the lane of a replica or the list of refusals is full.
+    /// Try again later: the view is old, a comparison runs, or the lane of a replica or the list of
+    /// refusals is full.
     Wait,
 }
 
@@ -79,13 +85,29 @@ impl<X: Transport> IngestLane<X> {
             hidden: BTreeSet::new(),
             token: None,
             fenced: None,
+            replay: None,
         }
     }
 
     /// Refuses all further ticks if a view lacks the token of the lane.
     pub fn install(&mut self, view: &View) {
         if self.token.is_some_and(|token| !view.placement().tokens.contains_key(&token)) {
-            self.fenced.get_or_insert_default().append(&mut self.bound);
+            self.fence();
+        }
+    }
+
+    fn fence(&mut self) {
+        self.fenced.get_or_insert_default().append(&mut self.bound);
+        self.replay = None;
+    }
+
+    /// Gives the node the comparison that the lane waits for.
+    #[inline]
+    pub fn send_errand(&mut self, errands: &mut Option<Errands>) {
+        if let (Some(replay), Some(errands)) = (&mut self.replay, errands)
+            && let Some(read) = replay.errand.take()
+        {
+            errands(Errand::Read(read));
         }
     }
 
@@ -111,7 +133,10 @@ impl<X: Transport> IngestLane<X> {
 
     /// Whether the lane may have work that nobody wakes the shard for.
     pub fn needs_polling(&self) -> bool {
-        self.lane.needs_polling() || self.recheck.is_some()
+        // The node drops an errand for which it has no room.
+        let compares = self.replay.as_ref().is_some_and(|replay| replay.is_comparing())
+            && self.lane.consumed() < self.lane.tail();
+        self.lane.needs_polling() || self.recheck.is_some() || compares
     }
 
     /// The shard's indices of the producers that this lane has bound.
@@ -263,6 +288,9 @@ impl<X: Transport> IngestLane<X> {
             }
         }
         let Some(bound) = ledger.check(slot, partition, producer)? else {
+            if let Step::Wait = self.compare(at, ledger)? {
+                return Ok(Step::Wait);
+            }
             ledger.counters.duplicates += 1;
             confirm_stored(partition, ledger, send_lanes);
             return Ok(Step::Done);
@@ -272,6 +300,24 @@ impl<X: Transport> IngestLane<X> {
         }
         send_lanes.send(&tick, bound.index, ledger);
         Ok(Step::Done)
+    }
+
+    /// Checks that the duplicate of a named producer is the stored tick. If not, the lane takes no
+    /// more ticks: their numbers mean nothing.
+    fn compare(&mut self, at: u64, ledger: &Ledger) -> Result<Step, Refusal> {
+        let Some(replay) = &mut self.replay else { return Ok(Step::Done) };
+        let slots = (at..self.lane.tail()).map(|index| self.lane.slot(index));
+        match replay.is_stored(at, slots, ledger) {
+            None => Ok(Step::Wait),
+            Some(true) => Ok(Step::Done),
+            Some(false) => {
+                let tick = slot::tick_of(&self.lane.slot(at));
+                tracing::warn!(?tick, "a named producer replays a tick that it has not stored");
+                self.denial = Some(Refusal::Mismatch);
+                self.fence();
+                Err(Refusal::Mismatch)
+            }
+        }
     }
 
     /// Adds a batch without slots for the hidden partitions that could take a tick now. Returns
@@ -392,6 +438,8 @@ impl<X: Transport> IngestLane<X> {
         });
         if let Some(view) = ledger.view.clone() {
             ledger.introduce(producer, view.placement());
+            let named = self.token.and_then(|token| view.placement().tokens.get(&token));
+            self.replay = (named == Some(&producer)).then(|| Replay::new(producer).into());
         }
     }
 

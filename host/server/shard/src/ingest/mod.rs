@@ -4,7 +4,9 @@
 //! producers signal, which costs such a producer one system call.
 
 pub(crate) mod lane;
+mod replay;
 
+use crate::fetch::Errands;
 use crate::ingest::lane::IngestLane;
 use crate::ledger::Ledger;
 use crate::replicate::send::SendLanes;
@@ -62,6 +64,7 @@ impl<T: Transport> IngestLanes<T> {
         buffer: &mut RunBuffer,
         ledger: &mut Ledger,
         send_lanes: &mut SendLanes<T>,
+        errands: &mut Option<Errands>,
         now: Nanos,
     ) -> usize {
         let mut work = 0;
@@ -76,6 +79,7 @@ impl<T: Transport> IngestLanes<T> {
         }
         self.awake.retain_mut(|lane| match lane.drain(buffer, ledger, send_lanes, now) {
             Ok(done) => {
+                lane.send_errand(errands);
                 work += done;
                 true
             }

@@ -27,13 +27,14 @@ use partitions::Partitions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_cluster::topology::deletions::Deletions;
+use zepto_cluster::topology::writers::Numbers;
 use zepto_cluster::view::View;
 use zepto_core::counters::ShardCounters;
 use zepto_core::dedupe::{Producers, Sequences, Verdict, advance, judge};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::time::Nanos;
-use zepto_core::{Epoch, PartitionId, Refusal};
+use zepto_core::{Epoch, PartitionId, ProducerId, Refusal};
 use zepto_journal::Recorder;
 use zepto_store::{SeriesIndex, Store, StoreError};
 
@@ -251,6 +252,12 @@ impl Ledger {
         }
     }
 
+    /// The number of a producer's last tick in each owned partition, or zero.
+    pub fn numbers_of(&self, producer: ProducerId) -> Numbers {
+        let owned = self.partitions.ids().filter(|partition| self.owns(*partition));
+        owned.map(|partition| (partition, self.producers.last_of(producer, partition))).collect()
+    }
+
     /// Lets a tick of a copy that is being filled wait for the earlier ones.
     pub fn hold(
         &mut self,
@@ -391,7 +398,7 @@ fn refusal(error: &StoreError) -> Refusal {
 mod tests {
     use super::*;
     use crate::run::{Run, Target};
-    use zepto_core::{Kind, ProducerId, Tick};
+    use zepto_core::{Kind, Tick};
     use zepto_store::{Retention, StoreConfig};
 
     pub const P: PartitionId = PartitionId(0);

@@ -8,6 +8,7 @@ pub(crate) mod merge;
 pub(crate) mod range;
 pub(crate) mod reader;
 pub(crate) mod scan;
+pub(crate) mod search;
 pub(crate) mod since;
 pub(crate) mod sums;
 #[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "instructions of some processors"))]

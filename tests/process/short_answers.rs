@@ -1,0 +1,67 @@
+//! Commands say so when ticks, files or nodes are missing.
+
+use crate::journal::{feed, found, small};
+use rustix::process::Signal;
+use std::fs;
+use zepto_tests::harness::Site;
+
+/// The only node starts again without its ticks.
+pub fn lose_journal(site: &mut Site) {
+    site.end([0], Signal::KILL);
+    fs::remove_dir_all(site.path().join("a/journal")).expect("a journal");
+    site.start([0]);
+    site.wait_calm();
+}
+
+#[test]
+fn reads_after_a_loss_fail_if_they_are_asked_to() {
+    let mut site = found(small(1), "");
+    feed(&site, 100);
+    lose_journal(&mut site);
+    feed(&site, 100);
+    let reads: [&[&str]; 4] = [
+        &["query", "count"],
+        &["export"],
+        &["replay", "S1"],
+        &["watch", "S1", "--from=0", "--limit=1"],
+    ];
+    let strictly = |read: &[&str]| site.run(0, &[read, &["--fail-on-loss"]].concat());
+    for read in reads {
+        site.run(0, read).code(0).reports(&["may be incomplete"]);
+        let failed = strictly(read).code(1);
+        assert!(failed.stdout.is_empty() && failed.stderr.contains("incomplete"), "{failed:?}");
+    }
+    site.run(0, &["losses", "--clear"]).code(0);
+    for read in reads {
+        strictly(read).code(0);
+    }
+}
+
+#[test]
+fn snapshot_that_lacks_parts_is_not_listed_as_complete() {
+    let mut site = found(small(3), "");
+    feed(&site, 1_000);
+    site.run(0, &["snapshot", "create"]).code(0);
+    let listed = |site: &Site| {
+        site.run(0, &["snapshot", "list", "--json"]).code(0).json()["snapshots"][0].clone()
+    };
+    let whole = site
+        .until("three folders", |site| Some(listed(site)).filter(|it| it["stored"][2].is_array()));
+    let directory = |node: usize| site.nodes[node].folder.join(whole["name"].as_str().unwrap());
+    fs::remove_dir_all(directory(0)).unwrap();
+    assert_eq!(listed(&site)["state"], "COMPLETE", "each partition has two copies");
+    for node in [1, 2] {
+        fs::remove_dir_all(directory(node).join("ticks")).unwrap();
+    }
+    assert_eq!(listed(&site)["state"], "INCOMPLETE");
+    assert!(site.run(0, &["snapshot", "list"]).stdout.contains("all files of 16 partitions"));
+}
+
+#[test]
+fn deletion_names_the_node_that_keeps_the_ticks() {
+    let mut site = found(small(3), "");
+    feed(&site, 100);
+    assert_eq!(site.run(0, &["delete", "S1", "--yes"]).code(0).stderr, "");
+    assert!(site.end([2], Signal::TERM));
+    site.run(0, &["delete", "S2", "--yes"]).code(0).reports(&["node c is down"]);
+}
