@@ -1,6 +1,6 @@
 //! Commands say so when ticks, files or nodes are missing.
 
-use crate::journal::{feed, found, small};
+use crate::journal::{assert_rows, feed, found, small};
 use rustix::process::Signal;
 use std::fs;
 use zepto_tests::harness::Site;
@@ -64,4 +64,15 @@ fn deletion_names_the_node_that_keeps_the_ticks() {
     assert_eq!(site.run(0, &["delete", "S1", "--yes"]).code(0).stderr, "");
     assert!(site.end([2], Signal::TERM));
     site.run(0, &["delete", "S2", "--yes"]).code(0).reports(&["node c is down"]);
+}
+
+#[test]
+fn fewer_copies_keep_none_on_a_node_that_has_just_failed() {
+    let mut site = found(small(3), "");
+    feed(&site, 1_000);
+    site.end([2], Signal::KILL);
+    site.until("one copy", |site| {
+        site.run(0, &["copies", "1", "--force"]).status.success().then_some(())
+    });
+    assert_rows(&mut site, 1_000);
 }

@@ -208,7 +208,11 @@ impl Service {
             }
 
             // Operate.
-            Request::Operate(what) => operate(log()?, what, local.env.wall_ms(), left).await?,
+            Request::Operate(what) => {
+                operate::check_survivors(log()?, &local.peers, &what, deadline).await?;
+                let left = deadline.saturating_duration_since(Instant::now());
+                operate(log()?, what, local.env.wall_ms(), left).await?
+            }
             Request::DecideAlone { lost } => decide_alone(self.open_log()?, lost, left).await?,
             Request::MakePlan { strategy, leave } => {
                 let plan = self.parts()?.balancer.make_plan(strategy.as_deref(), leave).await?;

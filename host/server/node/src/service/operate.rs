@@ -1,11 +1,14 @@
 //! Turns an operator's request into an entry of the log, or refuses it with advice.
 
 use crate::balance::plans::{check_leave, command_of as command_of_plan, undo};
+use crate::journal::sync::{AGAIN_AFTER, left};
 use crate::log::{Log, propose_with_retry};
 use crate::service::refusal::{catch_up, committed, refused};
 use core::time::Duration;
+use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::time::{Instant, sleep};
 use zepto_cluster::controllers::stall;
 use zepto_cluster::recovery::RecoveryStep;
 use zepto_cluster::recovery::disks::{DiskReport, DiskState};
@@ -20,12 +23,14 @@ use zepto_core::hash::partition_of;
 use zepto_core::limits::SNAPSHOT_LABEL_MAX;
 use zepto_core::version::Version;
 use zepto_core::{PartitionId, Refusal};
-use zepto_protocol::message::{Operation, Response};
-use zepto_rpc::HandlerError;
+use zepto_protocol::ask;
+use zepto_protocol::message::{Operation, Request, Response};
+use zepto_rpc::{HandlerError, Peers};
 use zepto_snapshot::directory::{is_valid_name, name_of};
 
 /// Time for the log to remove a peer.
 const FORGET_WITHIN: Duration = Duration::from_secs(2);
+const PING_WITHIN: Duration = Duration::from_secs(1);
 
 /// Carries out an operation. Every node can do this.
 pub(crate) async fn operate(
@@ -58,6 +63,40 @@ pub(crate) async fn operate(
         forget_peer(log, node).await;
     }
     Ok(Response::Operated { index })
+}
+
+/// Before copies are dropped: waits until each member has answered or is declared dead. Otherwise
+/// the log could keep the copy of a node that has just failed, and drop the last real one.
+pub(super) async fn check_survivors(
+    log: &Log,
+    peers: &Peers,
+    operation: &Operation,
+    until: Instant,
+) -> Result<(), HandlerError> {
+    let Operation::Copies { copies } = *operation else { return Ok(()) };
+    catch_up(log, left(until)).await?;
+    loop {
+        let view = log.state().view();
+        if copies >= view.placement().copies {
+            return Ok(());
+        }
+        let is_silent = async |member: &Member| {
+            let answer = ask(peers, &member.address, &Request::Ping, PING_WITHIN).await;
+            match answer {
+                Ok(Response::Pong { incarnation, .. }) if incarnation == member.incarnation => None,
+                _ => Some(member.name.clone()),
+            }
+        };
+        let members = view.placement().members.iter().filter(|member| member.takes_part());
+        let Some(name) = join_all(members.map(is_silent)).await.into_iter().flatten().next() else {
+            return Ok(());
+        };
+        if left(until) < 2 * PING_WITHIN {
+            let text = format!("node {name} does not answer; try again when it is back or DEAD");
+            return Err(refused(Refusal::NotReady, &text));
+        }
+        sleep(AGAIN_AFTER).await;
+    }
 }
 
 /// Lets this node decide alone, because the other nodes are lost for good.
