@@ -49,6 +49,13 @@ impl Program {
         }
     }
 
+    fn send_unnamed(&self, rows: impl IntoIterator<Item = u64>) {
+        let mut producer = self.client.producer(Default::default());
+        self.send(&mut producer, rows);
+        let account = producer.flush(LONG);
+        assert_eq!(account.settled, account.accepted);
+    }
+
     /// Sends the rows from the producer's position on.
     fn commit(&self, producer: &mut TickProducer, end: u64) {
         self.send(producer, producer.position()..end);
@@ -161,6 +168,9 @@ fn crash_after(program: &Program, end: u64) {
 fn named_producer_that_replays_other_ticks_is_ended() {
     let mut site = found(small(3), "");
     let program = Program::new(&site);
+    // A deletion from before the ticks explains none that is missing.
+    program.send_unnamed(0..2_000);
+    site.run(0, &["delete", "--all-symbols", "--yes"]).code(0);
     crash_after(&program, 1_000);
     // Now the ticks are on the disks.
     site.end(site.all(), Signal::TERM);
@@ -186,13 +196,11 @@ fn replay_passes_deleted_ticks_and_those_of_other_producers() {
     let site = found(small(1), "");
     let program = Program::new(&site);
     crash_after(&program, 1_000);
-    let mut other = program.client.producer(Default::default());
-    program.send(&mut other, 2_000..3_000);
-    assert_eq!(other.flush(LONG).settled, 1_000);
     let [from, to] = [50, 450].map(|row| (START_NS + row).to_string());
     site.run(0, &["delete", "--all-symbols", "--from", &from, "--to", &to, "--yes"]).code(0);
+    program.send_unnamed((100..200).chain(2_000..3_000));
     program.commit(&mut program.named(), 2_000);
-    assert_eq!(site.summary(0).unwrap()["total_ticks"], 3_000 - 400);
+    assert_eq!(site.summary(0).unwrap()["total_ticks"], 3_000 - 400 + 100);
 }
 
 #[test]
@@ -216,7 +224,7 @@ fn named_producer_does_not_continue_behind_lost_ticks() {
     crate::short_answers::lose_journal(&mut site);
     for _ in 0..2 {
         let error = program.open(Durability::Replicated).err().expect("a refusal").to_string();
-        assert!(error.contains("position 100, but ticks before it were lost"), "{error}");
+        assert!(error.contains("position 100, but ticks before it may be lost"), "{error}");
     }
     site.feed_with(&crate::journal::file(&site, 100), &["--overlap=skip"]).wait(LONG).code(0);
     site.run(0, &["losses", "--clear"]).code(0);

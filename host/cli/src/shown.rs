@@ -52,7 +52,8 @@ impl Shown {
             new.sort_unstable();
             new.dedup();
             for (id, name) in new.iter().zip(client.symbol_names(&new).await?) {
-                let unknown = || ClientError::Failed(format!("the symbol id {id} has no name"));
+                let why = "has no name, or the identity has lost the right to it";
+                let unknown = || ClientError::Failed(format!("the symbol id {id} {why}"));
                 self.names.insert(*id, name.ok_or_else(unknown)?);
             }
         }

@@ -7,7 +7,7 @@ use crate::topology::{Event, Placement};
 use core::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use zepto_abi::{NodeId, PartitionId};
+use zepto_abi::{Epoch, NodeId, PartitionId};
 use zepto_core::partitions::Partitions;
 
 /// Losses that the record tells apart. Older ones are merged.
@@ -121,6 +121,11 @@ impl Losses {
 }
 
 impl Placement {
+    /// Whether a partition was last shortened after an entry, and by more than a power cut takes.
+    pub fn has_lost_synced_ticks(&self, partition: PartitionId, after: Epoch) -> bool {
+        self.journals.shortened.get(&partition).is_some_and(|it| it.at > after && !it.has_synced)
+    }
+
     /// Records the losses of the last entry.
     pub(crate) fn record_losses(&mut self, events: &[Event]) {
         if self.records_since().is_some() {

@@ -22,6 +22,7 @@ pub mod restores;
 pub mod returns;
 pub mod snapshots;
 pub mod strategy;
+pub mod unkept;
 pub mod writers;
 
 pub use apply::Applied;
@@ -40,6 +41,7 @@ use serde::{Deserialize, Serialize};
 use snapshots::Snapshots;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use unkept::Unkept;
 use writers::{Tokens, Writers};
 use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_core::limits::{COPIES_MAX, IN_SYNC_MAX};
@@ -211,6 +213,10 @@ pub struct Placement {
     /// The tokens of [`Topology::writers`]. Clients do not get it.
     #[serde(skip)]
     pub tokens: Arc<Tokens>,
+    /// The age of the ticks that named producers would replay. Clients do not get it. A position
+    /// makes no new view, but the next holder of its name does.
+    #[serde(skip)]
+    pub unkept: Arc<Unkept>,
     /// [`Symbols::is_blank`] of [`Topology::symbols`]. Clients do not get it.
     #[serde(skip)]
     pub is_blank: bool,
@@ -299,6 +305,7 @@ impl Topology {
             recovery: Arc::default(),
             drained: BTreeSet::new(),
             tokens: Arc::default(),
+            unkept: Arc::default(),
             is_blank: false,
         };
         let (symbols, feeds) = (Symbols::default(), FeedPositions::default());

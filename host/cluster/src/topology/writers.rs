@@ -35,7 +35,7 @@ impl Scope {
         }
     }
 
-    fn is_name(&self) -> bool {
+    pub(super) fn is_name(&self) -> bool {
         matches!(self, Self::Name(_))
     }
 
@@ -287,6 +287,20 @@ mod tests {
         assert_eq!(log.step(8, keep(40, 1)), Ok(Some(20)), "the partition has lost ticks");
         assert_eq!(log.step(8, keep(40, 2)), Ok(Some(40)));
         assert!(log.step(8, keep(50, 4)).is_err());
+    }
+
+    #[test]
+    fn unkept_ticks_are_younger_than_the_position_before_unless_they_may_be_replayed() {
+        let mut log = Log::new();
+        log.0.version = zepto_core::version::Version::NEWEST;
+        let mut since_after = |holder, step| {
+            log.step(holder, step).unwrap();
+            log.0.placement.unkept.since(ProducerId(7)).0
+        };
+        assert_eq!([name("a", 0), keep(1, 0), keep(2, 0)].map(|it| since_after(7, it)), [2, 2, 3]);
+        assert_eq!(since_after(8, name("a", 9)), 3);
+        assert!((3..35).all(|position| since_after(8, keep(position, 0)) == 3));
+        assert_eq!([keep(35, 0), WriterStep::End].map(|it| since_after(8, it)), [37, 0]);
     }
 
     #[test]

@@ -137,8 +137,9 @@ impl Version {
         self >= Self::CHECKS
     }
 
-    /// Whether all owners tell how many ticks of a producer they have.
-    pub fn tells_producer_numbers(self) -> bool {
+    /// Whether all owners tell how many ticks of a producer they have, and the log knows the age of
+    /// those after its position.
+    pub fn checks_named_producers(self) -> bool {
         self >= Self::CHECKS
     }
 

@@ -20,6 +20,8 @@ static BYTES_MAX: LazyLock<u64> =
 const LARGE_BYTES: u64 = 16 << 20;
 /// In Thrift's compact protocol: the next field follows, and is a number of 32 bits.
 const NEXT_NUMBER: u8 = 0x15;
+/// The memory of a dictionary of short texts with their parsed values, for each byte of its page.
+const DECODED_DICTIONARY: u64 = 10;
 const DICTIONARY_PAGE: u64 = 2;
 
 /// The pages of a row group do not fit.
@@ -90,8 +92,8 @@ impl Metered {
         self.claimed.store(header.unpacked_bytes, Relaxed);
         let mut bytes = header.unpacked_bytes;
         if header.kind == DICTIONARY_PAGE {
-            // It is decoded into a copy, which stays to the end of the row group.
-            bytes *= 2;
+            // It stays to the end of the row group.
+            bytes *= DECODED_DICTIONARY;
         } else {
             self.budget.0.fetch_sub(self.held.swap(bytes, Relaxed), Relaxed);
         }

@@ -129,6 +129,9 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
     if *version >= Version::ROLES {
         bytes = postcard::to_extend(&topology.claims, bytes).map_err(malformed)?;
     }
+    if *version >= Version::CHECKS {
+        bytes = postcard::to_extend(&*placement.unkept, bytes).map_err(malformed)?;
+    }
     Ok(bytes)
 }
 
@@ -274,6 +277,9 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
     }
     if version >= Version::ROLES {
         (topology.claims, body) = take(body)?;
+    }
+    if version >= Version::CHECKS {
+        (*Arc::make_mut(&mut topology.placement.unkept), body) = take(body)?;
     }
     let (count, mut body) = take::<u32>(body)?;
     if count > SYMBOLS_MAX {

@@ -39,28 +39,32 @@ pub(super) async fn check(
     let losses: Vec<&Loss> =
         placement.recovery.losses.iter().filter(|it| is_later(it.index)).collect();
     at_risk.retain(|partition, _| losses.iter().any(|loss| loss.partitions.contains(*partition)));
-    if at_risk.is_empty() || !state.version().tells_producer_numbers() {
+    if at_risk.is_empty() || !state.version().checks_named_producers() {
         return Ok(());
     }
-    // A power cut is a loss, too, but spares the ticks before a position.
+    // A power cut is a loss, too, but spares the ticks before a position. The log knows only of the
+    // last loss of a partition whether it was one.
     let stored = ask_owners(placement, peers, writer.producer, until).await?;
     if let Some(partition) = at_risk.keys().find(|partition| !stored.contains_key(partition)) {
         return Err(refused(Refusal::NotReady, &format!("no node serves partition {partition}")));
     }
     let discards = placement.with_unseen_losses();
-    let has_hole = |partition: &PartitionId| discards.get(partition).copied().is_some_and(is_later);
+    let has_hole = |partition: &PartitionId| {
+        placement.has_lost_synced_ticks(*partition, writer.token)
+            || discards.get(partition).copied().is_some_and(is_later)
+    };
     at_risk.retain(|partition, last| stored[partition] < *last || has_hole(partition));
     if at_risk.is_empty() {
         return Ok(());
     }
     let text = format!(
-        "the producer {name:?} would continue at position {}, but ticks before it were lost in {}; \
-         load them again with `feed --overlap skip` or do without them, then run `zepto-host \
-         losses --clear`",
+        "the producer {name:?} would continue at position {}, but ticks before it may be lost in \
+         {}; do without them, or load them and no later ones with `feed --overlap skip`; then run \
+         `zepto-host losses --clear`",
         writer.position,
         counted(at_risk.len() as u64, "partition")
     );
-    Err(refused(Refusal::UnknownProducer, &text))
+    Err(refused(Refusal::OutOfOrder, &text))
 }
 
 async fn ask_owners(

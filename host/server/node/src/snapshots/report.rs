@@ -99,7 +99,7 @@ impl Snapshots {
         for report in reports.values_mut().filter(|report| report.is_complete()) {
             if let Some(lacked) = lacked_by_all.get(&report.name).filter(|it| !it.is_empty()) {
                 report.error = format!(
-                    "no node that answers has all files of {}; start the missing nodes, or make a \
+                    "no node that answers has all files of {}; start any missing nodes, or make a \
                      new snapshot",
                     counted(lacked.len() as u64, "partition")
                 );

@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::sync::mpsc::TryRecvError;
-use zepto_cluster::topology::deletions::{Deletion, Deletions};
+use zepto_cluster::topology::Placement;
+use zepto_cluster::topology::deletions::Deletion;
 use zepto_core::dedupe::{Verdict, judge};
 use zepto_core::slot::{self, Slot};
 use zepto_core::{Epoch, PartitionId, ProducerId, Tick};
@@ -22,6 +23,8 @@ use zepto_store::{ReadAhead, ReadError, Search};
 
 /// Slots of one comparison. The shard copies them in one round.
 const SLOTS_MAX: usize = 4096;
+/// Sequences among which the place of a lost tick is looked for.
+const SEQUENCES_MAX: u64 = 1 << 16;
 
 /// The comparisons of one lane.
 pub(super) struct Replay {
@@ -60,6 +63,7 @@ struct Duplicate {
 
 /// The part of a comparison that concerns one partition.
 struct Part {
+    producer: ProducerId,
     partition: PartitionId,
     epoch: Epoch,
     stored: Search,
@@ -128,6 +132,7 @@ impl Replay {
                     let found = self.findings.last_found.get(&partition).copied();
                     let last_found = found.filter(|found| found.epoch == epoch);
                     place.insert(Part {
+                        producer: self.producer,
                         partition,
                         epoch,
                         stored,
@@ -145,10 +150,10 @@ impl Replay {
 
     fn begin(&mut self, parts: Vec<Part>, ledger: &Ledger) {
         let (Some(first), Some(view)) = (parts.first(), &ledger.view) else { return };
-        let deletions = Arc::clone(&view.placement().deletions);
+        let view = Arc::clone(view);
         let (errand, answer) = ColdRead::new(first.partition, move || {
             let mut findings = Findings::default();
-            parts.iter().try_for_each(|part| part.compare(&deletions, &mut findings))?;
+            parts.iter().try_for_each(|part| part.compare(view.placement(), &mut findings))?;
             Ok(findings)
         });
         self.errand = Some(errand);
@@ -158,23 +163,36 @@ impl Replay {
 
 impl Part {
     /// Looks for the duplicates, up to the first one that is not stored.
-    fn compare(&self, deletions: &Deletions, findings: &mut Findings) -> Result<(), ReadError> {
+    fn compare(&self, placement: &Placement, findings: &mut Findings) -> Result<(), ReadError> {
         let mut last_found = self.last_found;
+        let may_lack_any = self.may_lack_any_tick(placement);
+        let mut unused = None;
         let mut ahead = ReadAhead::default();
         for &Duplicate { index, number, ref tick } in &self.duplicates {
             // After a refusal, the producer goes back to an earlier tick.
             if last_found.take_if(|found| found.number >= number).is_some() {
                 ahead = ReadAhead::default();
             }
-            let start = last_found.map_or(1, |found| found.sequence + 1);
+            let after_found = last_found.map_or(1, |found| found.sequence + 1);
             let end = self.stored.end().saturating_sub(self.last - number);
-            let sequence = self.stored.find(tick, start..end, &mut ahead)?;
-            if let Some(sequence) = sequence {
-                last_found = Some(Found { number, sequence, epoch: self.epoch });
-            }
             // The earlier ticks of the producer have taken as many sequences, unless they are lost.
-            let lowest = if number < end { start.max(number) } else { start };
-            let is_stored = sequence.is_some() || self.may_be_removed(tick, lowest, deletions);
+            let lowest = if number < end { after_found.max(number) } else { after_found };
+            let start = if may_lack_any { after_found } else { lowest };
+            // A search for a removed tick might find a later equal one, and pass those in between.
+            let is_stored = if self.may_be_removed(tick, lowest, placement) {
+                true
+            } else if let Some(sequence) = self.stored.find(tick, start..end, &mut ahead)? {
+                last_found = Some(Found { number, sequence, epoch: self.epoch });
+                true
+            } else {
+                if may_lack_any && unused < Some(lowest) {
+                    unused = self
+                        .stored
+                        .last_unused(lowest.max(end.saturating_sub(SEQUENCES_MAX))..end)?;
+                }
+                // Retention goes on during the search.
+                unused.is_some() || self.stored.may_have_dropped(tick, lowest)
+            };
             findings.is_stored.insert(index, is_stored);
             if !is_stored {
                 break;
@@ -184,14 +202,26 @@ impl Part {
         Ok(())
     }
 
+    /// Whether damage or a forgotten deletion may have taken ticks, of which only their unused
+    /// sequences tell. An operator accepts such a loss before the name opens again.
+    fn may_lack_any_tick(&self, placement: &Placement) -> bool {
+        let losses = &placement.recovery.losses;
+        !placement.deletions.has_all_after(placement.unkept.since(self.producer).0)
+            || losses.cleared > 0
+            || losses.iter().any(|loss| loss.partitions.contains(self.partition))
+    }
+
     /// Whether a deletion or retention may have taken a tick whose sequence was `lowest` or more.
     /// It must neither come back, nor end its producer.
-    fn may_be_removed(&self, tick: &Tick, lowest: u64, deletions: &Deletions) -> bool {
+    fn may_be_removed(&self, tick: &Tick, lowest: u64, placement: &Placement) -> bool {
         let takes = |deletion: &Deletion| {
             deletion.selector.covers(tick)
                 && deletion.sequences(self.partition).is_some_and(|deleted| deleted.end > lowest)
         };
         self.stored.may_have_dropped(tick, lowest)
-            || deletions.after(0).any(|(_, deletion)| takes(deletion))
+            || placement
+                .deletions
+                .after(placement.unkept.since(self.producer).0)
+                .any(|(_, deletion)| takes(deletion))
     }
 }

@@ -1,12 +1,12 @@
 //! Finds ticks of a partition by their values, on any thread.
 
 use core::ops::Range;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zepto_abi::{PartitionId, Tick};
 use zepto_core::fetch::SeriesKey;
 
-use crate::cold::walk::Patience;
+use crate::cold::walk::{ALL_SERIES, Patience};
 use crate::partition::SeriesList;
 use crate::query::{Position, TimeRange};
 use crate::read::{range, since};
@@ -63,10 +63,12 @@ impl Search {
         sequences: Range<u64>,
         ahead: &mut ReadAhead,
     ) -> Result<Option<u64>, ReadError> {
-        let next = ahead.0.entry((wanted.table, wanted.symbol)).or_default();
+        let key = (wanted.table, wanted.symbol);
+        let is_first = !ahead.0.contains_key(&key);
+        let next = ahead.0.entry(key).or_default();
         next.drain(..next.partition_point(|tick| tick.sequence < sequences.start));
-        // The oldest ticks of a series are seldom the wanted ones, and may be on the disk.
-        if next.is_empty() && sequences.start > 1 {
+        // The first search may begin far too early, among ticks that are on the disk.
+        if next.is_empty() && !is_first {
             *next =
                 since::page(&self.view(wanted), sequences.start, PAGE_ROWS, self.end)?.ticks.into();
         }
@@ -94,12 +96,30 @@ impl Search {
 
     /// Whether retention may have dropped a tick whose sequence was `lowest` or more.
     pub fn may_have_dropped(&self, tick: &Tick, lowest: u64) -> bool {
-        let view = self.view(tick);
         let series = self.series.find((tick.table, tick.symbol));
         let below = series.map_or(0, |series| series.expired_below()).max(self.forgotten_below);
-        let is_among_kept =
-            view.ordered && view.first_time().is_some_and(|first| first < tick.event_time_ns);
-        below > lowest && !is_among_kept
+        let is_among = |kept: ReadView| {
+            kept.ordered && kept.first_time().is_some_and(|first| first < tick.event_time_ns)
+        };
+        below > lowest && !is_among(self.view(tick))
+    }
+
+    /// The highest of some sequences that no tick has any more. It reads all their ticks.
+    ///
+    /// # Errors
+    /// As for [`Self::find`].
+    pub fn last_unused(&self, sequences: Range<u64>) -> Result<Option<u64>, ReadError> {
+        let mut used = BTreeSet::new();
+        for key in self.series.keys(ALL_SERIES, usize::MAX, &Patience::Endless)? {
+            let view = self.series.view(key, sequences.end, &Patience::Endless);
+            let mut from = sequences.start;
+            while from < sequences.end {
+                let page = since::page(&view, from, usize::MAX, sequences.end)?;
+                used.extend(page.ticks.iter().map(|tick| tick.sequence));
+                from = page.next;
+            }
+        }
+        Ok(sequences.rev().find(|sequence| !used.contains(sequence)))
     }
 
     fn view(&self, tick: &Tick) -> ReadView {
