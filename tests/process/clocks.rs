@@ -85,7 +85,7 @@ fn scheduled_snapshots_go_on_after_the_clock_was_a_year_ahead() {
         let mut all = list["snapshots"].as_array()?.clone();
         all.retain(|it| it["state"] == "COMPLETE" || it["state"] == "DELETED");
         all.sort_by_key(|it| it["id"].as_u64());
-        Some(all.get(number)?["name"].as_str()?.to_owned())
+        Some(all.get(number).filter(|it| it["state"] == "COMPLETE")?["name"].as_str()?.to_owned())
     };
     faults.set(Fault::ClockAhead, 365 * 86_400);
     eventually("a snapshot of next year", LONG, || complete(0));

@@ -115,8 +115,13 @@ static void test_gaps(std::string position) {
   EXPECT(replay(client, position) == "3");
   THROWS(ZEPTO_E_GONE, rows(ticks));
   THROWS(ZEPTO_E_GONE, rows(strict));
-  THROWS(ZEPTO_E_GONE, rows(by_default));
-  EXPECT(by_default.missed() == 3 && ticks.missed() == 3);
+  int64_t delivered = 0;
+  const auto read_all = [&] {
+    for (ArrowArray batch; by_default.next(&batch); batch.release(&batch))
+      delivered += batch.length;
+  };
+  THROWS(ZEPTO_E_GONE, read_all());
+  EXPECT(delivered == 5 && by_default.missed() == 3 && ticks.missed() == 3);
 }
 
 static void test_scans_and_units() {
