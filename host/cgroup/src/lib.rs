@@ -47,7 +47,8 @@ fn numbers(group: &Path, files: &[&str]) -> Option<Vec<u64>> {
 fn folders(groups: &str, root: &Path, controller: &str) -> Vec<PathBuf> {
     let folders = groups.lines().flat_map(|line| {
         let mut parts = line.splitn(3, ':').skip(1);
-        let (controllers, path) = (parts.next().unwrap_or("?"), parts.next().unwrap_or("/"));
+        let controllers = parts.next().unwrap_or("?");
+        let path = parts.next().unwrap_or("/");
         // Version 2 has one tree for all controllers, version 1 one for each.
         let tree = match controllers {
             "" => root.to_owned(),

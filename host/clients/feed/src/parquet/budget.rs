@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
+use parquet::basic::Encoding;
+use parquet::column::page::Page;
 use parquet::errors::{ParquetError, Result};
 use parquet::file::reader::{ChunkReader, Length};
 
@@ -16,12 +18,14 @@ use super::pages::Stored;
 /// Half of a container's memory, because a column keeps its page while it unpacks the next one.
 static BYTES_MAX: LazyLock<u64> =
     LazyLock::new(|| (zepto_cgroup::memory_bytes().unwrap_or(u64::MAX) / 2).min(8 << 30));
-/// Beside a page of this size or more, as much must stay free for the rest of the feed.
+/// Beside pages of this size or more in all, as much must stay free for the rest of the feed.
 const LARGE_BYTES: u64 = 16 << 20;
 /// In Thrift's compact protocol: the next field follows, and is a number of 32 bits.
 const NEXT_NUMBER: u8 = 0x15;
 /// The memory of a dictionary of short texts with their parsed values, for each byte of its page.
 const DECODED_DICTIONARY: u64 = 10;
+/// A page of texts with a delta encoding decodes all its lengths at once: up to two for a value.
+const LENGTHS_BYTES: u64 = 8;
 const DICTIONARY_PAGE: u64 = 2;
 
 /// The pages of a row group do not fit.
@@ -32,6 +36,12 @@ const DICTIONARY_PAGE: u64 = 2;
     .0.div_ceil(1 << 20)
 )]
 pub(super) struct TooLarge(u64);
+
+impl From<TooLarge> for ParquetError {
+    fn from(error: TooLarge) -> Self {
+        Self::External(error.into())
+    }
+}
 
 /// The bytes that the columns of a row group hold.
 #[derive(Clone, Default)]
@@ -83,6 +93,11 @@ impl Metered {
         })
     }
 
+    /// For a second reading of pages that the budget has granted already.
+    pub fn without_charge(&self) -> Arc<Self> {
+        Self::new(&self.file, &Budget::default())
+    }
+
     /// The bytes that the budget has granted to the last page.
     pub fn claimed(&self) -> u64 {
         self.claimed.load(Relaxed)
@@ -97,9 +112,24 @@ impl Metered {
         } else {
             self.budget.0.fetch_sub(self.held.swap(bytes, Relaxed), Relaxed);
         }
+        self.charge(bytes, header.packed_bytes, bytes_max)
+    }
+
+    /// Adds what the library allocates to decode the last page.
+    pub fn admit_decoding(&self, page: Page) -> Result<Page> {
+        if let Encoding::DELTA_BYTE_ARRAY | Encoding::DELTA_LENGTH_BYTE_ARRAY = page.encoding() {
+            let bytes = u64::from(page.num_values()) * LENGTHS_BYTES;
+            self.held.fetch_add(bytes, Relaxed);
+            self.charge(bytes, 0, *BYTES_MAX)?;
+        }
+        Ok(page)
+    }
+
+    /// Takes `bytes` from the budget. `passing_bytes` more are needed for a moment.
+    fn charge(&self, bytes: u64, passing_bytes: u64, bytes_max: u64) -> Result<(), TooLarge> {
         let total = self.budget.0.fetch_add(bytes, Relaxed) + bytes;
-        let is_refused =
-            bytes >= LARGE_BYTES && !can_allocate(bytes + header.packed_bytes + LARGE_BYTES);
+        let is_refused = total + passing_bytes >= LARGE_BYTES
+            && !can_allocate(bytes + passing_bytes + LARGE_BYTES);
         if total > bytes_max || is_refused { Err(TooLarge(total)) } else { Ok(()) }
     }
 }
@@ -126,8 +156,7 @@ impl ChunkReader for Metered {
     fn get_read(&self, from: u64) -> Result<Self::T> {
         let mut reader = self.file.get_read(from)?;
         if let Some(header) = Header::parse(reader.fill_buf()?) {
-            self.admit(&header, *BYTES_MAX)
-                .map_err(|error| ParquetError::External(error.into()))?;
+            self.admit(&header, *BYTES_MAX)?;
         }
         Ok(reader)
     }

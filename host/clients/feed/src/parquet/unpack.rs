@@ -16,7 +16,7 @@ use parquet::file::serialized_reader::SerializedPageReader;
 use super::budget::Metered;
 use super::pages::Pages;
 
-/// A page may have so many bytes whatever its header claims, in case a program has miscounted.
+/// A page may have so many bytes whatever is claimed, in case a program has miscounted.
 const PAGE_BYTES_GRANTED: u64 = 16 << 20;
 const BROTLI_BUFFER_BYTES: usize = 32 << 10;
 
@@ -27,24 +27,28 @@ pub(super) fn pages(
     rows: usize,
 ) -> Result<Box<dyn PageReader>> {
     let codec = chunk.compression();
-    let read = |codec| {
+    let read = |file: &Arc<Metered>, codec| {
         let chunk = chunk.clone().into_builder().set_compression(codec).build()?;
         SerializedPageReader::new(Arc::clone(file), &chunk, rows, None)
     };
+    let column_bytes = u64::try_from(chunk.uncompressed_size()).unwrap_or(0);
     let metered = Arc::clone(file);
-    let limited = read(Compression::UNCOMPRESSED)?
-        .map(move |page| unpack(page?, codec, metered.claimed().max(PAGE_BYTES_GRANTED)));
-    Ok(match codec {
-        Compression::GZIP(_) | Compression::BROTLI(_) => Pages::checked(limited),
+    let limited = read(file, Compression::UNCOMPRESSED)?.map(move |page| {
+        unpack(page?, codec, metered.claimed().min(column_bytes).max(PAGE_BYTES_GRANTED))
+    });
+    let unpacked: Box<dyn Iterator<Item = Result<Page>> + Send> = match codec {
+        Compression::GZIP(_) | Compression::BROTLI(_) => Box::new(limited),
         // The library tells the three forms of this codec apart, once a page has been measured.
         Compression::LZ4 => {
-            let mut pages = read(codec)?;
-            Pages::checked(limited.map_while(move |measured| {
-                measured.and_then(|_| pages.get_next_page()).transpose()
+            let mut pages = read(&file.without_charge(), codec)?;
+            Box::new(limited.map_while(move |measured| {
+                measured.map(drop).and_then(|()| pages.get_next_page()).transpose()
             }))
         }
-        _ => Pages::checked(read(codec)?),
-    })
+        _ => Box::new(read(file, codec)?),
+    };
+    let metered = Arc::clone(file);
+    Ok(Pages::checked(unpacked.map(move |page| metered.admit_decoding(page?))))
 }
 
 fn unpack(mut page: Page, codec: Compression, limit: u64) -> Result<Page> {
