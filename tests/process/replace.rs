@@ -139,6 +139,23 @@ fn unclear_times_are_refused_until_they_are_named() {
 }
 
 #[test]
+fn other_days_of_each_symbol_are_not_replaced_by_a_guess() {
+    let of_b = |day: Vec<Trade>| Vec::from_iter(day.iter().map(|it| Trade { symbol: "B", ..*it }));
+    for has_receive_times in [true, false] {
+        let desk = Desk::new(has_receive_times);
+        let old = [0, 1, 2].map(|number| [day(number, 1), of_b(day(number, 1))].concat());
+        desk.feed(&old.concat(), &[]).code(0);
+        let one_day_each = [day(0, 2), of_b(day(1, 2))].concat();
+        let without_middle =
+            [day(0, 2), of_b([0, 1, 2].map(|it| day(it, 2)).concat()), day(2, 2)].concat();
+        for rows in [one_day_each, without_middle] {
+            desk.feed(&rows, &[REPLACE]).code(1).reports(&["other symbols", "--replace-from"]);
+            desk.assert_has(&old);
+        }
+    }
+}
+
+#[test]
 fn restore_with_stray_ticks_keeps_the_day_before() {
     let desk = Desk::new(true);
     desk.feed(&second_day(2), &[]).code(0);

@@ -85,7 +85,7 @@ impl Shared {
         let ticks = replacement.and_then(|it| Ok(count_replaced(cluster, &it, &self.say())?));
         let ticks = ticks.map_err(|error| Failure::Failed(error.to_string()))?;
         let ticks = ticks.ok_or_else(|| Failure::Failed(would_replace(None).trim_end().into()))?;
-        self.report.locked().outcomes.push(format!(r#"{{"replaced": {ticks}}}"#));
+        self.report.locked().outcomes.push(format!(r#"{{"would_delete": {ticks}}}"#));
         Ok(())
     }
 

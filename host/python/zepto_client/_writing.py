@@ -4,7 +4,7 @@ import datetime
 import json
 from collections import Counter
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal, TypedDict
 
 from . import _native
@@ -131,17 +131,17 @@ def run(begin: Callable[[], _native.Writing], shows_progress: bool | None, unit:
 
 def _written(texts: list[str]) -> Written:
     outcomes = [json.loads(text) for text in texts]
+    if outcomes and "would_delete" in outcomes[0]:
+        return replace(_written([]), replaced=outcomes[0]["would_delete"])
 
     def total(key: str) -> int:
-        return sum(outcome.get(key) or 0 for outcome in outcomes)
+        return sum(outcome[key] or 0 for outcome in outcomes)
 
     return Written(
         stored=total("acked"),
         stored_before=total("stored_before"),
         skipped=total("skipped"),
-        refused=dict(
-            sum((Counter(outcome.get("refused")) for outcome in outcomes), Counter[str]())
-        ),
+        refused=dict(sum((Counter(outcome["refused"]) for outcome in outcomes), Counter[str]())),
         unknown=total("unknown"),
         not_sent=total("not_sent"),
         overlapping=total("overlapping"),

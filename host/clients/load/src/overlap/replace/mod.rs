@@ -6,6 +6,7 @@
 mod coverage;
 mod outline;
 mod period;
+mod presence;
 mod scope;
 mod stored;
 

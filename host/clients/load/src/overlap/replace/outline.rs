@@ -1,10 +1,11 @@
 //! Turns the rows of one input and table into the deletions that replace them.
 
 use super::coverage::{Coverage, names_of};
-use super::period::{Ambiguity, RowTimes, SECOND_NS, Timeline, Times};
+use super::period::{Ambiguity, BAD_PRINTS_MAX, RowTimes, SECOND_NS, Timeline, Times};
+use super::presence::Presence;
 use super::stored::Stored;
-use crate::overlap::OverlapError;
 use crate::overlap::extent::Extent;
+use crate::overlap::{OverlapError, grown};
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_client::scan::{ColumnSet, Selection, Symbols};
 use zepto_core::Tick;
@@ -21,6 +22,8 @@ const COLUMNS: ColumnSet =
 pub(super) struct Outliner {
     pub extent: Extent,
     times: RowTimes,
+    /// By the index of a name.
+    symbols: Vec<Presence>,
     /// It begins with zero if any row has no receive time.
     received: Option<Times>,
     oldest_order: Option<Tick>,
@@ -30,6 +33,7 @@ impl Outliner {
     pub fn add(&mut self, tick: &Tick) {
         self.extent.add(tick);
         self.times.add(tick.event_time_ns);
+        grown(&mut self.symbols, tick.symbol as usize).add(tick.event_time_ns);
         let time_ns = tick.receive_time_ns;
         let known = self.received.take().unwrap_or(time_ns..=time_ns);
         self.received = Some(time_ns.min(*known.start())..=time_ns.max(*known.end()));
@@ -51,6 +55,7 @@ impl Outliner {
             input: input.into(),
             series: self.extent.selections(names),
             timeline: self.times.finish()?,
+            symbols: names.iter().cloned().zip(self.symbols).collect(),
             received: self.received.filter(|times| *times.start() > 0),
             oldest_order: self.oldest_order.map(|order| Order {
                 symbol: names[order.symbol as usize].clone(),
@@ -73,6 +78,7 @@ pub(super) struct Outline {
     /// Their times do not count.
     series: Vec<Selection>,
     timeline: Timeline,
+    symbols: BTreeMap<String, Presence>,
     /// The receive times, if all rows have one.
     received: Option<Times>,
     oldest_order: Option<Order>,
@@ -136,6 +142,7 @@ impl Outline {
         let mut period = Period::from(self.timeline.times());
         // One row of quotes makes many ticks, which the scan gives together. They count as one.
         let mut last_moment = None;
+        let mut has_far_ticks = false;
         for selection in self.during(self.timeline.times()) {
             let is_whole = stored.scan(&selection, &mut |name, tick| {
                 let as_received = Tick { event_time_ns: receipt_ns(tick), ..*tick };
@@ -144,6 +151,7 @@ impl Outline {
                         let moment = (tick.symbol, tick.event_time_ns);
                         if last_moment.replace(moment) != Some(moment) {
                             self.timeline.add_stored(tick.event_time_ns);
+                            has_far_ticks = has_far_ticks || self.is_far(name, tick);
                         }
                     }
                     Some(_) if receipts.find(name, &as_received).is_some() => {}
@@ -165,7 +173,35 @@ impl Outline {
         if 2 * rows < self.timeline.rows() || period.times.is_empty() {
             return Err(self.unclear(Ambiguity::ReceivedApart));
         }
+        if has_far_ticks {
+            self.check_symbols(stored, &period)?;
+        }
         Ok(period)
+    }
+
+    /// Whether a stored tick is far from all rows of its symbol.
+    fn is_far(&self, name: &str, tick: &Tick) -> bool {
+        self.symbols.get(name).is_some_and(|rows| rows.is_far_from(tick.event_time_ns))
+    }
+
+    /// Fails if a period would take more such ticks of a symbol than bad prints explain.
+    fn check_symbols(&self, stored: Stored<'_>, period: &Period) -> Result<(), OverlapError> {
+        let mut far_times = BTreeMap::<u32, BTreeSet<u64>>::new();
+        for selection in self.during(period.times.clone()) {
+            stored.scan(&selection, &mut |name, tick| {
+                let is_spared = |holes: &BTreeSet<u64>| holes.contains(&tick.event_time_ns);
+                if !self.is_far(name, tick) || period.holes.get(name).is_some_and(is_spared) {
+                    return Ok(());
+                }
+                let times = far_times.entry(tick.symbol).or_default();
+                times.insert(tick.event_time_ns);
+                if times.len() as u64 > BAD_PRINTS_MAX {
+                    return Err(self.unclear(Ambiguity::PartOfSymbol(name.into())));
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
     }
 
     /// Whether a tick without a receive time is the old version of a first row that came on time.

@@ -15,9 +15,9 @@ pub(super) const SECOND_NS: u64 = 1_000_000_000;
 /// The shortest time without a row that counts as a pause.
 const PAUSE_NS: u64 = 1_000_000;
 /// A pause in which another file may lie.
-const LONG_PAUSE_NS: u64 = 600 * SECOND_NS;
+pub(super) const LONG_PAUSE_NS: u64 = 600 * SECOND_NS;
 /// The most stored ticks in a pause that still look like bad prints which the input has removed.
-const BAD_PRINTS_MAX: u64 = 2;
+pub(super) const BAD_PRINTS_MAX: u64 = 2;
 /// At most one of so many rows at either end can lie outside of the body.
 const ROWS_PER_STRAY: u64 = 3;
 /// One of so many rows is too few to delete any tick in a long pause beside them.
@@ -86,11 +86,14 @@ impl RowTimes {
 pub(super) struct Timeline(Vec<Bucket>);
 
 /// Why the times that an input stands for are not known.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Ambiguity {
     /// Its body has pauses with stored ticks.
     #[error("the cluster has ticks in times in which it has no rows")]
     TicksInPauses,
+    /// Its rows of this symbol cover only a part of its times, and the rest has stored ticks.
+    #[error("the cluster has ticks of {0:?} in times in which it has only rows of other symbols")]
+    PartOfSymbol(String),
     /// Receive times do not tell its own ticks from others.
     #[error("many stored ticks of its times were received before its first row or after its last")]
     ReceivedApart,
