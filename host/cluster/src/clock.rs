@@ -34,9 +34,13 @@ impl Started {
 
     /// How far the wall clock may be ahead. A start with a wrong clock looks like a long stop, so
     /// at first, time goes on from the end of the last run.
+    ///
+    /// Ticks expire at `age`. By then, all of the last run are too old on any clock, and a margin
+    /// would only let new ones fill the memory.
     #[must_use]
-    pub fn margin_ns(self, now: Nanos, wall_ns: u64) -> u64 {
-        let last_run_ns = self.last_run_ns.filter(|_| now.since(self.at) < CORRECTED_WITHIN);
+    pub fn margin_ns(self, now: Nanos, wall_ns: u64, age: Duration) -> u64 {
+        let last_run_ns =
+            self.last_run_ns.filter(|_| now.since(self.at) < CORRECTED_WITHIN.min(age));
         let earliest_ns = self.wall_ns.min(last_run_ns.unwrap_or(u64::MAX));
         Self { wall_ns: earliest_ns, ..self }.jump_ns(now, wall_ns)
     }
@@ -48,11 +52,15 @@ mod tests {
     use zepto_core::time::DAY_NS;
 
     #[test]
-    fn long_stop_counts_only_after_ten_minutes() {
+    fn long_stop_counts_only_after_ten_minutes_or_the_age_of_ticks() {
         let started = Started { at: Nanos(0), wall_ns: 7 * DAY_NS, last_run_ns: Some(DAY_NS) };
         let after = |minutes: u64| Nanos::from_millis(minutes * 60_000);
-        let margins = [9, 10].map(|it| started.margin_ns(after(it), 7 * DAY_NS + after(it).0));
-        assert_eq!(margins, [6 * DAY_NS, 0]);
+        let margin = |minutes, age_minutes: u64| {
+            let age = Duration::from_secs(60 * age_minutes);
+            started.margin_ns(after(minutes), 7 * DAY_NS + after(minutes).0, age)
+        };
+        assert_eq!([margin(9, 60), margin(10, 60)], [6 * DAY_NS, 0]);
+        assert_eq!([margin(1, 2), margin(2, 2)], [6 * DAY_NS, 0]);
     }
 
     #[test]

@@ -110,7 +110,7 @@ impl NodeJournal {
         let stores = open_stores(config, bits, take(&mut starting.memory))?;
         let replays = (0..).zip(stores).map(|(shard, mut store)| {
             let (this, found) = (Arc::clone(self), Arc::clone(&found));
-            store.0.set_clock_jump(local.started.margin_ns(local.env.now(), wall_ns));
+            store.0.set_clock_jump(|age| local.started.margin_ns(local.env.now(), wall_ns, age));
             if log.state().view().placement().journals.has_history {
                 // The manifest may be from before, and retention must not run in the replay.
                 store.0.keep_history();

@@ -12,6 +12,7 @@ pub(crate) mod allowance;
 pub(crate) mod oldest;
 pub(crate) mod replay;
 
+use core::time::Duration;
 use std::collections::VecDeque;
 
 use zepto_abi::PartitionId;
@@ -108,9 +109,12 @@ impl Store {
 
     /// Says how far the clock has jumped ahead. Ticks then expire by the time without the jump, and
     /// count as from the future by the time with it, so none goes early whichever is right.
+    /// `jump_ns` gets the age at which ticks expire, if they do.
     #[inline]
-    pub fn set_clock_jump(&mut self, jump_ns: u64) {
-        self.expiry.clock_jump_ns = jump_ns;
+    pub fn set_clock_jump(&mut self, jump_ns: impl FnOnce(Duration) -> u64) {
+        if let Some(age_ns) = self.expiry.retention.age_max_ns {
+            self.expiry.clock_jump_ns = jump_ns(Duration::from_nanos(age_ns));
+        }
     }
 
     /// Drops some ticks beyond the limits of [`Retention`], and returns how many. `now_ns` is the
