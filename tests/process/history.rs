@@ -304,23 +304,28 @@ fn damage(site: &Site, node: usize) {
 }
 
 /// Overwrites all checkpoints of a node with zeros.
-fn wipe(site: &Site, node: usize) {
+pub fn wipe(site: &Site, node: usize) {
     for (bytes, file) in site.nodes[node].disk().files(".ticks") {
         std::fs::write(file, vec![0; bytes as usize]).expect("a file");
     }
 }
 
-fn damaged_node() -> (Site, Value) {
-    let mut site = found(1, "", &[]);
-    let expected = fill(&site);
+/// Leaves the only node without a tick in memory.
+pub fn evict_all(site: &mut Site) {
     // A start reads the last ticks, and would mend them from memory. A deletion saves them.
     let is_evicted = (0..20).any(|_| {
         pause(Duration::from_secs(1));
         site.run(0, &["delete", "--all-symbols", "--to=2000-01-01", "--yes"]).code(0);
-        restart(&mut site, 0);
-        history(&site)["memory_ticks"] == 0
+        restart(site, 0);
+        history(site)["memory_ticks"] == 0
     });
-    assert!(is_evicted, "{}", history(&site));
+    assert!(is_evicted, "{}", history(site));
+}
+
+fn damaged_node() -> (Site, Value) {
+    let mut site = found(1, "", &[]);
+    let expected = fill(&site);
+    evict_all(&mut site);
     damage(&site, 0);
     (site, expected)
 }

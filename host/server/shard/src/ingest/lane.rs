@@ -32,7 +32,7 @@ pub(crate) struct IngestLane<X: Transport> {
     terms: IngestLaneTerms,
     guard: Option<Guard>,
     /// Why its ticks are refused, once it has named the producer of another identity, or has
-    /// replayed other ticks.
+    /// replayed ticks that were not found.
     denial: Option<Refusal>,
     /// By the lane's index of a producer.
     bound: Vec<Option<Bound>>,
@@ -307,17 +307,17 @@ impl<X: Transport> IngestLane<X> {
     fn compare(&mut self, at: u64, ledger: &Ledger) -> Result<Step, Refusal> {
         let Some(replay) = &mut self.replay else { return Ok(Step::Done) };
         let slots = (at..self.lane.tail()).map(|index| self.lane.slot(index));
-        match replay.is_stored(at, slots, ledger) {
-            None => Ok(Step::Wait),
-            Some(true) => Ok(Step::Done),
-            Some(false) => {
-                let tick = slot::tick_of(&self.lane.slot(at));
-                tracing::warn!(?tick, "a named producer replays a tick that it has not stored");
-                self.denial = Some(Refusal::Mismatch);
-                self.fence();
-                Err(Refusal::Mismatch)
-            }
-        }
+        let reason = match replay.is_stored(at, slots, ledger) {
+            Ok(None) => return Ok(Step::Wait),
+            Ok(Some(true)) => return Ok(Step::Done),
+            Ok(Some(false)) => Refusal::Mismatch,
+            Err(reason) => reason,
+        };
+        let tick = slot::tick_of(&self.lane.slot(at));
+        tracing::warn!(?tick, %reason, "cannot find the tick that a named producer replays");
+        self.denial = Some(reason);
+        self.fence();
+        Err(reason)
     }
 
     /// Adds a batch without slots for the hidden partitions that could take a tick now. Returns

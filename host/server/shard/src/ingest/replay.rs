@@ -18,13 +18,16 @@ use zepto_cluster::topology::Placement;
 use zepto_cluster::topology::deletions::Deletion;
 use zepto_core::dedupe::{Verdict, judge};
 use zepto_core::slot::{self, Slot};
-use zepto_core::{Epoch, PartitionId, ProducerId, Tick};
+use zepto_core::{Epoch, PartitionId, ProducerId, Refusal, Tick};
 use zepto_store::{ReadAhead, ReadError, Search};
 
 /// Slots of one comparison. The shard copies them in one round.
 const SLOTS_MAX: usize = 4096;
 /// Sequences among which the place of a lost tick is looked for.
 const SEQUENCES_MAX: u64 = 1 << 16;
+/// Failed reads in a row after which no other copy seems to mend the damage. The node pauses for a
+/// second after each.
+const FAILURES_MAX: u32 = 20;
 
 /// The comparisons of one lane.
 pub(super) struct Replay {
@@ -35,6 +38,8 @@ pub(super) struct Replay {
     /// Set while a comparison runs.
     answer: Option<ColdAnswer<Findings>>,
     findings: Findings,
+    /// Comparisons in a row that could not read their ticks.
+    failures: u32,
 }
 
 #[derive(Default)]
@@ -75,21 +80,29 @@ struct Part {
 
 impl Replay {
     pub fn new(producer: ProducerId) -> Self {
-        Self { producer, errand: None, answer: None, findings: Findings::default() }
+        Self { producer, errand: None, answer: None, findings: Findings::default(), failures: 0 }
     }
 
     /// Whether the duplicate at an index of the lane is stored; `None` until that is known. `slots`
     /// are those from this index on.
+    ///
+    /// # Errors
+    /// `Offline` if the stored ticks stay unreadable.
     pub fn is_stored(
         &mut self,
         index: u64,
         slots: impl Iterator<Item = Slot>,
         ledger: &Ledger,
-    ) -> Option<bool> {
+    ) -> Result<Option<bool>, Refusal> {
         match self.answer.as_ref().map(ColdAnswer::try_recv) {
+            Some(Err(TryRecvError::Empty)) => return Ok(None),
             // The node drops a failed read after a pause. Another copy may mend the damage.
-            Some(Err(TryRecvError::Empty) | Ok(None)) => return None,
+            Some(Ok(None)) => {
+                self.failures += 1;
+                return if self.failures < FAILURES_MAX { Ok(None) } else { Err(Refusal::Offline) };
+            }
             Some(Ok(Some(Findings { is_stored, last_found }))) => {
+                self.failures = 0;
                 self.findings.is_stored = is_stored;
                 self.findings.last_found.extend(last_found);
             }
@@ -100,7 +113,7 @@ impl Replay {
         if known.is_none() {
             self.begin(self.parts_of(index, slots, ledger), ledger);
         }
-        known
+        Ok(known)
     }
 
     pub fn is_comparing(&self) -> bool {
