@@ -34,7 +34,8 @@ Without a majority of its voters, a cluster decides nothing. Start the missing n
 are lost for good, --without makes the node at --at decide alone, until at least two others run. Be
 sure that the lost nodes do not run: otherwise there may be two clusters. A lost node that comes
 back later joins again. What the cluster did while the node at --at was away is undone: ticks of
-that time may be missing, and ticks that were deleted then are back.")]
+that time may be missing, and ticks that were deleted then are back. So reads warn until you
+have repeated those feeds and deletions, and run `zepto-host losses --clear`.")]
 pub struct RecoverArgs {
     /// Expected number of offline partitions; the command fails if the number differs
     #[arg(long, value_name = "N")]

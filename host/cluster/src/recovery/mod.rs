@@ -31,12 +31,13 @@ pub use offline::Forecast;
 
 use crate::topology::{Event, FeedPositions, MemberState, Placement, Refused};
 use disks::DiskReport;
-use losses::Losses;
+use losses::{Loss, Losses};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use surplus::Evidence;
 use zepto_abi::{Epoch, Incarnation, NodeId};
+use zepto_core::partitions::Partitions;
 
 /// What the log knows about disks and losses. Empty in a cluster of an earlier version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +75,8 @@ pub enum RecoveryStep {
     /// Ticks come back without the numbers by which feeds know them. A feed that has lost rows
     /// cannot tell any more which ones are missing; once the losses are cleared, none is.
     Restore,
+    /// A member goes on without a majority that may have taken or deleted ticks without it.
+    Alone(NodeId),
 }
 
 impl Recovery {
@@ -129,6 +132,11 @@ impl Placement {
                 recovery.losses.describe(index, at_ms, ticks);
             }
             RecoveryStep::Restore => recovery.restored = self.index + 1,
+            RecoveryStep::Alone(node) => {
+                let all = Partitions::all(self.assignments.len() as u32);
+                let loss = Loss::shortened(self.index + 1, &[node], all, self);
+                Arc::make_mut(&mut self.recovery).losses.add(loss);
+            }
             RecoveryStep::Clear(index) => {
                 if index >= recovery.restored {
                     feeds.renew(Epoch(0), Epoch(core::mem::take(&mut recovery.restored)));

@@ -250,6 +250,7 @@ impl Command {
             Self::Claim { .. } => Version::ROLES,
             Self::Return(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
+            Self::Recovery(step) if matches!(**step, RecoveryStep::Alone(_)) => Version::CHECKS,
             Self::Recovery(_) | Self::KeepDrain { .. } => Version::DISKS,
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::rewinds) => {
                 Version::REWIND

@@ -232,6 +232,7 @@ fn of_disks() -> Vec<(Command, &'static str)> {
     vec![
         (step(RecoveryStep::NewLog(node, incarnation)), "10 1d 00 07 ac02"),
         (step(RecoveryStep::Restore), "10 1d 04"),
+        (step(RecoveryStep::Alone(node)), "1b 1d 05 07"),
         (disk(DiskState::Full), "10 1d 01 07 ac02 01 0164 01 05"),
         (disk(DiskState::Failed), "10 1d 01 07 ac02 01 0164 02 05"),
         (disk(DiskState::Forked), "10 1d 01 07 ac02 01 0164 03 05"),

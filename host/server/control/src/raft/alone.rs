@@ -6,13 +6,15 @@
 //! receives the new membership and does not vote by the old one.
 //!
 //! Decisions that only lost voters knew are lost. A peer that has applied one of them cannot follow
-//! the new leader, so its consensus ends.
+//! the new leader, so its consensus ends. Nobody can tell whether there were any, so a second entry
+//! puts all partitions on the record of losses, until an operator clears it.
 
 use super::Raft;
 use super::peers::Peer;
 use super::propose::{end_of, left};
-use super::types::{Entry, LogId, Membership, Payload, Types, Vote, log_id, vote_term};
+use super::types::{Bytes, Entry, LogId, Membership, Payload, Types, Vote, log_id, vote_term};
 use super::wire::{Request, Response};
+use crate::entry;
 use crate::outcome::{Outcome, Reason};
 use core::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
@@ -23,6 +25,8 @@ use openraft::vote::RaftLeaderId;
 use openraft::vote::leader_id_std::LeaderId;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::sleep;
+use zepto_cluster::recovery::RecoveryStep;
+use zepto_cluster::topology::Command;
 
 impl Raft {
     /// Makes this peer the only voter, because the peers with the names `lost` are gone for good.
@@ -76,17 +80,28 @@ impl Raft {
             return Err(Reason::Invalid("no node is said to be lost".into()));
         };
         let membership = metrics.membership_config.membership();
+        let is_lost = |id: &_| others.iter().any(|it| it.id == *id && lost.contains(&it.name));
+        // Otherwise each decision has needed a survivor, and none of those knows more.
+        let were_majority =
+            2 * membership.voter_ids().filter(is_lost).count() > membership.voter_ids().count();
         let nodes = membership.nodes().map(|(id, contact)| (*id, contact.clone()));
         let nodes: BTreeMap<_, _> = nodes.collect();
         let membership = Membership::new(vec![BTreeSet::from([self.id])], nodes)
             .map_err(|error| Reason::Invalid(error.to_string()))?;
-        let index = last.map_or(0, |last| last.index + 1);
-        let log_id = log_id(term, index);
+        let mut index = last.map_or(0, |last| last.index + 1);
+        let mut entries =
+            vec![Entry { log_id: log_id(term, index), payload: Payload::Membership(membership) }];
+        if were_majority && let Some(loss) = self.possible_loss() {
+            let bytes = entry::encode(&loss).map_err(|error| Reason::Failed(error.to_string()))?;
+            let payload = Payload::Normal(Bytes(bytes.into()));
+            index += 1;
+            entries.push(Entry { log_id: log_id(term, index), payload });
+        }
         let append = AppendEntriesRequest {
             vote: Vote { leader_id: LeaderId::new(term, sender.id), committed: true },
             prev_log_id: last,
-            entries: vec![Entry { log_id, payload: Payload::Membership(membership) }],
-            leader_commit: Some(log_id),
+            entries,
+            leader_commit: Some(log_id(term, index)),
         };
         tracing::warn!(?lost, index, "this node decides alone from now on, without lost nodes");
         match self.core.append_entries(append).await {
@@ -94,6 +109,16 @@ impl Raft {
             Ok(_) => Err(Reason::Invalid("another node leads again".into())),
             Err(error) => Err(Reason::Failed(error.to_string())),
         }
+    }
+
+    /// The entry which records that this peer may be behind, if the cluster keeps such a record.
+    fn possible_loss(&self) -> Option<Command> {
+        let view = self.state.view();
+        view.placement().records_since()?;
+        let (own, _) = self.peers().into_iter().find(|(peer, _)| peer.id == self.id)?;
+        let member = view.placement().members.iter().find(|member| member.name == own.name)?;
+        let command = Command::Recovery(Box::new(RecoveryStep::Alone(member.id)));
+        (command.since() <= self.state.version()).then_some(command)
     }
 
     /// Checks that lost peers do not answer, and that all others do and have no later entries.
