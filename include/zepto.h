@@ -409,6 +409,7 @@
 #define ZEPTO_EVENT_UNKNOWN_DELETIONS 9
 
 // A replay cannot give its other ticks; the text says why. All later events are the same.
+// A subscriber gets it once, when another cluster has taken the place of its own.
 // Since 1.15.
 #define ZEPTO_EVENT_FAILED 10
 
@@ -2195,7 +2196,9 @@ zepto_status zepto_journal_on(const struct zepto_client *client,
 
 // Waits until all ticks that were acknowledged before, to any producer, are on the disks of their
 // copies, so that they survive a power cut. Call `zepto_flush` first. Fails with
-// `ZEPTO_E_UNSUPPORTED` if the cluster has no journal. Since 1.7. [any thread] [not callback-safe]
+// `ZEPTO_E_UNSUPPORTED` if the cluster has no journal, and once with `ZEPTO_E_REFUSED` if
+// producers of this client may have lost acknowledged ticks since its last sync.
+// Since 1.7. [any thread] [not callback-safe]
 //
 // Requirements:
 // `client` must be a valid handle, `error` NULL or writable.

@@ -9,7 +9,8 @@ use std::io::Write;
 use tokio::runtime::Runtime;
 use zepto_client::producer::IngestError;
 use zepto_client::{
-    Client, ClientError, ClientOptions, Durability, Kind, Refusal, Tick, TickProducer,
+    Client, ClientError, ClientOptions, Durability, Kind, ProducerOptions, Refusal, Tick,
+    TickProducer,
 };
 use zepto_sim::rng::Rng;
 use zepto_tests::harness::data::{START_NS, SYMBOLS, UNIT};
@@ -156,6 +157,48 @@ fn named_producer_sends_again_what_a_power_cut_has_lost() {
     assert_rows(&mut site, 300);
 }
 
+#[track_caller]
+fn assert_one_sync_fails(producer: &mut TickProducer) {
+    let error = producer.sync(LONG).expect_err("a loss").to_string();
+    assert!(error.contains("since its last sync may be lost"), "{error}");
+    assert!(producer.sync(LONG).expect("a sync"));
+}
+
+#[test]
+fn sync_fails_if_a_power_cut_has_come_before_it() {
+    let mut site = journaled(1, "");
+    let [early, late] = [(); 2].map(|()| Program::new(&site));
+    let [mut synced, mut unsynced] =
+        [&early, &late].map(|it| it.client.producer(Default::default()));
+    early.send(&mut synced, 0..100);
+    assert_eq!(synced.flush(LONG).settled, 100);
+    assert!(synced.sync(LONG).unwrap());
+    site.nodes[0].disk().faults.set(Fault::JournalSyncMillis, i64::MAX);
+    late.send(&mut unsynced, 100..200);
+    assert_eq!(unsynced.flush(LONG).settled, 100);
+    cut_power(&mut site);
+    assert!(unsynced.sync(SOON / 50).is_err(), "this call must not use up the report");
+    site.start([0]);
+    assert_one_sync_fails(&mut unsynced);
+    early.send(&mut synced, 200..300);
+    assert_eq!(synced.flush(LONG).settled, 200);
+    assert!(synced.sync(LONG).unwrap());
+}
+
+#[test]
+fn sync_after_a_failover_fails_only_for_ticks_of_the_level_memory() {
+    let mut site = found(small(3), "");
+    let [hasty, careful] = [(); 2].map(|()| Program::new(&site));
+    let options = ProducerOptions { memory_only: true, ..Default::default() };
+    let mut producer = hasty.client.producer(options);
+    hasty.send(&mut producer, 0..100);
+    assert_eq!(producer.flush(LONG).settled, 100);
+    careful.send_unnamed(100..200);
+    site.end([2], Signal::KILL);
+    assert_one_sync_fails(&mut producer);
+    assert!(careful.runtime.block_on(careful.client.sync()).unwrap());
+}
+
 /// Stores the rows up to `end`, and crashes with its position at row 100.
 fn crash_after(program: &Program, end: u64) {
     let mut producer = program.named();
@@ -214,6 +257,19 @@ fn replay_passes_ticks_that_retention_has_dropped() {
     let mut producer = program.named();
     program.commit(&mut producer, 21_000);
     assert_eq!(producer.account().settled, 21_000 - 100);
+}
+
+#[test]
+fn replay_of_unreadable_ticks_ends_the_producer() {
+    let mut site = journaled(1, "");
+    let program = Program::new(&site);
+    crash_after(&program, 1_000);
+    crate::history::evict_all(&mut site);
+    crate::history::wipe(&site, 0);
+    let mut producer = program.named();
+    program.send(&mut producer, 100..1_000);
+    assert_eq!(producer.flush(LONG).refused, [(Refusal::Offline, 900)].into());
+    assert_eq!(producer.ended(), Some(Refusal::Offline));
 }
 
 #[test]

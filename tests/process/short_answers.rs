@@ -3,7 +3,7 @@
 use crate::journal::{assert_rows, feed, found, small};
 use rustix::process::Signal;
 use std::fs;
-use zepto_tests::harness::Site;
+use zepto_tests::harness::{LONG, Process, Site};
 
 /// The only node starts again without its ticks.
 pub fn lose_journal(site: &mut Site) {
@@ -67,6 +67,39 @@ fn deletion_names_the_node_that_keeps_the_ticks() {
 }
 
 #[test]
+fn node_that_goes_on_alone_does_not_pass_its_old_ticks_off_as_whole() {
+    let mut site = found(small(3), "");
+    let set_copies = |site: &mut Site, at: usize, copies: &str| {
+        site.until("copies", |site| {
+            site.run(at, &["copies", copies]).status.success().then_some(())
+        });
+    };
+    set_copies(&mut site, 0, "3");
+    feed(&site, 100);
+    site.wait_calm();
+    site.end([0], Signal::KILL);
+    set_copies(&mut site, 1, "2");
+    feed(&site, 200);
+    site.run(1, &["delete", "S1", "--yes"]).code(0);
+    let whole = site.summary(1).unwrap();
+    site.end([1, 2], Signal::KILL);
+    site.start([0]);
+    site.until("a decision", |site| {
+        site.run(0, &["recover", "--without=b,c"]).status.success().then_some(())
+    });
+    site.until("an answer", |site| site.summary(0));
+    set_copies(&mut site, 0, "1");
+    site.run(0, &["query", "count"]).code(0).reports(&["may be incomplete"]);
+    site.run(0, &["query", "count", "--fail-on-loss"]).code(1);
+
+    feed(&site, 200);
+    site.run(0, &["delete", "S1", "--yes"]).code(0);
+    site.run(0, &["losses", "--clear"]).code(0);
+    site.run(0, &["query", "count", "--fail-on-loss"]).code(0);
+    assert_eq!(site.summary(0).unwrap(), whole);
+}
+
+#[test]
 fn fewer_copies_keep_none_on_a_node_that_has_just_failed() {
     let mut site = found(small(3), "");
     feed(&site, 1_000);
@@ -75,4 +108,37 @@ fn fewer_copies_keep_none_on_a_node_that_has_just_failed() {
         site.run(0, &["copies", "1", "--force"]).status.success().then_some(())
     });
     assert_rows(&mut site, 1_000);
+}
+
+/// Watches for two ticks, and has the first one.
+fn watch_two(site: &Site) -> Process {
+    feed(site, 50);
+    let watch =
+        site.spawn(&["watch", "S1", "--from=0", "--limit=2", "--at", &site.nodes[0].address]);
+    watch.wait_for("new ones follow", LONG);
+    watch
+}
+
+#[test]
+fn subscriber_is_told_of_a_hung_owner_that_nobody_replaces() {
+    let site = found(small(1), "");
+    let watch = watch_two(&site);
+    site.signal(0, Signal::STOP);
+    watch.wait_for("node \"a\" does not answer", LONG);
+    site.signal(0, Signal::CONT);
+    watch.wait_for("ticks arrive again", LONG);
+    feed(&site, 100);
+    watch.wait(LONG).code(0);
+}
+
+#[test]
+fn subscriber_fails_when_a_new_cluster_takes_the_place_of_its_own() {
+    let mut site = found(small(1), "");
+    for signal in [Signal::TERM, Signal::KILL] {
+        let watch = watch_two(&site);
+        site.end([0], signal);
+        fs::remove_dir_all(site.path().join("a")).unwrap();
+        site.found();
+        watch.wait(LONG).code(1).reports(&["connect again to subscribe"]);
+    }
 }

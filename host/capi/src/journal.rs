@@ -35,7 +35,9 @@ pub unsafe extern "C" fn zepto_journal_on(
 
 /// Waits until all ticks that were acknowledged before, to any producer, are on the disks of their
 /// copies, so that they survive a power cut. Call `zepto_flush` first. Fails with
-/// `ZEPTO_E_UNSUPPORTED` if the cluster has no journal. Since 1.7. [any thread] [not callback-safe]
+/// `ZEPTO_E_UNSUPPORTED` if the cluster has no journal, and once with `ZEPTO_E_REFUSED` if
+/// producers of this client may have lost acknowledged ticks since its last sync.
+/// Since 1.7. [any thread] [not callback-safe]
 ///
 /// # Safety
 /// `client` must be a valid handle, `error` NULL or writable.

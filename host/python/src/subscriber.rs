@@ -38,7 +38,7 @@ struct State {
     gaps: Vec<Gap>,
     interruption: Option<String>,
     deletions: VecDeque<String>,
-    denial: Option<String>,
+    failure: Option<ClientError>,
 }
 
 impl Subscriber {
@@ -96,7 +96,7 @@ impl Subscriber {
             gaps,
             interruption,
             deletions,
-            denial,
+            failure,
         } = &mut *self.state()?;
         let _entered = runtime(py)?.enter();
         let held = ticks.len();
@@ -117,7 +117,8 @@ impl Subscriber {
                     Some(Event::UnknownDeletions) => {
                         deletions.push_back(Event::UNKNOWN_DELETIONS.into())
                     }
-                    Some(Event::Denied(why)) => *denial = Some(why),
+                    Some(Event::Denied(why)) => *failure = Some(ClientError::Denied(why)),
+                    Some(Event::Failed(why)) => *failure = Some(ClientError::Failed(why)),
                     Some(_) => {}
                     None => break,
                 }
@@ -171,10 +172,10 @@ impl Subscriber {
     }
 
     fn take_ticks(&self) -> PyResult<Option<Batch>> {
-        let State { names, ticks, denial, .. } = &mut *self.state()?;
-        // Other symbols may never pause, so the denial does not wait for their ticks.
-        if let Some(why) = denial.take() {
-            return Err(of_client(ClientError::Denied(why)));
+        let State { names, ticks, failure, .. } = &mut *self.state()?;
+        // Other symbols may never pause, so the failure does not wait for their ticks.
+        if let Some(error) = failure.take() {
+            return Err(of_client(error));
         }
         let ticks = Some(core::mem::take(ticks)).filter(|ticks| !ticks.is_empty());
         let name = |id| names[&id].clone();

@@ -174,6 +174,11 @@ def test_reader_with_a_certificate_neither_writes_nor_deletes(cluster, tmp_path)
         db.delete("ES")
     with pytest.raises(WriteError, match="lacks the role producer"):
         db.write(generate(1, ["ES"]))
+    with db.subscribe("ES") as subscription:
+        (narrower := tmp_path / "narrower").write_text(access.read_text().replace("ES", "NQ"))
+        narrower.replace(access)
+        with pytest.raises(zepto_client.DeniedError, match="ann"):
+            subscription.get(timeout=120)
 
 
 def test_secret_is_needed_and_never_pickled(cluster, tmp_path):

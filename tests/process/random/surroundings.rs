@@ -4,6 +4,7 @@ use super::operations::feed;
 use super::operator::Operator;
 use crate::access;
 use crate::lanes::connect;
+use zepto_client::ClientError;
 use zepto_client::scan::{Selection, Symbols};
 use zepto_tests::harness::data::START_NS;
 use zepto_tests::harness::faults::Fault;
@@ -28,7 +29,7 @@ pub fn clock_jump(o: &mut Operator) {
     o.site.run(at, &["history", "keep", "forever", "--yes"]).code(0);
 }
 
-/// A reader loses all symbols at some moment of a scan, which then has all ticks, or fails.
+/// A reader loses all symbols at some moment of a scan, which then has all ticks, or is denied.
 pub fn narrowed_key(o: &mut Operator) {
     access::add(&o.site, "guest", "reader --symbols *");
     let (runtime, client) = connect(access::options(&o.site, "guest"));
@@ -39,8 +40,11 @@ pub fn narrowed_key(o: &mut Operator) {
     let (others, guest) = text.split_at(text.find("guest]").expect("its table"));
     access::put(&file, &(others.to_owned() + &guest.replacen('*', "none", 1)));
     o.dawdle(3_000);
-    while let Ok(block) = runtime.block_on(scan.next_block()) {
-        let Some(block) = block else { return assert_eq!(left, 0, "the scan has ended short") };
-        left -= block.len() as u64;
+    loop {
+        match runtime.block_on(scan.next_block()) {
+            Ok(Some(block)) => left -= block.len() as u64,
+            Ok(None) => return assert_eq!(left, 0, "the scan has ended short"),
+            Err(error) => return assert!(matches!(error, ClientError::Denied(_)), "{error:?}"),
+        }
     }
 }

@@ -212,6 +212,10 @@ async fn show(
                 save(&subscribers)?;
                 return args.cluster.explain("watch", Err(ClientError::Denied(why)));
             }
+            Event::Failed(why) => {
+                save(&subscribers)?;
+                return Err(Failure::failed(&args.cluster.doing("watch"), why));
+            }
             Event::Gap(gap) if missed.shows(&gap) => {
                 // The warning does not depend on the name.
                 drop(shown.learn_names(client, gap.symbol.into_iter()).await);

@@ -7,8 +7,10 @@ use crate::message::{Request, Response};
 use crate::producer::Producer;
 use crate::producer::connect::Connector;
 use crate::producer::tick_producer::{ProducerOptions, TickProducer};
+use crate::producer::unsynced::Unsynced;
 use crate::query::{DirectConnections, SymbolIds};
 use crate::real::{Real, random};
+use crate::subscriber::liveness::Liveness;
 use crate::{ClientError, Durability};
 use arc_swap::ArcSwap;
 use core::fmt;
@@ -87,6 +89,8 @@ pub(crate) struct Inner {
     pub direct: DirectConnections,
     /// Whether a node of another cluster has answered.
     pub has_met_stranger: AtomicBool,
+    pub unsynced: Unsynced,
+    pub liveness: Liveness,
     pub index: watch::Sender<u64>,
 }
 
@@ -131,6 +135,8 @@ impl Client {
             ids: SymbolIds::default(),
             direct: DirectConnections::default(),
             has_met_stranger: AtomicBool::new(false),
+            unsynced: Unsynced::new(),
+            liveness: Liveness::default(),
             index: watch::Sender::new(0),
         });
         Self {

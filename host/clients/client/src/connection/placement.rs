@@ -84,12 +84,21 @@ impl Inner {
 
     /// Gets the placement from one member, once it is newer or `wait` has passed.
     pub(crate) async fn poll_at(&self, address: &str, wait: Duration) -> Result<(), ClientError> {
+        self.take(self.news_at(address, wait).await?)
+    }
+
+    /// The answer of such a poll.
+    pub(crate) async fn news_at(
+        &self,
+        address: &str,
+        wait: Duration,
+    ) -> Result<Response, ClientError> {
         let (after, wait_ms) = (*self.index.borrow(), wait.as_millis() as u32);
         let poll = async |request| ask(&self.peers, address, &request, wait + ANSWER_WITHIN).await;
-        self.take(match poll(Request::PlacementNews { after, wait_ms }).await {
-            Err(ClientError::Unsupported(_)) => poll(Request::Placement { after, wait_ms }).await?,
-            polled => polled?,
-        })
+        match poll(Request::PlacementNews { after, wait_ms }).await {
+            Err(ClientError::Unsupported(_)) => poll(Request::Placement { after, wait_ms }).await,
+            polled => polled,
+        }
     }
 
     pub(crate) fn take(&self, response: Response) -> Result<(), ClientError> {
@@ -145,6 +154,7 @@ impl Inner {
         self.index.send_if_modified(|newest| {
             let is_newer = index > *newest;
             if is_newer {
+                self.unsynced.follow(self.views.load().placement(), view.placement());
                 replaced = Some(self.views.swap(Arc::clone(&view)));
                 *newest = index;
             }

@@ -182,6 +182,11 @@ impl Lanes for Connector {
         take_answer(&mut self.symbols)
     }
 
+    #[inline]
+    fn note_acknowledged(&mut self, view_index: u64) {
+        self.client.inner.unsynced.add(self.durability, view_index);
+    }
+
     fn keep_position(&mut self, holder: u64, step: WriterStep) {
         let client = self.client.clone();
         self.position = self.ask(async move { client.keep_position(holder, step).await });

@@ -3,7 +3,9 @@
 use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
 use crate::message::{JournalState, LanePurpose, Request, Response, Role};
 use crate::{Client, ClientError, ProducerOptions, Refusal, TickProducer};
+use core::time::Duration;
 use tokio::time::Instant;
+use zepto_core::lock::Lock;
 
 /// What has happened to a tick when it is acknowledged. A later level is safer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,8 +74,7 @@ impl Client {
     /// their copies. Returns `false` if the cluster has no journal: then no tick is on a disk.
     ///
     /// One call after many ticks costs less than [`Durability::Synced`] for each of them. On the
-    /// thread of a producer, use [`TickProducer::sync`]. It does not notice ticks of the level
-    /// [`Durability::Memory`] that were lost with their owner before.
+    /// thread of a producer, use [`TickProducer::sync`].
     ///
     /// ```no_run
     /// # async fn example(client: zepto_client::Client) -> Result<(), zepto_client::ClientError> {
@@ -86,7 +87,25 @@ impl Client {
     /// # Errors
     /// No member answers, or a partition stays offline or a disk does not finish within the time
     /// of this handle. The call may be repeated.
+    ///
+    /// [`ClientError::Failed`] if producers of this client or its clones may have lost acknowledged
+    /// ticks since the last sync, as in a power cut. Only one call reports that.
     pub async fn sync(&self) -> Result<bool, ClientError> {
+        let syncing = self.inner.unsynced.begin_sync();
+        let has_journal = self.sync_disks().await?;
+        if has_journal && !syncing.is_empty() {
+            // A member that has synced knows all earlier losses, and need not ask the leader.
+            let member = self.inner.answered.locked().clone();
+            if self.inner.poll_at(&member, Duration::ZERO).await.is_err() {
+                self.update_view(self.timeout).await?;
+            }
+            syncing.check(self.view().placement())?;
+        }
+        Ok(has_journal)
+    }
+
+    /// Like [`Self::sync`], for a caller that looks for losses itself.
+    pub(crate) async fn sync_disks(&self) -> Result<bool, ClientError> {
         let until = Instant::now() + self.timeout;
         loop {
             match if_supported(self.ask_again(&Request::Sync, self.timeout, until).await) {

@@ -40,6 +40,7 @@ mod tickets;
 #[doc(hidden)]
 pub mod turn;
 mod unconfirmed;
+pub(crate) mod unsynced;
 pub(crate) mod waiting;
 mod window;
 
@@ -85,6 +86,9 @@ pub trait Lanes {
     fn poll_symbols(&mut self) -> Option<u32> {
         None
     }
+
+    /// Notes that an owner of the view with this index has acknowledged ticks.
+    fn note_acknowledged(&mut self, _view_index: u64) {}
 
     /// Has the cluster sync its ticks, and then keep the position of a named producer.
     fn keep_position(&mut self, _holder: u64, _step: WriterStep) {}
@@ -398,17 +402,28 @@ impl<L: Lanes> Producer<L> {
     pub fn poll(&mut self, now: Nanos) -> u64 {
         self.now = now;
         let mut work = self.install();
+        let settled = self.account.settled;
         work += self.take_lanes();
         work += self.confirm_symbols();
         for index in 0..self.windows.len() {
             work += self.poll_lane(index);
         }
+        self.report_acknowledged(settled, self.installed.index());
         work += self.poll_marks();
         if !self.parked.is_empty() {
             work += self.send_parked();
         }
         self.windows.iter_mut().flatten().for_each(Window::wake);
         work
+    }
+
+    /// Tells the next sync of new acknowledgements. Feeds and whole inputs look for losses
+    /// themselves.
+    #[inline]
+    fn report_acknowledged(&mut self, settled_before: u64, view_index: u64) {
+        if self.account.settled > settled_before && self.feed.is_none() && !self.sends_whole_input {
+            self.lanes.note_acknowledged(view_index);
+        }
     }
 
     /// Shows the receivers of all lanes whether the producer sleeps. After `true`, poll once more.
@@ -478,11 +493,13 @@ impl<L: Lanes> Producer<L> {
             feed.begun = Arc::clone(&view);
         }
         let before = core::mem::replace(&mut self.installed, view);
+        let settled = self.account.settled;
         for index in 0..self.windows.len() {
             if self.windows[index].as_ref().is_some_and(|window| !self.is_current(window)) {
                 self.abandon(index);
             }
         }
+        self.report_acknowledged(settled, before.index());
         self.leave_lost_numbers(&before);
         self.redirect_all();
         1

@@ -404,7 +404,7 @@ impl<'a> Sending<'a> {
 
     fn sync(&mut self) -> Result<bool, SendError> {
         self.has_journal =
-            self.persist(|client| async move { client.within(SYNC_WITHIN).sync().await })?;
+            self.persist(|client| async move { client.within(SYNC_WITHIN).sync_disks().await })?;
         Ok(self.has_journal)
     }
 

@@ -17,6 +17,7 @@
 
 mod deletions;
 mod event;
+pub(crate) mod liveness;
 mod opener;
 mod position;
 mod prefix;
@@ -209,18 +210,15 @@ impl Subscriber {
     }
 
     fn take(&mut self) -> Option<Event> {
-        if let Some(event) = self.deletions.poll().or_else(|| self.take_denial()) {
+        self.receiver.lanes().follow_probe();
+        if let Some(event) = self.deletions.poll().or_else(|| self.receiver.lanes().event.take()) {
             if self.held.is_none() {
                 self.ticks.clear();
             }
             return Some(event);
         }
         // The lanes may learn of a denial only now, and its wakeup is used up.
-        self.take_from_lanes().or_else(|| self.take_denial())
-    }
-
-    fn take_denial(&mut self) -> Option<Event> {
-        self.receiver.lanes().denial.take().map(Event::Denied)
+        self.take_from_lanes().or_else(|| self.receiver.lanes().event.take())
     }
 
     fn take_from_lanes(&mut self) -> Option<Event> {

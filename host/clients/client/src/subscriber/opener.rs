@@ -1,5 +1,7 @@
 //! Opens the lanes of a subscriber. Tasks do the waiting, and wake the subscriber.
 
+use super::Event;
+use super::liveness::{Findings, Probe};
 use super::receiver::{Lanes, WantedLane};
 use crate::client::Inner;
 use crate::connection::placement::ANSWER_WITHIN;
@@ -11,8 +13,9 @@ use crate::{Client, ClientError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use zepto_cluster::view::{Destination, View};
+use zepto_core::{Incarnation, NodeId};
 use zepto_protocol::ask;
 use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
 use zepto_transport::AnyTransport;
@@ -40,15 +43,20 @@ pub(super) struct Opener {
     opening: BTreeMap<Destination, Task>,
     /// Wakes the subscriber for new views.
     _views: Task,
+    /// What the probe has found, as of the last [`Self::follow_probe`].
+    findings: Findings,
+    newest_findings: watch::Receiver<Findings>,
+    /// Keeps the probe running, and wakes the subscriber for its findings.
+    _probe: Task,
     /// Notified with the poller, for a subscriber that has not begun.
     pub answered: Arc<Notify>,
     /// The last failure that another attempt would not help with.
     pub refusal: Option<ClientError>,
     /// Whether a lane has opened since the last denial that was logged.
     had_access: bool,
-    /// A lost right that the subscriber has not reported yet.
-    pub denial: Option<String>,
-    /// Whether there was one since a lane has last opened.
+    /// A denial or failure that the subscriber has not reported yet.
+    pub event: Option<Event>,
+    /// Whether there was a denial since a lane has last opened.
     is_denied: bool,
 }
 
@@ -61,26 +69,55 @@ impl Opener {
             woken.wake();
             notified.notify_one();
         });
-        let (answers, opening) = (channel(), BTreeMap::new());
+        let probe = Probe::of(&client);
+        let newest_findings = probe.findings.clone();
+        let probe = spawn(&client.runtime, wake_for_findings(probe, Arc::clone(&poller)));
         Self {
             client,
             poller,
             dialer,
             slots,
-            answers,
-            opening,
+            answers: channel(),
+            opening: BTreeMap::new(),
             _views: views,
+            findings: Findings::default(),
+            newest_findings,
+            _probe: Task(probe),
             answered,
             refusal: None,
             had_access: false,
-            denial: None,
+            event: None,
             is_denied: false,
         }
+    }
+
+    /// Takes the newest findings of the probe.
+    pub fn follow_probe(&mut self) {
+        if self.newest_findings.has_changed().unwrap_or(false) {
+            let was_replaced = self.findings.is_cluster_replaced;
+            self.findings = self.newest_findings.borrow_and_update().clone();
+            if self.findings.is_cluster_replaced && !was_replaced {
+                let why = "another cluster answers at the addresses of all nodes; connect again to \
+                           subscribe to its ticks";
+                self.event = Some(Event::Failed(why.into()));
+            }
+        }
+    }
+}
+
+async fn wake_for_findings(probe: Arc<Probe>, poller: Arc<Poller>) {
+    let mut findings = probe.findings.clone();
+    while findings.changed().await.is_ok() {
+        poller.wake();
     }
 }
 
 impl Lanes for Opener {
     type Transport = AnyTransport;
+
+    fn absence(&self, node: NodeId, incarnation: Incarnation) -> Option<&String> {
+        self.findings.absent.get(&(node, incarnation))
+    }
 
     fn request(&mut self, lane: WantedLane, view: &View) {
         let WantedLane { number, from, incarnation, terms, follows_failure } = lane;
@@ -127,7 +164,7 @@ impl Lanes for Opener {
                 tracing::warn!("{why}");
             }
             if lacks_right && !core::mem::replace(&mut self.is_denied, true) {
-                self.denial = Some(why.clone());
+                self.event = Some(Event::Denied(why.clone()));
             }
             if let Denied(_) | Unsupported(_) | Refused { reason: LimitReached | Malformed, .. } =
                 error

@@ -11,7 +11,7 @@ use zepto_cluster::view::{Destination, View};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::symbols::{for_cluster, for_programs};
-use zepto_core::{Epoch, Incarnation, PartitionId, Tick};
+use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, Tick};
 use zepto_store::reading::End;
 use zepto_store::subscription::{ControlRecord, Cursor, Interest, ShardRequest};
 use zepto_transport::Transport;
@@ -33,6 +33,11 @@ pub trait Lanes {
 
     /// The next answer.
     fn poll(&mut self) -> Option<Answer<Self::Transport>>;
+
+    /// Why the open lanes from a node may bring no ticks.
+    fn absence(&self, _node: NodeId, _incarnation: Incarnation) -> Option<&String> {
+        None
+    }
 }
 
 /// The number of a lane, and the lane or why it could not be opened.
@@ -212,7 +217,11 @@ impl<L: Lanes> Receiver<L> {
 
     /// Why some partitions get no ticks.
     pub fn failure(&self) -> Option<&String> {
-        let of_lane = || self.routes.values().find_map(|it| it.failure.as_ref());
+        let of_lane = || {
+            self.routes.iter().find_map(|(from, route)| {
+                route.failure.as_ref().or_else(|| self.lanes.absence(from.node, route.incarnation))
+            })
+        };
         let of_disk = (!self.delivery.unreadable.is_empty()).then(|| &*UNREADABLE);
         self.offline.as_ref().or_else(of_lane).or(of_disk)
     }

@@ -186,7 +186,9 @@ impl Subscription {
         match event {
             Some(Event::Ticks) => return Ok(pushed.subscriber().ticks().to_vec()),
             Some(Event::Gap(gap)) => tracing::warn!(symbol = self.polled.symbol, "{}", gap.reason),
-            Some(Event::Interrupted(why) | Event::Denied(why)) => pushed.interruption = Some(why),
+            Some(Event::Interrupted(why) | Event::Denied(why) | Event::Failed(why)) => {
+                pushed.interruption = Some(why)
+            }
             Some(Event::Resumed) => pushed.interruption = None,
             _ => {}
         }

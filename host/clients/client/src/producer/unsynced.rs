@@ -1,0 +1,101 @@
+//! Lets a sync notice that acknowledged ticks were lost before it.
+//!
+//! Say that a producer has a tick acknowledged, and then all copies lose power before they sync it.
+//! A later sync finds all disks in order. Only the client knows that the tick is from before the
+//! loss, so it remembers the view in which its oldest unsynced tick was acknowledged.
+
+use crate::connection::placement::NodeChange;
+use crate::{ClientError, Durability};
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use zepto_cluster::topology::Placement;
+
+/// In the place of an index: no tick waits for a sync.
+const NO_TICK: u64 = u64::MAX;
+
+/// What the producers of one client have had acknowledged since its last sync. All numbers are
+/// indexes of views.
+pub(crate) struct Unsynced {
+    oldest: AtomicU64,
+    /// The same for the level [`Durability::Memory`] alone.
+    oldest_in_memory: AtomicU64,
+    /// The last view that lacked an owner of the view before it.
+    owner_gone: AtomicU64,
+}
+
+/// The ticks of one sync. Unless it gets to [`Self::check`], they are left for the next one.
+pub(super) struct Syncing<'a> {
+    unsynced: &'a Unsynced,
+    oldest: u64,
+    oldest_in_memory: u64,
+}
+
+impl Unsynced {
+    pub fn new() -> Self {
+        Self { oldest: NO_TICK.into(), oldest_in_memory: NO_TICK.into(), owner_gone: 0.into() }
+    }
+
+    /// Notes that an owner of a view has acknowledged ticks.
+    #[inline]
+    pub fn add(&self, level: Durability, view_index: u64) {
+        if level < Durability::Synced {
+            lower(&self.oldest, view_index);
+        }
+        if level == Durability::Memory {
+            lower(&self.oldest_in_memory, view_index);
+        }
+    }
+
+    /// Must be called before the new placement is published.
+    pub fn follow(&self, old: &Placement, new: &Placement) {
+        let mut gone = NodeChange::between(old, new).filter(|it| it.0 != NodeChange::Joined);
+        if gone.any(|(_, member)| old.owned_by(member.id).next().is_some()) {
+            self.owner_gone.fetch_max(new.index, SeqCst);
+        }
+    }
+
+    pub(super) fn begin_sync(&self) -> Syncing<'_> {
+        Syncing {
+            unsynced: self,
+            oldest: self.oldest.swap(NO_TICK, SeqCst),
+            oldest_in_memory: self.oldest_in_memory.swap(NO_TICK, SeqCst),
+        }
+    }
+}
+
+/// Reads first, so that producers on several cores share the cache line.
+#[inline]
+fn lower(oldest: &AtomicU64, view_index: u64) {
+    if view_index < oldest.load(SeqCst) {
+        oldest.fetch_min(view_index, SeqCst);
+    }
+}
+
+impl Syncing<'_> {
+    pub fn is_empty(&self) -> bool {
+        self.oldest.min(self.oldest_in_memory) == NO_TICK
+    }
+
+    /// Fails if the ticks may be lost. `placement` is from after the disks have synced.
+    pub fn check(mut self, placement: &Placement) -> Result<(), ClientError> {
+        let oldest = core::mem::replace(&mut self.oldest, NO_TICK);
+        let oldest_in_memory = core::mem::replace(&mut self.oldest_in_memory, NO_TICK);
+        let cause = if placement.assignments.iter().any(|it| it.base_epoch.0 > oldest) {
+            "`zepto-host losses` names the symbols"
+        } else if self.unsynced.owner_gone.load(SeqCst) > oldest_in_memory {
+            "they have the durability \"memory\", and an owner has gone down"
+        } else {
+            return Ok(());
+        };
+        Err(ClientError::Failed(format!(
+            "ticks that this client has sent since its last sync may be lost: {cause}; compare \
+             them with their source; all that the cluster still has is synced"
+        )))
+    }
+}
+
+impl Drop for Syncing<'_> {
+    fn drop(&mut self) {
+        lower(&self.unsynced.oldest, self.oldest);
+        lower(&self.unsynced.oldest_in_memory, self.oldest_in_memory);
+    }
+}

@@ -1,0 +1,106 @@
+//! Tells subscribers of members that hang, or whose addresses another cluster has taken.
+//!
+//! The lane from a hung owner looks like that of a quiet market, and without a majority no failover
+//! ends it. So while a client has subscribers, one task asks all members for a sign of life.
+
+use crate::ClientError;
+use crate::client::Inner;
+use crate::message::Response;
+use crate::task::{Task, spawn};
+use core::time::Duration;
+use futures_util::future::join_all;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+use tokio::sync::watch;
+use zepto_cluster::topology::Member;
+use zepto_core::lock::Lock;
+use zepto_core::{Incarnation, NodeId};
+
+const ASK_EVERY: Duration = Duration::from_secs(5);
+
+/// The result of one round of questions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Findings {
+    /// What is wrong with the members that have not answered, in words.
+    pub absent: BTreeMap<(NodeId, Incarnation), String>,
+    /// Other clusters answer at the addresses of all members. One address alone may be reused.
+    pub is_cluster_replaced: bool,
+}
+
+/// The probe of a client, while it has subscribers.
+#[derive(Default)]
+pub(crate) struct Liveness(Mutex<Weak<Probe>>);
+
+/// Asks the members until it is dropped.
+pub(super) struct Probe {
+    pub findings: watch::Receiver<Findings>,
+    _task: Task,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Contact {
+    Answered,
+    Silent,
+    OtherCluster,
+}
+
+impl Probe {
+    pub fn of(client: &Arc<Inner>) -> Arc<Self> {
+        let mut shared = client.liveness.0.locked();
+        shared.upgrade().unwrap_or_else(|| {
+            let (sender, findings) = watch::channel(Findings::default());
+            let task = spawn(&client.runtime, keep_asking(Arc::clone(client), sender));
+            let probe = Arc::new(Self { findings, _task: Task(task) });
+            *shared = Arc::downgrade(&probe);
+            probe
+        })
+    }
+}
+
+async fn keep_asking(client: Arc<Inner>, findings: watch::Sender<Findings>) {
+    loop {
+        tokio::time::sleep(ASK_EVERY).await;
+        let found = ask_members(&client).await;
+        if *findings.borrow() != found {
+            findings.send_replace(found);
+        }
+    }
+}
+
+async fn ask_members(client: &Inner) -> Findings {
+    let view = client.views.load_full();
+    let all = &view.placement().members;
+    let has_stopped = !all.iter().any(Member::takes_part);
+    let members = Vec::from_iter(all.iter().filter(|it| has_stopped || it.takes_part()));
+    let contacts = join_all(members.iter().map(|member| contact(client, member))).await;
+    let mut absent = BTreeMap::new();
+    for (Member { id, incarnation, name, address, .. }, contact) in members.iter().zip(&contacts) {
+        let why = match contact {
+            Contact::Answered => continue,
+            Contact::Silent => format!("node {name:?} does not answer at {address}"),
+            Contact::OtherCluster => {
+                format!("another cluster answers at {address}, the address of node {name:?}")
+            }
+        };
+        absent.insert((*id, *incarnation), why);
+    }
+    let is_cluster_replaced =
+        !contacts.is_empty() && contacts.iter().all(|it| *it == Contact::OtherCluster);
+    Findings { absent, is_cluster_replaced }
+}
+
+async fn contact(client: &Inner, member: &Member) -> Contact {
+    // The first question may have timed out because this process was paused.
+    for _ in 0..2 {
+        let cluster = match client.news_at(&member.address, Duration::ZERO).await {
+            Err(ClientError::Unreachable(_) | ClientError::Unknown(_)) => continue,
+            Ok(Response::SamePlacement { cluster, .. }) => cluster,
+            Ok(Response::Placement { placement, .. }) => placement.cluster,
+            _ => return Contact::Answered,
+        };
+        // A node that has not joined yet names no cluster.
+        let is_other = cluster != 0 && cluster != client.views.load().placement().cluster;
+        return if is_other { Contact::OtherCluster } else { Contact::Answered };
+    }
+    Contact::Silent
+}
