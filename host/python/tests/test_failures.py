@@ -177,7 +177,8 @@ def test_reader_with_a_certificate_neither_writes_nor_deletes(cluster, tmp_path)
     with db.subscribe("ES") as subscription:
         (narrower := tmp_path / "narrower").write_text(access.read_text().replace("ES", "NQ"))
         narrower.replace(access)
-        with pytest.raises(zepto_client.DeniedError, match="ann"):
+        denied = pytest.raises(zepto_client.DeniedError, match="ann")
+        with pytest.warns(zepto_client.InterruptionWarning), denied:
             subscription.get(timeout=120)
 
 
