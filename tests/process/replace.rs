@@ -155,6 +155,38 @@ fn other_days_of_each_symbol_are_not_replaced_by_a_guess() {
     }
 }
 
+/// Feeds a row of the symbol Q for each minute of a session.
+fn feed_minutes(site: &Site, columns: &str, row: &dyn Fn(u64) -> String, flags: &[&str]) -> Ended {
+    let rows = (0..390).map(|minute| format!("{},Q,{}\n", START_S + 60 * minute, row(minute)));
+    let file = site.path().join("minutes.csv");
+    let text = format!("timestamp,symbol,{columns}\n{}", String::from_iter(rows));
+    std::fs::write(&file, text).expect("a file");
+    site.feed_with(&file, flags).wait(LONG)
+}
+
+#[test]
+fn quotes_that_do_not_change_replace_their_times_too() {
+    let site = found(small(1), "");
+    let columns = "bid_price,bid_size,ask_price,ask_size";
+    let right = |minute: u64| format!("{},1,20,1", 10 + minute.min(330) % 3);
+    let wrong =
+        |minute| if minute > 330 && minute % 10 == 0 { "15,1,20,1".into() } else { right(minute) };
+    let wrong_bids = || site.run(0, &["export"]).code(0).stdout.matches(",bid,15,").count();
+    feed_minutes(&site, columns, &wrong, &[]).code(0);
+    assert_eq!(wrong_bids(), 5);
+    feed_minutes(&site, columns, &right, &[REPLACE]).code(0);
+    assert_eq!(wrong_bids(), 0);
+}
+
+#[test]
+fn few_trades_among_quotes_do_not_replace_a_day_of_trades() {
+    let site = found(small(1), "");
+    feed_minutes(&site, "kind,price,size", &|_| "trade,1,1".into(), &[]).code(0);
+    let row = |minute| if minute % 389 == 0 { "trade,2,1".into() } else { "bid,2,1".into() };
+    feed_minutes(&site, "kind,price,size", &row, &[REPLACE]).code(1).reports(&["or kinds"]);
+    assert_eq!(site.summary(0).unwrap()["total_ticks"], 390);
+}
+
 #[test]
 fn restore_with_stray_ticks_keeps_the_day_before() {
     let desk = Desk::new(true);

@@ -101,6 +101,7 @@ impl InputArgs {
             keeps_first_word: false,
             depth: self.depth,
             is_first_edition: false,
+            marks_repeats: false,
         }
     }
 }

@@ -53,6 +53,8 @@ pub struct Options {
     /// Makes exactly the rows of the releases up to `b4bf8ba`, to continue a feed that one of them
     /// has begun. They lack ids, marks and some sides, and have a trade before its quote.
     pub is_first_edition: bool,
+    /// A quote that repeats the one before it makes a row that is no tick, but shows its time.
+    pub marks_repeats: bool,
 }
 
 impl Options {

@@ -8,7 +8,7 @@ use zepto_abi::Kind;
 use zepto_market::word::{self, mark};
 use zepto_store::query::NO_PRICE;
 
-use crate::{Notes, Row};
+use crate::{Notes, Options, Row};
 use best::Best;
 use pictures::{Pictures, Shown};
 use withheld::Withheld;
@@ -50,6 +50,7 @@ pub(crate) struct Books {
     withheld: Withheld<Row>,
     pictures: Pictures,
     is_first_edition: bool,
+    marks_repeats: bool,
 }
 
 #[derive(Default)]
@@ -82,13 +83,14 @@ impl Book {
 }
 
 impl Books {
-    pub(crate) fn new(is_first_edition: bool) -> Self {
+    pub(crate) fn new(options: &Options) -> Self {
         Self {
             all: Vec::new(),
             indexes: HashMap::with_hasher(FixedState::with_seed(SEED)),
             withheld: Withheld::new(WITHHELD_SIDES),
             pictures: Pictures::default(),
-            is_first_edition,
+            is_first_edition: options.is_first_edition,
+            marks_repeats: options.marks_repeats,
         }
     }
 
@@ -131,6 +133,7 @@ impl Books {
         }
         let (book, row) = (&mut self.all[entry.book as usize], &entry.row);
         book.last_ns = book.last_ns.max(row.event_time_ns);
+        let rows_before = out.len();
         let is_exact = if entry.is_snapshot {
             let times = (row.event_time_ns, row.receive_time_ns);
             // The levels of one snapshot share at least one of their times.
@@ -157,6 +160,9 @@ impl Books {
             }
             is_exact
         };
+        if self.marks_repeats && !entry.is_snapshot {
+            mark_repeats(entry, rows_before, out);
+        }
         if !is_exact {
             static NOTE: LazyLock<String> = LazyLock::new(|| {
                 format!(
@@ -167,6 +173,23 @@ impl Books {
             });
             notes.count(NOTE.as_str());
         }
+    }
+}
+
+/// Appends a mark for each side of an entry that has made none of the rows from `first` on.
+#[cold]
+fn mark_repeats(entry: &Entry, first: usize, out: &mut Vec<Row>) {
+    for (side, kind) in entry.sides.iter().zip([Kind::BID, Kind::ASK]) {
+        if side.is_some() && out[first..].iter().all(|row| row.kind != kind) {
+            out.push(Row { kind: Kind::CONTROL, word: kind.into(), ..entry.row });
+        }
+    }
+}
+
+impl Row {
+    /// The kind of the quote that it marks; see [`Options::marks_repeats`].
+    pub fn repeated_kind(&self) -> Option<u8> {
+        (self.kind == Kind::CONTROL).then_some(self.word as u8)
     }
 }
 

@@ -283,7 +283,7 @@ impl Records {
             account,
             schema: None,
             symbols: TsSymbolMap::new(),
-            books: Books::new(options.is_first_edition),
+            books: Books::new(options),
             options: options.clone(),
             number: 0,
         }
@@ -302,7 +302,7 @@ impl Records {
             false => TsSymbolMap::new(),
         };
         // Another file may give the same number to another instrument.
-        self.books = Books::new(self.options.is_first_edition);
+        self.books = Books::new(&self.options);
         self.schema = Some(metadata.schema);
         Ok(())
     }

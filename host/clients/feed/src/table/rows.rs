@@ -90,7 +90,7 @@ impl Rows {
                 .map(|time| Times::new(received(time), &layout, options, input)),
             numbers: Numbers::new(layout.scale, options.round, input.may_have_commas),
             symbols,
-            books: Books::new(options.is_first_edition),
+            books: Books::new(options),
             levels: Vec::new(),
             is_checked: false,
             has_warned: false,

@@ -31,6 +31,7 @@ use zepto_client::message::Role;
 use zepto_client::scan::{Cut, Selection};
 use zepto_client::{ClientError, FeedPosition, admin};
 use zepto_core::{Epoch, Kind, Tick};
+use zepto_feed::Options;
 use zepto_snapshot::read::Ticks;
 
 /// Time for one deletion, which syncs all disks twice.
@@ -147,20 +148,20 @@ impl Replacement {
             let (Rows::Remembered(origin) | Rows::Unremembered(origin)) = rows else {
                 panic!("{name} cannot be read twice");
             };
-            let mut feed = origin.open(options)?;
+            let mut feed = origin.open(&Options { marks_repeats: true, ..options.clone() })?;
             let marks_cancelled = feed.marks_cancelled_trades();
             read_rows(&mut *feed, &|| cluster.gauges.is_stopped(), &mut |row| {
                 let tick = tick_of(row, *table, 0, 0);
+                if let Some(kind) = row.repeated_kind() {
+                    planner.books.include(tick.event_time_ns);
+                    return planner.table(*table).add_times(&Tick { kind, ..tick });
+                }
                 planner.add(&tick);
                 if marks_cancelled && tick.kind == Kind::OTHER {
-                    planner.table(*table).extent.add(&Tick { kind: Kind::TRADE, ..tick });
+                    planner.table(*table).add_cancelled(&Tick { kind: Kind::TRADE, ..tick });
                 }
             })?;
             cluster.check()?;
-            if let Some(time_ns) = feed.last_quote_ns() {
-                planner.table(*table).add_last_quote(time_ns);
-                planner.books.include(time_ns);
-            }
             planner.end_input(name, feed.names());
         }
         Ok(planner.finish(cluster, cut)?)

@@ -2,7 +2,7 @@
 
 use super::coverage::{Coverage, names_of};
 use super::period::{Ambiguity, BAD_PRINTS_MAX, RowTimes, SECOND_NS, Timeline, Times};
-use super::presence::Presence;
+use super::presence::{Absence, Presence};
 use super::stored::Stored;
 use crate::overlap::extent::Extent;
 use crate::overlap::{OverlapError, grown};
@@ -20,7 +20,7 @@ const COLUMNS: ColumnSet =
 /// Collects an [`Outline`].
 #[derive(Default)]
 pub(super) struct Outliner {
-    pub extent: Extent,
+    extent: Extent,
     times: RowTimes,
     /// By the index of a name.
     symbols: Vec<Presence>,
@@ -32,11 +32,7 @@ pub(super) struct Outliner {
 impl Outliner {
     pub fn add(&mut self, tick: &Tick) {
         self.extent.add(tick);
-        self.times.add(tick.event_time_ns);
-        grown(&mut self.symbols, tick.symbol as usize).add(tick.event_time_ns);
-        let time_ns = tick.receive_time_ns;
-        let known = self.received.take().unwrap_or(time_ns..=time_ns);
-        self.received = Some(time_ns.min(*known.start())..=time_ns.max(*known.end()));
+        self.add_times(tick);
         if is_of_snapshot(tick)
             && self.oldest_order.is_none_or(|oldest| tick.event_time_ns < oldest.event_time_ns)
         {
@@ -44,10 +40,19 @@ impl Outliner {
         }
     }
 
-    /// Notes the time of the last quote, which has made no row if it repeats the one before.
-    pub fn add_last_quote(&mut self, time_ns: u64) {
-        self.times.add(time_ns);
-        self.received = self.received.take().map(|it| *it.start()..=time_ns.max(*it.end()));
+    /// Notes when the input speaks of a symbol and kind, also by a quote that has not changed.
+    pub fn add_times(&mut self, tick: &Tick) {
+        self.times.add(tick.event_time_ns);
+        grown(&mut self.symbols, tick.symbol as usize).add(tick);
+        let time_ns = tick.receive_time_ns;
+        let known = self.received.take().unwrap_or(time_ns..=time_ns);
+        self.received = Some(time_ns.min(*known.start())..=time_ns.max(*known.end()));
+    }
+
+    /// Notes the trade that a row has cancelled.
+    pub fn add_cancelled(&mut self, trade: &Tick) {
+        self.extent.add(trade);
+        grown(&mut self.symbols, trade.symbol as usize).add(trade);
     }
 
     pub fn finish(self, input: &str, names: &[String]) -> Option<Outline> {
@@ -151,7 +156,7 @@ impl Outline {
                         let moment = (tick.symbol, tick.event_time_ns);
                         if last_moment.replace(moment) != Some(moment) {
                             self.timeline.add_stored(tick.event_time_ns);
-                            has_far_ticks = has_far_ticks || self.is_far(name, tick);
+                            has_far_ticks = has_far_ticks || self.absence(name, tick).is_some();
                         }
                     }
                     Some(_) if receipts.find(name, &as_received).is_some() => {}
@@ -179,21 +184,22 @@ impl Outline {
         Ok(period)
     }
 
-    /// Whether a stored tick is far from all rows of its symbol.
-    fn is_far(&self, name: &str, tick: &Tick) -> bool {
-        self.symbols.get(name).is_some_and(|rows| rows.is_far_from(tick.event_time_ns))
+    /// Tells whether a stored tick is far from all rows of its symbol and kind.
+    fn absence(&self, name: &str, tick: &Tick) -> Option<Absence> {
+        self.symbols.get(name)?.absence(tick)
     }
 
-    /// Fails if a period would take more such ticks of a symbol than bad prints explain.
+    /// Fails if a period would take more ticks in one absence than bad prints explain.
     fn check_symbols(&self, stored: Stored<'_>, period: &Period) -> Result<(), OverlapError> {
-        let mut far_times = BTreeMap::<u32, BTreeSet<u64>>::new();
+        let mut far_times = BTreeMap::<Absence, BTreeSet<u64>>::new();
         for selection in self.during(period.times.clone()) {
             stored.scan(&selection, &mut |name, tick| {
                 let is_spared = |holes: &BTreeSet<u64>| holes.contains(&tick.event_time_ns);
-                if !self.is_far(name, tick) || period.holes.get(name).is_some_and(is_spared) {
+                let Some(absence) = self.absence(name, tick) else { return Ok(()) };
+                if period.holes.get(name).is_some_and(is_spared) {
                     return Ok(());
                 }
-                let times = far_times.entry(tick.symbol).or_default();
+                let times = far_times.entry(absence).or_default();
                 times.insert(tick.event_time_ns);
                 if times.len() as u64 > BAD_PRINTS_MAX {
                     return Err(self.unclear(Ambiguity::PartOfSymbol(name.into())));

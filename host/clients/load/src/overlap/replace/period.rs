@@ -92,7 +92,7 @@ pub enum Ambiguity {
     #[error("the cluster has ticks in times in which it has no rows")]
     TicksInPauses,
     /// Its rows of this symbol cover only a part of its times, and the rest has stored ticks.
-    #[error("the cluster has ticks of {0:?} in times in which it has only rows of other symbols")]
+    #[error("the cluster has ticks of {0:?} where it has only rows of other symbols or kinds")]
     PartOfSymbol(String),
     /// Receive times do not tell its own ticks from others.
     #[error("many stored ticks of its times were received before its first row or after its last")]
