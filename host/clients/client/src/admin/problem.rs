@@ -283,7 +283,19 @@ pub(super) fn too_few_nodes(status: &Status) -> Option<String> {
         member.state == MemberState::Active && !member.suspect && member.weight > 0
     };
     let (holders, copies) = (status.members.iter().filter(can_hold).count(), status.copies);
-    (status.short_of_copies > 0 && holders > 0 && holders < usize::from(copies)).then(|| {
+    if status.short_of_copies == 0 || holders >= usize::from(copies) {
+        return None;
+    }
+    let is_weightless = |it: &&MemberStatus| it.state == MemberState::Active && it.weight == 0;
+    if let Some(MemberStatus { name, .. }) = status.members.iter().find(is_weightless) {
+        return Some(format!(
+            "{} short of copies and refuse ticks: {copies} copies need {copies} nodes with a \
+             weight, and there are {holders}; start another node, or run `zepto-host weight {name} \
+             100`",
+            are(status.short_of_copies)
+        ));
+    }
+    (holders > 0).then(|| {
         let is_leaving = |it: &&MemberStatus| it.state == MemberState::Leaving && !it.suspect;
         let keep = status.members.iter().find(is_leaving).map_or_else(String::new, |member| {
             format!("keep {0} with `zepto-host drain {0} --cancel`, ", member.name)
