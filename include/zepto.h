@@ -409,7 +409,7 @@
 #define ZEPTO_EVENT_UNKNOWN_DELETIONS 9
 
 // A replay cannot give its other ticks; the text says why. All later events are the same.
-// A subscriber gets it once, when another cluster has taken the place of its own.
+// A subscriber gets it once, when its client has to connect again.
 // Since 1.15.
 #define ZEPTO_EVENT_FAILED 10
 

@@ -17,6 +17,7 @@ mod export;
 mod failover;
 mod feeds;
 mod fills;
+mod forks;
 mod guide;
 mod history;
 mod journal;

@@ -186,6 +186,18 @@ fn sync_fails_if_a_power_cut_has_come_before_it() {
 }
 
 #[test]
+fn sync_fails_at_a_cluster_that_was_founded_again() {
+    let mut site = found(small(1), "");
+    let program = Program::new(&site);
+    program.send_unnamed(0..100);
+    site.end([0], Signal::KILL);
+    std::fs::remove_dir_all(site.path().join("a")).unwrap();
+    site.found();
+    let error = program.runtime.block_on(program.client.sync()).unwrap_err();
+    assert!(error.to_string().contains("is in cluster"), "{error}");
+}
+
+#[test]
 fn sync_after_a_failover_fails_only_for_ticks_of_the_level_memory() {
     let mut site = found(small(3), "");
     let [hasty, careful] = [(); 2].map(|()| Program::new(&site));

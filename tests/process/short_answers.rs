@@ -67,39 +67,6 @@ fn deletion_names_the_node_that_keeps_the_ticks() {
 }
 
 #[test]
-fn node_that_goes_on_alone_does_not_pass_its_old_ticks_off_as_whole() {
-    let mut site = found(small(3), "");
-    let set_copies = |site: &mut Site, at: usize, copies: &str| {
-        site.until("copies", |site| {
-            site.run(at, &["copies", copies]).status.success().then_some(())
-        });
-    };
-    set_copies(&mut site, 0, "3");
-    feed(&site, 100);
-    site.wait_calm();
-    site.end([0], Signal::KILL);
-    set_copies(&mut site, 1, "2");
-    feed(&site, 200);
-    site.run(1, &["delete", "S1", "--yes"]).code(0);
-    let whole = site.summary(1).unwrap();
-    site.end([1, 2], Signal::KILL);
-    site.start([0]);
-    site.until("a decision", |site| {
-        site.run(0, &["recover", "--without=b,c"]).status.success().then_some(())
-    });
-    site.until("an answer", |site| site.summary(0));
-    set_copies(&mut site, 0, "1");
-    site.run(0, &["query", "count"]).code(0).reports(&["may be incomplete"]);
-    site.run(0, &["query", "count", "--fail-on-loss"]).code(1);
-
-    feed(&site, 200);
-    site.run(0, &["delete", "S1", "--yes"]).code(0);
-    site.run(0, &["losses", "--clear"]).code(0);
-    site.run(0, &["query", "count", "--fail-on-loss"]).code(0);
-    assert_eq!(site.summary(0).unwrap(), whole);
-}
-
-#[test]
 fn fewer_copies_keep_none_on_a_node_that_has_just_failed() {
     let mut site = found(small(3), "");
     feed(&site, 1_000);

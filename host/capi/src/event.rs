@@ -34,7 +34,7 @@ pub const ZEPTO_EVENT_DELETED: u32 = 8;
 /// continues. Any tick that was delivered before may be deleted. Since 1.11.
 pub const ZEPTO_EVENT_UNKNOWN_DELETIONS: u32 = 9;
 /// A replay cannot give its other ticks; the text says why. All later events are the same.
-/// A subscriber gets it once, when another cluster has taken the place of its own.
+/// A subscriber gets it once, when its client has to connect again.
 /// Since 1.15.
 pub const ZEPTO_EVENT_FAILED: u32 = 10;
 /// The identity has lost the right to a subscribed symbol or its table. Subscribe again without it.

@@ -115,6 +115,7 @@ fn requests() -> Vec<Request> {
         Request::Operate(Operation::CancelDrain { node: "a".into() }),
         Request::Gaps { series: Some((0, "a".into())) },
         Request::PlacementNews { after: 7, wait_ms: 100 },
+        Request::News(zepto_client::message::NewsRequest { after: 7, wait_ms: 100, forks: 1 }),
         Request::Retention,
         Request::Operate(Operation::JournalOn),
         Request::Journal,

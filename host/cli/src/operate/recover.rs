@@ -4,16 +4,24 @@
 //! The operation carries the number of offline partitions that was shown to the operator. The
 //! cluster refuses the operation if the number has changed.
 
+use core::time::Duration;
+
 use clap::Args;
 use serde_json::json;
+use tokio::time::{sleep, timeout};
 use zepto_client::admin::{Operation, Problem};
-use zepto_client::message::RecoveryReport;
+use zepto_client::message::{RecoveryReport, Status};
 use zepto_client::{Client, ClientError};
+use zepto_cluster::topology::MemberState;
 
 use super::losses::in_words;
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use zepto_console::failure::Failure;
 use zepto_console::format::counted;
+
+/// Time for a node that decides alone to declare the others dead.
+const TAKE_OVER_WITHIN: Duration = Duration::from_secs(60);
+const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Go on after the loss of too many nodes
 #[derive(Args, Clone, Debug)]
@@ -138,8 +146,26 @@ async fn decide_alone(lost: Vec<String>, cluster: &ClusterArgs) -> Result<(), Fa
     );
     let client = cluster.client()?.within(DECIDE_WITHIN);
     let index = cluster.explain("recover", client.decide_alone(lost.clone()).await)?;
+    if timeout(TAKE_OVER_WITHIN, wait_for_takeover(&lost, cluster)).await.is_err() {
+        eprintln!("zepto-host: warning: the node has not taken over from {names} yet");
+    }
     let sentence = format!(
         "the node decides alone now, without {names}; `zepto-host status` shows what is still wrong"
     );
     cluster.print_result(index, json!({"lost": lost}), &sentence)
+}
+
+/// The next commands of the operator need the lost nodes dead, and a survivor in service.
+async fn wait_for_takeover(lost: &[String], cluster: &ClusterArgs) {
+    let has_taken_over = |status: Status| {
+        let mut gone = status.members.iter().filter(|member| lost.contains(&member.name));
+        let own = status.members.iter().find(|member| member.node == status.node);
+        gone.all(|member| member.state == MemberState::Dead)
+            && own.is_some_and(|it| {
+                it.incarnation == status.incarnation && it.state != MemberState::Joining
+            })
+    };
+    while !cluster.status("recover").await.is_ok_and(has_taken_over) {
+        sleep(LOOK_EVERY).await;
+    }
 }

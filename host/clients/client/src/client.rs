@@ -2,6 +2,7 @@
 
 use crate::connection::ask::{LOG_TRY, answer};
 use crate::connection::follow::Followed;
+use crate::connection::forks::KnownForks;
 use crate::connection::seeds::Seeds;
 use crate::message::{Request, Response};
 use crate::producer::Producer;
@@ -89,6 +90,7 @@ pub(crate) struct Inner {
     pub direct: DirectConnections,
     /// Whether a node of another cluster has answered.
     pub has_met_stranger: AtomicBool,
+    pub forks: KnownForks,
     pub unsynced: Unsynced,
     pub liveness: Liveness,
     pub index: watch::Sender<u64>,
@@ -135,6 +137,7 @@ impl Client {
             ids: SymbolIds::default(),
             direct: DirectConnections::default(),
             has_met_stranger: AtomicBool::new(false),
+            forks: KnownForks::default(),
             unsynced: Unsynced::new(),
             liveness: Liveness::default(),
             index: watch::Sender::new(0),

@@ -18,6 +18,7 @@ pub(crate) mod choice;
 pub mod disks;
 pub mod fate;
 pub mod files;
+pub mod fork;
 mod history;
 pub mod holes;
 pub mod losses;
@@ -31,13 +32,13 @@ pub use offline::Forecast;
 
 use crate::topology::{Event, FeedPositions, MemberState, Placement, Refused};
 use disks::DiskReport;
-use losses::{Loss, Losses};
+use fork::Fork;
+use losses::Losses;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use surplus::Evidence;
 use zepto_abi::{Epoch, Incarnation, NodeId};
-use zepto_core::partitions::Partitions;
 
 /// What the log knows about disks and losses. Empty in a cluster of an earlier version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +52,9 @@ pub struct Recovery {
     pub restored: u64,
     /// The disks that need an operator.
     pub disks: BTreeMap<NodeId, DiskReport>,
+    /// The oldest first. Snapshots of the log have them in a later part.
+    #[serde(skip)]
+    pub forks: Vec<Fork>,
 }
 
 /// An entry of the log about a disk or a loss.
@@ -109,6 +113,7 @@ impl Placement {
         &mut self,
         step: &RecoveryStep,
         feeds: &mut FeedPositions,
+        symbols: u32,
     ) -> Result<Vec<Event>, Refused> {
         if let RecoveryStep::NewLog(node, incarnation) | RecoveryStep::Disk(node, incarnation, _) =
             *step
@@ -132,11 +137,7 @@ impl Placement {
                 recovery.losses.describe(index, at_ms, ticks);
             }
             RecoveryStep::Restore => recovery.restored = self.index + 1,
-            RecoveryStep::Alone(node) => {
-                let all = Partitions::all(self.assignments.len() as u32);
-                let loss = Loss::shortened(self.index + 1, &[node], all, self);
-                Arc::make_mut(&mut self.recovery).losses.add(loss);
-            }
+            RecoveryStep::Alone(node) => self.go_on_alone(node, symbols),
             RecoveryStep::Clear(index) => {
                 if index >= recovery.restored {
                     feeds.renew(Epoch(0), Epoch(core::mem::take(&mut recovery.restored)));

@@ -172,7 +172,9 @@ impl Topology {
                 self.placement.forget_returned(&before, &self.snapshots.restores);
                 Ok(events)
             }
-            Command::Recovery(step) => placement.step_recovery(step, &mut self.feeds),
+            Command::Recovery(step) => {
+                placement.step_recovery(step, &mut self.feeds, self.symbols.len())
+            }
             Command::KeepDrain { node, incarnation, lasts } => {
                 placement.keep_drain(*node, *incarnation, *lasts).map(|()| Vec::new())
             }

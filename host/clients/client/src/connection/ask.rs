@@ -225,6 +225,7 @@ impl Inner {
         within: Duration,
         may_skip: bool,
     ) -> Result<Response, ClientError> {
+        self.forks.check()?;
         let (peers, until, is_command) =
             (&self.peers, Instant::now() + within, request.is_command());
         // An open connection may lead to a node that has just died or stopped. A command that is

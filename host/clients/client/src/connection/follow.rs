@@ -9,7 +9,6 @@ use crate::ClientError;
 use crate::client::{Client, Inner};
 use crate::connection::ask::TRY_PAUSES;
 use crate::connection::placement::ANSWER_WITHIN;
-use crate::message::Request;
 use crate::real::random;
 use crate::task::spawn;
 use core::time::Duration;
@@ -28,8 +27,10 @@ const FIRST_WITHIN: Duration = Duration::from_secs(60);
 impl Client {
     /// Gets the placement from any seed, and starts the tasks that follow it.
     pub(crate) async fn begin_to_follow(&self) -> Result<(), ClientError> {
-        let (inner, request) = (&self.inner, Request::Placement { after: 0, wait_ms: 0 });
-        inner.take(self.ask_any(&request, ANSWER_WITHIN, Instant::now() + FIRST_WITHIN).await?)?;
+        let inner = &self.inner;
+        let until = Instant::now() + FIRST_WITHIN;
+        let ask = |request| async move { self.ask_any(&request, ANSWER_WITHIN, until).await };
+        inner.take(inner.news(Duration::ZERO, ask).await?)?;
         let answered = inner.answered.locked();
         inner.followed.begin(inner.active_members(), &answered, random());
         for task in 0..FOLLOWED {

@@ -3,6 +3,7 @@
 
 pub(crate) mod ask;
 pub(crate) mod follow;
+pub(crate) mod forks;
 pub(crate) mod identity;
 pub(crate) mod placement;
 pub(crate) mod seeds;

@@ -3,7 +3,7 @@
 use crate::ClientError;
 use crate::client::Inner;
 use crate::connection::ask::TRY_PAUSES;
-use crate::message::{Request, Response};
+use crate::message::{NewsRequest, Request, Response};
 use crate::real::random;
 use core::time::Duration;
 use futures_util::StreamExt;
@@ -93,17 +93,43 @@ impl Inner {
         address: &str,
         wait: Duration,
     ) -> Result<Response, ClientError> {
-        let (after, wait_ms) = (*self.index.borrow(), wait.as_millis() as u32);
-        let poll = async |request| ask(&self.peers, address, &request, wait + ANSWER_WITHIN).await;
-        match poll(Request::PlacementNews { after, wait_ms }).await {
-            Err(ClientError::Unsupported(_)) => poll(Request::Placement { after, wait_ms }).await,
-            polled => polled,
+        let ask = |request| async move {
+            ask(&self.peers, address, &request, wait + ANSWER_WITHIN).await
+        };
+        self.news(wait, ask).await
+    }
+
+    /// Asks for the placement with the newest request that the member knows.
+    pub(crate) async fn news<F: Future<Output = Result<Response, ClientError>>>(
+        &self,
+        wait: Duration,
+        ask: impl Fn(Request) -> F,
+    ) -> Result<Response, ClientError> {
+        let after = *self.index.borrow();
+        let wait_ms = wait.as_millis() as u32;
+        let newest = || Request::News(NewsRequest { after, wait_ms, forks: self.forks.passed() });
+        let mut request = newest();
+        loop {
+            request = match (ask(request.clone()).await, request) {
+                (Ok(Response::Forks(forks)), _) if !self.is_other_cluster(forks.cluster) => {
+                    self.pass_forks(&forks)?;
+                    newest()
+                }
+                (Err(ClientError::Unsupported(_)), Request::News(_)) => {
+                    Request::PlacementNews { after, wait_ms }
+                }
+                (Err(ClientError::Unsupported(_)), Request::PlacementNews { .. }) => {
+                    Request::Placement { after, wait_ms }
+                }
+                (answer, _) => return answer,
+            };
         }
     }
 
     pub(crate) fn take(&self, response: Response) -> Result<(), ClientError> {
         match response {
             Response::Placement { placement, symbols } => {
+                self.check_cluster(placement.cluster)?;
                 self.symbols.fetch_max(symbols, Ordering::AcqRel);
                 self.install(*placement)
             }
@@ -124,9 +150,14 @@ impl Inner {
         self.peers.keep_only(|address| current.contains(address));
     }
 
-    fn check_cluster(&self, theirs: u128) -> Result<(), ClientError> {
+    pub(crate) fn is_other_cluster(&self, theirs: u128) -> bool {
         let ours = self.views.load().placement().cluster;
-        if ours != 0 && theirs != ours {
+        ours != 0 && theirs != ours
+    }
+
+    fn check_cluster(&self, theirs: u128) -> Result<(), ClientError> {
+        if self.is_other_cluster(theirs) {
+            let ours = self.views.load().placement().cluster;
             let text = format!("the member is in cluster {theirs:032x}, not {ours:032x}");
             if !self.has_met_stranger.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
@@ -138,9 +169,8 @@ impl Inner {
         Ok(())
     }
 
-    /// Installs a placement, unless it is from another cluster or older than the current one.
+    /// Installs a placement, unless it is older than the current one.
     fn install(&self, placement: Placement) -> Result<(), ClientError> {
-        self.check_cluster(placement.cluster)?;
         if placement.index <= self.views.load().index() {
             return Ok(());
         }

@@ -5,7 +5,6 @@ use crate::message::{JournalState, LanePurpose, Request, Response, Role};
 use crate::{Client, ClientError, ProducerOptions, Refusal, TickProducer};
 use core::time::Duration;
 use tokio::time::Instant;
-use zepto_core::lock::Lock;
 
 /// What has happened to a tick when it is acknowledged. A later level is safer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,11 +93,9 @@ impl Client {
         let syncing = self.inner.unsynced.begin_sync();
         let has_journal = self.sync_disks().await?;
         if has_journal && !syncing.is_empty() {
-            // A member that has synced knows all earlier losses, and need not ask the leader.
-            let member = self.inner.answered.locked().clone();
-            if self.inner.poll_at(&member, Duration::ZERO).await.is_err() {
-                self.update_view(self.timeout).await?;
-            }
+            // Each member has synced, and so knows all earlier losses.
+            let ask = |request| self.ask(request);
+            self.inner.take(self.inner.news(Duration::ZERO, ask).await?)?;
             syncing.check(self.view().placement())?;
         }
         Ok(has_journal)

@@ -29,7 +29,7 @@ pub enum Event {
     /// A [replay](crate::market::Replay) has given all its ticks. Each later call says so again.
     Ended,
     /// A replay cannot give its other ticks, for this reason. Each later call says so again.
-    /// A subscriber gets it once, when another cluster has taken the place of its own.
+    /// A subscriber gets it once, when its client has to connect again.
     Failed(String),
     /// The identity has lost the right to a subscribed symbol or its table. Subscribe again without
     /// it. Otherwise the subscriber stays interrupted until the right is back.

@@ -1,4 +1,4 @@
-//! Tells subscribers of members that hang, or whose addresses another cluster has taken.
+//! Tells subscribers of members that hang, and of a cluster that is no longer theirs.
 //!
 //! The lane from a hung owner looks like that of a quiet market, and without a majority no failover
 //! ends it. So while a client has subscribers, one task asks all members for a sign of life.
@@ -17,14 +17,16 @@ use zepto_core::lock::Lock;
 use zepto_core::{Incarnation, NodeId};
 
 const ASK_EVERY: Duration = Duration::from_secs(5);
+const REPLACED: &str = "another cluster answers at the addresses of all nodes; connect again to \
+                        subscribe to its ticks";
 
 /// The result of one round of questions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Findings {
     /// What is wrong with the members that have not answered, in words.
     pub absent: BTreeMap<(NodeId, Incarnation), String>,
-    /// Other clusters answer at the addresses of all members. One address alone may be reused.
-    pub is_cluster_replaced: bool,
+    /// Why the client will get no more ticks.
+    pub failure: Option<String>,
 }
 
 /// The probe of a client, while it has subscribers.
@@ -69,12 +71,11 @@ async fn keep_asking(client: Arc<Inner>, findings: watch::Sender<Findings>) {
 
 async fn ask_members(client: &Inner) -> Findings {
     let view = client.views.load_full();
-    let all = &view.placement().members;
-    let has_stopped = !all.iter().any(Member::takes_part);
-    let members = Vec::from_iter(all.iter().filter(|it| has_stopped || it.takes_part()));
-    let contacts = join_all(members.iter().map(|member| contact(client, member))).await;
+    let (running, down): (Vec<_>, Vec<_>) =
+        view.placement().members.iter().partition(|it| it.takes_part());
+    let contacts = contact_all(client, &running).await;
     let mut absent = BTreeMap::new();
-    for (Member { id, incarnation, name, address, .. }, contact) in members.iter().zip(&contacts) {
+    for (Member { id, incarnation, name, address, .. }, contact) in running.iter().zip(&contacts) {
         let why = match contact {
             Contact::Answered => continue,
             Contact::Silent => format!("node {name:?} does not answer at {address}"),
@@ -84,9 +85,20 @@ async fn ask_members(client: &Inner) -> Findings {
         };
         absent.insert((*id, *incarnation), why);
     }
-    let is_cluster_replaced =
-        !contacts.is_empty() && contacts.iter().all(|it| *it == Contact::OtherCluster);
-    Findings { absent, is_cluster_replaced }
+    let mut is_replaced = false;
+    if !contacts.contains(&Contact::Answered) {
+        // One of these may have gone on alone.
+        let of_down = contact_all(client, &down).await;
+        let deciding = if running.is_empty() { of_down } else { contacts };
+        // One address alone may be reused.
+        is_replaced = deciding.iter().all(|it| *it == Contact::OtherCluster);
+    }
+    let undone = client.forks.check().err().map(|error| error.to_string());
+    Findings { absent, failure: undone.or_else(|| is_replaced.then(|| REPLACED.into())) }
+}
+
+async fn contact_all(client: &Inner, members: &[&Member]) -> Vec<Contact> {
+    join_all(members.iter().map(|member| contact(client, member))).await
 }
 
 async fn contact(client: &Inner, member: &Member) -> Contact {
@@ -96,10 +108,11 @@ async fn contact(client: &Inner, member: &Member) -> Contact {
             Err(ClientError::Unreachable(_) | ClientError::Unknown(_)) => continue,
             Ok(Response::SamePlacement { cluster, .. }) => cluster,
             Ok(Response::Placement { placement, .. }) => placement.cluster,
+            Ok(Response::Forks(forks)) => forks.cluster,
             _ => return Contact::Answered,
         };
         // A node that has not joined yet names no cluster.
-        let is_other = cluster != 0 && cluster != client.views.load().placement().cluster;
+        let is_other = cluster != 0 && client.is_other_cluster(cluster);
         return if is_other { Contact::OtherCluster } else { Contact::Answered };
     }
     Contact::Silent

@@ -94,12 +94,10 @@ impl Opener {
     /// Takes the newest findings of the probe.
     pub fn follow_probe(&mut self) {
         if self.newest_findings.has_changed().unwrap_or(false) {
-            let was_replaced = self.findings.is_cluster_replaced;
+            let had_failed = self.findings.failure.is_some();
             self.findings = self.newest_findings.borrow_and_update().clone();
-            if self.findings.is_cluster_replaced && !was_replaced {
-                let why = "another cluster answers at the addresses of all nodes; connect again to \
-                           subscribe to its ticks";
-                self.event = Some(Event::Failed(why.into()));
+            if let Some(why) = self.findings.failure.clone().filter(|_| !had_failed) {
+                self.event = Some(Event::Failed(why));
             }
         }
     }

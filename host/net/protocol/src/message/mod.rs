@@ -38,7 +38,7 @@ pub use query::{
     Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
 };
 pub use reading::{ReadAnswer, ReadRequest, SubscribeRequest};
-pub use recovery::{KnownDeletions, RecoveryReport};
+pub use recovery::{Forks, KnownDeletions, NewsRequest, RecoveryReport};
 pub use snapshots::{
     RestoreReport, SnapshotAnswer, SnapshotList, SnapshotParts, SnapshotReport, SnapshotRequest,
     StoredSnapshot,
@@ -233,6 +233,8 @@ pub enum Request {
     Activity,
     /// The number of a producer's last tick in each partition that the node owns.
     ProducerNumbers(zepto_core::ProducerId),
+    /// Like [`Request::PlacementNews`], but forks that the client does not know come first.
+    News(NewsRequest),
 }
 
 impl Request {
@@ -246,7 +248,7 @@ impl Request {
             Self::History(_) => Version::HISTORY,
             Self::Whoami(_) | Self::RestrictedStep(_) => Version::ROLES,
             Self::Activity => Version::ACTIVITY,
-            Self::ProducerNumbers(_) => Version::CHECKS,
+            Self::ProducerNumbers(_) | Self::News(_) => Version::CHECKS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
             | Self::Copies
@@ -469,6 +471,8 @@ pub enum Response {
     Activity(Box<Activity>),
     /// To [`Request::ProducerNumbers`].
     ProducerNumbers(Numbers),
+    /// To [`Request::News`].
+    Forks(Forks),
 }
 
 /// A command of an operator about plugins.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use zepto_cluster::recovery::Forecast;
 use zepto_cluster::recovery::disks::DiskReport;
+use zepto_cluster::recovery::fork::Fork;
 use zepto_cluster::recovery::losses::Loss;
 use zepto_cluster::topology::deletions::Selector;
 
@@ -30,4 +31,24 @@ pub struct KnownDeletions {
     pub list: Vec<(u64, Selector)>,
     /// Index of the last deletion that it has forgotten, or zero.
     pub forgotten: u64,
+}
+
+/// What a client knows of the control log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewsRequest {
+    /// The index of its view.
+    pub after: u64,
+    /// How long the node may wait for a later one.
+    pub wait_ms: u32,
+    /// The number of forks.
+    pub forks: u32,
+}
+
+/// The forks of a control log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Forks {
+    /// The id of its cluster.
+    pub cluster: u128,
+    /// The oldest first.
+    pub all: Vec<Fork>,
 }

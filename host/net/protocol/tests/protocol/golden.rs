@@ -787,10 +787,20 @@ fn of_activity() -> (Vec<Request>, Vec<Response>) {
 }
 
 fn of_checks() -> (Vec<Request>, Vec<Response>) {
+    use zepto_cluster::recovery::fork::Fork;
+    use zepto_protocol::message::{Forks, NewsRequest};
     let parts = SnapshotAnswer::Parts(vec![zepto_protocol::message::SnapshotParts::default()]);
     (
-        vec![Request::ProducerNumbers(ProducerId(9)), Request::Snapshot(SnapshotRequest::Parts)],
-        vec![Response::ProducerNumbers([(PARTITION, 6)].into()), Response::Snapshot(parts)],
+        vec![
+            Request::ProducerNumbers(ProducerId(9)),
+            Request::Snapshot(SnapshotRequest::Parts),
+            Request::News(NewsRequest { after: 300, wait_ms: 301, forks: 2 }),
+        ],
+        vec![
+            Response::ProducerNumbers([(PARTITION, 6)].into()),
+            Response::Snapshot(parts),
+            Response::Forks(Forks { cluster: 303, all: vec![Fork { index: 300, symbols: 7 }] }),
+        ],
     )
 }
 
@@ -846,8 +856,8 @@ fn requests_keep_their_access() {
     assert_eq!(
         group(Access::Read),
         "Activity Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps \
-         HashAt HistoryStatus Jobs Journal Leader Loads Outlook Ping Placement PlacementNews Plugins \
-         Query Read ReadAt \
+         HashAt HistoryStatus Jobs Journal Leader Loads News Outlook Ping Placement PlacementNews \
+         Plugins Query Read ReadAt \
          Recovery Retention SecondCluster SnapshotList Status Version Whoami Writers"
     );
     assert_eq!(

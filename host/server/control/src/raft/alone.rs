@@ -6,8 +6,8 @@
 //! receives the new membership and does not vote by the old one.
 //!
 //! Decisions that only lost voters knew are lost. A peer that has applied one of them cannot follow
-//! the new leader, so its consensus ends. Nobody can tell whether there were any, so a second entry
-//! puts all partitions on the record of losses, until an operator clears it.
+//! the new leader, so its consensus ends. Nobody can tell whether there were any, so an entry
+//! before the membership notes the [fork](zepto_cluster::recovery::fork).
 
 use super::Raft;
 use super::peers::Peer;
@@ -89,14 +89,15 @@ impl Raft {
         let membership = Membership::new(vec![BTreeSet::from([self.id])], nodes)
             .map_err(|error| Reason::Invalid(error.to_string()))?;
         let mut index = last.map_or(0, |last| last.index + 1);
-        let mut entries =
-            vec![Entry { log_id: log_id(term, index), payload: Payload::Membership(membership) }];
-        if were_majority && let Some(loss) = self.possible_loss() {
-            let bytes = entry::encode(&loss).map_err(|error| Reason::Failed(error.to_string()))?;
+        let mut entries = Vec::new();
+        if were_majority && let Some(fork) = self.fork() {
+            let bytes = entry::encode(&fork).map_err(|error| Reason::Failed(error.to_string()))?;
             let payload = Payload::Normal(Bytes(bytes.into()));
-            index += 1;
             entries.push(Entry { log_id: log_id(term, index), payload });
+            index += 1;
         }
+        entries
+            .push(Entry { log_id: log_id(term, index), payload: Payload::Membership(membership) });
         let append = AppendEntriesRequest {
             vote: Vote { leader_id: LeaderId::new(term, sender.id), committed: true },
             prev_log_id: last,
@@ -111,10 +112,9 @@ impl Raft {
         }
     }
 
-    /// The entry which records that this peer may be behind, if the cluster keeps such a record.
-    fn possible_loss(&self) -> Option<Command> {
+    /// The entry which records that this peer may be behind, if the cluster version has it.
+    fn fork(&self) -> Option<Command> {
         let view = self.state.view();
-        view.placement().records_since()?;
         let (own, _) = self.peers().into_iter().find(|(peer, _)| peer.id == self.id)?;
         let member = view.placement().members.iter().find(|member| member.name == own.name)?;
         let command = Command::Recovery(Box::new(RecoveryStep::Alone(member.id)));

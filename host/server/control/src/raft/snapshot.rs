@@ -131,6 +131,7 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
     }
     if *version >= Version::CHECKS {
         bytes = postcard::to_extend(&*placement.unkept, bytes).map_err(malformed)?;
+        bytes = postcard::to_extend(&placement.recovery.forks, bytes).map_err(malformed)?;
     }
     Ok(bytes)
 }
@@ -280,6 +281,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
     }
     if version >= Version::CHECKS {
         (*Arc::make_mut(&mut topology.placement.unkept), body) = take(body)?;
+        (Arc::make_mut(&mut topology.placement.recovery).forks, body) = take(body)?;
     }
     let (count, mut body) = take::<u32>(body)?;
     if count > SYMBOLS_MAX {

@@ -19,6 +19,7 @@ impl Caller {
             // These are large. They have no symbols, or only those that were checked.
             Request::Placement { .. }
             | Request::PlacementNews { .. }
+            | Request::News(_)
             | Request::Query(Query { ask: QueryKind::Series { .. }, .. })
             | Request::Read(ReadRequest::Step(_))
             | Request::ReadAt(_, ReadRequest::Step(_)) => false,

@@ -276,6 +276,24 @@ impl NodeJournal {
         Ok(true)
     }
 
+    /// Saves the newest names of a control log that its operator will have to move away. Without
+    /// them, the next log would give their ticks the names that it has for the same ids.
+    pub async fn save_names(
+        self: &Arc<Self>,
+        log: &Log,
+        failure: &NodeFailure,
+    ) -> Result<(), StartError> {
+        let this = Arc::clone(self);
+        let state = Arc::clone(log.state());
+        on_own_thread(failure, move || {
+            let name_of = |id| state.symbol_name(id).unwrap_or_default();
+            let found = this.location.find(&this.name)?;
+            let added = found.add_symbols(state.symbols_len(), &name_of);
+            added.map_err(|error| this.location.describe(&error))
+        })
+        .await
+    }
+
     /// Starts the threads of a journal that is open.
     pub fn start_workers(
         &self,

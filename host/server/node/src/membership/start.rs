@@ -118,7 +118,12 @@ async fn enter_with(
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
     let known = data_dir.cluster();
     // Before it talks to other voters, which might elect it.
-    fork::check(&log, local).await?;
+    if let Err(forked) = fork::check(&log, local).await {
+        if let Err(error) = observer.journal.save_names(&log, &tasks.failure()).await {
+            tracing::warn!(%error, "the journal may lack the names of the newest symbols");
+        }
+        return Err(forked);
+    }
     joining.log.get_or_init(|| log.clone());
     joining.checked.set(()).map_err(|_| StartError::Log("it was opened twice".into()))?;
     let (journal, failure) = (&observer.journal, tasks.failure());

@@ -146,6 +146,9 @@ impl Service {
                 placement::wait(log()?.state(), after, wait_ms, deadline).await;
                 return Ok(self.placements.news(log()?.state(), after));
             }
+            Request::News(request) => {
+                return Ok(self.placements.forks_or_news(log()?.state(), request, deadline).await);
+            }
             Request::Query(query) => return self.parts()?.queries.answer(query, deadline).await,
             Request::Read(request) => {
                 return reading::answer(self.parts()?, request, caller, deadline).await;

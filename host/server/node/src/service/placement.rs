@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use tokio::time::Instant;
 use zepto_control::State;
 use zepto_core::lock::Lock;
-use zepto_protocol::message::Response;
+use zepto_protocol::message::{Forks, NewsRequest, Response};
 
 /// The index of a view, and the number of symbols.
 type Key = (u64, u32);
@@ -35,6 +35,27 @@ impl PlacementAnswers {
         }
         let (cluster, symbols) = (view.placement().cluster, state.symbols_len());
         Response::SamePlacement { cluster, symbols }.encode()
+    }
+
+    /// Waits for news. A client gets no placement from behind a fork that it does not know.
+    pub async fn forks_or_news(
+        &self,
+        state: &State,
+        request: NewsRequest,
+        deadline: Instant,
+    ) -> Vec<u8> {
+        let unknown_forks = || {
+            let view = state.view();
+            let all = view.placement().recovery.forks.clone();
+            let cluster = view.placement().cluster;
+            (all.len() > request.forks as usize)
+                .then(|| Response::Forks(Forks { cluster, all }).encode())
+        };
+        if unknown_forks().is_none() {
+            wait(state, request.after, request.wait_ms, deadline).await;
+        }
+        let news = self.news(state, request.after);
+        unknown_forks().unwrap_or(news)
     }
 }
 

@@ -144,6 +144,17 @@ impl Found {
         Ok(later)
     }
 
+    /// Adds the names that only a control log has. It changes none that the journal has.
+    ///
+    /// # Errors
+    /// As for [`Self::later_symbols`], or the system refuses to write.
+    pub fn add_symbols(&self, known: u32, name_of: &dyn Fn(u32) -> String) -> Result<()> {
+        if self.root.is_some() && self.later_symbols(known, name_of)?.is_empty() {
+            symbols::SymbolFiles::default().save(&*self.disk, known, name_of)?;
+        }
+        Ok(())
+    }
+
     /// The bytes that a node with this many shards has to replay, as far as files tell their size.
     pub fn bytes(&self, shards: u16) -> u64 {
         let Some(root) = &self.root else { return 0 };

@@ -121,6 +121,14 @@ fn with_recovery() -> Topology {
 }
 
 #[test]
+fn forks_survive_a_snapshot() {
+    let before = with_journal_after([Command::Upgrade { version: Version::CHECKS }]);
+    let topology = after(before, [Command::Recovery(Box::new(RecoveryStep::Alone(NodeId(1))))]);
+    assert_eq!(topology.placement.recovery.forks.len(), 1);
+    assert_eq!(decode(&encode(&topology).unwrap()).unwrap().placement, topology.placement);
+}
+
+#[test]
 fn bytes_of_history_are_stable() {
     let keep = HistoryStep::Keep(Keep::default(), Keep::default().with(Some(2), Some(5)));
     let steps = [HistoryStep::On, keep, HistoryStep::Restart(NodeId(1), Incarnation(3))];

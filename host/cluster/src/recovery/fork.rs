@@ -1,0 +1,41 @@
+//! The places at which the log has gone on without a lost majority.
+//!
+//! Say that node a is down, while b and c give the id 7 to the symbol ES. Both are lost, a goes on
+//! alone, and gives the id 7 to NQ. A client that still knows the first would store ES as NQ. So
+//! the log remembers what a knew, and a client that knows more must connect again.
+
+use super::losses::Loss;
+use crate::topology::Placement;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use zepto_abi::NodeId;
+use zepto_core::partitions::Partitions;
+
+/// One such place. Indexes and symbol ids from there on may have had another meaning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fork {
+    /// The first entry that the survivor has decided alone.
+    pub index: u64,
+    /// The number of symbols that it knew.
+    pub symbols: u32,
+}
+
+impl Fork {
+    /// Whether it undoes what a client has learnt before it: a view, and so many symbols.
+    pub fn undoes(&self, view_index: u64, symbols: u32) -> bool {
+        view_index >= self.index || symbols > self.symbols
+    }
+}
+
+impl Placement {
+    /// Notes a fork. Any partition may have taken or deleted ticks that the survivor never saw.
+    pub(super) fn go_on_alone(&mut self, survivor: NodeId, symbols: u32) {
+        let index = self.index + 1;
+        Arc::make_mut(&mut self.recovery).forks.push(Fork { index, symbols });
+        if self.records_since().is_some() {
+            let all = Partitions::all(self.assignments.len() as u32);
+            let loss = Loss::shortened(index, &[survivor], all, self);
+            Arc::make_mut(&mut self.recovery).losses.add(loss);
+        }
+    }
+}
