@@ -112,13 +112,14 @@ impl Metered {
         } else {
             self.budget.0.fetch_sub(self.held.swap(bytes, Relaxed), Relaxed);
         }
-        self.charge(bytes, header.packed_bytes, bytes_max)
+        // A page that claims more than the file has is never read.
+        self.charge(bytes, header.packed_bytes.min(self.file.len()), bytes_max)
     }
 
-    /// Adds what the library allocates to decode the last page.
-    pub fn admit_decoding(&self, page: Page) -> Result<Page> {
+    /// Adds what the library allocates to decode the last page of a chunk with so many rows.
+    pub fn admit_decoding(&self, page: Page, rows: usize) -> Result<Page> {
         if let Encoding::DELTA_BYTE_ARRAY | Encoding::DELTA_LENGTH_BYTE_ARRAY = page.encoding() {
-            let bytes = u64::from(page.num_values()) * LENGTHS_BYTES;
+            let bytes = u64::from(page.num_values()).min(rows as u64) * LENGTHS_BYTES;
             self.held.fetch_add(bytes, Relaxed);
             self.charge(bytes, 0, *BYTES_MAX)?;
         }

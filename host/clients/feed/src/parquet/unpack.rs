@@ -48,7 +48,7 @@ pub(super) fn pages(
         _ => Box::new(read(file, codec)?),
     };
     let metered = Arc::clone(file);
-    Ok(Pages::checked(unpacked.map(move |page| metered.admit_decoding(page?))))
+    Ok(Pages::checked(unpacked.map(move |page| metered.admit_decoding(page?, rows))))
 }
 
 fn unpack(mut page: Page, codec: Compression, limit: u64) -> Result<Page> {
