@@ -188,6 +188,18 @@ fn few_trades_among_quotes_do_not_replace_a_day_of_trades() {
 }
 
 #[test]
+fn trades_at_the_times_of_quotes_are_not_replaced_by_a_guess() {
+    let site = found(small(1), "");
+    let columns = "kind,price,size";
+    for kind in ["bid", "trade"] {
+        feed_minutes(&site, columns, &|_| format!("{kind},1,1"), &["--again"]).code(0);
+    }
+    let row = |minute| if minute == 200 { "trade,2,1".into() } else { "bid,2,1".into() };
+    feed_minutes(&site, columns, &row, &[REPLACE]).code(1).reports(&["or kinds"]);
+    assert_eq!(site.summary(0).unwrap()["total_ticks"], 780);
+}
+
+#[test]
 fn restore_with_stray_ticks_keeps_the_day_before() {
     let desk = Desk::new(true);
     desk.feed(&second_day(2), &[]).code(0);

@@ -156,8 +156,8 @@ impl Outline {
                         let moment = (tick.symbol, tick.event_time_ns);
                         if last_moment.replace(moment) != Some(moment) {
                             self.timeline.add_stored(tick.event_time_ns);
-                            has_far_ticks = has_far_ticks || self.absence(name, tick).is_some();
                         }
+                        has_far_ticks = has_far_ticks || self.absence(name, tick).is_some();
                     }
                     Some(_) if receipts.find(name, &as_received).is_some() => {}
                     Some(own) if self.is_first_row(tick, own) => {}
