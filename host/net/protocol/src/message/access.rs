@@ -148,7 +148,7 @@ impl Request {
             | Self::Recovery
             | Self::Placement { .. }
             | Self::PlacementNews { .. }
-| Self::News(_)
+            | Self::News(_)
             | Self::Gaps { series: None }
             | Self::Emptied
             | Self::Retention
