@@ -3,7 +3,9 @@
 use crate::journal::{feed, found, small};
 use crate::lanes::{connect, send};
 use rustix::process::Signal;
-use zepto_client::ClientOptions;
+use std::path::{Path, PathBuf};
+use zepto_client::producer::IngestError;
+use zepto_client::{ClientOptions, Refusal, Tick};
 use zepto_tests::harness::{LONG, SOON, Site, data, eventually};
 
 fn insist(site: &mut Site, at: usize, command: &[&str]) {
@@ -35,7 +37,8 @@ fn lose_b_and_c(site: &mut Site) {
     site.run(0, &["copies", "1"]).code(0);
 }
 
-fn feed_symbol(site: &Site, name: &str) {
+/// Feeds one tick of a symbol.
+pub fn feed_symbol(site: &Site, name: &str) {
     let file = site.path().join(name).with_extension("csv");
     data::write(&file, [(name.to_owned(), (data::START_NS, 1, 1))].into_iter());
     site.feed(&file).wait(LONG).code(0);
@@ -67,7 +70,10 @@ fn clients_with_undone_symbol_ids_have_to_connect_again() {
     let mut site = without_a();
     let (runtime, client) = connect(all_seeds(&site));
     let id_of_es = || runtime.block_on(client.intern(&["ES".into()], SOON));
-    id_of_es().unwrap();
+    let tick = Tick { symbol: id_of_es().unwrap()[0], ..Tick::default() };
+    let mut producer = client.producer(Default::default());
+    // Without a poll, it stays in the producer.
+    producer.ingest(&tick).unwrap();
     let watch = site.spawn(&["watch", "ES", "--csv", "--at", &site.nodes[1].address]);
     watch.wait_for("watching", LONG);
     lose_b_and_c(&mut site);
@@ -77,6 +83,8 @@ fn clients_with_undone_symbol_ids_have_to_connect_again() {
     let error = eventually("the end of the client", LONG, || id_of_es().err());
     assert!(error.to_string().contains("get new symbol ids"), "{error}");
     assert_eq!(client.view().placement().copies, 2, "its producers must not find the new owner");
+    assert_eq!(producer.flush(SOON).refused, [(Refusal::Offline, 1)].into());
+    assert_eq!(producer.ingest(&tick), Err(IngestError::Offline));
 }
 
 #[test]
@@ -90,23 +98,49 @@ fn client_that_knew_no_more_than_the_survivor_goes_on() {
     assert_eq!(site.summary(0).unwrap()["total_ticks"], 101);
 }
 
-#[test]
-fn lost_node_that_returns_gives_no_tick_another_name() {
-    let mut site = without_a();
-    feed_symbol(&site, "ES");
-    lose_b_and_c(&mut site);
-    feed_symbol(&site, "NQ");
+/// Node b has a tick of ES under the id that a has given to NQ. Returns the directory of b.
+fn reuse_an_id(site: &mut Site) -> PathBuf {
+    feed_symbol(site, "ES");
+    lose_b_and_c(site);
+    feed_symbol(site, "NQ");
     let directory = site.path().join("b");
     // As if it had died before its journal got the names.
     std::fs::write(directory.join("journal/symbols-0"), "").unwrap();
-    let mut refused_start = || {
-        site.start([1]);
-        eventually("its exit", LONG, || site.ended(1))
-    };
-    refused_start().reports(&["control.redb"]);
-    std::fs::remove_file(directory.join("control.redb")).unwrap();
-    refused_start().reports(&["restore", "--all"]);
+    directory
+}
+
+fn assert_b_is_refused(site: &mut Site, words: &str) {
+    site.start([1]);
+    eventually("its exit", LONG, || site.ended(1)).reports(&[words]);
+}
+
+fn assert_restore_keeps_the_names(site: &Site, directory: &Path) {
     site.run(0, &["journal", "restore", "--all", directory.to_str().unwrap()]).code(0);
     let symbols = &site.summary(0).unwrap()["symbols"];
     assert_eq!([&symbols["ES"]["ticks"], &symbols["NQ"]["ticks"]], [1, 1]);
+}
+
+#[test]
+fn lost_node_that_returns_gives_no_tick_another_name() {
+    let mut site = without_a();
+    let directory = reuse_an_id(&mut site);
+    assert_b_is_refused(&mut site, "control.redb");
+    std::fs::remove_file(directory.join("control.redb")).unwrap();
+    assert_b_is_refused(&mut site, "--all");
+    assert_restore_keeps_the_names(&site, &directory);
+}
+
+#[test]
+fn lost_node_that_returns_without_its_log_gives_no_tick_another_name() {
+    let mut site = without_a();
+    let directory = reuse_an_id(&mut site);
+    let [log, moved] = ["control.redb", "../moved"].map(|name| directory.join(name));
+    std::fs::rename(&log, &moved).unwrap();
+    for _ in 0..2 {
+        assert_b_is_refused(&mut site, "--all");
+    }
+    let restore = ["journal", "restore", "--all", directory.to_str().unwrap()];
+    site.run(0, &restore).code(1).reports(&["no file has the names"]);
+    std::fs::rename(moved, log).unwrap();
+    assert_restore_keeps_the_names(&site, &directory);
 }

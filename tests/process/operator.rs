@@ -148,6 +148,19 @@ fn drain_says_that_a_death_has_left_too_few_nodes() {
 }
 
 #[test]
+fn status_names_the_node_whose_weight_leaves_too_few_copies() {
+    let mut cluster = Cluster::fast();
+    cluster.get("a").run(&["weight", "b", "0"]).code(0);
+    eventually("b has no copies", LONG, || {
+        (held(cluster.get("a"), "b", "copies") == 0).then_some(())
+    });
+    cluster.take("c").kill();
+    eventually("the advice", LONG, || {
+        cluster.get("a").run(&["status"]).stdout.contains("weight b 100").then_some(())
+    });
+}
+
+#[test]
 fn cluster_begins_with_one_node() {
     let mut cluster = Cluster::of(&["a"], &["--profile", "fast"]);
     let made = data::make(cluster.path(), 50_000);

@@ -143,6 +143,7 @@ fn named_producer_sends_again_what_a_power_cut_has_lost() {
     cut_power(&mut site);
     site.start([0]);
     assert!(matches!(producer.commit(LONG), Err(ClientError::Refused { .. })));
+    assert_one_sync_fails(&mut producer);
 
     let mut producer = program.named();
     assert_eq!(producer.position(), 100);
@@ -183,6 +184,18 @@ fn sync_fails_if_a_power_cut_has_come_before_it() {
     early.send(&mut synced, 200..300);
     assert_eq!(synced.flush(LONG).settled, 200);
     assert!(synced.sync(LONG).unwrap());
+}
+
+#[test]
+fn syncs_at_the_same_time_all_report_a_loss() {
+    let mut site = found(small(1), "");
+    let program = Program::new(&site);
+    program.send_unnamed(0..100);
+    crate::short_answers::lose_journal(&mut site);
+    let both = async { tokio::join!(program.client.sync(), program.client.sync()) };
+    for synced in <[_; 2]>::from(program.runtime.block_on(both)) {
+        assert!(synced.unwrap_err().to_string().contains("may be lost"));
+    }
 }
 
 #[test]
@@ -269,6 +282,8 @@ fn replay_passes_ticks_that_retention_has_dropped() {
     let mut producer = program.named();
     program.commit(&mut producer, 21_000);
     assert_eq!(producer.account().settled, 21_000 - 100);
+    site.signal(0, Signal::TERM);
+    eventually("its exit", LONG, || site.ended(0)).reports(&["cannot be compared"]);
 }
 
 #[test]

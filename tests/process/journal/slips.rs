@@ -4,6 +4,7 @@ use super::{
     SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, found, journaled, small,
     wait_checkpoint,
 };
+use crate::forks::feed_symbol;
 use rustix::io::Errno;
 use rustix::process::Signal;
 use std::fs;
@@ -81,6 +82,25 @@ fn old_control_log_does_not_give_ticks_to_other_symbols() {
     fs::rename(old, log).unwrap();
     site.start([0]);
     assert_rows(&mut site, ROWS);
+}
+
+#[test]
+fn new_symbol_does_not_get_the_ticks_of_one_whose_name_is_lost() {
+    let mut site = found(small(1), "");
+    feed_symbol(&site, "YM");
+    site.end([0], Signal::TERM);
+    let paths = ["a/control.redb", "a/journal/symbols-0"].map(|name| site.path().join(name));
+    let old = paths.each_ref().map(|path| fs::read(path).unwrap());
+    site.start([0]);
+    site.wait_calm();
+    feed_symbol(&site, "ES");
+    site.end([0], Signal::KILL);
+    paths.iter().zip(old).for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
+    site.start([0]);
+    site.wait_calm();
+    feed_symbol(&site, "NQ");
+    let symbols = &site.summary(0).unwrap()["symbols"];
+    assert_eq!(["YM", "#2", "NQ"].map(|name| &symbols[name]["ticks"]), [1, 1, 1]);
 }
 
 #[test]

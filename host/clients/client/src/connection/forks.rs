@@ -23,9 +23,14 @@ impl KnownForks {
         *self.passed.locked() as u32
     }
 
+    #[inline]
+    pub fn is_undone(&self) -> bool {
+        self.is_undone.load(Ordering::Acquire)
+    }
+
     /// Fails once the client has ended.
     pub fn check(&self) -> Result<(), ClientError> {
-        match self.is_undone.load(Ordering::Acquire) {
+        match self.is_undone() {
             true => Err(ClientError::Failed(UNDONE.into())),
             false => Ok(()),
         }

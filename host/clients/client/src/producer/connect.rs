@@ -183,6 +183,11 @@ impl Lanes for Connector {
     }
 
     #[inline]
+    fn are_symbols_void(&self) -> bool {
+        self.client.inner.forks.is_undone()
+    }
+
+    #[inline]
     fn note_acknowledged(&mut self, view_index: u64) {
         self.client.inner.unsynced.add(self.durability, view_index);
     }

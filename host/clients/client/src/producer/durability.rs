@@ -88,7 +88,7 @@ impl Client {
     /// of this handle. The call may be repeated.
     ///
     /// [`ClientError::Failed`] if producers of this client or its clones may have lost acknowledged
-    /// ticks since the last sync, as in a power cut. Only one call reports that.
+    /// ticks since the last sync, as in a power cut. Calls after that report succeed again.
     pub async fn sync(&self) -> Result<bool, ClientError> {
         let syncing = self.inner.unsynced.begin_sync();
         let has_journal = self.sync_disks().await?;

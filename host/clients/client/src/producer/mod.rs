@@ -87,6 +87,11 @@ pub trait Lanes {
         None
     }
 
+    /// Whether the cluster may have given the symbol ids of this client to other symbols.
+    fn are_symbols_void(&self) -> bool {
+        false
+    }
+
     /// Notes that an owner of the view with this index has acknowledged ticks.
     fn note_acknowledged(&mut self, _view_index: u64) {}
 
@@ -107,7 +112,7 @@ pub enum IngestError {
     #[error("busy: the window is full")]
     Busy,
     /// No running member owns the partition, and the producer does not wait for one: it sends a
-    /// feed, or its client does not follow the cluster.
+    /// feed, or its client does not follow the cluster, or has to connect again.
     #[error("the partition is offline")]
     Offline,
     /// The cluster has not issued the symbol id.
@@ -371,6 +376,9 @@ impl<L: Lanes> Producer<L> {
 
     /// Takes a tick that cannot be sent yet.
     fn park(&mut self, partition: PartitionId, slot: Slot) -> Result<(), IngestError> {
+        if self.lanes.are_symbols_void() {
+            return Err(IngestError::Offline);
+        }
         if self.installed.destination(partition) == OFFLINE {
             if self.sends_whole_input || self.installed.index() == 0 {
                 return Err(IngestError::Offline);
@@ -401,6 +409,9 @@ impl<L: Lanes> Producer<L> {
     /// ticks. Returns how many ticks were settled, refused or sent. `now` is any monotonic clock.
     pub fn poll(&mut self, now: Nanos) -> u64 {
         self.now = now;
+        if self.lanes.are_symbols_void() {
+            return self.stop_sending();
+        }
         let mut work = self.install();
         let settled = self.account.settled;
         work += self.take_lanes();
@@ -417,11 +428,11 @@ impl<L: Lanes> Producer<L> {
         work
     }
 
-    /// Tells the next sync of new acknowledgements. Feeds and whole inputs look for losses
-    /// themselves.
+    /// Tells the next sync of new acknowledgements. The sender of a whole input looks for losses
+    /// itself.
     #[inline]
     fn report_acknowledged(&mut self, settled_before: u64, view_index: u64) {
-        if self.account.settled > settled_before && self.feed.is_none() && !self.sends_whole_input {
+        if self.account.settled > settled_before && !self.sends_whole_input {
             self.lanes.note_acknowledged(view_index);
         }
     }

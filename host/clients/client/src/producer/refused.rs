@@ -149,6 +149,18 @@ impl<L: Lanes> Producer<L> {
         }
     }
 
+    /// Gives up all lanes for good, and refuses the ticks that were never sent. The outcome of the
+    /// others stays unknown.
+    #[cold]
+    pub(super) fn stop_sending(&mut self) -> u64 {
+        let abandoned: u64 = (0..self.windows.len()).map(|index| self.abandon(index)).sum();
+        let unsent = Vec::from_iter(self.parked.values_mut().flat_map(|it| it.fresh.drain(..)));
+        self.parked_count -= unsent.len();
+        unsent.iter().for_each(|tick| self.refuse(tick, Refusal::Offline));
+        self.end(Refusal::Offline);
+        abandoned + unsent.len() as u64
+    }
+
     /// Gives up a lane. Its unsettled ticks wait to be sent elsewhere.
     pub(super) fn abandon(&mut self, index: usize) -> u64 {
         let Some(mut window) = self.windows[index].take() else { return 0 };

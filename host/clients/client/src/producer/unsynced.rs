@@ -6,8 +6,10 @@
 
 use crate::connection::placement::NodeChange;
 use crate::{ClientError, Durability};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use zepto_cluster::topology::Placement;
+use zepto_core::lock::Lock;
 
 /// In the place of an index: no tick waits for a sync.
 const NO_TICK: u64 = u64::MAX;
@@ -20,18 +22,45 @@ pub(crate) struct Unsynced {
     oldest_in_memory: AtomicU64,
     /// The last view that lacked an owner of the view before it.
     owner_gone: AtomicU64,
+    /// What each running sync has taken out of the first two.
+    running: Mutex<Vec<Oldest>>,
+}
+
+/// The views in which the first of some ticks were acknowledged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Oldest {
+    of_all: u64,
+    in_memory: u64,
+}
+
+impl Oldest {
+    const NONE: Self = Self { of_all: NO_TICK, in_memory: NO_TICK };
+
+    fn with(self, other: Self) -> Self {
+        Self {
+            of_all: self.of_all.min(other.of_all),
+            in_memory: self.in_memory.min(other.in_memory),
+        }
+    }
 }
 
 /// The ticks of one sync. Unless it gets to [`Self::check`], they are left for the next one.
 pub(super) struct Syncing<'a> {
     unsynced: &'a Unsynced,
-    oldest: u64,
-    oldest_in_memory: u64,
+    taken: Oldest,
+    /// With those of the syncs that ran when it began, since these may never finish.
+    covered: Oldest,
+    is_checked: bool,
 }
 
 impl Unsynced {
     pub fn new() -> Self {
-        Self { oldest: NO_TICK.into(), oldest_in_memory: NO_TICK.into(), owner_gone: 0.into() }
+        Self {
+            oldest: NO_TICK.into(),
+            oldest_in_memory: NO_TICK.into(),
+            owner_gone: 0.into(),
+            running: Mutex::default(),
+        }
     }
 
     /// Notes that an owner of a view has acknowledged ticks.
@@ -54,11 +83,14 @@ impl Unsynced {
     }
 
     pub(super) fn begin_sync(&self) -> Syncing<'_> {
-        Syncing {
-            unsynced: self,
-            oldest: self.oldest.swap(NO_TICK, SeqCst),
-            oldest_in_memory: self.oldest_in_memory.swap(NO_TICK, SeqCst),
-        }
+        let mut running = self.running.locked();
+        let taken = Oldest {
+            of_all: self.oldest.swap(NO_TICK, SeqCst),
+            in_memory: self.oldest_in_memory.swap(NO_TICK, SeqCst),
+        };
+        let covered = running.iter().copied().fold(taken, Oldest::with);
+        running.push(taken);
+        Syncing { unsynced: self, taken, covered, is_checked: false }
     }
 }
 
@@ -72,16 +104,16 @@ fn lower(oldest: &AtomicU64, view_index: u64) {
 
 impl Syncing<'_> {
     pub fn is_empty(&self) -> bool {
-        self.oldest.min(self.oldest_in_memory) == NO_TICK
+        self.covered == Oldest::NONE
     }
 
     /// Fails if the ticks may be lost. `placement` is from after the disks have synced.
     pub fn check(mut self, placement: &Placement) -> Result<(), ClientError> {
-        let oldest = core::mem::replace(&mut self.oldest, NO_TICK);
-        let oldest_in_memory = core::mem::replace(&mut self.oldest_in_memory, NO_TICK);
-        let cause = if placement.assignments.iter().any(|it| it.base_epoch.0 > oldest) {
+        self.is_checked = true;
+        let Oldest { of_all, in_memory } = self.covered;
+        let cause = if placement.assignments.iter().any(|it| it.base_epoch.0 > of_all) {
             "`zepto-host losses` names the symbols"
-        } else if self.unsynced.owner_gone.load(SeqCst) > oldest_in_memory {
+        } else if self.unsynced.owner_gone.load(SeqCst) > in_memory {
             "they have the durability \"memory\", and an owner has gone down"
         } else {
             return Ok(());
@@ -95,7 +127,13 @@ impl Syncing<'_> {
 
 impl Drop for Syncing<'_> {
     fn drop(&mut self) {
-        lower(&self.unsynced.oldest, self.oldest);
-        lower(&self.unsynced.oldest_in_memory, self.oldest_in_memory);
+        let mut running = self.unsynced.running.locked();
+        if let Some(index) = running.iter().position(|taken| *taken == self.taken) {
+            running.swap_remove(index);
+        }
+        if !self.is_checked {
+            lower(&self.unsynced.oldest, self.taken.of_all);
+            lower(&self.unsynced.oldest_in_memory, self.taken.in_memory);
+        }
     }
 }

@@ -74,7 +74,7 @@ impl Gap {
 /// Why a subscriber does not get some ticks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GapReason {
-    /// Retention has dropped them, or an operator has given them up as damaged. They may have been
+    /// Retention has dropped them, or they are recorded as damaged or lost. They may have been
     /// of other kinds or times than the subscriber wants.
     Dropped,
     /// The partition has begun again, because its copies were lost or stopped together. What it has
@@ -86,7 +86,8 @@ impl fmt::Display for GapReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Dropped => {
-                "retention has dropped ticks before they were delivered, or they were damaged"
+                "retention has dropped ticks before they were delivered, or they were damaged or \
+                 lost"
             }
             Self::Lost => "the partition has begun again; ticks may be lost, or come a second time",
         })

@@ -1,6 +1,7 @@
 //! The journal of the node.
 //!
 //! * [`start`]: replays it before the node joins, and offers what it has.
+//! * [`names`]: keeps its ticks with their symbols if the control log is older.
 //! * [`location`]: makes sure that its folder is the one of the last start.
 //! * [`workers`]: the threads that write it.
 //! * [`watch`]: begins it when the cluster switches journals on, and reacts when its disk fails.
@@ -11,6 +12,7 @@
 
 mod files;
 pub(crate) mod location;
+mod names;
 pub(crate) mod offline;
 mod report;
 mod restore;

@@ -12,7 +12,7 @@ use zepto_control::datadir::LOG_FILE;
 use zepto_control::raft::read_topology;
 use zepto_core::limits::BLOCK_ROWS_MAX;
 use zepto_core::{Epoch, PartitionId, text};
-use zepto_journal::{Folder, Salvage, Source};
+use zepto_journal::{Folder, Salvage, Source, placeholder_name};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{self, Block, ColumnSet, End, Page, Part, Question, Step, Wanted};
 use zepto_store::{Retention, StoreConfig, StoreReader};
@@ -48,15 +48,15 @@ impl OfflineReport {
     /// Notes that the name of a symbol is lost, and gives it another.
     pub(super) fn name_by_id(&mut self, symbol: u32) -> String {
         self.unnamed.insert(symbol);
-        format!("#{symbol}")
+        placeholder_name(symbol)
     }
 
     /// What may have cost ticks or names, in words.
     pub fn faults(&self) -> Option<String> {
         let unnamed = self.unnamed.first().map(|first| {
             format!(
-                "no file has the names of {}, which are called #{first} and so on; the control.redb \
-                 of any node has them, if it is in the data directory that you give",
+                "no file has the names of {}, which are called #{first} and so on; a control.redb \
+                 from their time has them, if it is in the data directory that you give",
                 text::counted(self.unnamed.len() as u64, "symbol")
             )
         });
@@ -222,11 +222,15 @@ impl OfflineJournal {
     }
 
     fn symbol_name(&mut self, id: u32) -> Option<String> {
-        self.salvage.symbol_name(id).map(Into::into).or_else(|| {
-            let Topology { placement, symbols, .. } = self.topology().ok()?;
-            let is_same = self.salvage.cluster().is_none_or(|(id, _)| id == placement.cluster);
-            symbols.name(id).filter(|_| is_same).map(Into::into)
-        })
+        let has_placeholder = match self.salvage.symbol_name(id) {
+            Some(name) if name != placeholder_name(id) => return Some(name.into()),
+            other => other.is_some(),
+        };
+        let Topology { placement, symbols, .. } = self.topology().ok()?;
+        let is_same = self.salvage.cluster().is_none_or(|(id, _)| id == placement.cluster);
+        let may_be_reused =
+            has_placeholder && placement.recovery.forks.iter().any(|fork| fork.symbols <= id);
+        symbols.name(id).filter(|_| is_same && !may_be_reused).map(Into::into)
     }
 }
 

@@ -5,6 +5,7 @@
 //! can activate it.
 
 use super::NodeJournal;
+use super::names::Replayed;
 use super::workers::Workers;
 use crate::config::Config;
 use crate::context::{Joined, Local};
@@ -24,7 +25,7 @@ use zepto_cluster::recovery::RecoveryStep;
 use zepto_cluster::topology::journals::{JournalStep, Offer};
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::NodeId;
-use zepto_core::limits::{INTERN_BATCH_MAX, PROPOSE_MS};
+use zepto_core::limits::PROPOSE_MS;
 use zepto_journal::{Found, Journal, Parts, Recovered, Setup};
 use zepto_store::{Prefaulted, Store, StoreReader};
 
@@ -32,7 +33,7 @@ use zepto_store::{Prefaulted, Store, StoreReader};
 const REPORT_EVERY: Duration = Duration::from_millis(200);
 const LOG_EVERY: Duration = Duration::from_secs(2);
 /// Time for the log to take the offer of an embedded node. It may have to elect a leader first.
-const OFFER_WITHIN: Duration = Duration::from_secs(30);
+pub(super) const OFFER_WITHIN: Duration = Duration::from_secs(30);
 /// Pause before the offer is proposed again.
 const OFFER_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
@@ -65,7 +66,7 @@ pub(crate) struct Starting {
 pub(crate) struct Unstarted(Vec<Workers>);
 
 /// Runs a call that may take long on a thread of its own, which no end of the runtime waits for.
-async fn on_own_thread<T: Send + 'static>(
+pub(super) async fn on_own_thread<T: Send + 'static>(
     failure: &NodeFailure,
     call: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, StartError> {
@@ -76,6 +77,12 @@ async fn on_own_thread<T: Send + 'static>(
 }
 
 impl Starting {
+    fn replayed(&self) -> Replayed {
+        let last_symbol =
+            self.opened.iter().filter_map(|((store, _), _)| store.last_symbol()).max();
+        Replayed { found: Arc::clone(&self.found), last_symbol, has_new_log: self.has_new_log }
+    }
+
     /// Checks that the journal is not that of another cluster than this one.
     pub fn check_cluster(&self, journal: &NodeJournal, cluster: u128) -> Result<(), StartError> {
         let checked = self.found.check_cluster(cluster);
@@ -212,6 +219,7 @@ impl NodeJournal {
             );
             // As in the join, the others may need this node for a majority.
             let until = config.embedded.then(|| Instant::now() + OFFER_WITHIN);
+            let replayed = starting.replayed();
             let proposing = async {
                 if starting.has_new_log && log.state().version().weighs_disks() {
                     let step = RecoveryStep::NewLog(node, incarnation);
@@ -221,9 +229,7 @@ impl NodeJournal {
                     offer.copies.iter_mut().for_each(|copy| copy.settled = 1);
                     holed.iter_mut().for_each(|copy| copy.settled = 1);
                 }
-                if self.restore_symbols(&starting.found, log, failure).await? {
-                    self.restore_symbols(&starting.found, log, failure).await?;
-                }
+                self.agree_on_names(&replayed, log, failure).await?;
                 let offer =
                     JournalStep::offering((node, incarnation), offer, holed, log.state().version());
                 propose(log, Command::Journal(Box::new(offer)), until).await
@@ -240,58 +246,6 @@ impl NodeJournal {
         });
         let (shards, by_shard) = split.unzip();
         Ok((shards, Unstarted(by_shard)))
-    }
-
-    /// Gives a control log that went backward the names that only the journal has. Otherwise new
-    /// symbols would get their ids, and their ticks. Returns whether there were any: then another
-    /// call has to show that no producer was faster.
-    async fn restore_symbols(
-        self: &Arc<Self>,
-        found: &Arc<Found>,
-        log: &Log,
-        failure: &NodeFailure,
-    ) -> Result<bool, StartError> {
-        let (this, found, state) = (Arc::clone(self), Arc::clone(found), Arc::clone(log.state()));
-        let names = on_own_thread(failure, move || {
-            let name_of = |id| state.symbol_name(id).unwrap_or_default();
-            let later = found.later_symbols(state.symbols_len(), name_of);
-            later.map_err(|error| this.location.refusal(&error))
-        });
-        let names = names.await?;
-        if names.is_empty() {
-            return Ok(false);
-        }
-        tracing::warn!(
-            symbols = names.len(),
-            "the control log is older than the journal, and gets its last symbols from there"
-        );
-        for batch in names.chunks(INTERN_BATCH_MAX) {
-            propose(
-                log,
-                Command::Intern { names: batch.to_vec() },
-                Some(Instant::now() + OFFER_WITHIN),
-            )
-            .await?;
-        }
-        Ok(true)
-    }
-
-    /// Saves the newest names of a control log that its operator will have to move away. Without
-    /// them, the next log would give their ticks the names that it has for the same ids.
-    pub async fn save_names(
-        self: &Arc<Self>,
-        log: &Log,
-        failure: &NodeFailure,
-    ) -> Result<(), StartError> {
-        let this = Arc::clone(self);
-        let state = Arc::clone(log.state());
-        on_own_thread(failure, move || {
-            let name_of = |id| state.symbol_name(id).unwrap_or_default();
-            let found = this.location.find(&this.name)?;
-            let added = found.add_symbols(state.symbols_len(), &name_of);
-            added.map_err(|error| this.location.describe(&error))
-        })
-        .await
     }
 
     /// Starts the threads of a journal that is open.
@@ -323,7 +277,11 @@ async fn report(found: &Found, shards: u16, condition: &Condition) -> core::conv
 }
 
 /// Proposes a command until the log has it.
-async fn propose(log: &Log, command: Command, until: Option<Instant>) -> Result<(), StartError> {
+pub(super) async fn propose(
+    log: &Log,
+    command: Command,
+    until: Option<Instant>,
+) -> Result<(), StartError> {
     loop {
         let (why, is_final) =
             match log.propose(command.clone(), Duration::from_millis(PROPOSE_MS)).await {

@@ -53,12 +53,14 @@ async fn differs(log: &Log, local: &Local, voter: &str) -> Option<bool> {
     Some(state.hash_at(other.topology_index).map_or(lacks_join, |it| it != other.topology_hash))
 }
 
-/// If a start has failed because of a fork, has the `status` of the other nodes say so: their
-/// answers may lack the ticks of this one.
-pub(super) async fn report(error: &StartError, log: &Log, local: &Local, data_dir: &Path) {
-    if !error.to_string().contains(CONTRADICTED) {
-        return;
-    }
+/// Whether a start has failed because of a fork.
+pub(super) fn has_caused(error: &StartError) -> bool {
+    error.to_string().contains(CONTRADICTED)
+}
+
+/// Has the `status` of the other nodes tell of the fork: their answers may lack the ticks of this
+/// one.
+pub(super) async fn report(log: &Log, local: &Local, data_dir: &Path) {
     let dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.into());
     let (node, dir) = (local.name.clone(), dir.display().to_string());
     let request = Request::Operate(Operation::NoteFork { node, dir });

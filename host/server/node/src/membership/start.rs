@@ -101,9 +101,14 @@ pub(crate) async fn enter(
     let log = started.map_err(|error| StartError::Log(error.to_string()))?;
     tasks.keep_log(log.clone());
     disk::watch(log.clone(), observer, data_dir, tasks)?;
+    // Later ones may come from another history.
+    let own_symbols = log.state().symbols_len();
     let entered = enter_with((config, data_dir), node, (log.clone(), fresh), &seeds, tasks).await;
-    if let Err(error) = &entered {
-        fork::report(error, &log, local, data_dir.path()).await;
+    if entered.as_ref().is_err_and(fork::has_caused) {
+        if let Err(error) = observer.journal.save_names(&log, own_symbols, &tasks.failure()).await {
+            tracing::warn!(%error, "the journal may lack the names of the newest symbols");
+        }
+        fork::report(&log, local, data_dir.path()).await;
     }
     entered
 }
@@ -118,12 +123,7 @@ async fn enter_with(
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
     let known = data_dir.cluster();
     // Before it talks to other voters, which might elect it.
-    if let Err(forked) = fork::check(&log, local).await {
-        if let Err(error) = observer.journal.save_names(&log, &tasks.failure()).await {
-            tracing::warn!(%error, "the journal may lack the names of the newest symbols");
-        }
-        return Err(forked);
-    }
+    fork::check(&log, local).await?;
     joining.log.get_or_init(|| log.clone());
     joining.checked.set(()).map_err(|_| StartError::Log("it was opened twice".into()))?;
     let (journal, failure) = (&observer.journal, tasks.failure());

@@ -47,6 +47,8 @@ struct Findings {
     /// By index in the lane: whether a duplicate of the last comparison is stored.
     is_stored: BTreeMap<u64, bool>,
     last_found: BTreeMap<PartitionId, Found>,
+    /// Whether a duplicate has counted as stored because it may have been removed.
+    has_assumed: bool,
 }
 
 /// Where a duplicate was found.
@@ -101,7 +103,14 @@ impl Replay {
                 self.failures += 1;
                 return if self.failures < FAILURES_MAX { Ok(None) } else { Err(Refusal::Offline) };
             }
-            Some(Ok(Some(Findings { is_stored, last_found }))) => {
+            Some(Ok(Some(Findings { is_stored, last_found, has_assumed }))) => {
+                if has_assumed && !core::mem::replace(&mut self.findings.has_assumed, true) {
+                    tracing::warn!(
+                        "a named producer replays ticks that cannot be compared, because \
+                         retention, a deletion or damage has removed such ticks; they are \
+                         acknowledged, and not stored again"
+                    );
+                }
                 self.failures = 0;
                 self.findings.is_stored = is_stored;
                 self.findings.last_found.extend(last_found);
@@ -210,6 +219,7 @@ impl Part {
             if !is_stored {
                 break;
             }
+            findings.has_assumed |= last_found.is_none_or(|found| found.number != number);
         }
         findings.last_found.extend(last_found.map(|found| (self.partition, found)));
         Ok(())

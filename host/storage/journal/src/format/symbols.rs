@@ -4,9 +4,10 @@
 //! File N is a sealed list of the names from id N × [`FILE_NAMES`] on.
 
 use crate::disk::{Disk, Stamp};
-use crate::error::Result;
+use crate::error::{JournalError, Result};
 use crate::format::names::Format;
 use crate::format::sealed::{is_intact, seal, unseal};
+use core::ops::Range;
 
 /// Names in a file. The last file has fewer, and is replaced when there are more.
 pub(crate) const FILE_NAMES: u32 = 1 << 14;
@@ -62,4 +63,38 @@ impl SymbolFiles {
 pub(crate) fn read(disk: &(dyn Disk + 'static), number: u32) -> Result<Vec<String>> {
     let name = file_name(number);
     Ok(unseal(&name, &disk.read(&name)?)?.value)
+}
+
+/// The same, but a file that is missing or damaged has none.
+pub(crate) fn read_intact(disk: &(dyn Disk + 'static), number: u32) -> Result<Vec<String>> {
+    match read(disk, number) {
+        Err(JournalError::Damaged { .. }) => Ok(Vec::new()),
+        read => read,
+    }
+}
+
+/// What a symbol is called whose name is lost.
+pub fn placeholder_name(id: u32) -> String {
+    format!("#{id}")
+}
+
+/// Gives placeholders to those of some ids that the files lack. `name_of` knows all lower ids.
+/// Returns the first such id. No name in a file changes.
+pub(crate) fn add_placeholders(
+    disk: &(dyn Disk + 'static),
+    ids: Range<u32>,
+    name_of: &dyn Fn(u32) -> String,
+) -> Result<Option<u32>> {
+    let files = (0..ids.end.div_ceil(FILE_NAMES)).map(|number| read_intact(disk, number));
+    let files = files.collect::<Result<Vec<_>>>()?;
+    let saved = |id: u32| files.get((id / FILE_NAMES) as usize)?.get((id % FILE_NAMES) as usize);
+    let Some(first) = ids.clone().find(|id| saved(*id).is_none()) else { return Ok(None) };
+    // The last file is written as a whole, and may have later names.
+    let later = (ids.end..).map_while(saved).count() as u32;
+    SymbolFiles::default().save(disk, ids.end + later, &|id| match saved(id) {
+        Some(name) => name.clone(),
+        None if id < ids.start => name_of(id),
+        None => placeholder_name(id),
+    })?;
+    Ok(Some(first))
 }

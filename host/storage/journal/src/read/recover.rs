@@ -12,6 +12,7 @@ use crate::format::sealed::Unsealed;
 use crate::format::symbols::{self, FILE_NAMES};
 use crate::read::reading::Reading;
 use crate::read::replay::Replay;
+use core::ops::Range;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -123,10 +124,7 @@ impl Found {
     ) -> Result<Vec<String>> {
         let mut later = Vec::new();
         for number in 0.. {
-            let names = match symbols::read(&*self.disk, number) {
-                Err(JournalError::Damaged { .. }) => Vec::new(),
-                read => read?,
-            };
+            let names = symbols::read_intact(&*self.disk, number)?;
             let is_last = names.len() != FILE_NAMES as usize && number >= known / FILE_NAMES;
             for (id, own) in (number * FILE_NAMES..).zip(names) {
                 match (id < known).then(|| name_of(id)) {
@@ -153,6 +151,19 @@ impl Found {
             symbols::SymbolFiles::default().save(&*self.disk, known, name_of)?;
         }
         Ok(())
+    }
+
+    /// Gives a [placeholder](crate::placeholder_name) to those of some ids whose names the journal
+    /// lacks, and returns the first of them. `name_of` knows all lower ids.
+    ///
+    /// # Errors
+    /// The system refuses to read or to write.
+    pub fn add_placeholders(
+        &self,
+        ids: Range<u32>,
+        name_of: &dyn Fn(u32) -> String,
+    ) -> Result<Option<u32>> {
+        symbols::add_placeholders(&*self.disk, ids, name_of)
     }
 
     /// The bytes that a node with this many shards has to replay, as far as files tell their size.

@@ -162,6 +162,11 @@ impl Store {
         self.tables.get(usize::from(table))?.get(symbol).map(SeriesIndex)
     }
 
+    /// The highest id among the symbols that have a series in memory.
+    pub fn last_symbol(&self) -> Option<u32> {
+        self.cursors.iter().filter_map(Cursor::series).map(|series| series.symbol).max()
+    }
+
     /// The partition of a series.
     ///
     /// # Panics
