@@ -7,6 +7,8 @@ use std::process::Command;
 use zepto_tests::harness::{Ended, LONG, Process, Site};
 
 const REPLACE: &str = "--overlap=replace";
+const REPLACE_SECOND_DAY: [&str; 3] =
+    [REPLACE, "--replace-from=2024-09-20", "--replace-to=2024-09-21"];
 const HOUR_S: u64 = 3_600;
 /// 2024-09-19, the first day.
 const START_S: u64 = 19_985 * 24 * HOUR_S;
@@ -114,6 +116,55 @@ fn replaced_day_spares_the_late_reports_of_the_next() {
 }
 
 #[test]
+fn symbol_with_only_a_stray_row_keeps_its_ticks() {
+    for flags in [&[REPLACE][..], &REPLACE_SECOND_DAY] {
+        let desk = Desk::new(true);
+        let of_b = vec![Trade { symbol: "B", ..day(1, 1)[4] }];
+        desk.feed(&[day(0, 1), second_day(2), of_b.clone()].concat(), &[]).code(0);
+        desk.feed(&second_day(3), flags).code(0);
+        desk.assert_has(&[day(0, 1), second_day(3), of_b]);
+    }
+}
+
+#[test]
+fn late_correction_spares_the_reports_that_came_before_it() {
+    let desk = Desk::new(true);
+    let mut first = day(0, 1);
+    first.remove(2);
+    desk.feed(&[first.clone(), second_day(2)].concat(), &[]).code(0);
+    for received in [60, 70] {
+        first[4] = Trade { price: received, received, ..first[4] };
+        desk.feed(&first, &[REPLACE]).code(0);
+        desk.assert_has(&[first.clone(), second_day(2)]);
+    }
+}
+
+#[test]
+fn half_written_file_does_not_replace_a_named_day() {
+    let desk = Desk::new(false);
+    desk.feed(&day(1, 1), &[]).code(0);
+    let file = desk.file("new.csv", &day(1, 2)[..3]);
+    let mut writer = std::fs::File::options().append(true).open(&file).unwrap();
+    write!(writer, "17").unwrap();
+    desk.site.feed_with(&file, &REPLACE_SECOND_DAY).wait(LONG).code(1).reports(&["--complete"]);
+    desk.assert_has(&[day(1, 1)]);
+}
+
+#[test]
+fn restore_tells_of_named_times_and_symbols_that_it_does_not_bring_back() {
+    let desk = Desk::new(false);
+    desk.feed(&day(1, 1), &[]).code(0);
+    let made = desk.site.run(0, &["snapshot", "create", "--json"]).code(0).json();
+    let restore = |flags: &[&str]| {
+        let command = ["snapshot", "restore", made["stored"][0][1].as_str().unwrap()];
+        desk.site.run(0, &[&command, &REPLACE_SECOND_DAY, flags].concat())
+    };
+    restore(&["--to=2024-09-20T12:00:00Z"]).code(2).reports(&["not restored"]);
+    restore(&["--to=2024-09-21", "--symbol=A", "--symbol=TYPO"]).code(0).reports(&["TYPO"]);
+    desk.assert_has(&[day(1, 1)]);
+}
+
+#[test]
 fn file_with_receive_times_replaces_one_without() {
     let mut desk = Desk::new(false);
     desk.feed(&day(0, 1), &[]).code(0);
@@ -131,8 +182,7 @@ fn unclear_times_are_refused_until_they_are_named() {
     desk.feed(&new.concat(), &[REPLACE]).code(1).reports(&["not clear", "--replace-from"]);
     let times = ["--replace-from=2024-09-19", "--replace-to=2024-09-22"];
     desk.feed(&new.concat(), &times).code(2).reports(&["need --overlap replace"]);
-    let other_day = [REPLACE, "--replace-from=2024-09-20", "--replace-to=2024-09-21"];
-    desk.feed(&new.concat(), &other_day).code(1).reports(&["no row lies between"]);
+    desk.feed(&new.concat(), &REPLACE_SECOND_DAY).code(1).reports(&["no row lies between"]);
     desk.assert_has(&old);
     desk.feed(&new.concat(), &[REPLACE, times[0], times[1]]).code(0);
     desk.assert_has(&new);

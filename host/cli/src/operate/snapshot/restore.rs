@@ -93,6 +93,15 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     checked.map_err(|why| Failure::Usage(format!("snapshot restore: {why}")))?;
     let replaced_times =
         args.overlap.replaced_times(None).map_err(|it| it.during("snapshot restore"))?;
+    if let Some(times) = &replaced_times
+        && !(selection.range.contains(*times.start()) && selection.range.contains(*times.end()))
+    {
+        return Err(Failure::Usage(
+            "snapshot restore: --replace-from and --replace-to reach beyond --from and --to, and \
+             would delete times that are not restored; name the same times"
+                .into(),
+        ));
+    }
     let failed = |error| Failure::failed("snapshot restore", error);
     let choice = choose(&args.directories, &selection).map_err(failed)?;
     warn(&choice);
@@ -103,6 +112,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
         let text = format!("snapshot {} has no such ticks", import.choice.manifest.name);
         return Err(Failure::failed("snapshot restore", text));
     }
+    warn_of_absent(&args.symbol, &import);
     let mut signals = Signals::listen()?;
     let ClusterArgs { at, secret, .. } = &args.cluster;
     let client = cluster::connect(("restore", &doing), (at, secret), &mut signals).await?;
@@ -191,6 +201,16 @@ fn warn(choice: &Choice) {
              restore into an empty cluster",
             format::count(choice.missing.len() as u64),
             format::count(choice.manifest.partitions.into()),
+        );
+    }
+}
+
+/// Names those of the selected symbols of which nothing is restored.
+fn warn_of_absent(symbols: &[String], import: &Import) {
+    let present = BTreeSet::from_iter(import.totals.iter().map(|total| &total.symbol));
+    for name in symbols.iter().filter(|name| !present.contains(name)) {
+        eprintln!(
+            "zepto-host: warning: the snapshot has no such ticks of {name:?}; check the name"
         );
     }
 }

@@ -144,6 +144,13 @@ pub enum OverlapError {
         Flag::Named("replace-to")
     )]
     NoRowInTimes,
+    /// Times are named, and this input may not have all their rows yet.
+    #[error(
+        "{0} is still being written, so it may lack rows of the named times; nothing was changed; \
+         feed it when it is complete, or add {flag} if it is",
+        flag = Flag::On("complete")
+    )]
+    Unfinished(String),
     /// The times that an input replaces would be a guess.
     #[error(
         "it is not clear which times {input} replaces: {why}; nothing was changed; name the \

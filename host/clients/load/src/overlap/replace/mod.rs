@@ -7,6 +7,7 @@ mod coverage;
 mod outline;
 mod period;
 mod presence;
+mod reception;
 mod scope;
 mod stored;
 
@@ -162,6 +163,9 @@ impl Replacement {
                 }
             })?;
             cluster.check()?;
+            if replaced_times.is_some() && feed.unfinished().is_some() {
+                return Err(OverlapError::Unfinished(name.clone()).into());
+            }
             planner.end_input(name, feed.names());
         }
         Ok(planner.finish(cluster, cut)?)

@@ -3,11 +3,12 @@
 use super::coverage::{Coverage, names_of};
 use super::period::{Ambiguity, BAD_PRINTS_MAX, RowTimes, SECOND_NS, Timeline, Times};
 use super::presence::{Absence, Presence};
+use super::reception::Reception;
 use super::stored::Stored;
 use crate::overlap::extent::Extent;
 use crate::overlap::{OverlapError, grown};
 use std::collections::{BTreeMap, BTreeSet};
-use zepto_client::scan::{ColumnSet, Selection, Symbols};
+use zepto_client::scan::{ColumnSet, KindSet, Selection, Symbols};
 use zepto_core::Tick;
 use zepto_market::is_of_snapshot;
 
@@ -24,8 +25,7 @@ pub(super) struct Outliner {
     times: RowTimes,
     /// By the index of a name.
     symbols: Vec<Presence>,
-    /// It begins with zero if any row has no receive time.
-    received: Option<Times>,
+    received: Reception,
     oldest_order: Option<Tick>,
 }
 
@@ -44,9 +44,7 @@ impl Outliner {
     pub fn add_times(&mut self, tick: &Tick) {
         self.times.add(tick.event_time_ns);
         grown(&mut self.symbols, tick.symbol as usize).add(tick);
-        let time_ns = tick.receive_time_ns;
-        let known = self.received.take().unwrap_or(time_ns..=time_ns);
-        self.received = Some(time_ns.min(*known.start())..=time_ns.max(*known.end()));
+        self.received.add(tick);
     }
 
     /// Notes the trade that a row has cancelled.
@@ -61,7 +59,7 @@ impl Outliner {
             series: self.extent.selections(names),
             timeline: self.times.finish()?,
             symbols: names.iter().cloned().zip(self.symbols).collect(),
-            received: self.received.filter(|times| *times.start() > 0),
+            received: self.received,
             oldest_order: self.oldest_order.map(|order| Order {
                 symbol: names[order.symbol as usize].clone(),
                 time_ns: order.event_time_ns,
@@ -84,8 +82,7 @@ pub(super) struct Outline {
     series: Vec<Selection>,
     timeline: Timeline,
     symbols: BTreeMap<String, Presence>,
-    /// The receive times, if all rows have one.
-    received: Option<Times>,
+    received: Reception,
     oldest_order: Option<Order>,
 }
 
@@ -115,7 +112,13 @@ impl Period {
             self.narrow(0, event_ns - 1);
         } else if receipt_ns(tick) < *own.start() && event_ns <= *own.start() {
             self.narrow(event_ns.saturating_add(1), u64::MAX);
-        } else if self.holes.entry(name.into()).or_default().insert(event_ns) {
+        } else {
+            self.add_hole(name, tick);
+        }
+    }
+
+    fn add_hole(&mut self, name: &str, tick: &Tick) {
+        if self.holes.entry(name.into()).or_default().insert(tick.event_time_ns) {
             self.hole_count += 1;
         }
     }
@@ -127,15 +130,32 @@ fn receipt_ns(tick: &Tick) -> u64 {
 }
 
 impl Outline {
-    /// Its symbols and kinds during some times.
+    /// What it stands for during some times. A symbol or kind with only stray rows is left out.
     pub fn during(&self, times: Times) -> Vec<Selection> {
+        let mut selections = Vec::new();
+        for all in self.all_during(times.clone()) {
+            let mut by_kinds = BTreeMap::<KindSet, Vec<String>>::new();
+            for name in names_of(&all) {
+                let kinds = self.symbols[name].kinds_around(all.kinds, &times);
+                by_kinds.entry(kinds).or_default().push(name.clone());
+            }
+            by_kinds.remove(&KindSet::NONE);
+            for (kinds, names) in by_kinds {
+                selections.push(Selection { kinds, symbols: Symbols::Named(names), ..all });
+            }
+        }
+        selections
+    }
+
+    /// All its symbols and kinds during some times.
+    fn all_during(&self, times: Times) -> Vec<Selection> {
         let of = |series: &Selection| Selection { columns: COLUMNS, ..series.clone() };
         self.series.iter().map(|series| of(series).during(times.clone())).collect()
     }
 
     /// The same with its receive times in the place of event times.
     pub fn receipts(&self) -> Vec<Selection> {
-        self.received.clone().map_or_else(Vec::new, |times| self.during(times))
+        self.received.span().map_or_else(Vec::new, |times| self.all_during(times))
     }
 
     /// Finds the period from the stored ticks. `receipts` has those of all inputs of the command.
@@ -148,10 +168,12 @@ impl Outline {
         // One row of quotes makes many ticks, which the scan gives together. They count as one.
         let mut last_moment = None;
         let mut has_far_ticks = false;
+        let received = self.received.span();
         for selection in self.during(self.timeline.times()) {
             let is_whole = stored.scan(&selection, &mut |name, tick| {
                 let as_received = Tick { event_time_ns: receipt_ns(tick), ..*tick };
-                match self.received.as_ref().filter(|own| !own.contains(&receipt_ns(tick))) {
+                match received.as_ref().filter(|own| !own.contains(&receipt_ns(tick))) {
+                    None if self.received.is_of_later_input(tick) => period.add_hole(name, tick),
                     None => {
                         let moment = (tick.symbol, tick.event_time_ns);
                         if last_moment.replace(moment) != Some(moment) {
@@ -173,7 +195,7 @@ impl Outline {
             }
         }
         let rows = self.timeline.rows_within(&period.times).saturating_sub(period.hole_count);
-        let body = self.timeline.body(self.received.is_some()).map_err(|why| self.unclear(why))?;
+        let body = self.timeline.body(received.is_some()).map_err(|why| self.unclear(why))?;
         period.narrow(*body.start(), *body.end());
         if 2 * rows < self.timeline.rows() || period.times.is_empty() {
             return Err(self.unclear(Ambiguity::ReceivedApart));
