@@ -308,3 +308,38 @@ fn file_with_a_corrected_first_row_is_not_stored_twice() {
     desk.feed(&next, &[]).code(0);
     desk.assert_has(&[trades, next]);
 }
+
+#[test]
+fn equal_trade_is_added_to_a_file_that_has_lost_its_first_row() {
+    let desk = Desk::new(false);
+    let mut trades = day(0, 1);
+    desk.feed(&trades, &[]).code(0);
+    desk.feed(&trades[1..], &[]).code(0);
+    trades.push(trades[9]);
+    desk.feed(&trades[1..], &[]).code(0);
+    desk.assert_has(&[trades]);
+}
+
+#[test]
+fn rows_that_another_version_of_a_file_has_stored_are_not_sent_again() {
+    let trades = day(0, 1);
+    for versions in [[1..5, 0..5, 0..10, 1..10], [0..10, 1..5, 1..6, 1..10]] {
+        let desk = Desk::new(false);
+        for rows in versions {
+            desk.feed(&trades[rows], &[]).code(0);
+        }
+        desk.assert_has(&[day(0, 1)]);
+    }
+}
+
+#[test]
+fn file_is_known_at_the_path_from_which_it_has_replaced() {
+    let desk = Desk::new(false);
+    let mut trades = day(0, 1);
+    for flag in ["--overlap=append", REPLACE] {
+        desk.site.feed_with(&desk.file("original.csv", &trades), &[flag]).wait(LONG).code(0);
+    }
+    desk.feed(&trades, &[REPLACE]).code(0);
+    trades[0].price = 2;
+    assert_eq!(desk.feed(&trades, &[]).code(0).acknowledged(), 1);
+}

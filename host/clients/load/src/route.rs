@@ -199,10 +199,16 @@ impl<'a, 'b> Planner<'a, 'b> {
         if was_interrupted {
             gate.suspected = survey.deleted_since();
         }
-        let Some(found) = findings.found.take() else { return self.unsure(gate, &survey) };
-        gate.found = found;
+        let Some(found) = findings.found.clone() else { return self.unsure(gate, &survey) };
         // Retention may overtake this scan, on which only counts depend.
         let failure = survey.count_absent(&mut findings, feed.names(), || self.open()).err();
+        if failure.is_none()
+            && self.may_have_other_versions(&from)
+            && survey.have_numbers_misled(&findings, &mut *self.open()?)?
+        {
+            return self.changed(gate);
+        }
+        gate.found = found;
         let unchecked = failure.map(|error| error.to_string()).or(gate.counts.unchecked);
         gate.counts = Counts { unchecked, ..findings.counts };
         if !has_more && !has_failed {
@@ -217,6 +223,14 @@ impl<'a, 'b> Planner<'a, 'b> {
             self.keep_copy(from);
         }
         Ok(self.numbered(self.open()?, gate, from))
+    }
+
+    /// Whether rows of the file may be stored under other numbers. One that has only grown has at
+    /// most two positions: its own, and a copy.
+    fn may_have_other_versions(&self, from: &FeedPosition) -> bool {
+        let Start { kept, of_same_path, .. } = &self.start;
+        !self.choices.is_once
+            && (record::is_record(from) || kept.len() > 2 || of_same_path.is_some())
     }
 
     /// Whether the file is another version of the last one at its path.
@@ -272,13 +286,15 @@ impl<'a, 'b> Planner<'a, 'b> {
     }
 
     fn unnumbered(&self, mut gate: Gate<'a>, mark: Option<Mark>) -> Result<Route<'a>, StartError> {
-        let Start { kept, from, first_row, .. } = &self.start;
+        let Start { kept, from, first_row, tag, .. } = &self.start;
         if *first_row == 0 {
             return Ok(Route::new(self.open()?, gate));
         }
         // A command that is repeated every minute must not push other positions out of the log.
         let marked = kept.iter().copied().find(|kept| Mark::of(kept).is_some());
-        let earlier = from.filter(|from| record::is_record(from) && kept.len() > 1);
+        let is_of_path = |from: &FeedPosition| tag.is_none_or(|tag| tag.is_on(from));
+        let earlier =
+            from.filter(|from| record::is_record(from) && kept.len() > 1 && is_of_path(from));
         let mut position = marked.or(earlier).unwrap_or_else(|| self.new_record());
         position.since = Epoch(self.cluster.client.view().index());
         if let Some(mark) = mark {

@@ -22,7 +22,7 @@ pub(crate) struct Start {
     pub may_be_forgotten: bool,
     /// The tag for its new positions.
     pub tag: Option<PathTag>,
-    /// If none is kept: the last position of a file at its path, which began with another row.
+    /// The last position of a file at its path that began with another row.
     pub of_same_path: Option<FeedPosition>,
     /// The furthest position that fits the file.
     pub from: Option<FeedPosition>,
@@ -128,10 +128,11 @@ async fn find_among(
     let first_row = first_row.unwrap_or_default();
     let may_be_forgotten = kept.is_empty() && !again && all.len() >= FEED_POSITIONS_MAX;
     let tag = file.path().and_then(|path| PathTag::new(path, table));
-    let of_same_path = tag.and_then(|tag| all.iter().copied().rfind(|kept| tag.is_on(kept)));
+    let mut of_others = all.iter().copied().filter(|kept| kept.first_row != first_row);
+    let of_same_path = tag.and_then(|tag| of_others.rfind(|kept| tag.is_on(kept)));
     Ok(Start {
         tag,
-        of_same_path: of_same_path.filter(|_| kept.is_empty() && !again),
+        of_same_path: of_same_path.filter(|_| !again),
         first_row,
         kept,
         may_be_forgotten,

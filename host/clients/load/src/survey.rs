@@ -50,6 +50,10 @@ pub(crate) struct Findings {
     /// By partition: how many of the rows after the position are stored. `None` if these are not
     /// the first ones, or some may be deleted: then owners would take missing rows for repeated.
     pub found: Option<Vec<u64>>,
+    /// Whether any row after the position lies within the stored times of its symbol.
+    meets_stored: bool,
+    /// The stored ticks in the times of such rows that are not among those found.
+    others: u64,
 }
 
 /// The deletions that the log remembers. Nodes of earlier releases do not tell them.
@@ -98,10 +102,13 @@ impl<'a> Survey<'a> {
         let mut first_missing = vec![u64::MAX; self.view.partitions()];
         let mut is_rest_selected = false;
         let mut is_trimmed = false;
+        let mut meets_stored = false;
         let reading = self.read(feed, u64::MAX, |names, row, tick| {
             if tick.sequence >= self.end() {
                 is_rest_selected = is_rest_selected || later.covers(&names.resolve(tick));
-                if !rest.holds(names, tick)? {
+                if rest.holds(names, tick)? {
+                    meets_stored = true;
+                } else {
                     is_trimmed |= rest.is_before_stored(tick);
                     let first = &mut first_missing[names.partition(tick, self.view).0 as usize];
                     *first = tick.sequence.min(*first);
@@ -124,8 +131,9 @@ impl<'a> Survey<'a> {
         // The first rows are read ahead, so their bytes prove nothing once the file has grown.
         let may_be_sent = reading.was_interrupted || self.from.rows < FEED_SAMPLE_ROWS as u64;
         let mut can_continue = !(is_rest_selected && may_be_sent);
+        let mut others = 0;
         if reading.has_more && can_continue {
-            let others = rest.finish(names, |tick, is_stored| {
+            others = rest.finish(names, |tick, is_stored| {
                 let at = names.partition(tick, self.view).0 as usize;
                 match is_stored {
                     _ if tick.sequence < self.end() => {}
@@ -139,7 +147,14 @@ impl<'a> Survey<'a> {
             // They may be rows that were edited since, or that had other numbers.
             can_continue &= others == 0 || !reading.was_interrupted;
         }
-        Ok(Findings { reading, counts, sums, found: can_continue.then_some(found) })
+        Ok(Findings {
+            reading,
+            counts,
+            sums,
+            found: can_continue.then_some(found),
+            meets_stored,
+            others,
+        })
     }
 
     /// Completes the counts of absent rows. Where the sums differ from those of the stored ticks,
@@ -172,6 +187,32 @@ impl<'a> Survey<'a> {
             Ok(())
         })?;
         Ok(())
+    }
+
+    /// Whether the cluster has more or fewer rows of the file than their numbers have shown. Call
+    /// it after [`Self::count_absent`].
+    ///
+    /// Say that a file loses its first row, and gets a trade that equals its last one. That trade
+    /// has the number under which the other is stored, and so seems to be stored, too.
+    pub fn have_numbers_misled(
+        &self,
+        findings: &Findings,
+        feed: &mut dyn Feed,
+    ) -> Result<bool, OverlapError> {
+        if !findings.meets_stored {
+            return Ok(false);
+        }
+        let found: u64 = findings.found.iter().flatten().sum();
+        let by_numbers = self.from.rows.saturating_sub(findings.counts.left_out()) + found;
+        let mut by_values = 0;
+        self.compare(feed, Equality::Market, &mut |_, is_stored| {
+            by_values += u64::from(is_stored)
+        })?;
+        Ok(match by_values.checked_sub(by_numbers) {
+            // A few equal trades among those of another source are other trades.
+            Some(unnoticed) => 2 * unnoticed > findings.others,
+            None => found > 0,
+        })
     }
 
     /// The deletions since the last feed began.
