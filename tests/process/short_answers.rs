@@ -14,6 +14,24 @@ pub fn lose_journal(site: &mut Site) {
 }
 
 #[test]
+fn snapshot_after_a_loss_says_so_wherever_it_goes() {
+    let mut site = found(small(1), "");
+    feed(&site, 100);
+    lose_journal(&mut site);
+    feed(&site, 10);
+    for is_on_record in [true, false] {
+        let made = site.run(0, &["snapshot", "create", "--json"]).code(0);
+        let directory = made.json()["stored"][0][1].as_str().unwrap().to_owned();
+        site.run(0, &["losses", "--clear"]).code(0);
+        let verified = site.spawn(&["snapshot", "verify", &directory]).wait(LONG).code(0);
+        let restored = found(small(1), "").run(0, &["snapshot", "restore", &directory]).code(0);
+        for ended in [made, verified, restored] {
+            assert_eq!(ended.stderr.contains("may be incomplete"), is_on_record, "{ended:?}");
+        }
+    }
+}
+
+#[test]
 fn reads_after_a_loss_fail_if_they_are_asked_to() {
     let mut site = found(small(1), "");
     feed(&site, 100);

@@ -72,8 +72,9 @@ pub fn choose(directories: &[PathBuf], selection: &Selection) -> Result<Choice, 
     let oldest = manifests().min_by_key(|manifest| manifest.index).filter(|_| missing.is_empty());
     let feeds = oldest.map(|oldest| oldest.feeds.clone()).unwrap_or_default();
     let names = manifests().map(|manifest| manifest.name.clone()).collect();
+    let follows_loss = manifests().any(|manifest| manifest.follows_loss);
     Ok(Choice {
-        manifest: Manifest { feeds, ..manifest.clone() },
+        manifest: Manifest { feeds, follows_loss, ..manifest.clone() },
         sources,
         names,
         damaged,

@@ -69,6 +69,9 @@ pub struct Manifest {
     /// Of a stop: how many rows of the last feeds each partition has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub numbers: Vec<FeedNumbers>,
+    /// Whether the cluster had a loss on record, so that acknowledged ticks may be missing.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub follows_loss: bool,
 }
 
 /// What one node has written.

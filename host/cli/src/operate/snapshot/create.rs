@@ -29,6 +29,11 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     let goes_on = "zepto-host: the snapshot goes on; `zepto-host snapshot cancel` gives it up";
     let report =
         cluster.explain("snapshot create", waited.inspect_err(|_| eprintln!("{goes_on}"))?)?;
+    match client.check_gaps(None).await.map(|check| check.known) {
+        Ok(None) => {}
+        Ok(Some(why)) => eprintln!("zepto-host: warning: the snapshot may be incomplete: {why}"),
+        Err(error) => eprintln!("zepto-host: warning: the check for lost ticks failed: {error}"),
+    }
     let seconds =
         report.begun_ms.zip(report.ended_ms).map(|(begun, end)| end.saturating_sub(begun));
     let seconds = Duration::from_millis(seconds.unwrap_or_default());

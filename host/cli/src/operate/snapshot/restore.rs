@@ -191,6 +191,7 @@ async fn restore_in_turn(
 
 /// Says which files are not used, and what the directories lack.
 fn warn(choice: &Choice) {
+    super::verify::warn_of_loss(&choice.manifest);
     for error in &choice.damaged {
         eprintln!("zepto-host: {error}; another copy is used");
     }

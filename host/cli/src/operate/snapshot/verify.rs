@@ -15,6 +15,7 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
     for directory in &args.directories {
         let manifest = Manifest::read(directory).map_err(failed)?;
         let verified = check(directory, &manifest).map_err(failed)?;
+        warn_of_loss(&manifest);
         let text = match args.json {
             true => format!("{}\n", object(directory, &manifest, &verified)),
             false => sentence(directory, &manifest, &verified),
@@ -22,6 +23,17 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
         format::print(&text)?;
     }
     Ok(())
+}
+
+/// Says that a snapshot may lack ticks although its files are whole.
+pub(super) fn warn_of_loss(manifest: &Manifest) {
+    if manifest.follows_loss {
+        eprintln!(
+            "zepto-host: warning: snapshot {} may be incomplete: its cluster had a loss on record; \
+             add the missing ticks from an earlier snapshot or their files, with --overlap skip",
+            manifest.name
+        );
+    }
 }
 
 fn object(directory: &Path, manifest: &Manifest, verified: &Verified) -> Value {
@@ -34,6 +46,7 @@ fn object(directory: &Path, manifest: &Manifest, verified: &Verified) -> Value {
         "symbols": verified.symbols,
         "symbols_after_2262": verified.symbols_after_2262,
         "missing_partitions": manifest.missing(&[manifest.folder.clone()].into()).len(),
+        "follows_loss": manifest.follows_loss,
         "spare": manifest.spare(),
     })
 }

@@ -158,6 +158,7 @@ impl Snapshots {
             feeds,
             writer: Some(writer),
             numbers,
+            follows_loss: !self.gaps(None).lost.is_empty(),
         };
         blocking(move || {
             let written = written.map_err(SnapshotError::Stopped);

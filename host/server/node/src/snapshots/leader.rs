@@ -256,7 +256,8 @@ async fn gather(
         }
     }
     let partitions = placement.assignments.len() as u32;
-    Manifest::of(snapshot.header()?, snapshots.cluster, partitions, all, round)
+    let manifest = Manifest::of(snapshot.header()?, snapshots.cluster, partitions, all, round)?;
+    Some(Manifest { follows_loss: !snapshots.gaps(None).lost.is_empty(), ..manifest })
 }
 
 #[cfg(test)]
