@@ -99,7 +99,7 @@ impl Topology {
             events.extend(self.step_journal(epoch, &JournalStep::On)?);
             if matches!(**step, JournalStep::CreateWithHistory { .. }) {
                 self.upgrade(Version::HISTORY)?;
-                self.placement.step_history(epoch, &HistoryStep::On)?;
+                self.placement.step_history(epoch, &HistoryStep::On, self.version)?;
             }
             return Ok(events);
         }

@@ -381,7 +381,7 @@ impl Placement {
                     ChangeKind::Rewind { settled, end, .. } => {
                         self.offer_rewound(copy, change.partition, settled..end);
                     }
-                    _ => self.withdraw(copy, change.partition),
+                    _ => self.withdraw(copy, change.partition, version),
                 }
                 let candidates = candidates.get_or_insert_with(|| self.candidates());
                 let from = (&candidates.0[..], &candidates.1);

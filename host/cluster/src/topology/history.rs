@@ -136,6 +136,7 @@ impl Placement {
         &mut self,
         epoch: Epoch,
         step: &HistoryStep,
+        version: Version,
     ) -> Result<Vec<Event>, Refused> {
         let invalid = |why: &str| Err(Refused::Invalid(why.into()));
         match *step {
@@ -149,7 +150,7 @@ impl Placement {
                     return invalid("a node is missing; start or remove it, and try again");
                 }
                 Arc::make_mut(&mut self.journals).has_history = true;
-                return Ok(self.drop_replicas(epoch));
+                return Ok(self.drop_replicas(epoch, version));
             }
             _ if !self.journals.has_history => {
                 return invalid("history is off; run `zepto-host history on` first");
@@ -186,7 +187,7 @@ impl Placement {
     }
 
     /// Does what their owners would, if they found that all replicas differ.
-    fn drop_replicas(&mut self, epoch: Epoch) -> Vec<Event> {
+    fn drop_replicas(&mut self, epoch: Epoch, version: Version) -> Vec<Event> {
         let (before, mut events) = (self.clone(), Vec::new());
         for owner in &before.members {
             for place in 0..self.copies.into() {
@@ -200,8 +201,7 @@ impl Placement {
                     })
                 }));
                 for some in changes.chunks(CHANGES_MAX) {
-                    let changed =
-                        self.change(epoch, owner.id, owner.incarnation, some, Version::HISTORY);
+                    let changed = self.change(epoch, owner.id, owner.incarnation, some, version);
                     debug_assert!(changed.is_ok(), "a running owner can drop any replica");
                     events.extend(changed.into_iter().flatten());
                 }

@@ -137,6 +137,11 @@ impl Version {
         self >= Self::CHECKS
     }
 
+    /// Whether a holder is no longer eligible once its offered copy is dropped.
+    pub fn releases_dropped_holders(self) -> bool {
+        self >= Self::CHECKS
+    }
+
     /// Whether all owners tell how many ticks of a producer they have, and the log knows the age of
     /// those after its position.
     pub fn checks_named_producers(self) -> bool {

@@ -240,7 +240,7 @@ impl Topology {
                 placement.take_offer((*node, *incarnation), offer, holed)
             }
             JournalStep::Mended(all) => Ok(placement.note_mended(epoch, all)),
-            JournalStep::History(step) => placement.step_history(epoch, step),
+            JournalStep::History(step) => placement.step_history(epoch, step, self.version),
         }
     }
 
@@ -379,12 +379,21 @@ impl Placement {
         }
     }
 
-    /// A copy that was offered turned out to be of no use.
-    pub(super) fn withdraw(&mut self, node: NodeId, partition: PartitionId) {
-        if self.journals.offered(node, partition).is_some()
-            && let Some(offer) = Arc::make_mut(&mut self.journals).offers.get_mut(&node)
+    /// A copy that was offered turned out to be of no use, and its member will drop it.
+    pub(super) fn withdraw(&mut self, node: NodeId, partition: PartitionId, version: Version) {
+        if self.journals.offered(node, partition).is_none() {
+            return;
+        }
+        let Journals { offers, eligible, .. } = Arc::make_mut(&mut self.journals);
+        offers.entry(node).and_modify(|offer| offer.copies.retain(|it| it.partition != partition));
+        // An eligible holder without a copy would prove that the partition is empty.
+        if version.releases_dropped_holders()
+            && let Some(holders) = eligible.get_mut(&partition)
         {
-            offer.copies.retain(|copy| copy.partition != partition);
+            holders.retain(|(holder, _)| *holder != node);
+            if holders.is_empty() {
+                eligible.remove(&partition);
+            }
         }
     }
 

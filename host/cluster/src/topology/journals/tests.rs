@@ -163,6 +163,19 @@ fn released_holder_does_not_lead() {
 }
 
 #[test]
+fn holder_whose_copy_was_dropped_does_not_lead_with_no_ticks() {
+    let mut log = Log::after_deaths();
+    log.kill(C);
+    log.restart(A, Whole, 10);
+    log.restart(B, Whole, 10);
+    log.change(ChangeKind::Drop(B));
+    log.kill(A);
+    assert_eq!(log.leader(), None);
+    log.restart(A, Whole, 10);
+    assert_eq!((log.leader(), log.is_shortened()), (Some(A), false));
+}
+
+#[test]
 fn short_copy_waits_for_a_whole_one() {
     for (short, whole) in [(A, B), (B, A)] {
         let mut log = Log::after_deaths();

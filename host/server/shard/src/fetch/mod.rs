@@ -107,7 +107,9 @@ impl Fetcher {
     pub fn install(&mut self, me: Identity, placement: &Placement, ledger: &mut Ledger) {
         self.checks.install(placement, ledger);
         self.node = me.node;
-        self.patcher.hope();
+        if let Some(before) = &ledger.view {
+            self.patcher.follow(before.placement(), placement);
+        }
         ledger.unfetched.extend(core::mem::take(&mut self.deferred));
         self.mends.retain(|id, mend| placement.mending_since(*id) == Some(mend.report.since));
         let member = placement.member(me.node).filter(|it| it.incarnation == me.incarnation);

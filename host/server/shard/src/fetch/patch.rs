@@ -242,8 +242,20 @@ impl Patcher {
         self.copies.get(&partition).is_some_and(|it| it.is_unmended() && it.holes.contains(hole))
     }
 
-    /// A new view may have other copies.
-    pub fn hope(&mut self) {
+    /// Begins to hope again if a new view may have other copies. A named producer that fails at a
+    /// hole makes a view each time that it opens, which must not keep the hole from being given up.
+    pub fn follow(&mut self, before: &Placement, now: &Placement) {
+        if self.is_idle() {
+            return;
+        }
+        let is_same = before.members == now.members
+            && before.assignments == now.assignments
+            && before.journals == now.journals
+            && before.recovery == now.recovery
+            && before.deletions == now.deletions;
+        if is_same {
+            return;
+        }
         self.copies
             .values_mut()
             .for_each(|copy| (copy.in_vain, copy.has_hope, copy.pause) = (0, true, PAUSE_MIN));
