@@ -105,7 +105,7 @@ fn reuse_an_id(site: &mut Site) -> PathBuf {
     feed_symbol(site, "NQ");
     let directory = site.path().join("b");
     // As if it had died before its journal got the names.
-    std::fs::write(directory.join("journal/symbols-0"), "").unwrap();
+    std::fs::write(directory.join("journal/symbols-0"), "").expect("a journal");
     directory
 }
 
@@ -115,8 +115,8 @@ fn assert_b_is_refused(site: &mut Site, words: &str) {
 }
 
 fn assert_restore_keeps_the_names(site: &Site, directory: &Path) {
-    site.run(0, &["journal", "restore", "--all", directory.to_str().unwrap()]).code(0);
-    let symbols = &site.summary(0).unwrap()["symbols"];
+    site.run(0, &["journal", "restore", "--all", directory.to_str().expect("UTF-8")]).code(0);
+    let symbols = &site.summary(0).expect("a summary")["symbols"];
     assert_eq!([&symbols["ES"]["ticks"], &symbols["NQ"]["ticks"]], [1, 1]);
 }
 
