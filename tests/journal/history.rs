@@ -249,6 +249,25 @@ fn nobody_sees_the_border() {
 }
 
 #[test]
+fn running_checkpoint_saves_no_tick_from_after_a_fill() {
+    let other = symbols().nth(1).unwrap();
+    let of_other = trades(0..500).into_iter().map(|tick| Tick { symbol: other, ..tick });
+    let (disk, mut node) = Node::first(evicting());
+    node.append(P, &trades(0..100));
+    node.append(P, &Vec::from_iter(of_other));
+    node.shard_of(P).parts.recorder.want_checkpoint();
+    node.shard_of(P).write();
+    node.change(P, Change::Fill(200));
+    node.change(P, Change::Filled(1));
+    node.append(P, &trades(100..300));
+    node.shard_of(P).parts.checkpointer.step(zepto_core::time::Nanos(0));
+    node.shard_of(P).write();
+    let mut next = Node::start_with(Arc::new(disk), (2, 0), 1, evicting()).unwrap();
+    assert_eq!(next.journal.damage(), [""; 0]);
+    assert_eq!(next.holding(P), node.holding(P));
+}
+
+#[test]
 fn summaries_spare_the_chunks_and_a_start_reads_none() {
     let options = Options { grain: Grain::default(), ..evicting() };
     let (disk, mut node) = Node::first(options);

@@ -94,6 +94,16 @@ pub(crate) struct Replacement {
     pub from: u64,
 }
 
+/// The series that a removal replaces.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Replaced {
+    Changed,
+    /// And their list, because sequences will be used again. Say that a checkpoint has an image up
+    /// to sequence 9, and a fill then gives sequence 7 to a series that the cut has left whole. If
+    /// the image still shared that series, the checkpoint would save both ticks with sequence 7.
+    All,
+}
+
 impl Store {
     /// Deletes rows of the selected series of a partition. A full store deletes, too.
     ///
@@ -101,13 +111,14 @@ impl Store {
     /// `NotOpen`; `Full` if the system has no memory for the edges. Nothing has changed.
     pub fn delete(&mut self, id: PartitionId, mask: &Mask) -> Result<Removed, StoreError> {
         let doomed = |it: &Series| mask.selects(it.table, it.symbol).then(|| mask.rows.clone());
-        self.remove(id, doomed, |saved| saved.hide(mask))
+        self.remove(id, Replaced::Changed, doomed, |saved| saved.hide(mask))
     }
 
     /// Removes the rows of a partition that count as dropped by retention.
     pub(crate) fn remove_expired(&mut self, id: PartitionId) -> Result<Removed, StoreError> {
         self.remove(
             id,
+            Replaced::Changed,
             |series| Some(RowFilter::new(0..=u64::MAX, 0..series.expired_below())),
             |_| {},
         )
@@ -125,6 +136,7 @@ impl Store {
         self.on_credit(|store| {
             store.remove(
                 id,
+                if end < next { Replaced::All } else { Replaced::Changed },
                 |_| Some(RowFilter::new(0..=u64::MAX, end..u64::MAX)),
                 |saved| saved.cut(end),
             )
@@ -142,11 +154,12 @@ impl Store {
     fn remove(
         &mut self,
         id: PartitionId,
+        replaced: Replaced,
         doomed: impl Fn(&Series) -> Option<RowFilter>,
         change: impl FnOnce(&mut Saved),
     ) -> Result<Removed, StoreError> {
         let before = self.shared.budget.set_overdraft(true);
-        let removed = self.try_remove(id, doomed, change);
+        let removed = self.try_remove(id, replaced, doomed, change);
         self.shared.budget.set_overdraft(before);
         removed
     }
@@ -154,6 +167,7 @@ impl Store {
     fn try_remove(
         &mut self,
         id: PartitionId,
+        replaced: Replaced,
         doomed: impl Fn(&Series) -> Option<RowFilter>,
         change: impl FnOnce(&mut Saved),
     ) -> Result<Removed, StoreError> {
@@ -161,7 +175,7 @@ impl Store {
         let partition = local.and_then(|local| local.shared.clone()).ok_or(StoreError::NotOpen)?;
         let (mut kept, mut replacements) = (Vec::new(), Vec::new());
         for old in partition.all_series() {
-            match doomed(&old).map_or(Ok(None), |doomed| self.without(&old, &doomed))? {
+            match doomed(&old).map_or(Ok(None), |doomed| self.without(&old, &doomed, replaced))? {
                 Some(new) => {
                     let has_rows = new.tail.rows + u64::from(new.staged) > 0;
                     kept.extend(has_rows.then(|| new.series.clone()));
@@ -173,7 +187,7 @@ impl Store {
         let mut removed = Removed { series: Vec::new(), from: u64::MAX };
         let before = partition.cold();
         let cold = before.as_ref().map(|cold| cold.changed(change));
-        if replacements.is_empty() {
+        if replacements.is_empty() && replaced == Replaced::Changed {
             self.set_cold(&partition, cold);
             return Ok(removed);
         }
@@ -200,7 +214,12 @@ impl Store {
     }
 
     /// A series without the doomed rows; `None` if it can stay as it is.
-    fn without(&self, old: &Series, doomed: &RowFilter) -> Result<Option<Replacement>, StoreError> {
+    fn without(
+        &self,
+        old: &Series,
+        doomed: &RowFilter,
+        replaced: Replaced,
+    ) -> Result<Option<Replacement>, StoreError> {
         let (index, view) = (old.index as usize, old.view(u64::MAX));
         let directory = old.directory();
         let all = directory.iter().flat_map(|directory| directory.segments());
@@ -216,7 +235,8 @@ impl Store {
         let is_cut = doomed.sequences.end == u64::MAX;
         let end = old.end(self.cursors[index].staged).max(old.expired_below());
         let is_ahead = is_cut && end > doomed.sequences.start;
-        let Some(from) = from.or(is_ahead.then_some(doomed.sequences.start)) else {
+        let is_replaced = is_ahead || replaced == Replaced::All;
+        let Some(from) = from.or(is_replaced.then_some(doomed.sequences.start)) else {
             return Ok(None);
         };
 
