@@ -2,6 +2,7 @@
 //! own: few different ticks, most of them several times, in no order.
 
 use super::operator::Operator;
+use core::ops::Range;
 use std::collections::BTreeSet;
 use zepto_client::{Client, ClientOptions, Kind, Tick};
 use zepto_tests::harness::LONG;
@@ -73,7 +74,12 @@ fn replace_some_times(o: &mut Operator, due: &mut Vec<Print>) {
     let times = o.rng.within(0, new[0].time)..new[0].time + o.rng.within(1, 100);
     let [from, to] = [times.start, times.end].map(|time| (START_NS + time).to_string());
     feed(o, &new, &["--overlap=replace", "--replace-from", &from, "--replace-to", &to]);
-    let series: BTreeSet<_> = new.iter().map(|it| (&it.symbol, &it.kind)).collect();
+    let series_in = |times: Range<u64>| {
+        let rows = new.iter().filter(|it| times.contains(&it.time));
+        BTreeSet::from_iter(rows.map(|it| (&it.symbol, &it.kind)))
+    };
+    // A series whose rows all lie on one side of the times keeps its ticks.
+    let series = &series_in(0..times.end) & &series_in(times.start..u64::MAX);
     due.retain(|it| !(series.contains(&(&it.symbol, &it.kind)) && times.contains(&it.time)));
     add_missing(new, due);
 }
