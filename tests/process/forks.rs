@@ -126,7 +126,7 @@ fn lost_node_that_returns_gives_no_tick_another_name() {
     let directory = reuse_an_id(&mut site);
     assert_b_is_refused(&mut site, "control.redb");
     std::fs::remove_file(directory.join("control.redb")).unwrap();
-    assert_b_is_refused(&mut site, "--all");
+    assert_b_is_refused(&mut site, "journal restore --all");
     assert_restore_keeps_the_names(&site, &directory);
 }
 
@@ -137,7 +137,7 @@ fn lost_node_that_returns_without_its_log_gives_no_tick_another_name() {
     let [log, moved] = ["control.redb", "../moved"].map(|name| directory.join(name));
     std::fs::rename(&log, &moved).unwrap();
     for _ in 0..2 {
-        assert_b_is_refused(&mut site, "--all");
+        assert_b_is_refused(&mut site, "journal restore --all");
     }
     let restore = ["journal", "restore", "--all", directory.to_str().unwrap()];
     site.run(0, &restore).code(1).reports(&["no file has the names"]);

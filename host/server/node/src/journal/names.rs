@@ -77,7 +77,9 @@ impl NodeJournal {
         log: &Log,
         failure: &NodeFailure,
     ) -> Result<bool, StartError> {
-        let (this, found, state) = (Arc::clone(self), Arc::clone(found), Arc::clone(log.state()));
+        let this = Arc::clone(self);
+        let found = Arc::clone(found);
+        let state = Arc::clone(log.state());
         let names = on_own_thread(failure, move || {
             let name_of = |id| state.symbol_name(id).unwrap_or_default();
             let later = found.later_symbols(state.symbols_len(), name_of);
