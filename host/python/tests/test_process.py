@@ -91,6 +91,8 @@ LAST_LINES = [
     "import duckdb; duckdb.sql('select size from ticks limit 1').fetchall()",
     "behind(lambda: db.sql('select max(hash(range)) from range(1e14::bigint)'))",
     "behind(lambda: db.sql('select sum(size) from ticks'))",
+    # A slow handler runs between that of DuckDB and that of this package.
+    "atexit.register(time.sleep, 1); db.sql('select 1'); behind(lambda: db.sql('from ticks'))",
     "behind(ticks.to_pandas)",
     "behind(db.summary)",
     "behind(lambda: db.write(ticks, table=2))",

@@ -199,8 +199,7 @@ class Statement:
             worker.join()
             return SqlResult(result.result(), sum(it.ticks_read for it in sources))
         except (duckdb.Error, OSError) as error:
-            if "INTERRUPT" in str(error) and not threading.main_thread().is_alive():
-                # DuckDB may end its statements before this package learns of the exit.
+            if _is_due_to_exit(error):
                 raise SystemExit("the interpreter exits") from None
             hint = _NANOSECONDS_HINT if "TIMESTAMPTZ_NS" in str(error).partition("\n")[0] else ""
             causes = (it.error for it in sources if it.error)
@@ -244,6 +243,17 @@ class Statement:
                 database.execute(f"drop view {source.view}").register(source.view, source)
         rows = database.sql(self.query, params=parameters)
         return pa.table({}) if rows is None else _with_unique_names(rows.to_arrow_table())
+
+
+def _is_due_to_exit(error: Exception) -> bool:
+    """Whether DuckDB's exit handler, which may run before ours, has ended a background statement.
+
+    DuckDB has no type of exception for that.
+    """
+    main = threading.main_thread()
+    if main.is_alive() or main is threading.current_thread():
+        return False
+    return any(sign in str(error) for sign in ("INTERRUPT", "interpreter is shutting down"))
 
 
 def _plain(value: Any) -> object:
