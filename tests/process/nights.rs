@@ -106,6 +106,30 @@ fn ordinary_nights_log_no_error_and_keep_two_stops_at_most() {
 }
 
 #[test]
+fn restore_of_a_stop_that_lacks_partitions_stores_the_others_and_fails() {
+    let (mut old, _) = fed(3, "stopped");
+    old.end([1, 2], Signal::KILL);
+    old.end([0], Signal::TERM);
+    let directory = old.nodes[0].folder.join(saved(&old, 0).remove(0));
+    let restore = ["snapshot", "restore", directory.to_str().expect("a path"), "--json"];
+    let mut new = site(1);
+    new.found();
+
+    let ended = new.run(0, &restore).code(1);
+    let acknowledged = ended.json()["acked"].as_u64().expect("a count");
+    ended.reports(&["none of these directories", "--overlap skip"]);
+    assert!((1..ROWS).contains(&acknowledged), "{acknowledged}");
+    assert_eq!(new.summary(0).expect("a summary")["total_ticks"], acknowledged);
+
+    let exported = new.run(0, &["export", "--format=jsonl"]).code(0).stdout;
+    let first = exported.lines().next().expect("a tick");
+    let tick: serde_json::Value = serde_json::from_str(first).expect("JSON");
+    let symbol = tick["symbol"].as_str().expect("a name");
+    let only_this = ["--overlap=skip", "--table=0", "--symbol", symbol];
+    new.run(0, &[restore, only_this].concat()).code(0);
+}
+
+#[test]
 fn return_waits_for_memory_over_stops_and_kills() {
     let (mut site, made) = fed(2, "stopped");
     stop(&mut site);

@@ -186,7 +186,8 @@ async fn restore_in_turn(
         report(&args, &import.choice, &restored, &counts, bar.elapsed()).map_err(unless_stopped);
     explain_refusals(&client, &restored.account, reported).await?;
     let kept = import.restore.keep_feeds(&client, DECIDE_WITHIN).await;
-    kept.map_err(|error| Failure::of_client(&doing, &error))
+    kept.map_err(|error| Failure::of_client(&doing, &error))?;
+    check_whole(&args, &import)
 }
 
 /// Says which files are not used, and what the directories lack.
@@ -195,14 +196,33 @@ fn warn(choice: &Choice) {
     for error in &choice.damaged {
         eprintln!("zepto-host: {error}; another copy is used");
     }
-    if !choice.missing.is_empty() {
-        eprintln!(
-            "zepto-host: {} of {} partitions are in none of these directories, so their ticks are \
-             not restored; to get all, name what the other nodes wrote at the same stop, too, and \
-             restore into an empty cluster",
-            format::count(choice.missing.len() as u64),
-            format::count(choice.manifest.partitions.into()),
-        );
+    if let Some(missing) = describe_missing(choice) {
+        eprintln!("zepto-host: {missing}, so their ticks are not restored");
+    }
+}
+
+fn describe_missing(choice: &Choice) -> Option<String> {
+    let missing = format::count(choice.missing.len() as u64);
+    let all = format::count(choice.manifest.partitions.into());
+    let text = format!("{missing} of {all} partitions are in none of these directories");
+    (!choice.missing.is_empty()).then_some(text)
+}
+
+/// Fails if a selected tick may be in a missing partition. A symbol of a table has one partition,
+/// so it is whole if any of its ticks is there.
+fn check_whole(args: &RestoreArgs, import: &Import) -> Result<(), Failure> {
+    let is_present = |name| import.totals.iter().any(|total| &total.symbol == name);
+    let names_series = args.table.is_some() && !args.symbol.is_empty();
+    match describe_missing(&import.choice) {
+        None => Ok(()),
+        Some(_) if names_series && args.symbol.iter().all(is_present) => Ok(()),
+        Some(missing) => Err(Failure::failed(
+            "snapshot restore",
+            format!(
+                "{missing}; the others are restored; for the rest, also name what the other nodes \
+                 wrote at the same stop, and add --overlap skip"
+            ),
+        )),
     }
 }
 
