@@ -200,11 +200,11 @@ impl<'a, 'b> Planner<'a, 'b> {
             gate.suspected = survey.deleted_since();
         }
         let Some(found) = findings.found.clone() else { return self.unsure(gate, &survey) };
-        // Retention may overtake this scan, on which only counts depend.
+        // Retention may overtake this scan. Then nothing confirms the numbers of an edited file.
         let failure = survey.count_absent(&mut findings, feed.names(), || self.open()).err();
-        if failure.is_none()
+        if findings.meets_stored
             && self.may_have_other_versions(&from)
-            && survey.have_numbers_misled(&findings, &mut *self.open()?)?
+            && (failure.is_some() || survey.have_numbers_misled(&findings, &mut *self.open()?)?)
         {
             return self.changed(gate);
         }

@@ -51,7 +51,7 @@ pub(crate) struct Findings {
     /// the first ones, or some may be deleted: then owners would take missing rows for repeated.
     pub found: Option<Vec<u64>>,
     /// Whether any row after the position lies within the stored times of its symbol.
-    meets_stored: bool,
+    pub meets_stored: bool,
     /// The stored ticks in the times of such rows that are not among those found.
     others: u64,
 }
@@ -199,9 +199,6 @@ impl<'a> Survey<'a> {
         findings: &Findings,
         feed: &mut dyn Feed,
     ) -> Result<bool, OverlapError> {
-        if !findings.meets_stored {
-            return Ok(false);
-        }
         let found: u64 = findings.found.iter().flatten().sum();
         let by_numbers = self.from.rows.saturating_sub(findings.counts.left_out()) + found;
         let mut by_values = 0;
