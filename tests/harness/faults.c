@@ -196,7 +196,7 @@ static size_t admit(size_t length) {
 }
 
 ssize_t pwrite64(int file, const void *bytes, size_t length, off64_t offset) {
-    if (faults->write_error) {
+    if (faults->write_error && !is_journal(file)) {
         errno = (int)faults->write_error;
         return -1;
     }

@@ -141,8 +141,16 @@ fn page_refuses_bad_questions_and_a_book_that_would_fill_the_node() {
     let host =
         Host::start("a", dir.path(), &[], &["--admin=127.0.0.1:0", "--copies=1", "--journal=on"]);
     assert_eq!(send_levels(&host.address, &["ES".into()], 500_001), 500_001);
+    // On a slow machine, the page's limit of time comes first. Its query alone has none.
+    let too_large = "over 500,000 orders and levels";
+    let (code, text) = host.page("/page/book?symbol=ES");
+    assert_eq!(code, 503);
+    assert!(text.contains(too_large) || text.contains("the answer takes over"), "{text}");
+    let (runtime, client) = crate::lanes::connect(ClientOptions::new([&host.address]));
+    let query: zepto_web::SymbolQuery = serde_json::from_str(r#"{"symbol": "ES"}"#).unwrap();
+    let error = runtime.block_on(query.book(&client.within(LONG))).unwrap_err();
+    assert!(error.to_string().contains(too_large), "{error}");
     for (route, code, text) in [
-        ("book?symbol=ES", 503, "over 500,000 orders and levels"),
         ("book?symbol=ES&book=thick", 400, "thick"),
         ("bars?symbol=ES&interval=2d", 400, "1d or 1w"),
         ("ticks?symbol=ES&table=256", 400, "table 256"),
