@@ -55,9 +55,10 @@ pub enum Effect {
 }
 
 /// Whether the last job to balance the members has ended with failed moves, and it is time to try
-/// them again.
+/// them again. Later jobs without moves do not count: a crash both fails moves and begins a refill.
 fn has_failed_before(jobs: &Jobs, now_ms: u64) -> bool {
-    let last = jobs.iter().next_back().filter(|job| job.purpose == Purpose::Balance);
+    let last =
+        jobs.iter().rfind(|job| job.has_moves()).filter(|job| job.purpose == Purpose::Balance);
     last.is_some_and(|job| {
         let is_due = job.end.is_some_and(|end| now_ms >= end.at_ms + RETRY_AFTER_MS);
         is_due && !job.failed.is_empty() && job.changed == jobs.changed
@@ -302,18 +303,21 @@ mod tests {
         apply(&mut topology, &Command::Bootstrap { cluster: 7, bits: 4, copies: 1 });
         apply(&mut topology, &Command::Upgrade { version: Version::JOBS });
         for (name, node) in [("a", NodeId(1)), ("b", NodeId(2))] {
-            let join = Command::Join {
-                name: name.into(),
-                incarnation: Incarnation(1),
-                address: "h:1".into(),
-                shards: 1,
-                weight: 100,
-                zone: String::new(),
-            };
-            apply(&mut topology, &join);
+            apply(&mut topology, &join(name));
             apply(&mut topology, &Command::Activate { node, incarnation: Incarnation(1) });
         }
         topology
+    }
+
+    fn join(name: &str) -> Command {
+        Command::Join {
+            name: name.into(),
+            incarnation: Incarnation(1),
+            address: "h:1".into(),
+            shards: 1,
+            weight: 100,
+            zone: String::new(),
+        }
     }
 
     fn apply(topology: &mut Topology, command: &Command) {
@@ -357,11 +361,28 @@ mod tests {
 
     #[test]
     fn failed_moves_are_tried_again_later() {
+        assert_failed_moves_are_tried_again(|_| ());
+    }
+
+    #[test]
+    fn later_refill_does_not_hide_failed_moves() {
+        assert_failed_moves_are_tried_again(|topology| {
+            // For one entry, the copies that are being filled count as missing.
+            topology.placement.copies = 2;
+            let name = format!("n{}", topology.placement.index);
+            apply(topology, &join(&name));
+            topology.placement.copies = 1;
+            assert_eq!(topology.jobs.iter().next_back().unwrap().purpose, Purpose::Refill);
+        });
+    }
+
+    fn assert_failed_moves_are_tried_again(during_attempt: impl Fn(&mut Topology)) {
         let (mut planner, mut topology) = (Planner::default(), unbalanced());
         plan(&mut planner, &mut topology);
         for _ in 0..MOVE_ATTEMPTS {
             let begun = topology.jobs.to_begin(&topology.placement, NodeId(1), 5, 100);
             change(&mut topology, begun);
+            during_attempt(&mut topology);
             let moves = topology.jobs.open().map(|(_, one)| one.planned.partition);
             let given_up = moves.map(|partition| AssignmentChange {
                 partition,
@@ -371,8 +392,10 @@ mod tests {
             let given_up = given_up.collect();
             change(&mut topology, given_up);
         }
-        let Some(Effect::Propose(end)) = step(&mut planner, &topology, 5) else { panic!() };
-        apply(&mut topology, &end);
+        for _ in 0..topology.jobs.running().count() {
+            let Some(Effect::Propose(end)) = step(&mut planner, &topology, 5) else { panic!() };
+            apply(&mut topology, &end);
+        }
         assert_eq!(step(&mut planner, &topology, RETRY_AFTER_MS), None);
         let retry = step(&mut planner, &topology, RETRY_AFTER_MS + 5);
         let Some(Effect::Propose(retry)) = retry else { panic!("{retry:?}") };
