@@ -343,3 +343,17 @@ fn file_is_known_at_the_path_from_which_it_has_replaced() {
     trades[0].price = 2;
     assert_eq!(desk.feed(&trades, &[]).code(0).acknowledged(), 1);
 }
+
+#[test]
+fn moved_file_is_known_at_its_new_path() {
+    for lengths in [&[10][..], &[7, 8]] {
+        let desk = Desk::new(false);
+        let mut trades = day(0, 1);
+        for rows in lengths {
+            desk.site.feed(&desk.file("original.csv", &trades[..*rows])).wait(LONG).code(0);
+        }
+        desk.feed(&trades, &[]).code(0);
+        trades[0].price = 2;
+        assert_eq!(desk.feed(&trades, &[]).code(0).acknowledged(), 1);
+    }
+}

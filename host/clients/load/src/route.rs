@@ -212,13 +212,16 @@ impl<'a, 'b> Planner<'a, 'b> {
         let unchecked = failure.map(|error| error.to_string()).or(gate.counts.unchecked);
         gate.counts = Counts { unchecked, ..findings.counts };
         if !has_more && !has_failed {
+            if start.needs_tagged_copy {
+                self.keep_copy(from);
+            }
             // The cluster forgets the positions first that were written longest ago.
             gate.record = Some(from);
             return Ok(Route { is_complete: true, ..self.numbered(feed, gate, from) });
         }
         if record::is_record(&from) {
             from.feed = self.new_feed().feed;
-        } else if has_more && from.rows > 0 && start.kept.len() == 1 {
+        } else if has_more && from.rows > 0 && (start.kept.len() == 1 || start.needs_tagged_copy) {
             // This may be a month, and the position that of its first day.
             self.keep_copy(from);
         }
@@ -304,7 +307,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(Route::new(self.open()?, gate))
     }
 
-    /// Without the copy, its file would only have to be compared. So the feed goes on in any case.
+    /// Keeps a position under this file's path. The copy only helps later feeds to recognise the
+    /// file, so this feed goes on in any case.
     fn keep_copy(&self, position: FeedPosition) {
         let copy = FeedPosition { feed: self.new_record().feed, ..position };
         if let Err(error) =

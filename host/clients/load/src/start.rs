@@ -10,6 +10,8 @@ use zepto_feed::{Direction, FeedError, Flag, Options, Origin, Position};
 
 /// Time for the control log to tell the positions of feeds.
 const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
+/// With this many positions, a file gets none for a further path, such as a temporary one.
+const PATHS_MAX: usize = 8;
 
 /// What earlier feeds of a file have left.
 #[derive(Clone, Debug)]
@@ -22,6 +24,8 @@ pub(crate) struct Start {
     pub may_be_forgotten: bool,
     /// The tag for its new positions.
     pub tag: Option<PathTag>,
+    /// The file was fed only from other paths, and there is room for a position with this tag.
+    pub needs_tagged_copy: bool,
     /// The last position of a file at its path that began with another row.
     pub of_same_path: Option<FeedPosition>,
     /// The furthest position that fits the file.
@@ -130,8 +134,12 @@ async fn find_among(
     let tag = file.path().and_then(|path| PathTag::new(path, table));
     let mut of_others = all.iter().copied().filter(|kept| kept.first_row != first_row);
     let of_same_path = tag.and_then(|tag| of_others.rfind(|kept| tag.is_on(kept)));
+    let is_new_path = tag.is_some_and(|tag| !kept.iter().any(|kept| tag.is_on(kept)));
+    // The first files of a moved folder must not push the positions of its last ones out.
+    let has_room = all.len() < FEED_POSITIONS_MAX / 2 && kept.len() < PATHS_MAX;
     Ok(Start {
         tag,
+        needs_tagged_copy: is_new_path && has_room,
         of_same_path: of_same_path.filter(|_| !again),
         first_row,
         kept,
