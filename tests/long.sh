@@ -91,6 +91,19 @@ long_power() { step power tests/guest/power.sh; }
 
 long_wheel() { ZEPTO_WHEEL=maturin step wheel tests/python.sh; }
 
+long_api() {
+    provide "doxygen=doxygen"
+    step api api_pages_have_their_comments
+}
+
+api_pages_have_their_comments() {
+    packaging/api.sh &&
+        grep -q 'Out of memory' "$target/api/cpp/zepto_8h.html" &&
+        grep -q 'once it is on the disks' "$target/api/cpp/namespacezepto.html" &&
+        grep -q 'Data frames into' "$target/api/python/zepto_client.html" &&
+        grep -q 'The client of a zepto cluster' "$target/doc/zepto_client/index.html"
+}
+
 long_peers() {
     step peers cargo clippy --manifest-path benches/peers/Cargo.toml --target-dir "$target/peers" \
         --all-targets --locked -- -D warnings
