@@ -4,7 +4,9 @@ use crate::journal::{found, journaled, small};
 use crate::threads::threads;
 use core::time::Duration;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
+use std::collections::BTreeSet;
 use tokio::runtime::Runtime;
+use zepto_client::subscriber::{Event, SubscriberOptions};
 use zepto_client::{Client, ClientOptions, Durability, Kind, ProducerOptions, Tick, TickProducer};
 use zepto_core::limits::{LANES_PER_SHARD_MAX, PRODUCERS_PER_SHARD_MAX};
 use zepto_core::version::Version;
@@ -226,4 +228,36 @@ fn replica_has_room_for_the_producers_of_all_owners() {
     site.wait_calm();
     (1..).zip(&ids).for_each(send_one);
     assert_eq!(site.summary(1).unwrap()["total_ticks"], PRODUCERS + 32);
+}
+
+/// The ids that the kernel has given the eventfds of a process.
+fn eventfds(process: u32) -> BTreeSet<String> {
+    let descriptors = std::fs::read_dir(format!("/proc/{process}/fdinfo")).expect("a process");
+    // A descriptor may be closed meanwhile.
+    let texts = descriptors.filter_map(|entry| std::fs::read_to_string(entry.ok()?.path()).ok());
+    texts
+        .filter_map(|text| text.lines().find(|it| it.starts_with("eventfd-id")).map(Into::into))
+        .collect()
+}
+
+/// Either of two processes that share an eventfd can make the other wait for ever.
+#[test]
+fn node_shares_no_wakeup_with_a_producer_or_a_subscriber() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = Host::start("a", directory.path(), &[], &[]);
+    let (runtime, client) = connect(ClientOptions::new([&node.address]));
+    wait_newest(&runtime, &client);
+    let mut producer = client.producer(ProducerOptions::default());
+    let symbol = producer.symbols(&["ES".into()], SOON).expect("an id")[0];
+    let mut subscriber =
+        runtime.block_on(client.subscriber(SubscriberOptions::of(["ES"]))).unwrap();
+    send(&mut producer, symbol, [1]);
+    while !matches!(subscriber.wait(SOON).expect("the tick"), Event::Ticks) {}
+
+    if eventfds(node.process.id()).is_empty() {
+        return skipped("shared wakeups: this kernel does not number its eventfds");
+    }
+    eventually("the node has closed the wakeups of the handshakes", SOON, || {
+        eventfds(node.process.id()).is_disjoint(&eventfds(std::process::id())).then_some(())
+    });
 }

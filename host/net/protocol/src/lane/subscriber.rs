@@ -103,7 +103,8 @@ async fn open_shared(
 /// # Errors
 /// The subscriber does not listen, or memory cannot be shared with it.
 pub fn connect_to_subscriber(spec: LaneSpec) -> Result<LaneSender<Shm>, ConnectError> {
-    zepto_transport::connect_shm(&socket(spec.nonce), spec, &[], OPEN_WITHIN).map(Into::into)
+    let connected = zepto_transport::connect_shm(&socket(spec.nonce), spec, &[], OPEN_WITHIN)?;
+    Ok(connected.into_wary_sender())
 }
 
 /// The nonce of a lane over TCP, if a subscriber asks for it.

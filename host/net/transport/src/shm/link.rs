@@ -17,7 +17,7 @@ use super::{Accepted, Connected, Shm};
 
 struct ShmLink {
     socket: Watched<OwnedFd>,
-    /// The receiver's wakeup, if this is the sender.
+    /// The receiver's wakeup, if this is a sender that trusts its receiver.
     wakeup: Option<Wakeup>,
     is_left: bool,
 }
@@ -68,6 +68,14 @@ impl Link for ShmLink {
 
     fn watch(&mut self, poller: &Arc<Poller>) -> io::Result<()> {
         self.socket.watch(poller)
+    }
+}
+
+impl Connected {
+    /// The end of a lane to a receiver that is not trusted. It wakes the receiver through the
+    /// socket, because the receiver could make a write to its wakeup wait for ever.
+    pub fn into_wary_sender(self) -> LaneSender<Shm> {
+        LaneSender::new(self.sender, ShmLink::new(self.peer, None))
     }
 }
 

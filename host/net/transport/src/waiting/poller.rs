@@ -124,7 +124,24 @@ impl Poller {
         }
     }
 
-    /// The wakeup, for other processes.
+    /// A wakeup for one process that is not trusted. The poller never reads or writes it, so the
+    /// process can neither block this thread nor take the signals of others. It works for as long
+    /// as any process has a descriptor of it, so the caller may close its own.
+    ///
+    /// # Errors
+    /// [`TransportError::Os`] when the process has no descriptor left.
+    ///
+    /// # Panics
+    /// If the poller is not [edge-triggered](Poller::edge_triggered).
+    pub fn separate_wakeup(&self) -> Result<Wakeup, TransportError> {
+        assert!(self.edge.is_some(), "only an edge-triggered poller leaves its wakeups unread");
+        let wakeup = Wakeup::new()?;
+        epoll::add(&self.epoll, &wakeup, EventData::new_u64(OWN), EventFlags::IN | EventFlags::ET)
+            .map_err(TransportError::os("epoll_ctl"))?;
+        Ok(wakeup)
+    }
+
+    /// The poller's own wakeup, for processes that this one trusts.
     pub fn wakeup(&self) -> &Wakeup {
         &self.wakeup
     }
@@ -384,6 +401,24 @@ mod tests {
         poller.check(Nanos(u64::MAX)).unwrap();
         assert!(poller.wait(LONG).unwrap(), "a check leaves the wakeup");
         assert!(!poller.wait(Duration::from_micros(100)).unwrap());
+    }
+
+    #[test]
+    fn jammed_wakeup_of_one_peer_hinders_nobody_else() {
+        let poller = Poller::edge_triggered().unwrap();
+        // Only the duplicates stay open, as after a handshake.
+        let [jammed, other] =
+            [(); 2].map(|()| poller.separate_wakeup().unwrap().try_clone().unwrap());
+        rustix::fs::fcntl_setfl(&jammed, rustix::fs::OFlags::empty()).unwrap();
+        rustix::io::write(&jammed, &(u64::MAX - 1).to_ne_bytes()).unwrap();
+        assert!(poller.wait(LONG).unwrap());
+        for _ in 0..10_000 {
+            assert!(!poller.wait(Duration::ZERO).unwrap());
+            other.wake().unwrap();
+            assert!(poller.wait(LONG).unwrap());
+            poller.wake();
+            assert!(poller.wait(LONG).unwrap());
+        }
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! A wakeup: an eventfd that wakes a sleeping receiver.
 //!
-//! One wakeup serves all lanes of a receiver; the senders hold duplicates of the descriptor.
 //! [`Wakeup::wake`] never waits, and its signal stays set until [`Wakeup::clear`], so no signal is
 //! lost. [`mailbox`](crate::mailbox) describes when a sender has to wake its receiver.
+//!
+//! Duplicates of a descriptor share its flags and its counter. So a process that has one can make
+//! the calls of all others wait, and a node never reads or writes a wakeup that a client has.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};

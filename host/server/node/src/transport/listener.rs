@@ -123,7 +123,8 @@ fn accept(offered: ConnectRequest, lanes: &ExpectedLanes) {
         }
         return;
     };
-    let accepted = match offered.accept(port.poller().wakeup(), &[]) {
+    let wakeup = port.poller().separate_wakeup().map_err(Into::into);
+    let accepted = match wakeup.and_then(|wakeup| offered.accept(&wakeup, &[])) {
         Ok(accepted) => accepted,
         Err(error) => return tracing::warn!(%error, "cannot share the memory of a lane"),
     };
