@@ -1,10 +1,15 @@
 //! A replacement deletes only the times that its input stands for.
 
 use crate::journal::{found, small};
+use crate::lanes::{connect, wait_newest};
+use core::time::Duration;
+use rustix::process::Signal;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use zepto_tests::harness::{Ended, LONG, Process, Site};
+use zepto_client::ClientOptions;
+use zepto_core::limits::FEED_POSITIONS_MAX;
+use zepto_tests::harness::{Ended, LONG, Process, Site, pause};
 
 const REPLACE: &str = "--overlap=replace";
 const REPLACE_SECOND_DAY: [&str; 3] =
@@ -59,6 +64,16 @@ impl Desk {
 
     fn feed(&self, trades: &[Trade], flags: &[&str]) -> Ended {
         self.site.feed_with(&self.file("day.csv", trades), flags).wait(LONG)
+    }
+
+    /// Adds the positions of so many other files to the cluster.
+    fn crowd(&self, files: usize) {
+        let (runtime, client) = connect(ClientOptions::new([&self.site.nodes[0].address]));
+        wait_newest(&runtime, &client);
+        for first_row in 1..=files as u64 {
+            let position = client.new_feed(0, first_row);
+            runtime.block_on(client.keep_feed_position(&position, LONG)).expect("a position");
+        }
     }
 
     /// The cluster has each of these trades once, and no others.
@@ -356,4 +371,61 @@ fn moved_file_is_known_at_its_new_path() {
         trades[0].price = 2;
         assert_eq!(desk.feed(&trades, &[]).code(0).acknowledged(), 1);
     }
+}
+
+#[test]
+fn file_is_known_after_many_moves() {
+    let desk = Desk::new(false);
+    let mut trades = day(0, 1);
+    for number in 0..10 {
+        desk.site.feed(&desk.file(&format!("{number}.csv"), &trades)).wait(LONG).code(0);
+    }
+    desk.feed(&trades, &[]).code(0);
+    trades[0].price = 2;
+    assert_eq!(desk.feed(&trades, &[]).code(0).acknowledged(), 1);
+}
+
+#[test]
+fn crowded_cluster_knows_files_by_their_rows() {
+    let desk = Desk::new(false);
+    let forgotten = desk.file("forgotten.csv", &day(0, 1));
+    desk.site.feed(&forgotten).wait(LONG).code(0);
+    desk.crowd(FEED_POSITIONS_MAX);
+    assert_eq!(desk.site.feed(&forgotten).wait(LONG).code(0).acknowledged(), 0);
+
+    // A file is moved. Then it loses its first row, and grows.
+    let moved = day(1, 1);
+    desk.site.feed(&desk.file("original.csv", &moved[..3])).wait(LONG).code(0);
+    desk.feed(&moved[..3], &[]).code(0);
+    desk.feed(&moved[1..], &[]).code(0);
+
+    // The next file begins with a second trade that equals the last one.
+    let next = [&moved[9..], &day(2, 1)].concat();
+    desk.site.feed(&desk.file("next.csv", &next)).wait(LONG).code(0);
+    desk.assert_has(&[day(0, 1), moved, next]);
+}
+
+#[test]
+fn corrected_file_without_a_position_survives_kills_and_a_lack_of_temporary_space() {
+    const ROWS: u64 = 400_000;
+    let desk = Desk::new(false);
+    let trade = |event| Trade { symbol: "A", event: event / 10_000, received: 0, price: event + 1 };
+    let mut trades = Vec::from_iter((0..ROWS).map(trade));
+    desk.site.feed(&desk.file("original.csv", &trades[..300_000])).wait(LONG).code(0);
+    desk.crowd(FEED_POSITIONS_MAX / 2);
+    trades[0].price = ROWS;
+    let corrected = desk.file("corrected.csv", &trades);
+
+    let mut starved = Command::new(&desk.site.program);
+    starved.arg("feed").arg(&corrected).args(["--to", &desk.site.nodes[0].address]);
+    starved.env("TMPDIR", desk.site.path().join("missing"));
+    Process::spawn(starved).wait(LONG).code(1).reports(&["TMPDIR"]);
+    for millis in [100, 400] {
+        let feed = desk.site.feed(&corrected);
+        pause(Duration::from_millis(millis));
+        feed.signal(Signal::KILL);
+        feed.wait_for_any_end(LONG);
+    }
+    desk.site.feed(&corrected).wait(LONG).code(0);
+    assert_eq!(desk.site.summary(0).expect("a summary")["total_ticks"], ROWS + 1);
 }

@@ -171,6 +171,9 @@ impl<'a, 'b> Planner<'a, 'b> {
             None if start.of_same_path.is_some() && can_scan()? && self.is_corrected()? => {
                 self.changed(Gate::open(*cluster))
             }
+            None if start.may_be_unlisted && can_scan()? && self.begins_with_stored_rows()? => {
+                self.changed(Gate::open(*cluster))
+            }
             Some(from) if can_scan()? => self.continued(from),
             from => {
                 let mut gate = Gate::open(*cluster);
@@ -231,9 +234,10 @@ impl<'a, 'b> Planner<'a, 'b> {
     /// Whether rows of the file may be stored under other numbers. One that has only grown has at
     /// most two positions: its own, and a copy.
     fn may_have_other_versions(&self, from: &FeedPosition) -> bool {
-        let Start { kept, of_same_path, .. } = &self.start;
+        let Start { kept, of_same_path, may_be_unlisted, .. } = &self.start;
+        let may_have_had_other_first_row = of_same_path.is_some() || *may_be_unlisted;
         !self.choices.is_once
-            && (record::is_record(from) || kept.len() > 2 || of_same_path.is_some())
+            && (record::is_record(from) || kept.len() > 2 || may_have_had_other_first_row)
     }
 
     /// Whether the file is another version of the last one at its path.
@@ -242,6 +246,12 @@ impl<'a, 'b> Planner<'a, 'b> {
         let view = self.cluster.client.view();
         let survey = Survey::new(self.cluster, &view, earlier, self.choices.first_row)?;
         Ok(survey.shares_most_rows(&mut *self.open()?)?)
+    }
+
+    fn begins_with_stored_rows(&self) -> Result<bool, StartError> {
+        let view = self.cluster.client.view();
+        let survey = Survey::new(self.cluster, &view, self.new_feed(), self.choices.first_row)?;
+        Ok(survey.begins_with_stored_rows(&mut *self.open()?)?)
     }
 
     /// It keeps no mark, so a repetition after an interruption comes here again.
@@ -274,10 +284,11 @@ impl<'a, 'b> Planner<'a, 'b> {
             return Err(StartError::Changed);
         }
         let earlier = self.start.kept.iter().chain(&self.start.of_same_path);
-        if let Some(first) = earlier.min_by_key(|kept| kept.since) {
-            let view = self.cluster.client.view();
-            gate.suspected = Survey::new(self.cluster, &view, *first, 0)?.deleted_since();
-        }
+        // Without a position, any deletion may have come after the earlier feed.
+        let unlisted = FeedPosition { since: Epoch(0), ..self.new_feed() };
+        let first = earlier.min_by_key(|kept| kept.since).unwrap_or(&unlisted);
+        let view = self.cluster.client.view();
+        gate.suspected = Survey::new(self.cluster, &view, *first, 0)?.deleted_since();
         self.compared(gate, Earlier::Changed)
     }
 

@@ -10,8 +10,9 @@ use zepto_feed::{Direction, FeedError, Flag, Options, Origin, Position};
 
 /// Time for the control log to tell the positions of feeds.
 const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
-/// With this many positions, a file gets none for a further path, such as a temporary one.
-const PATHS_MAX: usize = 8;
+/// With this many positions in the cluster, a moved file gets none for its new path: the first
+/// files of a moved folder would push the positions of its last ones out.
+const CROWDED: usize = FEED_POSITIONS_MAX / 2;
 
 /// What earlier feeds of a file have left.
 #[derive(Clone, Debug)]
@@ -26,6 +27,8 @@ pub(crate) struct Start {
     pub tag: Option<PathTag>,
     /// The file was fed only from other paths, and there is room for a position with this tag.
     pub needs_tagged_copy: bool,
+    /// A version of the file may have been fed from this path, although no position says so.
+    pub may_be_unlisted: bool,
     /// The last position of a file at its path that began with another row.
     pub of_same_path: Option<FeedPosition>,
     /// The furthest position that fits the file.
@@ -135,11 +138,11 @@ async fn find_among(
     let mut of_others = all.iter().copied().filter(|kept| kept.first_row != first_row);
     let of_same_path = tag.and_then(|tag| of_others.rfind(|kept| tag.is_on(kept)));
     let is_new_path = tag.is_some_and(|tag| !kept.iter().any(|kept| tag.is_on(kept)));
-    // The first files of a moved folder must not push the positions of its last ones out.
-    let has_room = all.len() < FEED_POSITIONS_MAX / 2 && kept.len() < PATHS_MAX;
+    let is_crowded = all.len() >= CROWDED;
     Ok(Start {
         tag,
-        needs_tagged_copy: is_new_path && has_room,
+        needs_tagged_copy: is_new_path && !is_crowded,
+        may_be_unlisted: tag.is_some() && is_crowded && !again,
         of_same_path: of_same_path.filter(|_| !again),
         first_row,
         kept,

@@ -18,6 +18,9 @@ use zepto_core::selector::Selector;
 use zepto_core::symbols::for_programs;
 use zepto_feed::{Feed, Row};
 
+/// So many rows at the beginning of a file show whether a version of it is stored.
+const BEGINNING_ROWS: u64 = 1 << 16;
+
 /// A file, and the position that fits it.
 pub(crate) struct Survey<'a> {
     cluster: Blocking<'a>,
@@ -202,7 +205,7 @@ impl<'a> Survey<'a> {
         let found: u64 = findings.found.iter().flatten().sum();
         let by_numbers = self.from.rows.saturating_sub(findings.counts.left_out()) + found;
         let mut by_values = 0;
-        self.compare(feed, Equality::Market, &mut |_, is_stored| {
+        self.compare(feed, u64::MAX, Equality::Market, &mut |_, is_stored| {
             by_values += u64::from(is_stored)
         })?;
         Ok(match by_values.checked_sub(by_numbers) {
@@ -262,11 +265,32 @@ impl<'a> Survey<'a> {
     pub fn shares_most_rows(&self, feed: &mut dyn Feed) -> Result<bool, OverlapError> {
         let mut rows = 0;
         let mut stored = 0;
-        self.compare(feed, Equality::Market, &mut |_, is_stored| {
+        self.compare(feed, u64::MAX, Equality::Market, &mut |_, is_stored| {
             rows += 1;
             stored += u64::from(is_stored);
         })?;
         Ok(stored > 1 && 2 * stored > self.from.rows.min(rows))
+    }
+
+    /// Whether the cluster has most rows of some beginning of the file. That recognises another
+    /// version of a stored file without its position, also one that has grown.
+    ///
+    /// A file that only follows a stored one may begin with trades that equal the last ones of that
+    /// file. So stored rows of a single time count only if they are most of those examined.
+    pub fn begins_with_stored_rows(&self, feed: &mut dyn Feed) -> Result<bool, OverlapError> {
+        let mut examined = 0;
+        let mut stored = Vec::new();
+        let end = self.first_row + BEGINNING_ROWS;
+        self.compare(feed, end, Equality::Market, &mut |tick, is_stored| {
+            examined += 1;
+            stored.extend(is_stored.then_some(*tick));
+        })?;
+        stored.sort_unstable_by_key(|tick| tick.sequence);
+        let has_stored_beginning = stored.iter().zip(1..).any(|(tick, stored_so_far)| {
+            let rows_so_far = tick.sequence - self.first_row + 1;
+            2 * stored_so_far > rows_so_far && tick.event_time_ns != stored[0].event_time_ns
+        });
+        Ok(has_stored_beginning || stored.len() > 1 && 2 * stored.len() > examined)
     }
 
     /// For an input that the cluster may have forgotten: counts the rows that it lacks, and that a
@@ -279,7 +303,7 @@ impl<'a> Survey<'a> {
         let mut rows = 0;
         if !selectors.is_empty() {
             let mut deleted = Deleted::new(selectors);
-            self.compare(feed, Equality::Numbered, &mut |tick, is_stored| {
+            self.compare(feed, u64::MAX, Equality::Numbered, &mut |tick, is_stored| {
                 rows += u64::from(!is_stored && deleted.takes(tick));
             })?;
         }
@@ -312,15 +336,17 @@ impl<'a> Survey<'a> {
         Ok(Selector { last_ns: first_ns.unwrap_or(u64::MAX).saturating_sub(1), ..selector })
     }
 
-    /// Gives all rows as they would be sent, each with whether the cluster has it.
+    /// Gives the rows with numbers below `end` as they would be sent, each with whether the cluster
+    /// has it.
     fn compare(
         &self,
         feed: &mut dyn Feed,
+        end: u64,
         equality: Equality,
         give: &mut dyn FnMut(&Tick, bool),
     ) -> Result<(), OverlapError> {
         let mut comparison = Comparison::new(self.cluster, equality);
-        let Reading { ids, .. } = self.read(feed, u64::MAX, |names, _, tick| {
+        let Reading { ids, .. } = self.read(feed, end, |names, _, tick| {
             if !comparison.holds(names, tick)? {
                 give(&names.resolve(tick), false);
             }

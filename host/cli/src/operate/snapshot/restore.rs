@@ -211,11 +211,10 @@ fn describe_missing(choice: &Choice) -> Option<String> {
 /// Fails if a selected tick may be in a missing partition. A symbol of a table has one partition,
 /// so it is whole if any of its ticks is there.
 fn check_whole(args: &RestoreArgs, import: &Import) -> Result<(), Failure> {
-    let is_present = |name| import.totals.iter().any(|total| &total.symbol == name);
     let names_series = args.table.is_some() && !args.symbol.is_empty();
     match describe_missing(&import.choice) {
         None => Ok(()),
-        Some(_) if names_series && args.symbol.iter().all(is_present) => Ok(()),
+        Some(_) if names_series && absent(&args.symbol, import).is_empty() => Ok(()),
         Some(missing) => Err(Failure::failed(
             "snapshot restore",
             format!(
@@ -226,10 +225,14 @@ fn check_whole(args: &RestoreArgs, import: &Import) -> Result<(), Failure> {
     }
 }
 
-/// Names those of the selected symbols of which nothing is restored.
-fn warn_of_absent(symbols: &[String], import: &Import) {
+/// Those of the selected symbols of which nothing is restored.
+fn absent<'a>(symbols: &'a [String], import: &Import) -> Vec<&'a String> {
     let present = BTreeSet::from_iter(import.totals.iter().map(|total| &total.symbol));
-    for name in symbols.iter().filter(|name| !present.contains(name)) {
+    symbols.iter().filter(|name| !present.contains(name)).collect()
+}
+
+fn warn_of_absent(symbols: &[String], import: &Import) {
+    for name in absent(symbols, import) {
         eprintln!(
             "zepto-host: warning: the snapshot has no such ticks of {name:?}; check the name"
         );
