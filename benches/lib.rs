@@ -76,7 +76,8 @@ pub fn tick(symbol: u32, number: u64) -> Tick {
 
 /// An empty store with a series for each of `symbols` symbols.
 pub fn store_of(symbols: u32) -> (Store, StoreReader) {
-    let (partition_bits, retention) = (PARTITION_BITS, Retention::default());
+    let partition_bits = PARTITION_BITS;
+    let retention = Retention::default();
     let config = StoreConfig { partition_bits, bytes_max: 8 << 30, retention };
     let (mut store, reader) = zepto_store::open(config).expect("a store");
     open_all(&mut store, symbols);

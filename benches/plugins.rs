@@ -38,8 +38,10 @@ impl Setup {
     fn new() -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let loader = Loader::new(directory.path(), true, true).expect("a loader");
-        let (loader, stop) = (Arc::new(loader), Arc::new(AtomicBool::new(false)));
-        let (ticker, until) = (Arc::clone(loader.engines().ticker()), Arc::clone(&stop));
+        let loader = Arc::new(loader);
+        let stop = Arc::new(AtomicBool::new(false));
+        let ticker = Arc::clone(loader.engines().ticker());
+        let until = Arc::clone(&stop);
         let thread = std::thread::Builder::new().spawn(move || ticker.run(&until));
         thread.expect("a thread");
         Self { directory, loader, stop }

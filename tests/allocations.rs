@@ -81,14 +81,16 @@ fn tcp_lane(to: Destination) -> Lane {
     std::fs::write(&file, "0123456789abcdef".repeat(2)).expect("a file");
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).expect("a file");
     let secret = Some(ClusterSecret::open(file.path()).expect("a secret"));
-    let (config, (taker, taken)) = (Config { secret, ..Config::default() }, sync_channel(1));
+    let config = Config { secret, ..Config::default() };
+    let (taker, taken) = sync_channel(1);
     let opened = Runtime::new().expect("a runtime").block_on(async {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
         let never = std::future::pending();
         tokio::spawn(Server::serve(listener, Arc::new(Taker(taker)), config.clone(), never));
         let peers = Peers::new(config, 1, || Hello::new(Identity::client("test")));
-        let (purpose, incarnation) = (LanePurpose::Producer { memory_only: false }, INCARNATION);
+        let purpose = LanePurpose::Producer { memory_only: false };
+        let incarnation = INCARNATION;
         let request = LaneRequest { node: to.node, incarnation, shard: 0, slots: SLOTS, purpose };
         open_rpc_lane(&peers, &address, request).await.expect("a lane")
     });
@@ -152,8 +154,10 @@ fn journal(folder: &Path, store: &mut Store) -> Parts {
     let folder = Folder::new(folder);
     folder.make().expect("a folder");
     let found = Found::read(Arc::new(folder), "a", "boot").expect("an empty folder");
-    let (node, names) = ("a".into(), Arc::new(|_| String::new()));
-    let (incarnation, interval) = (INCARNATION, 1 << 30);
+    let node = "a".into();
+    let names = Arc::new(|_| String::new());
+    let incarnation = INCARNATION;
+    let interval = 1 << 30;
     let setup = Setup {
         cluster: 1,
         bits: 2,
@@ -198,7 +202,8 @@ fn allocations(lane: fn(Destination) -> Lane, journals: Option<&Path>) -> usize 
     let mut batches = |count: u32, ticks: u32| {
         for _ in 0..count {
             for symbol in (0..SYMBOLS).cycle().take(ticks as usize) {
-                let (event_time_ns, kind) = (now.0, Kind::TRADE);
+                let event_time_ns = now.0;
+                let kind = Kind::TRADE;
                 let tick = Tick { event_time_ns, symbol, kind, size: 1, ..Tick::default() };
                 producer.ingest(&tick).expect("room");
             }
@@ -240,12 +245,14 @@ fn replica_forgets_producers_that_have_ended() {
         (sender, shard(node, &views, commands, None).0)
     });
     let lane = |node| shared_lane(Destination { node: NodeId(node), shard: 0 });
-    let (copies, terms) = (lane(2), ReceiveLaneTerms { node: NodeId(1), incarnation: INCARNATION });
+    let copies = lane(2);
+    let terms = ReceiveLaneTerms { node: NodeId(1), incarnation: INCARNATION };
     assert!(to_owner.send(ShardCommand::SendLane(copies.0)).is_ok());
     assert!(to_replica.send(ShardCommand::ReceiveLane(copies.1, terms)).is_ok());
     let (opened, receiver) = lane(1);
     assert!(to_owner.send(ShardCommand::IngestLane(receiver, Default::default(), None)).is_ok());
-    let (mut sender, mut now) = (opened.sender, Nanos(0));
+    let mut sender = opened.sender;
+    let mut now = Nanos(0);
     for _ in 0..3 {
         owner.do_work(now, 0);
         replica.do_work(now, 0);

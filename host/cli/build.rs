@@ -13,7 +13,8 @@ const CRATES: [&str; 3] = ["abi", "abi/message", "plugins/sdk"];
 fn add_sources(directory: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
     for entry in std::fs::read_dir(Path::new(TOP).join(directory))? {
         let entry = entry?;
-        let (path, kind) = (directory.join(entry.file_name()), entry.file_type()?);
+        let path = directory.join(entry.file_name());
+        let kind = entry.file_type()?;
         if kind.is_dir() {
             add_sources(&path, files)?;
         } else if kind.is_file() && path.extension().is_some_and(|ending| ending == "rs") {

@@ -103,7 +103,8 @@ pub fn made_summary(rows: impl Iterator<Item = u64>) -> Value {
 /// The summary of a symbol with these trades, which are in the order of their times. It shares no
 /// code with the product.
 pub fn summary(trades: &[Trade]) -> Option<Value> {
-    let ((first_ns, first, _), (last_ns, last, _)) = (trades.first()?, trades.last()?);
+    let (first_ns, first, _) = trades.first()?;
+    let (last_ns, last, _) = trades.last()?;
     let prices = || trades.iter().map(|(_, price, _)| price * UNIT);
     let volume: u64 = trades.iter().map(|(.., size)| size).sum();
     let notional: u128 = trades.iter().map(|(_, price, size)| u128::from(price * size)).sum();
@@ -128,7 +129,8 @@ pub fn summary(trades: &[Trade]) -> Option<Value> {
 /// All ticks in the parts of a snapshot with the names of their symbols, in a fixed order.
 pub fn ticks(sources: &[Source]) -> Vec<(String, Tick)> {
     let mut ticks = Ticks::new(sources, Selection::default()).expect("readable files");
-    let (mut rows, mut batch) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut batch = Vec::new();
     while {
         let is_more = ticks.next_batch(&mut batch).expect("readable files");
         let named = batch.drain(..).map(|tick| (ticks.names()[tick.symbol as usize].clone(), tick));

@@ -146,7 +146,8 @@ impl Disk {
     pub fn flip_bit(&self, file: &Path, place: impl FnOnce(u64) -> u64) {
         let opened = fs::File::options().read(true).write(true).open(file);
         let Ok(opened) = opened else { return assert!(!file.exists()) };
-        let (place, mut byte) = (place(opened.metadata().expect("a file").len()), [0]);
+        let place = place(opened.metadata().expect("a file").len());
+        let mut byte = [0];
         opened.read_exact_at(&mut byte, place).expect("a byte");
         opened.write_all_at(&[byte[0] ^ 1], place).expect("a file");
     }
@@ -159,7 +160,8 @@ impl Disk {
         let mut names: BTreeSet<String> = synced.names.keys().cloned().collect();
         names.extend(super::system::entries(&self.journal));
         // A file keeps its inode, or the node would take it for a copy.
-        let (mut left, mut inodes) = (Vec::new(), BTreeSet::new());
+        let mut left = Vec::new();
+        let mut inodes = BTreeSet::new();
         let next = self.notes.with_extension("next");
         fs::create_dir(&next).expect("a directory");
         for name in names {
@@ -197,7 +199,8 @@ impl Disk {
     /// Notes the files as synced, after a test has replaced all of them.
     #[track_caller]
     pub fn sync(&self) {
-        let (mut notes, mut folder) = (String::new(), "folder".to_owned());
+        let mut notes = String::new();
+        let mut folder = "folder".to_owned();
         for name in super::system::entries(&self.journal) {
             let path = self.journal.join(&name);
             let bytes = fs::read(&path).expect("a file");

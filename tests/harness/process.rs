@@ -156,7 +156,8 @@ impl Process {
         let left = format!("{}: no process holds its outputs open", self.label);
         let is_closed = |output: &Output| lock(output).closed.then_some(());
         eventually(&left, SOON, || is_closed(&self.stdout).and(is_closed(&self.stderr)));
-        let (stdout, stderr) = (self.stdout(), self.stderr());
+        let stdout = self.stdout();
+        let stderr = self.stderr();
         Ended { status, stdout, stderr, label: self.label.clone() }
     }
 }

@@ -55,10 +55,12 @@ impl S3 {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
         let relay = Arc::<Mutex<Relay>>::default();
-        let (shared, to) = (Arc::clone(&relay), address.clone());
+        let shared = Arc::clone(&relay);
+        let to = address.clone();
         spawn(move || {
             for client in listener.incoming().take_while(|_| !shared.locked().has_ended) {
-                let (shared, to) = (Arc::clone(&shared), to.clone());
+                let shared = Arc::clone(&shared);
+                let to = to.clone();
                 spawn(move || pass(&client?, &to, &shared));
             }
             Ok(())
@@ -153,7 +155,8 @@ fn serve(directory: &Path) -> (Process, String) {
 
 /// Passes the one request of a connection on, unless it is dropped.
 fn pass(client: &TcpStream, to: &str, relay: &Mutex<Relay>) -> io::Result<()> {
-    let (mut request, mut line) = (BufReader::new(client.try_clone()?), String::new());
+    let mut request = BufReader::new(client.try_clone()?);
+    let mut line = String::new();
     request.read_line(&mut line)?;
     {
         let mut relay = relay.locked();

@@ -103,14 +103,16 @@ pub struct Site {
 /// A loopback address that no other test has, so that its ports stay free while nodes are down.
 fn own_address() -> String {
     static SITES: AtomicU32 = AtomicU32::new(0);
-    let (process, site) = (std::process::id(), SITES.fetch_add(1, Ordering::Relaxed));
+    let process = std::process::id();
+    let site = SITES.fetch_add(1, Ordering::Relaxed);
     format!("127.{}.{}.{}", 128 + process / 256 % 127, process % 256, 1 + site % 254)
 }
 
 impl Site {
     /// Nodes a, b and so on, none of which runs yet.
     pub fn new(nodes: usize, shares_folder: bool) -> Self {
-        let (directory, ip) = (tempfile::tempdir().expect("a directory"), own_address());
+        let directory = tempfile::tempdir().expect("a directory");
+        let ip = own_address();
         let node = |(place, letter): (usize, char)| {
             let name = letter.to_string().repeat(1 + place / 26);
             let folder = if shares_folder { "snap".into() } else { format!("snap-{name}") };
@@ -196,7 +198,8 @@ impl Site {
         for place in nodes {
             let node = &self.nodes[place];
             let Node { name, address, folder, more, process: None, .. } = node else { continue };
-            let (data_dir, restore) = (self.path().join(name), self.restore);
+            let data_dir = self.path().join(name);
+            let restore = self.restore;
             let config = data_dir.with_extension("toml");
             let idle = if self.program == binary::path() { "" } else { IDLE };
             let text = format!("{idle}[snapshots]\ndir = {folder:?}\nrestore = {restore:?}\n");

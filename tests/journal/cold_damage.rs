@@ -12,7 +12,8 @@ use zepto_store::query::TimeRange;
 
 /// A node with 50 cold ticks, whose index has several pages, and these ticks.
 fn running() -> (SimDisk, Node, Vec<Tick>) {
-    let ((disk, mut node), mut ticks) = (Node::first(evicting()), trades(0..50));
+    let (disk, mut node) = Node::first(evicting());
+    let mut ticks = trades(0..50);
     node.append(P, &ticks);
     node.checkpoint();
     (1..).zip(&mut ticks).for_each(|(sequence, tick)| tick.sequence = sequence);
@@ -20,13 +21,15 @@ fn running() -> (SimDisk, Node, Vec<Tick>) {
 }
 
 fn read(node: &mut Node, from_ns: u64) -> Result<Vec<Tick>, ReadError> {
-    let (symbol, range) = (trades(0..1)[0].symbol, TimeRange { from_ns, ..TimeRange::ALL });
+    let symbol = trades(0..1)[0].symbol;
+    let range = TimeRange { from_ns, ..TimeRange::ALL };
     Ok(reader(node).range(0, symbol, range, None, 100)?.ticks)
 }
 
 #[test]
 fn flipped_bit_fails_the_reads_of_one_chunk_until_it_is_patched() {
-    let ((name, bytes), mut holes) = (files(&running().0, ".ticks").pop_first().unwrap(), 0);
+    let (name, bytes) = files(&running().0, ".ticks").pop_first().unwrap();
+    let mut holes = 0;
     for place in 0..bytes.len() {
         let (disk, mut node, right) = running();
         flip(&disk, &name, place);

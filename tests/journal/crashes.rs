@@ -36,7 +36,8 @@ fn draw(node: &mut Node, partition: PartitionId, rng: &mut Rng) -> Change {
     let Some(copy) = node.shard_of(partition).parts.recorder.copy(partition) else {
         return Change::Open;
     };
-    let (count, kind) = (rng.log_within(1, 40), rng.below(12));
+    let count = rng.log_within(1, 40);
+    let kind = rng.below(12);
     match kind {
         0..6 if copy.is_filling => Change::Rows(count),
         6..8 if copy.is_filling => Change::Expire,
@@ -111,7 +112,8 @@ fn check(node: &mut Node, histories: &Histories, is_power_cut: bool, when: &str)
     assert!(is_whole || is_power_cut, "{when}");
     for (&partition, history) in histories {
         let first = if is_power_cut { history.synced } else { history.written };
-        let (holding, states) = (node.holding(partition), &history.states[first..]);
+        let holding = node.holding(partition);
+        let states = &history.states[first..];
         let is_known = states.iter().any(|(state, _)| *state == holding);
         let brief = |it: &Holding| (it.last, it.ticks.len(), it.numbers.clone());
         let states: Vec<_> = states.iter().map(|(state, _)| brief(state)).collect();

@@ -113,7 +113,8 @@ fn any_lost_file_is_written_again() {
     {
         for (name, bytes) in make().0.backup() {
             for meddling in Meddling::ALL {
-                let ((disk, mut node), when) = (make(), format!("{meddling:?} {name}"));
+                let (disk, mut node) = make();
+                let when = format!("{meddling:?} {name}");
                 assert_eq!(lost_files(&node), [""; 0]);
                 disk.meddle(&name, meddling);
                 if takes_more {
@@ -153,7 +154,8 @@ fn files_that_are_removed_in_any_call_of_a_checkpoint_are_written_again() {
 #[test]
 fn log_that_is_overwritten_between_two_checks_is_lost() {
     let (disk, mut node) = running();
-    let (log, old) = (file(&disk, ".blocks"), disk.backup());
+    let log = file(&disk, ".blocks");
+    let old = disk.backup();
     assert_eq!(lost_files(&node), [""; 0]);
     add_ticks(&mut node);
     disk.meddle(&log, Meddling::Empty);
@@ -206,7 +208,8 @@ fn kill_while_lost_files_are_written_again_is_never_silent() {
 
 #[test]
 fn journal_that_was_not_replayed_is_not_overwritten() {
-    let (disk, other) = (SimDisk::new(Rng::new(1)), running().0.backup());
+    let disk = SimDisk::new(Rng::new(1));
+    let other = running().0.backup();
     let mut node = start(&disk, 2).unwrap();
     disk.put_back(other.clone());
     assert!(node.journal.check_files(&mut Vec::new()).is_err());

@@ -81,7 +81,8 @@ fn journal_of_format_1_is_replayed_to_the_same_ticks() {
         assert_eq!(holdings, Vec::from_iter(partitions().map(|one| written.holding(one))));
         let sizes = holdings.iter().map(|holding| (holding.last, holding.ticks.len()));
         assert_eq!(Vec::from_iter(sizes), [(45, 39), (6, 4), (9, 6), (1, 1)]);
-        let (base_epoch, began) = (Epoch(6), Epoch(2));
+        let base_epoch = Epoch(6);
+        let began = Epoch(2);
         let state = CopyState { base_epoch, began, settled: 41, deleted: 5, is_filling: false };
         assert_eq!(node.shards[0].parts.recorder.copy(PartitionId(0)), Some(&state));
     }
@@ -108,7 +109,8 @@ fn log_of_format_1_has_every_kind_of_record() {
     let (_, log) =
         files(&golden(Format::One)).into_iter().find(|(name, _)| name.ends_with(".log")).unwrap();
     let words: Vec<u64> = log.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect();
-    let (mut rest, mut kinds) = (&words[..], BTreeSet::new());
+    let mut rest = &words[..];
+    let mut kinds = BTreeSet::new();
     while let Some(([_, _, count, _], after)) = rest.split_first_chunk() {
         let records;
         (records, rest) = after.split_at(*count as usize * 8);
@@ -121,7 +123,8 @@ fn log_of_format_1_has_every_kind_of_record() {
 
 /// Writes the journal of `format-2/` again: the same, and then a hole, a mask and more log.
 fn write_format_2() -> (SimDisk, Node) {
-    let (disk, first) = (SimDisk::new(Rng::new(1)), PartitionId(0));
+    let disk = SimDisk::new(Rng::new(1));
+    let first = PartitionId(0);
     write(disk.clone(), Format::Two);
     flip(&disk, "1-0-000000.ticks", 30);
     let mut node = Node::next(&disk, 2);
@@ -140,7 +143,8 @@ fn write_format_2() -> (SimDisk, Node) {
 
 #[test]
 fn journal_of_format_2_keeps_its_bytes_and_its_ticks() {
-    let ((disk, mut written), folder) = (write_format_2(), golden(Format::Two));
+    let (disk, mut written) = write_format_2();
+    let folder = golden(Format::Two);
     assert_golden(&disk, &folder);
     assert!(folder.join("1-0-000001.ticks").exists(), "the file with deleted ticks");
     for shards in [1, 2] {
@@ -162,7 +166,8 @@ fn assert_golden(disk: &SimDisk, folder: &Path) {
 
 #[test]
 fn journal_with_history_keeps_its_bytes_and_its_ticks() {
-    let ((disk, mut node), first) = (Node::first(evicting()), PartitionId(0));
+    let (disk, mut node) = Node::first(evicting());
+    let first = PartitionId(0);
     let late = Vec::from_iter(trades(0..50).into_iter().rev());
     node.append(first, &late);
     node.checkpoint();

@@ -46,11 +46,15 @@ fn draw_tick(rng: &mut Rng, symbols: &[u32], (now, late_ppm): (&mut u64, u64)) -
     let symbol = symbols[rng.log_within(1, symbols.len() as u64 + 1) as usize - 1];
     let time = if rng.chance(late_ppm) { rng.below(*now + 100) } else { *now };
     let mut rare = |value: u64| value * u64::from(rng.chance(3_000));
-    let (flags, receive_time_ns, user, long) =
-        (rare(1) as u8, rare(time), [rare(3), rare(4)], rare(1 << 62));
+    let flags = rare(1) as u8;
+    let receive_time_ns = rare(time);
+    let user = [rare(3), rare(4)];
+    let long = rare(1 << 62);
     // One symbol has milliseconds.
     let event_time_ns = time + if symbol == symbols[3] { START / 1_000_000 } else { START };
-    let (kind, price, size) = (rng.below(4) as u8, rng.below(5) as i64 - 2, rng.below(3) + long);
+    let kind = rng.below(4) as u8;
+    let price = rng.below(5) as i64 - 2;
+    let size = rng.below(3) + long;
     Tick {
         symbol,
         event_time_ns,
@@ -72,7 +76,9 @@ fn scan(
     rows_max: u32,
 ) -> Result<String, ReadError> {
     let mut step = Step { question, index: 0, parts: vec![part.clone()], cursor: None, rows_max };
-    let (mut ticks, mut summaries, mut count) = (Vec::new(), Vec::new(), Count::default());
+    let mut ticks = Vec::new();
+    let mut summaries = Vec::new();
+    let mut count = Count::default();
     loop {
         let mut page = match reading::read(&step, |_| Ok((reader, reader.epoch(P).expect("open"))))?
         {
@@ -117,15 +123,13 @@ fn answers(
     now: u64,
     mut rng: Rng,
 ) -> Result<Vec<String>, ReadError> {
-    let (symbol, end) =
-        (symbols[rng.log_within(1, 9) as usize - 1], reader.watermark(P).expect("open"));
+    let symbol = symbols[rng.log_within(1, 9) as usize - 1];
+    let end = reader.watermark(P).expect("open");
     let from_ns = START + rng.below(now + 1);
     let part = TimeRange { from_ns, to_ns: from_ns + rng.log_within(1, now + 2) };
     let times = *rng.pick(&[TimeRange::ALL, part, part]);
-    let (kinds, limit) = (
-        *rng.pick(&[KindSet::TRADES, KindSet::ALL, KindSet::of(2)]),
-        rng.log_within(1, 500) as usize,
-    );
+    let kinds = *rng.pick(&[KindSet::TRADES, KindSet::ALL, KindSet::of(2)]);
+    let limit = rng.log_within(1, 500) as usize;
     let interval = rng.log_within(1, 2_000).try_into().expect("not zero");
     let first = reader.range(0, symbol, times, None, limit)?;
     let mut all = vec![
@@ -188,12 +192,14 @@ fn draw_mask(rng: &mut Rng, symbols: &[u32], now: u64, end: u64) -> Mask {
 fn nobody_sees_the_border() {
     let seeds = std::env::var("ZEPTO_JOURNAL_SEEDS").map_or(1, |text| text.parse().unwrap());
     for seed in 0..24 * seeds {
-        let (mut rng, symbols, mut now) = (Rng::new(seed), Vec::from_iter(symbols().take(20)), 0);
+        let mut rng = Rng::new(seed);
+        let symbols = Vec::from_iter(symbols().take(20));
+        let mut now = 0;
         let grain = Grain { chunk: *rng.pick(&[4, 16]), span: *rng.pick(&[64, 1024]) };
         let options =
             Options { grain, hot_bytes: Some(*rng.pick(&[0, 0, 30_000])), ..Options::default() };
-        let ((disk, mut cold), (_, mut hot)) =
-            (Node::first(options), Node::first(Options::default()));
+        let (disk, mut cold) = Node::first(options);
+        let (_, mut hot) = Node::first(Options::default());
         let late_ppm = *rng.pick(&[0, 10_000, 900_000]);
         for step in 2..70 {
             let end = hot.shard_of(P).store.next_sequence(P).unwrap();
@@ -275,7 +281,9 @@ fn summaries_spare_the_chunks_and_a_start_reads_none() {
     node.append(P, &ticks);
     node.checkpoint();
     let mut node = Node::start_with(Arc::new(disk.clone()), (2, 0), 1, options).unwrap();
-    let (reader, symbol, before) = (reader(&mut node), ticks[0].symbol, disk.opened());
+    let reader = reader(&mut node);
+    let symbol = ticks[0].symbol;
+    let before = disk.opened();
     assert_eq!((reader.counters().rows, reader.counters().series), (300_000, 0));
     let range = TimeRange { from_ns: START + 5, to_ns: START + 299_995 };
     assert_eq!(reader.aggregate(0, symbol, range, &KindSet::TRADES).unwrap().count, 299_990);
@@ -317,7 +325,9 @@ fn new_ticks_wait_for_a_checkpoint_and_none_is_refused() {
             interval: 1 << 30,
             ..evicting()
         };
-        let ((_, mut node), mut sent, mut waits) = (Node::first(options), 0, 0);
+        let (_, mut node) = Node::first(options);
+        let mut sent = 0;
+        let mut waits = 0;
         let mut symbols =
             symbols().flat_map(|symbol| std::iter::repeat_n(symbol, ticks_per_symbol));
         while node.shard_of(P).store.grown() < 200 << 20 {
@@ -348,8 +358,8 @@ fn late_ticks_do_not_make_a_query_decode_all_chunks() {
     let ticks = trades((0..200_000).map(|time| if time % 1_000 == 999 { 0 } else { time }));
     node.append(P, &ticks);
     node.checkpoint();
-    let (range, before) =
-        (TimeRange { from_ns: START + 5_000, to_ns: START + 5_010 }, disk.opened());
+    let range = TimeRange { from_ns: START + 5_000, to_ns: START + 5_010 };
+    let before = disk.opened();
     assert_eq!(
         reader(&mut node).range(0, ticks[0].symbol, range, None, 99).unwrap().ticks.len(),
         10
@@ -371,7 +381,8 @@ fn ticks_in_any_order_are_read_in_order() {
 #[test]
 fn reader_on_another_thread_sees_each_tick_once() {
     let (_, mut node) = Node::first(Options { hot_bytes: Some(4_000), ..evicting() });
-    let (reading, symbol) = (reader(&mut node), trades(0..1)[0].symbol);
+    let reading = reader(&mut node);
+    let symbol = trades(0..1)[0].symbol;
     std::thread::scope(|scope| {
         let writer = scope.spawn(move || {
             for round in 0..600 {

@@ -65,8 +65,14 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        let (retention, grain) = (Retention::default(), Grain { chunk: 8, span: 512 });
-        Self { retention, format: Format::Two, grain, interval: 1 << 20, hot_bytes: None }
+        let grain = Grain { chunk: 8, span: 512 };
+        Self {
+            retention: Retention::default(),
+            format: Format::Two,
+            grain,
+            interval: 1 << 20,
+            hot_bytes: None,
+        }
     }
 }
 
@@ -97,7 +103,8 @@ pub fn files(disk: &SimDisk, ending: &str) -> Backup {
 
 /// Flips a bit in a byte of a file.
 pub fn flip(disk: &SimDisk, name: &str, place: usize) {
-    let (file, byte) = (disk.open(name).expect("a file"), disk.backup()[name][place]);
+    let file = disk.open(name).expect("a file");
+    let byte = disk.backup()[name][place];
     file.write_at(&[byte ^ 1 << (place % 8)], place as u64).expect("a good disk");
     file.sync().expect("a good disk");
 }
@@ -131,7 +138,8 @@ impl Node {
     ) -> Result<Self, JournalError> {
         let found = Found::read(disk, "a", &boots.to_string())?;
         let config = StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention };
-        let (mut stores, mut recovered) = (Vec::new(), Vec::new());
+        let mut stores = Vec::new();
+        let mut recovered = Vec::new();
         for shard in 0..shards {
             let (mut store, reader) = zepto_store::open(config).expect("a store");
             recovered.push(found.replay((shard, shards), &mut store, 0)?);
@@ -247,16 +255,17 @@ impl Shard {
         if removed.series.is_empty() && !self.store.has_history() {
             return;
         }
-        let (RowFilter { times, sequences, kinds }, recorder) =
-            (mask.rows.clone(), &mut self.parts.recorder);
+        let RowFilter { times, sequences, kinds } = mask.rows.clone();
+        let recorder = &mut self.parts.recorder;
         mask.series
             .iter()
             .for_each(|&(table, symbol)| recorder.record(Record::Selected { table, symbol }));
         if kinds != KindSet::ALL {
             recorder.record(Record::Narrowed { partition, first: 0, kinds });
         }
-        let ((first_ns, last_ns), from, whole_table) =
-            (times.into_inner(), removed.from, mask.whole_table);
+        let (first_ns, last_ns) = times.into_inner();
+        let from = removed.from;
+        let whole_table = mask.whole_table;
         recorder.record(Record::Delete {
             partition,
             first_ns,
@@ -274,7 +283,8 @@ impl Shard {
         ticks: impl Iterator<Item = Tick>,
         fill: &mut u64,
     ) {
-        let (store, Parts { recorder, producers, .. }) = (&mut self.store, &mut self.parts);
+        let store = &mut self.store;
+        let Parts { recorder, producers, .. } = &mut self.parts;
         let end = store.next_sequence(partition).unwrap_or(1);
         let record = match change {
             Change::Open => {

@@ -37,7 +37,8 @@ fn holdings(node: &mut Node) -> Vec<(Holding, Option<u64>)> {
 #[test]
 fn replay_keeps_what_retention_kept() {
     for seed in 0..30 {
-        let (disk, mut rng) = (SimDisk::new(Rng::new(seed)), Rng::new(seed));
+        let disk = SimDisk::new(Rng::new(seed));
+        let mut rng = Rng::new(seed);
         let mut node = start(&disk, 1, 1, 20_000);
         partitions().for_each(|partition| node.change(partition, Change::Open));
         for incarnation in 2..6 {
@@ -56,9 +57,11 @@ fn replay_keeps_what_retention_kept() {
 
 #[test]
 fn replay_reports_no_gap_for_a_whole_series() {
-    let (disk, partition) = (SimDisk::new(Rng::new(1)), PartitionId(0));
+    let disk = SimDisk::new(Rng::new(1));
+    let partition = PartitionId(0);
     let mut node = start(&disk, 1, 1, 1 << 20);
-    let (rows, filled) = (Change::Rows(10), Change::Filled(1));
+    let rows = Change::Rows(10);
+    let filled = Change::Filled(1);
     for change in [Change::Open, Change::Fill(1), rows, Change::Expire, rows, filled] {
         node.change(partition, change);
     }
@@ -72,7 +75,8 @@ fn replay_reports_no_gap_for_a_whole_series() {
 /// They look only at the type, and at the words that they know.
 #[test]
 fn earlier_releases_read_dropped_as_settled() {
-    let (partition, ticks) = (PartitionId(1), Expired { table: 2, symbol: 3, below: 4 });
+    let partition = PartitionId(1);
+    let ticks = Expired { table: 2, symbol: 3, below: 4 };
     let dropped = Record::Dropped { partition, settled: 5, ticks };
     let slot @ [a, b, _, head, ..] = dropped.slot();
     assert_eq!(Record::of(&slot), Some(dropped));

@@ -23,7 +23,8 @@ fn small_checkpoints_are_merged_a_few_times() {
         assert!(now.len() <= 24, "{} files", now.len());
         ever.extend(now);
     }
-    let (written, kept) = (bytes(&ever), bytes(&files(&disk, ".ticks")));
+    let written = bytes(&ever);
+    let kept = bytes(&files(&disk, ".ticks"));
     assert!(written < 4 * kept, "{written} bytes were written for {kept}");
     assert!(Node::next(&disk, 2).holdings() == node.holdings());
 }

@@ -97,7 +97,8 @@ impl Firm {
     }
 
     fn command(&self, program: &Path, name: &str, line: &str) -> Command {
-        let (mut command, at) = (Command::new(program), &self.0.nodes[0].address);
+        let mut command = Command::new(program);
+        let at = &self.0.nodes[0].address;
         command
             .args(line.split(' '))
             .args([if line.starts_with("feed") { "--to" } else { "--at" }, at]);
@@ -255,7 +256,8 @@ fn restricted_reader_learns_nothing_of_other_symbols() {
 
     // A program of her own tries ids, at the owners and through another node.
     let (runtime, client) = firm.connect("ann");
-    let (cut, view) = (runtime.block_on(client.cut()).unwrap(), client.view());
+    let cut = runtime.block_on(client.cut()).unwrap();
+    let view = client.view();
     let names = ReadRequest::Names(Vec::from_iter(0..9));
     let mut requests = vec![Request::Loads { window_ms: 0, symbols: 9 }];
     requests
@@ -263,7 +265,8 @@ fn restricted_reader_learns_nothing_of_other_symbols() {
     for (end, symbols) in
         cut.ends.iter().flat_map(|it| [(*it, None), (*it, Some(Vec::from_iter(0..9)))])
     {
-        let (times, kinds) = (TimeRange::ALL, KindSet::ALL);
+        let times = TimeRange::ALL;
+        let kinds = KindSet::ALL;
         let question = Question { table: None, times, kinds, wanted: Wanted::Summaries };
         let parts = vec![Part { end, symbols }];
         let step = Step { question, index: cut.index, parts, cursor: None, rows_max: 99 };
@@ -300,7 +303,8 @@ fn restricted_producer_stores_only_its_series() {
     for shared_memory in [true, false] {
         let (_runtime, client) =
             connect(ClientOptions { shared_memory, ..options(&firm.0, "gate") });
-        let (mut producer, own) = (client.producer(ProducerOptions::default()), trade(ids[0], 5));
+        let mut producer = client.producer(ProducerOptions::default());
+        let own = trade(ids[0], 5);
         for tick in [own, trade(ids[1], 5), Tick { table: 1, ..own }, own] {
             producer.ingest_wait(&tick, SOON).unwrap();
             producer.flush(SOON);
@@ -391,8 +395,8 @@ fn producer_of_a_listed_user_gets_shared_memory() {
         let mut command = firm.command(&program, "gate", "feed -");
         command.uid(user).gid(user);
         let mut feed = Process::spawn(command);
-        let (mut pipe, row) =
-            (feed.take_stdin(), format!("{}{START_NS},U{user},trade,1,1\n", data::HEADER));
+        let mut pipe = feed.take_stdin();
+        let row = format!("{}{START_NS},U{user},trade,1,1\n", data::HEADER);
         std::io::Write::write_all(&mut pipe, row.as_bytes()).unwrap();
         eventually("the tick is stored", SOON, || {
             let counted = firm.run("root", &format!("query count U{user} --csv"));

@@ -360,7 +360,8 @@ fn strategy_publishes_a_signal_for_each_crossing() {
     let feed = |cluster: &Cluster, times: core::ops::Range<u64>, symbols: u64| {
         let file = cluster.path().join(format!("{}.csv", times.start));
         let row = |time: u64, symbol: &str| {
-            let (ns, price) = (1_723_075_200_000_000_000 + time, 100 + time % 2 * 10);
+            let ns = 1_723_075_200_000_000_000 + time;
+            let price = 100 + time % 2 * 10;
             format!("{ns},{symbol},trade,{price},1\n")
         };
         let rows = times.flat_map(|time| {
@@ -397,7 +398,8 @@ fn ticks_with_unheard_ids_wait_for_a_slow_node() {
     node.wait_ready();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let connect = || runtime.block_on(Client::connect(ClientOptions::new([&node.address]), SOON));
-    let (client, other) = (connect().expect("a client"), connect().expect("a client"));
+    let client = connect().expect("a client");
+    let other = connect().expect("a client");
     let mut producer = client.producer(ProducerOptions::default());
     producer.keep_refused();
     let symbol = runtime.block_on(other.intern(&["new".into()], SOON)).expect("an id")[0];
@@ -430,7 +432,8 @@ fn killed_producer_loses_no_acknowledged_tick() {
     let killed = build(directory.path(), "c++", "host/capi/tests/c/killed.cpp", &["-O2"]);
     let cluster = Cluster::start(&["--memory", "512MiB"]);
     let at = cluster.nodes[0].address.as_str();
-    let (mut acknowledged, mut there) = (0, 0);
+    let mut acknowledged = 0;
+    let mut there = 0;
     for round in 0..100u64 {
         let symbol = format!("killed:{round}");
         let sending = program(&killed, &["send", at, &symbol]);

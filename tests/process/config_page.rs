@@ -27,7 +27,8 @@ fn page() -> String {
 
 /// The rows of all tables of keys. A heading in backticks names the table of the rows below it.
 fn rows(page: &str) -> Vec<Row> {
-    let (mut rows, mut table) = (Vec::new(), "");
+    let mut rows = Vec::new();
+    let mut table = "";
     for paragraph in page.split("\n\n") {
         if let Some(heading) = paragraph.strip_prefix("## ") {
             table = heading.split('`').nth(1).unwrap_or_default();
@@ -141,7 +142,8 @@ fn documented_default_changes_nothing() {
 fn page_has_the_flags_and_variables_of_the_program() {
     let page = page();
     let help = |command| run([command, "--help"], SOON).code(0).stdout;
-    let (node, commands) = (help("run"), help("status") + &help("feed"));
+    let node = help("run");
+    let commands = help("status") + &help("feed");
     let flags = words(&page, "--");
     for flag in words(&node, "--") {
         assert!(flags.contains(flag) || flag == "--help", "the page lacks {flag}");

@@ -52,7 +52,8 @@ fn wrongly_loaded_day_is_deleted_and_loaded_again() {
         data::write(&file, rows.iter().map(|&(symbol, at, price)| (symbol.into(), (at, price, 1))));
         assert_eq!(site.feed(&file).wait(LONG).code(0).acknowledged(), rows.len() as u64);
     };
-    let (before, after) = (WRONG_NS - 1, WRONG_NS + DAY_NS);
+    let before = WRONG_NS - 1;
+    let after = WRONG_NS + DAY_NS;
     load(&site, "others.csv", &[("XYZ", before, 40), ("XYZ", after, 44), ("UVW", WRONG_NS, 5)]);
     load(&site, "day.csv", &[("XYZ", WRONG_NS, 41), ("XYZ", after - 1, 4_300)]);
     let deleted = delete(&site, "XYZ --from 2025-03-04 --to 2025-03-05 --yes");

@@ -118,7 +118,8 @@ fn truncated_dbn_file_ends_demo() {
 fn json_report_has_documented_keys() {
     let report = run(&["--ticks", "20000", "--symbols", "100", "--json"]).code(0).last_json();
     let keys = report.as_object().expect("an object").keys().map(String::as_str);
-    let (mut keys, mut promised) = (keys.collect::<Vec<_>>(), KEYS.to_vec());
+    let mut keys = keys.collect::<Vec<_>>();
+    let mut promised = KEYS.to_vec();
     keys.sort_unstable();
     promised.sort_unstable();
     assert_eq!(keys, promised);

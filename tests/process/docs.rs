@@ -83,7 +83,8 @@ fn program(directory: &Path, name: &str, text: &str) {
 fn every_documented_command_works() {
     let cluster = Cluster::start(&["--journal", "on"]);
     let place = cluster.path().join("docs");
-    let (programs, notes) = (place.join("programs"), place.join("notes"));
+    let programs = place.join("programs");
+    let notes = place.join("notes");
     fs::create_dir_all(&programs).expect("a directory");
     STAND_INS.iter().for_each(|name| program(&programs, name, "#!/bin/sh\n"));
     program(&programs, "zepto-host", ZEPTO_HOST);

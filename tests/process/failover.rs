@@ -85,7 +85,8 @@ fn paused_node_is_suspect_before_dead() {
     cluster.wait_state("a", "b", "DEAD", SOON);
     cluster.get("c").run(&["query", "summary"]).code(1).reports(&["node \"b\"", "DEAD"]);
     let log = cluster.get("a").process.stderr();
-    let (suspect, dead) = (log.find("SUSPECT"), log.rfind("DEAD"));
+    let suspect = log.find("SUSPECT");
+    let dead = log.rfind("DEAD");
     assert!(suspect.is_some() && suspect < dead, "SUSPECT comes before DEAD:\n{log}");
     cluster.get("b").process.signal(Signal::CONT);
 }

@@ -15,7 +15,8 @@ fn counter(node: &Host, name: &str) -> u64 {
 /// Three nodes with one copy of one symbol, which begins to move. Returns its next owner.
 fn moving(limit: &str) -> (Cluster, String) {
     let cluster = Cluster::start(&["--copies", "1", "--shards", "1", "--admin", "127.0.0.1:0"]);
-    let (file, a) = (cluster.path().join("one.csv"), cluster.get("a"));
+    let file = cluster.path().join("one.csv");
+    let a = cluster.get("a");
     data::write_made(&file, rows());
     cluster.feed(&file, &[]).code(0);
     a.run(&["rebalance", "limit", limit]).code(0);

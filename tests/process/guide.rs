@@ -42,7 +42,8 @@ fn source(code: &str, nodes: &[(&str, &Host)]) -> String {
 /// Builds and runs code in a directory, and returns its output. It must store ticks in the first
 /// node.
 fn output(directory: &Path, name: &str, code: &str, nodes: &[(&str, &Host)]) -> String {
-    let (file, node) = (directory.join(name), nodes[0].1);
+    let file = directory.join(name);
+    let node = nodes[0].1;
     fs::write(&file, source(code, nodes)).expect("a file");
     let compiler = if name.ends_with(".cpp") { "c++" } else { "cc" };
     let program = build(directory, compiler, &file.to_string_lossy(), &["-O0", "-g0"]);

@@ -284,7 +284,8 @@ fn pages_of_several_fills_do_not_block_a_small_memory() {
 fn keep_works_while_one_copy_is_damaged() {
     let mut site = found(2, "", &[]);
     // Each chunk has old and new ticks, so its index cannot count them.
-    let (file, now_ns) = (site.path().join("days.csv"), now_ns());
+    let file = site.path().join("days.csv");
+    let now_ns = now_ns();
     data::write(&file, (0..ROWS).map(|row| (noise(row).0, (now_ns - row % 3 * DAY_NS, 5, 1))));
     site.feed(&file).wait(LONG).code(0);
     restart(&mut site, 0);
@@ -397,7 +398,8 @@ fn replica_that_is_ahead_of_its_next_owner_keeps_its_history() {
     site.until("the first ticks", |site| (ticks(site, "1") == 1_000).then_some(()));
     // Node b misses the last ticks of c, which loses its disk.
     let incarnation = |site: &Site| site.status(1)?["members"][2]["incarnation"].as_u64();
-    let (before, first) = (copied(&site), incarnation(&site));
+    let before = copied(&site);
+    let first = incarnation(&site);
     site.nodes[1].disk().faults.set(Fault::ShardsHang, 1);
     pause(Duration::from_millis(300));
     write!(pipe, "{rows}").expect("a pipe");
@@ -418,7 +420,8 @@ fn replica_that_is_ahead_of_its_next_owner_keeps_its_history() {
 fn copy_that_has_missed_too_many_deletions_gives_what_no_other_has() {
     let mut site = found(3, "", &["--profile=fast"]);
     fill(&site);
-    let (file, names) = (site.path().join("n.csv"), (0..4_000).map(|it| format!("N{it}")));
+    let file = site.path().join("n.csv");
+    let names = (0..4_000).map(|it| format!("N{it}"));
     let names = Vec::from_iter(names);
     data::write(&file, names.iter().map(|name| (name.clone(), (data::START_NS, 1, 1))));
     site.feed_with(&file, &["--table=1"]).wait(LONG).code(0);
@@ -486,7 +489,8 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
 #[test]
 fn discard_names_a_disk_without_room_and_can_be_repeated() {
     let (site, _) = damaged_node();
-    let (faults, mut lost) = (&site.nodes[0].disk().faults, 0);
+    let faults = &site.nodes[0].disk().faults;
+    let mut lost = 0;
     let discard = ["history", "discard", "--yes", "--timeout=30s"];
     let verify = || site.run(0, &["history", "verify", "--json"]).code(1).json();
     // First it has no room to note the damage, and then none to give the ticks up.
@@ -542,7 +546,8 @@ fn replacement_over_damage_doubles_no_tick() {
     let (mut site, expected) = damaged_node();
     let file = site.path().join("corrected.csv");
     data::write_made(&file, (1..ROWS).chain([0]));
-    let (at, replace) = (format!("--at={}", site.nodes[0].address), ["--overlap=replace"]);
+    let at = format!("--at={}", site.nodes[0].address);
+    let replace = ["--overlap=replace"];
     let watch = site.spawn(&["watch", "*", &at]);
     watch.wait_for("watching", LONG);
     let feed = site.feed_with(&file, &replace);

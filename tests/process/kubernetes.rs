@@ -233,7 +233,8 @@ fn manifest_works_with_host_network_and_new_volumes() {
 #[test]
 fn manifest_keeps_its_ticks_over_several_nights() {
     let Some(pods) = Cluster::new(3) else { return };
-    let (file, mut rows) = (pods.data.path().join("ticks.csv"), 0);
+    let file = pods.data.path().join("ticks.csv");
+    let mut rows = 0;
     for signal in [Signal::TERM, Signal::KILL, Signal::TERM, Signal::TERM] {
         let starting: Vec<Process> = (0..3).map(|i| pods.start_by_manifest(i)).collect();
         let nodes: Vec<Host> = starting

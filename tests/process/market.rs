@@ -160,7 +160,8 @@ fn filled_bars_have_no_gaps() {
 fn last_ticks_are_those_of_the_range() {
     // Bursts with equal times, long pauses, and stretches of trades of size 0.
     let row = |n: u64| {
-        let (time, size) = (START_NS + n / 7 + n / 9_000 * 3_600 * data::UNIT, n / 500 % 3);
+        let time = START_NS + n / 7 + n / 9_000 * 3_600 * data::UNIT;
+        let size = n / 500 % 3;
         format!("{time},A,{},{n},{size}\n", if n.is_multiple_of(5) { "bid" } else { "trade" })
     };
     let desk = Desk::with(&(data::HEADER.to_owned() + &String::from_iter((0..30_000).map(row))));
@@ -233,7 +234,8 @@ fn export_has_sides_and_ids_on_request() {
     let rows = "00:00,okx,1,1,buy,6 00:05,okx,2,1,sell, 00:06,okx,3,1,bid,8 00:07,okx,4,1,sell,9";
     let desk = Desk::with(&csv("exchange,price,size,side,id", rows));
     let lines = |line: &str| desk.run(line).code(0).stdout;
-    let (plain, more) = (lines("export"), lines("export --with id,side"));
+    let plain = lines("export");
+    let more = lines("export --with id,side");
     let ends = more.lines().zip(plain.lines()).map(|(more, plain)| more.strip_prefix(plain));
     assert!(ends.eq([",side,id", ",buy,6", ",sell,", ",,", ",sell,9"].map(Some)), "{more}");
     assert!(lines("export --with side --json").contains(",\"side\":\"buy\"}\n"));
@@ -318,9 +320,10 @@ fn books_behind_a_deleted_or_replaced_part_warn() {
         for deletes in [true, false] {
             desk.feed_text("whole.csv", &csv(WIDE, rows), replace);
             assert_eq!(desk.rows("query quotes A").len(), 3);
-            match deletes {
-                true => drop(desk.run("delete A --from @00:02 --to @00:03 --yes").code(0)),
-                false => desk.feed_text("part.csv", &csv(WIDE, "00:02,9,7,10,1,8,1,11,1"), replace),
+            if deletes {
+                drop(desk.run("delete A --from @00:02 --to @00:03 --yes").code(0))
+            } else {
+                desk.feed_text("part.csv", &csv(WIDE, "00:02,9,7,10,1,8,1,11,1"), replace)
             }
             let before = desk.rows("query quotes A --to @00:02.000000001");
             assert_eq!(before.len(), 1 + usize::from(!deletes));
@@ -521,7 +524,8 @@ fn replay_has_each_tick_of_its_cut_in_order() {
     let ids = producer.symbols(&names.map(str::to_owned), SOON).expect("ids");
     let mut send = |ticks: &mut dyn Iterator<Item = (usize, u64)>| {
         for (symbol, event_time_ns) in ticks {
-            let (symbol, kind) = (ids[symbol], Kind::TRADE);
+            let symbol = ids[symbol];
+            let kind = Kind::TRADE;
             let tick = Tick { event_time_ns, symbol, kind, ..Tick::default() };
             producer.ingest_wait(&tick, LONG).expect("room");
         }
@@ -534,7 +538,9 @@ fn replay_has_each_tick_of_its_cut_in_order() {
     send(&mut seconds.chain(sparse).chain(crowd).chain([(1, u64::MAX)]));
     let mut replay = runtime.block_on(client.replay(Selection::of(names))).expect("a replay");
     send(&mut (1..6).map(|symbol| (symbol, START_NS + 9_000 * data::UNIT)));
-    let (mut victim, mut count, mut before) = (Some(cluster.take("b")), 0, None);
+    let mut victim = Some(cluster.take("b"));
+    let mut count = 0;
+    let mut before = None;
     runtime.block_on(stored(&mut replay, |tick| {
         drop(victim.take().map(Host::kill));
         let name = ids.iter().position(|id| *id == tick.symbol).map(|at| names[at]);
@@ -549,12 +555,14 @@ fn replay_has_each_tick_of_its_cut_in_order() {
 fn same_loop_reads_a_subscriber_and_a_paced_replay() {
     let desk = Desk::with(&csv("price,size", "00:00,1,1 00:10,2,1 00:30,3,1"));
     let (runtime, client) = connect(ClientOptions::new([&desk.0.address]));
-    let (mut live, mut replayed) = (Vec::new(), Vec::new());
+    let mut live = Vec::new();
+    let mut replayed = Vec::new();
     runtime.block_on(async {
         let options = SubscriberOptions { from_ns: Some(0), ..SubscriberOptions::of("A") };
         let mut subscriber = client.subscriber(options).await.expect("a subscriber");
         stored(&mut subscriber, |tick| live.push(*tick)).await;
-        let (replay, began) = (client.replay(Selection::of("A")).await.expect("a replay"), now());
+        let replay = client.replay(Selection::of("A")).await.expect("a replay");
+        let began = now();
         let mut replay = replay.at_speed(Speed::new(100.0).expect("a speed"));
         stored(&mut replay, |tick| {
             let due = Duration::from_nanos(tick.event_time_ns - live[0].event_time_ns) / 100;

@@ -122,8 +122,8 @@ impl Net {
     /// Connects the machines through a router instead, so that a round trip takes a millisecond.
     fn add_delay(&self) -> Process {
         let directory = tempfile::tempdir().expect("a directory");
-        let (program, hub) =
-            (directory.path().join("delay").display().to_string(), self.namespace("hub"));
+        let program = directory.path().join("delay").display().to_string();
+        let hub = self.namespace("hub");
         assert!(system::works(
             "cc",
             &["-O2", "-o", &program, concat!(env!("CARGO_MANIFEST_DIR"), "/harness/delay.c")]
@@ -488,9 +488,11 @@ fn system_resolver_finds_one_cluster() {
         skipped("names with addresses of two families: this machine has no IPv6");
         return;
     }
-    let (mut records, mut hosts) = (Vec::new(), String::new());
+    let mut records = Vec::new();
+    let mut hosts = String::new();
     for (number, name) in NODES.iter().enumerate() {
-        let (v4, v6) = (address(number), format!("fd00:211::{}", number + 1));
+        let v4 = address(number);
+        let v6 = format!("fd00:211::{}", number + 1);
         let mut all = v4.clone();
         if *name != "c" {
             all += &format!(",{v6}");

@@ -151,7 +151,8 @@ fn return_waits_for_memory_over_stops_and_kills() {
 fn return_and_feed_wait_for_a_folder_that_is_mounted_late() {
     let (mut site, made) = fed(1, "stopped");
     stop(&mut site);
-    let (folder, away) = (site.nodes[0].folder.clone(), site.path().join("away"));
+    let folder = site.nodes[0].folder.clone();
+    let away = site.path().join("away");
     fs::rename(&folder, &away).expect("a folder");
     site.start([0]);
     wait_problem(&mut site, &["returning", "folder"]);

@@ -233,7 +233,8 @@ fn member_list_shows_cluster_state() {
 #[test]
 fn drain_no_wait_returns_at_once() {
     let cluster = Cluster::fast();
-    let (a, c) = (cluster.get("a"), cluster.get("c"));
+    let a = cluster.get("a");
+    let c = cluster.get("c");
     let drained = a.run(&["drain", "b", "--no-wait", "--json"]).code(0).json();
     assert_eq!(drained["drained"], false, "{drained}");
     eventually("b holds nothing", LONG, || (held(c, "b", "copies") == 0).then_some(()));

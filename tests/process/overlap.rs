@@ -302,12 +302,14 @@ fn snapshot_does_not_bring_along_the_restores_of_its_cluster() {
 
 /// A node whose restore of a snapshot with 200,000 ticks was killed, and the snapshot.
 fn half_restored(is_added: bool) -> ([Site; 2], String) {
-    let (first, site) = (journaled(1, ""), journaled(1, ""));
+    let first = journaled(1, "");
+    let site = journaled(1, "");
     feed(&first, 200_000);
     if is_added {
         feed(&site, 200_000);
     }
-    let (path, at) = (snapshot(&first), site.nodes[0].address.clone());
+    let path = snapshot(&first);
+    let at = site.nodes[0].address.clone();
     site.nodes[0].disk().faults.set(Fault::JournalStallsAfter, 100_000);
     let command = ["snapshot", "restore", &path, "--at", &at].into_iter();
     let restore = site.spawn(&Vec::from_iter(command.chain(is_added.then_some("--add"))));
@@ -359,7 +361,8 @@ fn interrupted_restore_adds_all_ticks_after_a_deletion() {
 fn restores_take_turns_and_warn_of_replaced_ticks() {
     let mut site = found(small(1), "");
     feed(&site, 50_000);
-    let (path, at) = (&snapshot(&site), &site.nodes[0].address);
+    let path = &snapshot(&site);
+    let at = &site.nodes[0].address;
     site.run(0, &["delete", "--all-symbols", "--yes"]).code(0);
     let all = [(); 3].map(|()| site.spawn(&["snapshot", "restore", path, "--again", "--at", at]));
     let ended = all.map(|one| one.wait(LONG));
@@ -376,7 +379,8 @@ fn skip_finds_the_rows_of_a_feed_that_died_with_a_replica() {
     site.run(0, &["rebalance", "pause"]).code(0);
     let rows = file(&site, 20_000);
     let mut feed = site.feed(Path::new("-"));
-    let (mut pipe, bytes) = (feed.take_stdin(), std::fs::read(&rows).unwrap());
+    let mut pipe = feed.take_stdin();
+    let bytes = std::fs::read(&rows).unwrap();
     let (first, last) = bytes.split_at(bytes.len() - 8_000);
     let stored = |site: &Site| site.status(0)?["store"]["rows"].as_u64();
     let before = first.iter().filter(|byte| **byte == b'\n').count() as u64 - 1;

@@ -17,7 +17,8 @@ fn packaged_configuration_keeps_two_stops() {
     let home = directory.path();
     let packaged = include_str!("../../packaging/deb/node.toml");
     let text = packaged.replace("/var/lib/zepto", home.to_str().expect("a path"));
-    let (config, file) = (home.join("node.toml"), home.join("ticks.csv"));
+    let config = home.join("node.toml");
+    let file = home.join("ticks.csv");
     fs::write(&config, text.replace(":9900", ":0")).expect("a file");
     let stops = || system::entries(&home.join("snapshots")).len();
     for day in 0..6 {
@@ -93,7 +94,8 @@ fn stops_stay_while_the_newest_is_damaged() {
 fn put_back() -> (Site, String) {
     let mut site = roomy(1);
     end_day(&mut site, 1);
-    let (data, copy) = (site.path().join("a"), site.path().join("copy"));
+    let data = site.path().join("a");
+    let copy = site.path().join("copy");
     let [from, to] = [&data, &copy].map(|path| path.to_str().expect("a path"));
     assert!(system::works("cp", &["-a", from, to]));
     for day in 2..=4 {

@@ -196,7 +196,8 @@ fn snapshot_hooks_name_times_and_get_files() {
     let config = write(&directory.path().join("a.toml"), b"[snapshots]\nevery_minutes = 1\n");
     let config = config.to_string_lossy();
     let start = |name, seeds: &[&str], file: &str, wait_s: u32| {
-        let (file, wait) = (format!("hook={file}"), format!("hook={wait_s}"));
+        let file = format!("hook={file}");
+        let wait = format!("hook={wait_s}");
         let hooks = ["--allow-native", "--plugin", &file, "--plugin-config", &wait];
         let more = [&["--profile", "fast", "--config", &config][..], &hooks].concat();
         Host::start(name, &directory.path().join(name), seeds, &more)

@@ -19,7 +19,8 @@ const ROWS: u64 = 10_000;
 fn trades(cluster: &Cluster, rows: Range<u64>) -> PathBuf {
     let file = cluster.path().join(format!("{}.csv", rows.start));
     let both = |row: u64| {
-        let (symbol, trade) = (row % 7 + row / 3_000, (data::START_NS + row, 1, row));
+        let symbol = row % 7 + row / 3_000;
+        let trade = (data::START_NS + row, 1, row);
         ["fx:", "other:"].map(|prefix| (format!("{prefix}{symbol}"), trade))
     };
     data::write(&file, rows.flat_map(both));

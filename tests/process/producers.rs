@@ -44,7 +44,8 @@ impl Program {
 
     fn send(&self, producer: &mut TickProducer, rows: impl IntoIterator<Item = u64>) {
         for row in rows {
-            let (symbol, price) = (self.ids[(row % SYMBOLS) as usize], ((row + 1) * UNIT) as i64);
+            let symbol = self.ids[(row % SYMBOLS) as usize];
+            let price = ((row + 1) * UNIT) as i64;
             let tick = Tick { symbol, price, size: 2 * UNIT, kind: Kind::TRADE, ..Tick::default() };
             producer.ingest(&Tick { event_time_ns: START_NS + row, ..tick }).expect("room");
         }
@@ -332,7 +333,8 @@ fn killed_example_stores_each_tick_once() {
     let mut site = found(small(3), "");
     let program = build(site.path(), "c++", "c-examples/replay.cpp", &["-O0", "-g0"]);
     let path = site.path().join("recording");
-    let (mut file, mut rng) = (std::fs::File::create(&path).expect("a file"), Rng::new(1));
+    let mut file = std::fs::File::create(&path).expect("a file");
+    let mut rng = Rng::new(1);
     let start = |site: &Site| {
         let mut command = std::process::Command::new(&program);
         command.args([&site.nodes[0].address, "itch"]).arg(&path);

@@ -35,7 +35,8 @@ fn every_node_gives_same_answers() {
         let first_and_last = (&symbol["first_trade_price_1e9"], &symbol["last_trade_price_1e9"]);
         assert_eq!(open_and_close, first_and_last, "{bars}");
         let days = ask("ohlcv", &["--interval", "1d", "--timezone", "Asia/Tokyo"]);
-        let (day, midnight_ns) = (&days["bars"][0], 1_699_974_000_000_000_000u64);
+        let day = &days["bars"][0];
+        let midnight_ns = 1_699_974_000_000_000_000u64;
         assert_eq!((&day["start_ns"], &day["ticks"]), (&json!(midnight_ns), &symbol["ticks"]));
         let range = ask("range", &["--limit", "3"]);
         let rows = range["ticks"].as_array().expect("ticks").iter();

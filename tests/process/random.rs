@@ -133,7 +133,8 @@ fn passes(settings: &Settings, seed: u64) -> bool {
 #[test]
 fn random_operator_finds_every_tick_once() {
     let settings = Settings::read();
-    let (seeds, failed) = (Mutex::new(settings.seeds.iter().copied()), Mutex::new(Vec::new()));
+    let seeds = Mutex::new(settings.seeds.iter().copied());
+    let failed = Mutex::new(Vec::new());
     let next = || seeds.lock().expect("no panic").next();
     std::thread::scope(|scope| {
         for _ in 0..settings.at_once {

@@ -105,9 +105,11 @@ fn limit_holds_in_every_second() {
         };
         cluster.nodes.iter().map(sum).collect()
     };
-    let (before, begun) = (sent(), now());
+    let before = sent();
+    let begun = now();
     pause(Duration::from_secs(2));
-    let (after, took) = (sent(), begun.elapsed().as_secs_f64());
+    let after = sent();
+    let took = begun.elapsed().as_secs_f64();
     let most = (256 << 10) as f64 * (took + 0.2) * 1.1;
     for (before, after) in before.into_iter().zip(after) {
         let bytes = (after - before) * 64;

@@ -15,7 +15,8 @@ fn restarted_only_copy_is_empty() {
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);
     let old = cluster.take("b");
-    let (address, incarnation) = (old.address.clone(), old.incarnation);
+    let address = old.address.clone();
+    let incarnation = old.incarnation;
     let held = old.status()["store"]["rows"].as_u64().expect("a number");
     assert!(held > 0);
     // Nodes count all ticks every ten seconds, and a count may be five seconds old.
@@ -164,9 +165,10 @@ fn restart_at_new_addresses(signal: Signal, ends: [&str; 3], starts: [&str; 3], 
     drop(port);
     let mut starting = Vec::new();
     for name in starts {
-        let (listen, seeds) = match name == hub {
-            true => (known.as_str(), vec![]),
-            false => ("127.0.0.1:0", vec![known.as_str()]),
+        let (listen, seeds) = if name == hub {
+            (known.as_str(), vec![])
+        } else {
+            ("127.0.0.1:0", vec![known.as_str()])
         };
         let more = ["--listen", listen, "--profile", "fast", "--join-timeout-ms", "500"];
         starting.push((name, Host::spawn(name, &cluster.data_dir(name), &seeds, &more)));

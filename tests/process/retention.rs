@@ -124,7 +124,8 @@ fn summary(site: &mut Site) -> Value {
 
 #[test]
 fn orderly_operations_make_retention_drop_nothing() {
-    let (mut site, mut rows) = (site_with(3, 24, 64), 620_000);
+    let mut site = site_with(3, 24, 64);
+    let mut rows = 620_000;
     journal::feed(&site, rows);
     for node in site.all() {
         assert!(site.end([node], Signal::TERM));
@@ -169,7 +170,8 @@ fn retention_drops_the_symbols_of_old_days() {
     for day in 0..15 {
         let time = data::START_NS + day * 86_400_000_000_000;
         let row = |row| format!("{},D{day}-{},trade,1,1\n", time + row, row % 1_000);
-        let (file, rows) = (site.path().join(format!("{day}.csv")), (0..20_000).map(row));
+        let file = site.path().join(format!("{day}.csv"));
+        let rows = (0..20_000).map(row);
         fs::write(&file, data::HEADER.to_owned() + &rows.collect::<String>()).expect("a file");
         assert_eq!(site.feed(&file).wait(LONG).code(0).acknowledged(), 20_000);
     }

@@ -66,7 +66,8 @@ fn damaged_file_is_named_and_another_copy_is_restored_once() {
 #[test]
 fn stops_of_different_nights_are_not_mixed() {
     let directory = tempfile::tempdir().expect("a directory");
-    let (config, folder) = (directory.path().join("zepto.toml"), directory.path().join("shared"));
+    let config = directory.path().join("zepto.toml");
+    let folder = directory.path().join("shared");
     fs::write(&config, format!("[snapshots]\ndir = {:?}\n", text(&folder))).expect("a file");
     let made = data::make(directory.path(), 1_000);
     let mut nights = Vec::new();

@@ -111,7 +111,8 @@ fn snapshot_writes_only_the_days_that_have_changed() {
     assert_eq!(restored(&last), node.summary());
 
     let sources = choose(&last).expect("a snapshot").1;
-    let (mut ticks, mut all) = (Ticks::new(&sources, Selection::default()).expect("files"), vec![]);
+    let mut ticks = Ticks::new(&sources, Selection::default()).expect("files");
+    let mut all = vec![];
     while ticks.next_batch(&mut all).expect("intact files") {}
     assert!(all.is_sorted_by_key(|it| (
         it.event_time_ns / DAY_NS,
@@ -138,7 +139,8 @@ fn days_are_reused_again_after_partitions_have_moved() {
 #[test]
 fn crash_during_a_snapshot_spares_the_files_that_it_reuses() {
     let top = tempfile::tempdir().expect("a directory");
-    let (config, home) = (top.path().join("slow.toml"), top.path().join("a"));
+    let config = top.path().join("slow.toml");
+    let home = top.path().join("a");
     let start = |more: &[&str]| {
         let node =
             Host::start("a", &home, &[], &[&HISTORY, more, &["--partition-bits", "4"]].concat());
@@ -147,7 +149,8 @@ fn crash_during_a_snapshot_spares_the_files_that_it_reuses() {
     };
     let node = start(&[]);
     feed_days(&node, &[1], 5_000, 200);
-    let (first, expected) = (create(&node), node.summary());
+    let first = create(&node);
+    let expected = node.summary();
     let digits = |row: u64| zepto_core::hash::mix(row) % 1_000_000_000;
     let noise = top.path().join("noise.csv");
     data::write(

@@ -61,7 +61,8 @@ fn assert_nothing_half(cluster: &Cluster, names: &[&str]) {
 
 /// Writes a configuration file with a folder for snapshots that all nodes share.
 fn shared_folder(directory: &Path, more: &str) -> (PathBuf, PathBuf) {
-    let (file, folder) = (directory.join("zepto.toml"), directory.join("shared"));
+    let file = directory.join("zepto.toml");
+    let folder = directory.join("shared");
     let text = format!("[snapshots]\ndir = {:?}\n{more}", folder.display().to_string());
     fs::write(&file, text).expect("a file");
     (file, folder)
@@ -135,7 +136,8 @@ fn interrupted_restore_continues() {
     for signal in [Signal::INT, Signal::KILL] {
         let mut command = zepto_host(["snapshot", "restore", "--at", &other.get("a").address]);
         command.args(&folders);
-        let (before, restoring) = (rows(), Process::spawn(command));
+        let before = rows();
+        let restoring = Process::spawn(command);
         eventually("more ticks are there", SOON, || {
             let rows = rows();
             (rows > before || rows == 2_000_000).then_some(())
@@ -245,7 +247,8 @@ fn full_disk_ends_only_the_snapshot() {
     let directory = tempfile::tempdir().expect("a directory");
     let (first, first_dir) = start_on_small_disk("a", directory.path(), &[]);
     let (second, second_dir) = start_on_small_disk("b", directory.path(), &[&first.address]);
-    let (nodes, folders) = ([first, second], [first_dir, second_dir]);
+    let nodes = [first, second];
+    let folders = [first_dir, second_dir];
     nodes.iter().for_each(|node| wait_balanced(node, 2));
     let made = data::make(directory.path(), 2_000_000);
     run(["feed", made.file.to_str().expect("a path"), "--to", &nodes[0].address], LONG).code(0);
@@ -336,9 +339,10 @@ fn ticks_return_after_a_night_switched_off() {
             cluster.nodes.iter().for_each(|node| node.process.signal(Signal::TERM));
         }
         for node in cluster.nodes.drain(..) {
-            match is_together {
-                true => node.process.wait(LONG).code(0),
-                false => node.stop(LONG).code(0),
+            if is_together {
+                node.process.wait(LONG).code(0)
+            } else {
+                node.stop(LONG).code(0)
             };
         }
         start_again(&mut cluster, &places, config);

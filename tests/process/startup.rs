@@ -82,7 +82,8 @@ fn silent_seeds_end_start_in_time() {
     // The port is free again, so no process listens there.
     let gone = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("its address");
     let gone = gone.to_string();
-    let (begun, more) = (now(), ["--join-timeout-ms", "1500"]);
+    let begun = now();
+    let more = ["--join-timeout-ms", "1500"];
     refused(directory.path(), &[&gone, "no-such-host.invalid:1"], &more).code(3).reports(&[
         &gone,
         "no-such-host.invalid:1",
@@ -122,7 +123,8 @@ fn data_dir_needs_same_node() {
 
 #[test]
 fn data_dir_needs_same_cluster() {
-    let (ours, theirs) = (directory(), directory());
+    let ours = directory();
+    let theirs = directory();
     let first = Host::start("x", &ours.path().join("x"), &[], &[]);
     Host::start("a", &ours.path().join("a"), &[&first.address], &[]).stop(SOON).code(0);
     let other = Host::start("y", &theirs.path().join("y"), &[], &[]);

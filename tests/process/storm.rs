@@ -34,7 +34,8 @@ fn storm_of_summaries_delays_no_tick() {
     let storm: Vec<Process> = (0..CLIENTS).map(ask).collect();
     for query in storm {
         let answer: Value = query.wait(LONG).code(0).json();
-        let (ticks, fed) = (&answer["total_ticks"], &made.expected["total_ticks"]);
+        let ticks = &answer["total_ticks"];
+        let fed = &made.expected["total_ticks"];
         assert!(ticks.as_u64() >= fed.as_u64(), "{ticks} of {fed} ticks");
     }
     let (fed, given) = feed.finish();
@@ -46,7 +47,8 @@ fn storm_of_summaries_delays_no_tick() {
 fn storm_of_scans_is_answered_or_told_to_come_back() {
     let (cluster, _, feed) = fed_cluster();
     let ask = |number: usize| {
-        let (at, symbol) = (&cluster.nodes[number % 3].address, format!("S{}", number % 50));
+        let at = &cluster.nodes[number % 3].address;
+        let symbol = format!("S{}", number % 50);
         let page = ["--limit", "2000", "--kinds", "all", "--json", "--timeout", "60s"];
         Process::spawn(zepto_host([&["query", "range", &symbol, "--at", at], &page[..]].concat()))
     };
@@ -75,7 +77,8 @@ fn storm_of_pages_stays_within_memory_limit() {
     let before = a.peak_bytes();
     let ask = |number: usize| {
         // The command reads all ticks of the symbol, and prints few.
-        let (symbol, few) = (format!("S{}", number % 50), ["--kinds", "99", "--timeout", "60s"]);
+        let symbol = format!("S{}", number % 50);
+        let few = ["--kinds", "99", "--timeout", "60s"];
         Process::spawn(zepto_host(
             [&["query", "range", &symbol, "--at", &a.address], &few[..]].concat(),
         ))
@@ -85,7 +88,8 @@ fn storm_of_pages_stays_within_memory_limit() {
         storm.into_iter().for_each(|query| drop(query.wait(LONG).code(0)));
     }
     let grown = a.peak_bytes() - before;
-    let (promised, unread) = (MEMORY / 10 + (16 << 20), AT_ONCE as u64 * PAGE);
+    let promised = MEMORY / 10 + (16 << 20);
+    let unread = AT_ONCE as u64 * PAGE;
     assert!(grown <= promised + unread, "the answers took {grown} bytes");
 }
 

@@ -28,7 +28,8 @@ pub fn threads(process: u32, field: &str) -> BTreeMap<(String, String), String> 
 
 /// Keeps this thread and its children on at most `count` cores, and returns them.
 fn keep_cores(count: usize) -> Vec<String> {
-    let (own, mut kept) = (sched_getaffinity(None).expect("cores"), CpuSet::new());
+    let own = sched_getaffinity(None).expect("cores");
+    let mut kept = CpuSet::new();
     let cores = (0..CpuSet::MAX_CPU).filter(|core| own.is_set(*core)).take(count);
     let cores = cores.inspect(|core| kept.set(*core)).map(|core| core.to_string()).collect();
     sched_setaffinity(None, &kept).expect("cores");
@@ -90,7 +91,8 @@ fn idle_nodes_seldom_wake() {
     };
     // The first count may include the end of the last move.
     let mut counts = (0..3).map(|_| {
-        let (before, start) = (sleeps(), now());
+        let before = sleeps();
+        let start = now();
         pause(Duration::from_secs(SECONDS));
         let mut by_name = BTreeMap::<String, u64>::new();
         for (thread, count) in sleeps() {

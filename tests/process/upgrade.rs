@@ -46,7 +46,8 @@ fn check_symbol(node: &str, name: &str, number: u32) {
     assert_eq!(producer.flush(SOON).settled, 1);
     let unset = producer.ingest(&Tick { symbol: 0, ..tick });
     assert_eq!(unset, Err(IngestError::UnknownSymbol));
-    let (range, of) = (TimeRange::ALL, SeriesQuery::Last(KindSet::ALL));
+    let range = TimeRange::ALL;
+    let of = SeriesQuery::Last(KindSet::ALL);
     let ask = QueryKind::Series { table: 0, symbol: name.into(), range, of };
     let answer = runtime.block_on(client.query(Query { ask, partial: false }, SOON));
     let AnswerBody::Series(Some(PartialResult::Last(Some(last)))) = answer.expect("a tick").body
@@ -81,7 +82,8 @@ fn replace(nodes: &mut Vec<Host>, names: &[&str], program: &Path, directory: &Pa
 }
 
 async fn connect(node: &str) -> Client {
-    let (seeds, name) = (vec![node.into()], "test".into());
+    let seeds = vec![node.into()];
+    let name = "test".into();
     let options = ClientOptions { seeds, name, shared_memory: false, secret: None };
     Client::connect(options, SOON).await.expect("a node that answers")
 }
@@ -104,9 +106,10 @@ fn check_names(nodes: &[Host], has_spaces: bool) {
     let ids = |name: &str, within| -> Vec<Option<u32>> {
         nodes.iter().map(|node| symbol(&node.address, name, within).ok()).collect()
     };
-    let spaced = match has_spaces {
-        true => ids("BRN FMJ0024!", SOON),
-        false => ids("BRN FMJ0024!", Duration::from_millis(300)),
+    let spaced = if has_spaces {
+        ids("BRN FMJ0024!", SOON)
+    } else {
+        ids("BRN FMJ0024!", Duration::from_millis(300))
     };
     assert!(spaced.iter().all(|id| id.is_some() == has_spaces && *id == spaced[0]), "{spaced:?}");
     let next = ids(if has_spaces { "AFTER" } else { "BEFORE" }, SOON);
@@ -205,7 +208,8 @@ fn crash_after_upgrade_from(release: Release) {
     site.program = old.clone();
     site.add_disks();
     let mut site = journal::found(site, journal::SHORT_LOG);
-    let (mut rows, new) = (10_000, binary::path());
+    let mut rows = 10_000;
+    let new = binary::path();
     journal::feed(&site, rows);
     // One node goes back, with checkpoints of the new program.
     for (node, program) in [(0, &new), (1, &new), (0, &old), (0, &new), (2, &new)] {
@@ -266,11 +270,13 @@ fn upgraded_cluster_gets_a_journal_by_command() {
 
 /// The commands of one program work with the nodes of another. One of the two is of the release.
 fn check_client(release: Release, is_client_old: bool) {
-    let (mut site, mut other) = (journal::small(3), journal::small(1));
+    let mut site = journal::small(3);
+    let mut other = journal::small(1);
     let Some(old) = release.program(site.path()) else { return };
-    let (client, nodes, version) = match is_client_old {
-        true => (old, binary::path(), NEWEST),
-        false => (binary::path(), old, u32::from(release.version.0)),
+    let (client, nodes, version) = if is_client_old {
+        (old, binary::path(), NEWEST)
+    } else {
+        (binary::path(), old, u32::from(release.version.0))
     };
     for site in [&mut site, &mut other] {
         site.program = nodes.clone();

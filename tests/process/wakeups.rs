@@ -51,7 +51,8 @@ fn wait_in_event_loop(producer: &mut TickProducer) {
                 .expect("poll");
         }
     }
-    let (mut fds, now) = ([PollFd::new(&descriptor, PollFlags::IN)], Default::default());
+    let mut fds = [PollFd::new(&descriptor, PollFlags::IN)];
+    let now = Default::default();
     let is_quiet = (0..100).any(|_| {
         producer.poll();
         rustix::event::poll(&mut fds, Some(&now)) == Ok(0)
@@ -85,8 +86,10 @@ fn nothing_waits_for_a_timer(is_apart: bool, ucx: Option<&str>) {
             missed += missed_by(&leaving);
             leaving.stop(LONG).code(0);
         }
-        let (at, event_time_ns) = (round / 2 % names.len(), 1 + round as u64);
-        let (symbol, kind) = (ids[at], Kind::TRADE);
+        let at = round / 2 % names.len();
+        let event_time_ns = 1 + round as u64;
+        let symbol = ids[at];
+        let kind = Kind::TRADE;
         let tick = Tick { event_time_ns, symbol, kind, price: 1, size: 1, ..Tick::default() };
         if round % 2 == 0 {
             blocking.ingest(&tick).expect("room");

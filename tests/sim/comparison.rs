@@ -30,7 +30,8 @@ impl World {
             self.go_on(node, comparing);
         }
         let machine = &mut self.machines[node];
-        let (me, view) = (machine.id, machine.view.load_full());
+        let me = machine.id;
+        let view = machine.view.load_full();
         let Some(process) = &mut machine.process else { return };
         for question in process.comparisons.begin(view.placement(), me) {
             for (of, epoch) in question.partitions.into_iter().zip(question.epochs) {

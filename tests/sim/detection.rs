@@ -182,7 +182,8 @@ impl Cluster {
 
     fn send_heartbeats(&mut self, from: usize) {
         self.nodes[from].seq += 1;
-        let (seq, id) = (self.nodes[from].seq, NodeId(from as u32 + 1));
+        let seq = self.nodes[from].seq;
+        let id = NodeId(from as u32 + 1);
         for to in (0..self.nodes.len()).filter(|to| *to != from) {
             // One packet in a hundred is duplicated.
             for _ in 0..1 + u64::from(self.rng.chance(10_000)) {
@@ -197,7 +198,8 @@ impl Cluster {
     }
 
     fn receive_heartbeats(&mut self, node: usize) {
-        let (now, polls_first) = (self.now, self.rng.chance(500_000));
+        let now = self.now;
+        let polls_first = self.rng.chance(500_000);
         let this = &mut self.nodes[node];
         let clock = this.clock.read(now);
         // A process that wakes up may read its clock before its socket, or after it.
@@ -250,7 +252,8 @@ impl Cluster {
             for from in (0..self.nodes.len()).filter(|from| *from != node) {
                 if self.nodes[from].paused_until <= self.now {
                     self.nodes[from].seq += 1;
-                    let (seq, id) = (self.nodes[from].seq, NodeId(from as u32 + 1));
+                    let seq = self.nodes[from].seq;
+                    let id = NodeId(from as u32 + 1);
                     let this = &mut self.nodes[node];
                     let clock = this.clock.read(self.now);
                     let heard = this.detector.heard(id, Some(Incarnation(1)), seq, clock);

@@ -70,7 +70,8 @@ impl Disk {
         if let (Some(manifest), false) = (&hidden.manifest, self.visible.contains_key(name)) {
             let files = manifest.here().flat_map(|part| &part.files);
             let known: BTreeSet<&String> = files.map(|file| &file.path).collect();
-            let (folder, manifest) = (hidden.folder, Some(manifest.clone()));
+            let folder = hidden.folder;
+            let manifest = Some(manifest.clone());
             let files = hidden.files.into_iter().filter(|(path, _)| known.contains(path)).collect();
             self.visible.insert(name.into(), Directory { folder, files, manifest });
         }
@@ -109,11 +110,13 @@ impl World {
     /// A node writes new entries to its log. If the disk refuses them, it reacts like a real node.
     /// If it ends, it falls silent, and its shards go on with their old view for a moment.
     pub(super) fn writes_log(&mut self, node: usize) -> bool {
-        let (now, machine) = (self.now(), &mut self.machines[node]);
+        let now = self.now();
+        let machine = &mut self.machines[node];
         let until = machine.log_full_until;
         if let Some(process) = &mut machine.process {
             let has_ticks = process.shards.iter().any(|shard| shard.reader.counters().rows > 0);
-            let (broken, view) = (Broken::Log { has_ticks }, machine.view.load());
+            let broken = Broken::Log { has_ticks };
+            let view = machine.view.load();
             process.has_lost_log |=
                 until > now && reaction(broken, view.placement(), machine.id) == Reaction::GoOn;
             if process.has_lost_log {

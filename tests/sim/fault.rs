@@ -184,7 +184,8 @@ impl Fault {
         let reconnect = Self::Reconnect { producer };
         let stall = Self::Stall { from: node, to: other, for_ns: for_ns.min(20 * MS) };
         // Producers are parties from 100 on.
-        let (near, far) = (100 + producer as u32, node);
+        let near = 100 + producer as u32;
+        let far = node;
         let (from, to) = if rng.chance(500_000) { (near, far) } else { (far, near) };
         let slow_lane = Self::Stall { from, to, for_ns: for_ns.min(20 * MS) };
         let partition = Self::Partition { from: node, to: other, for_ns: for_ns.min(20 * MS) };
@@ -194,14 +195,17 @@ impl Fault {
         let sever = Self::Sever { node };
         let stop = Self::Stop { node, down_ns: for_ns };
         let refeed = Self::Refeed { producer };
-        let (drain, cancel) = (Self::Drain { node }, Self::CancelDrain { node });
+        let drain = Self::Drain { node };
+        let cancel = Self::CancelDrain { node };
         let hold = Self::Balance { balancing: Balancing::Paused };
         let go_on = Self::Balance { balancing: Balancing::Running };
         let plan = Self::Plan { to: node, is_group: other.is_multiple_of(2) };
-        let (cancel_job, undo) = (Self::EndJob { undoes: false }, Self::EndJob { undoes: true });
+        let cancel_job = Self::EndJob { undoes: false };
+        let undo = Self::EndJob { undoes: true };
         let limit = Self::Limit { bytes_per_s: 1 << 20 };
         let no_limit = Self::Limit { bytes_per_s: 0 };
-        let (more, same) = (Self::Copies { is_more: true }, Self::Copies { is_more: false });
+        let more = Self::Copies { is_more: true };
+        let same = Self::Copies { is_more: false };
         let snapshot = Self::Snapshot { within_ns: 4 * for_ns };
         let cancel_snapshot = Self::CancelSnapshot;
         let faults: &[Self] = match focus {

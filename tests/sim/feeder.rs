@@ -121,7 +121,8 @@ impl Feeder {
         mut rng: Rng,
     ) -> Self {
         exchange.borrow_mut().answers.push(VecDeque::new());
-        let (id, view) = (ProducerId(rng.bits()), empty_view());
+        let id = ProducerId(rng.bits());
+        let view = empty_view();
         let start = new_feed(id);
         let feed = plan.is_feed.then_some(start);
         let producer = producer(number, id, &view, exchange, feed);
@@ -156,7 +157,8 @@ impl Feeder {
     /// Replaces the producer with one that continues a feed.
     pub fn continue_at(&mut self, position: FeedPosition, view: Arc<View>) {
         self.view.store(view);
-        let (number, id) = (self.number, position.feed);
+        let number = self.number;
+        let id = position.feed;
         self.producer = producer(number, id, &self.view, &self.exchange, Some(position));
         self.accepted.clear();
         self.series.clear();

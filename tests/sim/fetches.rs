@@ -59,7 +59,8 @@ impl World {
     /// Lets the errands of a node go on. Returns whether one has brought a page.
     pub(super) fn run_errands(&mut self, node: usize) -> bool {
         let Some(process) = &mut self.machines[node].process else { return false };
-        let (mut errands, mut has_page) = (core::mem::take(&mut process.errands), false);
+        let mut errands = core::mem::take(&mut process.errands);
+        let mut has_page = false;
         for errand in errands.new.iter().flat_map(Receiver::try_iter) {
             match errand {
                 Errand::Propose(command) => self.propose(command),
@@ -75,7 +76,9 @@ impl World {
         }
         errands.requests.retain_mut(|request| {
             let Some(answer) = self.answer_to(request) else { return true };
-            let (to, fetch, now) = (request.to, request.fetch, self.now());
+            let to = request.to;
+            let fetch = request.fetch;
+            let now = self.now();
             let told = answer.as_ref().map(|it| (it.ticks.len(), &it.page));
             self.trace()
                 .note(|| format!("{now:>12} node {} from {to}: {fetch:?} {told:?}", node + 1));
@@ -101,8 +104,8 @@ impl World {
             return None;
         }
         let Some(draft) = &request.draft else {
-            let ((sender, draft), shard) =
-                (reply(), shard_of(request.fetch.partition, self.plan.shards));
+            let (sender, draft) = reply();
+            let shard = shard_of(request.fetch.partition, self.plan.shards);
             send(
                 &self.machines[request.to.0 as usize - 1],
                 shard,

@@ -24,7 +24,8 @@ pub(super) struct NewLane {
 
 impl World {
     pub(super) fn create_lane(&mut self, from: Party, to: Party, slots: u32) -> NewLane {
-        let (near, far) = (self.network.transport(from), self.network.transport(to));
+        let near = self.network.transport(from);
+        let far = self.network.transport(to);
         let spec = LaneSpec { nonce: u128::from(self.rng.bits()), slots };
         let slots_link = self.network.links();
         let (offer, address) = Sender::offer(&near, spec).expect("a valid size");
@@ -64,14 +65,16 @@ impl World {
         let opened = Opened { to, incarnation, sender };
         self.exchange.borrow_mut().answers[producer].push_back(Ok(opened));
         let slots_link = lane.slots_link;
-        let (from, node) = (None, to.node);
+        let from = None;
+        let node = to.node;
         let lane = OpenLane { from, producer, node, slots_link, sender_gone, receiver_gone };
         self.lanes.push(lane);
     }
 
     /// Opens the lane that an owner requested, if both nodes still have their memory.
     pub(super) fn open_replica(&mut self, owner: usize, incarnation: Incarnation, to: Destination) {
-        let (now, replica) = (self.now(), to.node.0 as usize - 1);
+        let now = self.now();
+        let replica = to.node.0 as usize - 1;
         if !self.machines[owner].holds_memory_of(incarnation) {
             return;
         }
@@ -92,7 +95,8 @@ impl World {
         if !there {
             return;
         }
-        let (near, far) = (self.machines[owner].party(), self.machines[replica].party());
+        let near = self.machines[owner].party();
+        let far = self.machines[replica].party();
         let slots = self.plan.replica_slots;
         let lane = self.create_lane(near, far, slots);
         let replica_incarnation = self.machines[replica].incarnation;

@@ -38,9 +38,10 @@ impl Log {
         let snapshots = vec![Arc::clone(&topology.snapshots)];
         let feeds = vec![FeedPositions::default()];
         let mut log = Self { topology, views, snapshots, feeds, first: 0 };
-        log.commit(&match plan.is_blank {
-            true => Command::CreateCluster { cluster: 1, bits, copies: copies as u8 },
-            false => Command::Bootstrap { cluster: 1, bits, copies: copies as u8 },
+        log.commit(&if plan.is_blank {
+            Command::CreateCluster { cluster: 1, bits, copies: copies as u8 }
+        } else {
+            Command::Bootstrap { cluster: 1, bits, copies: copies as u8 }
         });
         while log.version() < plan.version {
             log.commit(&Command::Upgrade { version: log.version().next() });
@@ -84,7 +85,8 @@ impl Log {
 
     /// The placement that a command would produce.
     pub fn placement_after(&self, command: &Command) -> Placement {
-        let (mut topology, index) = (self.topology.clone(), self.index() + 1);
+        let mut topology = self.topology.clone();
+        let index = self.index() + 1;
         topology.apply(index, index, command);
         topology.placement
     }

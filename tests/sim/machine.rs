@@ -222,9 +222,8 @@ impl Machine {
     /// times.
     pub fn sends_heartbeats(&mut self, now: u64) -> bool {
         // A shard that runs does so all the time.
-        let rounds = |shard: &ShardHandle| match shard.paused.contains(&now) {
-            true => shard.paused.start,
-            false => now,
+        let rounds = |shard: &ShardHandle| {
+            if shard.paused.contains(&now) { shard.paused.start } else { now }
         };
         let silent_until = self.paused_until.max(self.failed_until.min(self.log_full_until));
         let Some(process) = self.process.as_mut().filter(|_| silent_until <= now) else {

@@ -93,7 +93,9 @@ fn report(schedule: Schedule, outcome: &Outcome) -> ExitCode {
 )]
 fn run_all(args: &Args) -> ExitCode {
     let begun = Instant::now();
-    let (mut ran, mut failed, mut events) = (0u64, 0, 0);
+    let mut ran = 0u64;
+    let mut failed = 0;
+    let mut events = 0;
     for seed in args.seed..args.seed + args.schedules {
         let schedule = args.schedule(seed);
         let outcome = run(schedule);

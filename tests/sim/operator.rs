@@ -76,11 +76,13 @@ impl World {
         let now = self.now();
         for node in 0..self.machines.len() {
             let machine = &mut self.machines[node];
-            machine.silent_since = match machine.sends_heartbeats(now) {
-                true => None,
-                false => machine.silent_since.or(Some(now)),
+            machine.silent_since = if machine.sends_heartbeats(now) {
+                None
+            } else {
+                machine.silent_since.or(Some(now))
             };
-            let (id, incarnation) = (machine.id, machine.incarnation);
+            let id = machine.id;
+            let incarnation = machine.incarnation;
             // A node that finds itself DEAD in its view can only start again.
             let is_dead = machine.view.load().placement().member(id).is_some_and(|member| {
                 member.state == MemberState::Dead && member.incarnation == incarnation
@@ -122,7 +124,8 @@ impl World {
             (machine.id, Observed { incarnation: machine.incarnation, opinion, heard })
         };
         let opinions = self.machines.iter().map(opinion).collect();
-        let (me, placement) = (NodeId(0), self.log.placement());
+        let me = NodeId(0);
+        let placement = self.log.placement();
         let inputs = Inputs { me, placement, opinions: &opinions, leads: true };
         let proposal = |effect| match effect {
             Effect::Activate(node, incarnation) => Some(Command::Activate { node, incarnation }),
@@ -336,7 +339,8 @@ impl World {
         self.install(node);
         self.machines[node].start(&plan);
         self.started(node);
-        let (id, incarnation) = (self.machines[node].id, self.machines[node].incarnation);
+        let id = self.machines[node].id;
+        let incarnation = self.machines[node].incarnation;
         self.propose(join(id.0, incarnation, self.plan.shards));
     }
 

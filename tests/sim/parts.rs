@@ -63,7 +63,8 @@ impl World {
         request: Request,
         until: u64,
     ) {
-        let (now, node) = (self.now(), to.0 as usize - 1);
+        let now = self.now();
+        let node = to.0 as usize - 1;
         let machine = &self.machines[node];
         if machine.process.is_none() || self.is_blocked(0, to.0) {
             return;
@@ -96,7 +97,8 @@ impl World {
 
     /// The answer of a node, unless it comes later.
     fn answer_request(&mut self, question: u64, node: usize, request: Request) -> Option<Reply> {
-        let (now, me) = (self.now(), self.machines[node].id);
+        let now = self.now();
+        let me = self.machines[node].id;
         if let Request::Prepare { id } = request {
             return Some(Reply::Part(self.prepare(node, id)));
         }
@@ -155,8 +157,14 @@ impl World {
                 if ends.is_empty() || !matches!(work.doing, Doing::Nothing) {
                     return Some(Reply::Part(Some(work.part.clone())));
                 }
-                let (shown, answers, until) = (BTreeMap::new(), Vec::new(), now + SHOW_WITHIN_NS);
-                work.doing = Doing::Showing { question, ends, shown, answers, until };
+                let until = now + SHOW_WITHIN_NS;
+                work.doing = Doing::Showing {
+                    question,
+                    ends,
+                    shown: BTreeMap::new(),
+                    answers: Vec::new(),
+                    until,
+                };
                 let incarnation = self.machines[node].incarnation;
                 self.after(1, Event::Snapshot(Step::Write(node, incarnation)));
                 None
@@ -187,15 +195,14 @@ impl World {
         let process = self.machines[node].process.as_mut()?;
         let name = running.name.clone();
         let part = PartReport { files: digest_of(&[]), stage, ..PartReport::new(folder) };
-        let (files, doing) = (Vec::new(), Doing::Nothing);
         process.snapshot = Some(Work {
             id,
             name,
             part: part.clone(),
-            files,
+            files: Vec::new(),
             ticks: BTreeMap::new(),
             writes: 0,
-            doing,
+            doing: Doing::Nothing,
         });
         Some(part)
     }
@@ -208,7 +215,8 @@ impl World {
         step: fn(usize, Incarnation) -> Step,
     ) -> bool {
         let machine = &self.machines[node];
-        let (is_same, until) = (machine.incarnation == incarnation, machine.paused_until);
+        let is_same = machine.incarnation == incarnation;
+        let until = machine.paused_until;
         let is_paused = until > self.now();
         if is_same && is_paused {
             self.at(until, Event::Snapshot(step(node, incarnation)));
@@ -235,8 +243,8 @@ impl World {
                     told == Err(TryRecvError::Empty)
                 });
                 if is_refused || answers.is_empty() {
-                    let (me, ends) =
-                        (self.machines[node].id, if is_refused { Vec::new() } else { ends });
+                    let me = self.machines[node].id;
+                    let ends = if is_refused { Vec::new() } else { ends };
                     return self.reply(question, me, Reply::Ends(ends));
                 }
                 work.doing = Doing::Confirming { question, ends, answers, until };
@@ -249,7 +257,8 @@ impl World {
                 for (partition, _) in &rows {
                     *work.ticks.entry(*partition).or_default() += 1;
                 }
-                let (checksum, count) = (path.clone(), rows.len() as u64);
+                let checksum = path.clone();
+                let count = rows.len() as u64;
                 let file =
                     FileEntry { path: path.clone(), checksum, rows: count, ..FileEntry::default() };
                 work.files.push(file);
@@ -305,7 +314,8 @@ impl World {
 
     /// Asks the shards for the partitions that they have not shown yet.
     fn show(&mut self, node: usize) {
-        let (shards, machine) = (self.plan.shards, &mut self.machines[node]);
+        let shards = self.plan.shards;
+        let machine = &mut self.machines[node];
         let view = machine.view.load_full();
         let Some(work) = machine.process.as_mut().and_then(|p| p.snapshot.as_mut()) else { return };
         let Doing::Showing { ends, shown, answers, .. } = &mut work.doing else { return };
@@ -329,7 +339,8 @@ impl World {
 
     fn begin_writing(&mut self, node: usize, question: u64, shown: &BTreeMap<PartitionId, u64>) {
         let machine = &mut self.machines[node];
-        let (me, incarnation) = (machine.id, machine.incarnation);
+        let me = machine.id;
+        let incarnation = machine.incarnation;
         let Some(process) = &mut machine.process else { return };
         let held = cut::hold(shown, reader_of(process));
         let partitions: Partitions = held.keys().copied().collect();
@@ -362,7 +373,8 @@ impl World {
         if let Some(work) = process.snapshot.take_if(|work| known.has_ended(&work.name, true)) {
             ended.push(work.name);
         }
-        let (is_first, is_current) = (process.cleaned_up.is_first(), index == self.log.index());
+        let is_first = process.cleaned_up.is_first();
+        let is_current = index == self.log.index();
         if process.cleaned_up.is_due(&known) && (is_current || !is_first) {
             process.cleaned_up = CleanUp::done(&known);
             let hidden = self.disk_of(node).hidden.keys();
@@ -401,7 +413,8 @@ fn read(held: BTreeMap<PartitionId, HeldPartition>) -> Vec<(PartitionId, Tick)> 
     let mut rows = Vec::new();
     for (partition, series) in held {
         for series in series.into_series().expect("a good disk") {
-            let (table, symbol) = (series.table(), series.symbol());
+            let table = series.table();
+            let symbol = series.symbol();
             series
                 .ticks()
                 .read(TimeRange::ALL, |run| {

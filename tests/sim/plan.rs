@@ -190,9 +190,10 @@ impl Plan {
 
     /// Bytes of each store of a node. Nodes of different sizes are full at different times.
     pub fn store_bytes_of(&self, node: zepto_core::NodeId) -> u64 {
-        match self.asks_for_room() && !self.has_nights {
-            true => (self.store_bytes / 3) << (node.0 % 3 * 2),
-            false => self.store_bytes,
+        if self.asks_for_room() && !self.has_nights {
+            (self.store_bytes / 3) << (node.0 % 3 * 2)
+        } else {
+            self.store_bytes
         }
     }
 
@@ -282,7 +283,8 @@ impl Plan {
         let [first, next, last] = [0, 1, 2].map(|n| 1 + (self.heal_ns / 7 + n) as u32 % self.nodes);
         let at = MS + self.heal_ns % (self.heal_ns / 2);
         let part = |of: u64, up_to: u64| self.heal_ns / of % up_to;
-        let (begun, gone) = (at + part(11, 2 * MS), at + part(13, 4 * MS));
+        let begun = at + part(11, 2 * MS);
+        let gone = at + part(13, 4 * MS);
         let next_gone = gone + self.detect_ns + part(17, 12 * MS);
         let stall = |from| Fault::Stall { from, to: last, for_ns: 30 * MS };
         let crash = |node| Fault::CrashNode { node, down_ns: 10 * MS };

@@ -102,7 +102,8 @@ impl World {
             let all = asked.acknowledged.iter().filter(|(_, of)| *of == partition);
             let missing = all.map(|(id, _)| *id).find(|id| !found.contains(id));
             ensure(Oracle::Durability, missing.is_none(), || {
-                let (node, tick) = (asked.node + 1, missing.map(name).unwrap_or_default());
+                let node = asked.node + 1;
+                let tick = missing.map(name).unwrap_or_default();
                 format!("node {node} answers about partition {partition} without {tick}")
             })?;
         }

@@ -37,8 +37,9 @@ impl World {
             changes.extend_from_slice(&handle.requests.changes);
         }
         self.compare(node);
-        let (jobs, balancing, version) =
-            (self.log.jobs(), self.log.balancing(), self.log.version());
+        let jobs = self.log.jobs();
+        let balancing = self.log.balancing();
+        let version = self.log.version();
         let Some(process) = &self.machines[node].process else { return };
         changes.extend(process.comparisons.changes());
         let compared = process.comparisons.equal().clone();
@@ -54,9 +55,11 @@ impl World {
     fn step_controller(&mut self, node: usize, event: ControllerEvent<'_>) {
         let now = self.now();
         let machine = &mut self.machines[node];
-        let (id, incarnation) = (machine.id, machine.incarnation);
+        let id = machine.id;
+        let incarnation = machine.incarnation;
         let Some(process) = &mut machine.process else { return };
-        let (clock, view) = (machine.clock.read(now), machine.view.load_full());
+        let clock = machine.clock.read(now);
+        let view = machine.view.load_full();
         match process.controller.step(event, clock, view.placement()) {
             Some(Effect::Propose(changes)) => {
                 self.propose(Command::Change { node: id, incarnation, changes });
@@ -66,7 +69,8 @@ impl World {
                 let with_ticks =
                     partitions.iter().filter(|one| outcome(one) != Some(Outcome::Empty));
                 assert!(with_ticks.count() <= self.plan.switches_max, "frozen: {partitions:?}");
-                let (mut commands, shards) = (Vec::new(), self.plan.shards);
+                let mut commands = Vec::new();
+                let shards = self.plan.shards;
                 for shard in 0..shards {
                     let (sender, answer) = reply();
                     process.freezing.push(answer);
@@ -117,8 +121,10 @@ impl World {
             Some(Applied::Changed(_)) => Decision::Committed,
             Some(Applied::Refused(_)) => Decision::Refused,
         };
-        let (node, incarnation) = (node.0 as usize - 1, *incarnation);
-        let (index, delay) = (self.log.index(), self.delay());
+        let node = node.0 as usize - 1;
+        let incarnation = *incarnation;
+        let index = self.log.index();
+        let delay = self.delay();
         self.after(delay, Event::Decided { node, incarnation, decision, index });
     }
 

@@ -124,8 +124,10 @@ impl World {
     /// An operator begins a snapshot.
     pub(super) fn begin_snapshot(&mut self, within_ms: u64) -> String {
         self.snapshots.begun += 1;
-        let (name, at_ms) = (format!("s{}", self.snapshots.begun), self.wall_ms());
-        let (directory, asked_by) = (String::new(), "operator".into());
+        let name = format!("s{}", self.snapshots.begun);
+        let at_ms = self.wall_ms();
+        let directory = String::new();
+        let asked_by = "operator".into();
         let deadline_ms = at_ms + within_ms;
         let begun = name.clone();
         let begin = SnapshotStep::Begin { name, directory, asked_by, at_ms, deadline_ms };
@@ -136,7 +138,8 @@ impl World {
     /// An operator cancels the running snapshot.
     pub(super) fn cancel_snapshot(&mut self) {
         let Some(id) = self.log.snapshots().running().map(|running| running.id) else { return };
-        let (at_ms, why) = (self.wall_ms(), "cancelled".into());
+        let at_ms = self.wall_ms();
+        let why = "cancelled".into();
         self.propose_step(SnapshotStep::Abort { id, at_ms, why });
     }
 
@@ -274,7 +277,8 @@ impl World {
                 self.after(delay, Event::Snapshot(step));
             }
         }
-        let (view, replies) = (Arc::clone(view), BTreeMap::new());
+        let view = Arc::clone(view);
+        let replies = BTreeMap::new();
         let asked = Question { leader, view, snapshot, waiting, replies, then };
         self.snapshots.questions.insert(question, asked);
         self.at(until, Event::Snapshot(Step::GiveUp(question)));
@@ -316,7 +320,8 @@ impl World {
 
     fn act(&mut self, asked: Question) {
         let Question { leader, view, snapshot, replies, then, .. } = asked;
-        let (id, at_ms) = (snapshot.id, self.wall_ms());
+        let id = snapshot.id;
+        let at_ms = self.wall_ms();
         match then {
             Then::Decide => return self.decide(leader, &view, snapshot, replies),
             Then::LookAgain => {}
@@ -339,7 +344,8 @@ impl World {
             }
             Then::Commit(wanted) => {
                 if let Some(manifest) = gather(&snapshot, &view, replies, wanted) {
-                    let (ticks, bytes) = (manifest.ticks, manifest.bytes());
+                    let ticks = manifest.ticks;
+                    let bytes = manifest.bytes();
                     self.propose_step(SnapshotStep::Commit { id, at_ms, ticks, bytes });
                 }
             }
@@ -356,7 +362,8 @@ impl World {
         snapshot: Snapshot,
         replies: BTreeMap<NodeId, Reply>,
     ) {
-        let (id, now_ms) = (snapshot.id, self.wall_ms());
+        let id = snapshot.id;
+        let now_ms = self.wall_ms();
         let members = view.placement().members.iter().filter(|member| member.takes_part());
         let answer = |member: &Member| match replies.get(&member.id) {
             Some(Reply::Part(Some(part))) => (member.id, Answer::Part(part.clone())),
@@ -365,7 +372,8 @@ impl World {
         };
         let effects = next(view.placement(), &snapshot, &members.map(answer).collect(), now_ms);
         self.network.trace.note(|| format!("{:>12} {leader:?}: {effects:?}", self.now()));
-        let (mut requests, mut to_seal) = (Vec::new(), Vec::new());
+        let mut requests = Vec::new();
+        let mut to_seal = Vec::new();
         for effect in effects {
             match effect {
                 Effect::Prepare(node) => requests.push((node, Request::Prepare { id })),
@@ -398,7 +406,8 @@ impl World {
         if !self.plan.has_snapshots {
             return true;
         }
-        let (known, now) = (Arc::clone(self.log.snapshots()), self.now());
+        let known = Arc::clone(self.log.snapshots());
+        let now = self.now();
         if known.running().is_some() {
             return false;
         }

@@ -23,7 +23,8 @@ impl World {
     /// An operator stops a node.
     pub(super) fn stop(&mut self, node: usize, down_ns: u64) {
         let machine = &mut self.machines[node];
-        let (id, incarnation) = (machine.id, machine.incarnation);
+        let id = machine.id;
+        let incarnation = machine.incarnation;
         let Some(process) = &mut machine.process else { return };
         let awaits_journals = self.plan.journals.is_some() && !self.journals.are_complete;
         if process.stopping.is_none() && !awaits_journals {
@@ -56,11 +57,13 @@ impl World {
         let is_silent = |node: NodeId| silent[node.0 as usize - 1];
         let machine = &mut self.machines[node];
         let clock = machine.clock.read(now);
-        let (id, process) = (machine.id, &mut machine.process);
+        let id = machine.id;
+        let process = &mut machine.process;
         let Some(process) = process else { return };
         let Some(Stopping { controller, down_ns }) = &mut process.stopping else { return };
         let down_ns = *down_ns;
-        let (placement, is_silent) = (view.placement(), &is_silent);
+        let placement = view.placement();
+        let is_silent = &is_silent;
         let inputs = Inputs { placement, has_leader: true, is_silent, copies: &[] };
         match controller.step(clock, &inputs) {
             Effect::Leave => self.propose(Command::Leave { node: id, incarnation }),
@@ -83,7 +86,8 @@ impl World {
         if self.plan.has_nights {
             return self.end_hand_over(node);
         }
-        let (id, incarnation) = (self.machines[node].id, self.machines[node].incarnation);
+        let id = self.machines[node].id;
+        let incarnation = self.machines[node].incarnation;
         for shard in 0..self.plan.shards {
             send(&self.machines[node], shard, ShardCommand::Drain);
         }

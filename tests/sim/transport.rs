@@ -146,7 +146,8 @@ impl Network {
     }
 
     fn draw_latency(&self) -> u64 {
-        let (latency, mut rng) = (self.latency.get(), self.rng.borrow_mut());
+        let latency = self.latency.get();
+        let mut rng = self.rng.borrow_mut();
         let time = rng.within(latency.min_ns, latency.max_ns + 1);
         if latency.slow_ppm > 0 && rng.chance(latency.slow_ppm) { time * 10 } else { time }
     }
@@ -232,7 +233,8 @@ impl Transport for SimTransport {
 
     fn register(&self, lines: usize) -> Result<(SimRegion, SimAddress), TransportError> {
         if lines == 0 || lines > REGION_LINES_MAX {
-            let (bytes, bytes_max) = (bytes_of(lines), bytes_of(REGION_LINES_MAX));
+            let bytes = bytes_of(lines);
+            let bytes_max = bytes_of(REGION_LINES_MAX);
             return Err(TransportError::TooLarge { bytes, bytes_max });
         }
         let mut links = self.network.links.borrow_mut();
@@ -262,7 +264,8 @@ impl Transport for SimTransport {
     fn connect(&self, address: SimAddress, lines: usize) -> Result<SimRemote, TransportError> {
         let found = address.0.memory.borrow().len();
         if found != lines {
-            let (expected, found) = (bytes_of(lines), bytes_of(found));
+            let expected = bytes_of(lines);
+            let found = bytes_of(found);
             return Err(TransportError::WrongSize { expected, found });
         }
         address.0.to.set(Some(self.party));
@@ -356,7 +359,8 @@ mod tests {
     fn pair() -> Pair<SimTransport> {
         let latency = Latency { min_ns: 1, max_ns: 10_000, slow_ppm: 50_000 };
         let network = Network::new(Rng::new(5), latency, Trace::new(false));
-        let (a, b) = (network.transport(1), network.transport(2));
+        let a = network.transport(1);
+        let b = network.transport(2);
         Pair::new(a, b, move || network.advance_to(network.now() + 1_000))
     }
 

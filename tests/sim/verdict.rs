@@ -111,7 +111,8 @@ impl World {
             // No other node has a copy, or the ticks come from a journal and not through a lane.
             return Ok(());
         }
-        let (me, bits) = (self.machines[node].id, self.plan.bits);
+        let me = self.machines[node].id;
+        let bits = self.plan.bits;
         let handle = &process.shards[index];
         let now = self.log.view(handle.shard.view_index());
         let owns = |view: &View, partition| {
@@ -134,9 +135,10 @@ impl World {
 
     /// Checks all partitions of a node, as a reader sees them, for order and duplicates.
     pub(super) fn read(&mut self, node: usize) -> Verdict {
-        match self.plan.has_nights {
-            true => self.check_account()?,
-            false => self.contents_of(node).iter().try_for_each(|one| self.check_partition(one))?,
+        if self.plan.has_nights {
+            self.check_account()?
+        } else {
+            self.contents_of(node).iter().try_for_each(|one| self.check_partition(one))?
         }
         let pause = self.rng.within(2_000_000, 8_000_000) + self.lull();
         self.after(pause, Event::Read(node));
@@ -193,10 +195,12 @@ impl World {
             stuck.push(format!("open moves {:?}", open.collect::<Vec<_>>()));
             for machine in &self.machines {
                 if let Some(process) = &machine.process {
-                    let (id, controller) = (machine.id, &process.controller);
+                    let id = machine.id;
+                    let controller = &process.controller;
                     stuck.push(format!("node {id}, {controller:?}"));
                     for ShardHandle { shard, requests, .. } in &process.shards {
-                        let (view, state) = (shard.view_index(), shard.debug_state());
+                        let view = shard.view_index();
+                        let state = shard.debug_state();
                         stuck.push(format!("its shard at {view}: {requests:?}, {state}"));
                     }
                 }

@@ -100,7 +100,8 @@ impl Seen {
     pub fn describe(&self, bits: u8) -> String {
         let tick = |slot: &Slot| {
             let (table, symbol) = slot::series_of(slot);
-            let (id, low) = (slot[6], slot::producer_of(slot).1);
+            let id = slot[6];
+            let low = slot::producer_of(slot).1;
             let partition = partition_of(table, symbol, bits);
             format!("{} (number {low} in {partition})", super::oracle::name(id))
         };

@@ -266,7 +266,8 @@ impl World {
     pub(super) fn started(&mut self, node: usize) {
         self.begin_asking(node);
         self.begin_errands(node);
-        let (party, incarnation) = (self.machines[node].party(), self.machines[node].incarnation);
+        let party = self.machines[node].party();
+        let incarnation = self.machines[node].incarnation;
         let now = self.now();
         let first = self.rng.below(self.plan.step_ns);
         self.at(now + first, Event::Node(node, incarnation));
@@ -510,7 +511,8 @@ impl World {
             self.network.trace.note(|| format!("{now:>12} producer {producer}: {account:?}"));
         }
         feeder.idle = if feeder.progress() == before { feeder.idle + 1 } else { 0 };
-        let (idle, step_ns) = (feeder.idle, feeder.plan.step_ns);
+        let idle = feeder.idle;
+        let step_ns = feeder.plan.step_ns;
         if let Some(reason) = feeder.refused {
             ensure(Oracle::Conservation, self.lost_data || self.journals.may_refuse, || {
                 format!("the feed of producer {producer} ended without a cause: {reason}")

@@ -202,7 +202,8 @@ const MESSAGES: [&str; 7] = [
 
 #[test]
 fn front_ends_reach_a_cluster_only_through_the_client() {
-    let (files, mut violations) = (crate::tree::files(), Vec::new());
+    let files = crate::tree::files();
+    let mut violations = Vec::new();
     for folder in FRONT_ENDS {
         let mut files = files.iter().filter(|file| file.path.starts_with(folder)).peekable();
         assert!(files.peek().is_some(), "{folder} has no files");

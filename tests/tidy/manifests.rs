@@ -7,7 +7,9 @@ const PUBLIC: &str = "registry+https://github.com/rust-lang/crates.io-index";
 
 /// The lines of the sections that `wanted` picks, with the line before each.
 fn entries(text: &str, wanted: impl Fn(&str) -> bool) -> Vec<(usize, &str, &str)> {
-    let (mut inside, mut before, mut found) = (false, "", Vec::new());
+    let mut inside = false;
+    let mut before = "";
+    let mut found = Vec::new();
     for (index, line) in text.lines().enumerate() {
         if let Some(section) = line.strip_prefix('[') {
             inside = wanted(section.trim_end_matches(']'));

@@ -176,7 +176,8 @@ impl Load {
         most: u64,
         goes_on: impl Fn(Duration) -> bool,
     ) -> Result<Phase> {
-        let (begun, latencies) = (Instant::now(), Arc::new(Mutex::new(Histogram::new())));
+        let begun = Instant::now();
+        let latencies = Arc::new(Mutex::new(Histogram::new()));
         let observed = Arc::clone(&latencies);
         self.producer.observe(Box::new(move |tick| {
             let latency = begun.elapsed().as_nanos() as u64 - slot::tick_of(tick).user[0];

@@ -78,7 +78,8 @@ pub fn compare(settings: Settings, operation: &str, mut contenders: Vec<Contende
         let of_role = figures.iter().filter(|figure| figure.role == role);
         of_role.map(|figure| figure.median_ns).min_by(f64::total_cmp)
     };
-    let (limit_ns, peer_ns) = (fastest(Role::Limit), fastest(Role::Peer));
+    let limit_ns = fastest(Role::Limit);
+    let peer_ns = fastest(Role::Peer);
     if settings.json {
         print_json(operation, &figures, limit_ns, peer_ns);
     } else {

@@ -132,7 +132,8 @@ pub fn run(settings: Settings, args: &FailoverArgs) -> Result<()> {
 /// Waits until all copies exist, nothing moves, and every watched partition acknowledges.
 fn wait_until_stable(nodes: &mut Nodes, watch: &mut Watch, copies: u8) -> Result<()> {
     let client = nodes.client()?.clone();
-    let (mut index, mut since) = (0, Instant::now());
+    let mut index = 0;
+    let mut since = Instant::now();
     let waited = wait_until("all copies there and nothing moving", FILL_WITHIN, || {
         nodes.check()?;
         watch.check()?;
@@ -193,7 +194,8 @@ fn kill(
     let killed = Instant::now();
     nodes.kill(index)?;
     watch.mark()?;
-    let (mut detected, mut restarted) = (None, None);
+    let mut detected = None;
+    let mut restarted = None;
     let (recovered, replicas_recovered) = loop {
         check_interrupted()?;
         watch.check()?;
@@ -308,7 +310,8 @@ impl Survivors {
         let (sender, dead) = sync_channel(NODES);
         let survivors = nodes.all().iter().enumerate().filter(|(index, _)| *index != victim);
         let task = |address: String| {
-            let (client, sender) = (client.clone(), sender.clone());
+            let client = client.clone();
+            let sender = sender.clone();
             runtime.spawn(async move {
                 loop {
                     let status = client.status_at(&address, STATUS_WITHIN).await;

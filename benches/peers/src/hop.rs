@@ -49,7 +49,8 @@ pub fn run(settings: Settings, args: &HopArgs) -> Result<()> {
     if !cfg!(feature = "aeron") {
         eprintln!("left out: Aeron; build with --features aeron");
     }
-    let (mut table, mut disturbance) = (Table::default(), Disturbance::default());
+    let mut table = Table::default();
+    let mut disturbance = Disturbance::default();
     for round in 1..=settings.rounds {
         eprintln!("round {round} of {}", settings.rounds);
         disturbance.look();
@@ -76,10 +77,7 @@ fn compile(library: &Path, include: &Path, dir: &Path) -> Result<PathBuf> {
         .args(["-std=c++17", "-O2", "-pthread", "polled.cpp", "-o", "polled", "-I"])
         .arg(include);
     compiler.args(["-L.", "-l:libzepto.so.1", "-Wl,-rpath,$ORIGIN"]).current_dir(dir);
-    match compiler.status().doing("c++")?.success() {
-        true => Ok(dir.join("polled")),
-        false => fail("polled.cpp cannot be built"),
-    }
+    if compiler.status().doing("c++")?.success() { Ok(dir.join("polled")) } else { fail("polled.cpp cannot be built") }
 }
 
 fn ours(program: &Path, polled: &Path, lasts: Duration) -> Result<Percentiles> {

@@ -273,12 +273,14 @@ fn topic(node: &Node<ipc::Service>, name: &str) -> Topic {
 fn iceoryx2_trips() -> f64 {
     let name = unique("ice-trips");
     let node = node();
-    let (there, back) = (topic(&node, &name), topic(&node, &back_of(&name)));
+    let there = topic(&node, &name);
+    let back = topic(&node, &back_of(&name));
     let _other = OtherSide::start("iceoryx2-trips", &name);
     let publisher = there.publisher_builder().create().expect("a publisher");
     let subscriber = back.subscriber_builder().create().expect("a subscriber");
     let complete = || {
-        let (there, back) = (there.dynamic_config(), back.dynamic_config());
+        let there = there.dynamic_config();
+        let back = back.dynamic_config();
         there.number_of_subscribers() == 1 && back.number_of_publishers() == 1
     };
     while !complete() {
@@ -311,7 +313,8 @@ fn receive(subscriber: &Subscriber) -> Message {
 
 fn serve_iceoryx2_trips(name: &str) {
     let node = node();
-    let (there, back) = (topic(&node, name), topic(&node, &back_of(name)));
+    let there = topic(&node, name);
+    let back = topic(&node, &back_of(name));
     let subscriber = there.subscriber_builder().create().expect("a subscriber");
     let publisher = back.publisher_builder().create().expect("a publisher");
     for _ in 0..TRIPS {

@@ -54,7 +54,8 @@ impl Disturbance {
 
     /// Warns if other processes used the CPU.
     pub fn print(&self, settings: Settings) {
-        let (turns, most) = (self.0.len(), self.0.iter().copied().fold(0.0, f64::max));
+        let turns = self.0.len();
+        let most = self.0.iter().copied().fold(0.0, f64::max);
         let disturbed = self.0.iter().filter(|share| **share > QUIET).count();
         if settings.json {
             let others = json!({ "turns": turns, "disturbed": disturbed, "most": most });

@@ -103,17 +103,17 @@ pub fn run(settings: Settings, args: &MovesArgs) -> Result<()> {
     let (hot, cold): (Vec<u32>, Vec<u32>) =
         ids.iter().partition(|id| moving.contains(&client.view().route(0, **id).partition));
     let partitions = client.view().partitions();
-    let changes = match args.copies {
-        true => [Change::Copies(3), Change::Copies(2)],
-        false => [Change::Join, Change::Drain],
-    };
+    let changes = if args.copies { [Change::Copies(3), Change::Copies(2)] } else { [Change::Join, Change::Drain] };
     let empty = vec![vec![Histogram::new(); partitions]; 2 * changes.len()];
     let latencies = Arc::new(Mutex::new(Latencies { phases: empty }));
-    let (phase, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
+    let phase = Arc::new(AtomicUsize::new(0));
+    let stop = Arc::new(AtomicBool::new(false));
     let producer = client.producer(ProducerOptions::default());
     let load = Load { producer, hot, cold, rate: args.rate };
     let sending = {
-        let (latencies, phase, stop) = (latencies.clone(), phase.clone(), stop.clone());
+        let latencies = latencies.clone();
+        let phase = phase.clone();
+        let stop = stop.clone();
         std::thread::spawn(move || send(load, &latencies, &phase, &stop))
     };
     std::thread::sleep(STEADY);
@@ -187,12 +187,9 @@ pub fn run(settings: Settings, args: &MovesArgs) -> Result<()> {
         print(settings, before, &latencies.phases[2 * number], pair, 0.0);
         print(settings, during, &latencies.phases[2 * number + 1], pair, took);
     }
-    match settings.json {
-        true => {
+    if settings.json {
             println!("{}", json!({ "moves": "frozen", "p50_ms": frozen.0, "p99_ms": frozen.1 }))
-        }
-        false => println!("no ticks taken: p50 <= {} ms, p99 <= {} ms", frozen.0, frozen.1),
-    }
+        } else { println!("no ticks taken: p50 <= {} ms, p99 <= {} ms", frozen.0, frozen.1) }
     Ok(())
 }
 
@@ -251,7 +248,8 @@ fn send(
     let Load { mut producer, hot, cold, rate } = load;
     let origin = Instant::now();
     let bits = producer.view().placement().bits;
-    let (of_observer, phase) = (latencies.clone(), phase.clone());
+    let of_observer = latencies.clone();
+    let phase = phase.clone();
     producer.observe(Box::new(move |tick| {
         let (table, symbol) = slot::series_of(tick);
         let partition = zepto_core::hash::partition_of(table, symbol, bits);
@@ -297,7 +295,8 @@ fn print(settings: Settings, phase: &str, all: &[Histogram], pair: &[Placement],
         mine.for_each(|(_, histogram)| sum.merge(histogram));
         sum
     };
-    let (moving, staying) = (sum(true), sum(false));
+    let moving = sum(true);
+    let staying = sum(false);
     let mut pauses: Vec<u64> = all
         .iter()
         .enumerate()
@@ -310,7 +309,8 @@ fn print(settings: Settings, phase: &str, all: &[Histogram], pair: &[Placement],
     let ratio = moving.percentile(0.99) / staying.percentile(0.99);
     if settings.json {
         let of = |histogram: &Histogram| {
-            let (p50, p99) = (histogram.percentile(0.5), histogram.percentile(0.99));
+            let p50 = histogram.percentile(0.5);
+            let p99 = histogram.percentile(0.99);
             json!({ "p50_us": p50, "p99_us": p99 })
         };
         println!(
@@ -325,7 +325,8 @@ fn print(settings: Settings, phase: &str, all: &[Histogram], pair: &[Placement],
     println!("{phase}: {} partitions in {took:.1} s", pauses.len());
     let both = [("moving", &moving), ("staying", &staying)];
     for (what, histogram) in both.into_iter().filter(|(_, histogram)| histogram.longest_ns > 0) {
-        let (p50, p99) = (histogram.percentile(0.5), histogram.percentile(0.99));
+        let p50 = histogram.percentile(0.5);
+        let p99 = histogram.percentile(0.99);
         println!("  partitions that are {what:<8} p50 {p50:>10.1}  p99 {p99:>10.1}");
     }
     if !all_move {

@@ -184,7 +184,8 @@ impl Nodes {
         let Some(old) = self.nodes.get(index) else {
             return fail(format!("there is no node {index}"));
         };
-        let (name, address) = (old.name.clone(), old.address.clone());
+        let name = old.name.clone();
+        let address = old.address.clone();
         let seeds: Vec<String> =
             self.addresses().into_iter().filter(|seed| *seed != address).collect();
         self.nodes[index] = self.launch(&name, &address, &seeds)?;
@@ -270,7 +271,8 @@ impl Nodes {
     }
 
     fn wait_formed(&mut self) -> Result<()> {
-        let (count, copies) = (self.nodes.len(), self.setup.copies);
+        let count = self.nodes.len();
+        let copies = self.setup.copies;
         let client = self.client()?.clone();
         let waited = wait_until("the cluster forming", FORM_WITHIN, || {
             self.check()?;

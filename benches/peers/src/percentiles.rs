@@ -19,7 +19,8 @@ impl Percentiles {
 
     /// Times one call after another for a while. Each call gets its number.
     pub fn of_calls(lasts: Duration, mut call: impl FnMut(u64) -> Result<()>) -> Result<Self> {
-        let (until, mut nanoseconds) = (Instant::now() + lasts, Vec::new());
+        let until = Instant::now() + lasts;
+        let mut nanoseconds = Vec::new();
         loop {
             check_interrupted()?;
             let begun = Instant::now();

@@ -23,7 +23,8 @@ pub struct ReadersArgs {
 
 /// Runs both measurements, and prints the figures.
 pub fn run(settings: Settings, args: &ReadersArgs) -> Result<()> {
-    let (program, lasts) = (args.load.prepare()?, args.seconds);
+    let program = args.load.prepare()?;
+    let lasts = args.seconds;
     args.load.measure(settings, &program, "scans", &|nodes| scans(nodes, lasts))?;
     args.load.measure(settings, &program, "a stalled subscriber", &|nodes| stall(nodes, lasts))
 }
@@ -32,12 +33,14 @@ pub fn run(settings: Settings, args: &ReadersArgs) -> Result<()> {
 fn scans(nodes: &Nodes, lasts: Duration) -> Result<()> {
     let (client, runtime) = nodes.with_runtime()?;
     runtime.block_on(async {
-        let (begun, mut total) = (Instant::now(), 0);
+        let begun = Instant::now();
+        let mut total = 0;
         let cut = client.cut().await.doing("the cut")?;
         while begun.elapsed() < lasts {
             check_interrupted()?;
             let scan = client.scan_at(&cut, Selection::of(Symbols::All)).await;
-            let (mut scan, mut rows) = (scan.doing("the scan")?, 0);
+            let mut scan = scan.doing("the scan")?;
+            let mut rows = 0;
             let stored = scan.count().await.doing("the count")?;
             while let Some(block) = scan.next_block().await.doing("the scan")? {
                 rows += block.len() as u64;

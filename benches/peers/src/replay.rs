@@ -83,7 +83,8 @@ fn start(program: &Path, ticks: u64) -> Result<Start> {
     let begun = Instant::now();
     nodes.restart(0)?;
     wait_until("the node being ready", WITHIN, || Ok(total(&nodes, "zepto_node_ready")? > 0.0))?;
-    let (seconds, processor_seconds) = (begun.elapsed().as_secs_f64(), nodes.processor_seconds()?);
+    let seconds = begun.elapsed().as_secs_f64();
+    let processor_seconds = nodes.processor_seconds()?;
     match stored(&nodes)? {
         back if back == ticks => {
             Ok(Start { seconds, processor_seconds, log_bytes, checkpoint_bytes })
@@ -94,7 +95,8 @@ fn start(program: &Path, ticks: u64) -> Result<Start> {
 
 /// Switches the journal on after the feed, so that one checkpoint has the whole file.
 fn checkpoint(settings: Settings, program: &Path, input: &Path) -> Result<()> {
-    let (nodes, input) = (one_node(program, "off")?, input.display().to_string());
+    let nodes = one_node(program, "off")?;
+    let input = input.display().to_string();
     nodes.command(&["feed", &input])?;
     nodes.command(&["journal", "on"])?;
     let mut bytes = 0.0;

@@ -115,7 +115,8 @@ fn grouped(port: u16, in_flight: usize, calls: usize) -> f64 {
     let mut answers = vec![0; 1 << 16];
     let total = calls * BODY;
     time(calls, || {
-        let (mut sent, mut received) = (0, 0);
+        let mut sent = 0;
+        let mut received = 0;
         while received < total {
             let room = (in_flight * BODY - (sent - received)).min(total - sent) / BODY * BODY;
             if room > 0 {

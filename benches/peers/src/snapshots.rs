@@ -48,7 +48,9 @@ fn files(settings: Settings, args: &SnapshotsArgs, program: &Path) -> Result<()>
     let nodes = beside::cluster(program, 1, 1)?;
     Load::new(&nodes, args.ticks)?;
     let other = beside::cluster(program, 1, 1)?;
-    let (mut write, mut restore, mut peer) = (Vec::new(), Vec::new(), Vec::new());
+    let mut write = Vec::new();
+    let mut restore = Vec::new();
+    let mut peer = Vec::new();
     let seconds = |value: &Value, name: &str| value[name].as_f64().unwrap_or(f64::NAN);
     for round in 0..settings.rounds {
         let made = nodes.command(&["snapshot", "create", "--label", &format!("r{round}")])?;
@@ -69,8 +71,10 @@ fn files(settings: Settings, args: &SnapshotsArgs, program: &Path) -> Result<()>
         args.ticks as f64 / seconds.get(seconds.len() / 2).copied().unwrap_or(f64::NAN) / 1e6
     };
     let of_peer = |name: &str| speed(peer.iter().map(|times| seconds(times, name)).collect());
-    let (peer_write, peer_read) = (of_peer("write"), of_peer("read"));
-    let (write, restore) = (speed(write), speed(restore));
+    let peer_write = of_peer("write");
+    let peer_read = of_peer("read");
+    let write = speed(write);
+    let restore = speed(restore);
     let version = peer.first().map_or(&Value::Null, |times| &times["version"]);
     if settings.json {
         let ours = json!({ "write": write, "restore": restore });

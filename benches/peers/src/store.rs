@@ -76,7 +76,8 @@ fn append(stream: &[u32], is_reused: bool) -> f64 {
         empty(&mut store, SYMBOLS);
     }
     let before = reader.counters().appended;
-    let (preparer, stop) = (store.preparer(), AtomicBool::new(false));
+    let preparer = store.preparer();
+    let stop = AtomicBool::new(false);
     let ns = thread::scope(|scope| {
         let preparing = scope.spawn(|| {
             pin(FAR);

@@ -58,7 +58,8 @@ impl Ask {
 /// Runs the measurement, and prints the figures. Fails if a client gets neither its answer nor the
 /// refusal of a busy node.
 pub fn run(settings: Settings, args: &StormArgs) -> Result<()> {
-    let (program, name) = (args.load.prepare()?, format!("{} queries", args.clients));
+    let program = args.load.prepare()?;
+    let name = format!("{} queries", args.clients);
     args.load.measure(settings, &program, &name, &|nodes| storm(nodes, args))
 }
 
@@ -66,9 +67,11 @@ pub fn run(settings: Settings, args: &StormArgs) -> Result<()> {
 fn storm(nodes: &Nodes, args: &StormArgs) -> Result<()> {
     let begun = Instant::now();
     let ask = async |(number, address): (usize, String)| {
-        let (query, mut client) = (args.ask.query(number), None);
+        let query = args.ask.query(number);
+        let mut client = None;
         let answer = if args.follow {
-            let (seeds, name) = (vec![address], "storm".into());
+            let seeds = vec![address];
+            let name = "storm".into();
             let options = ClientOptions { seeds, name, shared_memory: false, secret: None };
             let client = client.insert(Client::connect(options, ANSWER_WITHIN).await?);
             client.query(query, ANSWER_WITHIN).await.map(drop)

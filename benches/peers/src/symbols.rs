@@ -70,7 +70,8 @@ pub fn subscribe(settings: Settings, args: &SubscribeArgs) -> Result<()> {
     let (client, runtime) = nodes.with_runtime()?;
     let ids = issue(&nodes, args.symbols)?;
     store_one_tick_each(&nodes, &ids)?;
-    let (mut figures, mut disturbance) = (Figures::default(), Disturbance::default());
+    let mut figures = Figures::default();
+    let mut disturbance = Disturbance::default();
     for _ in 0..settings.rounds {
         wakeups(&mut figures, &nodes, "no subscriber", || {
             std::thread::sleep(IDLE_FOR);
@@ -145,11 +146,14 @@ pub fn commands(settings: Settings, args: &SymbolsArgs) -> Result<()> {
     let nodes = Nodes::start(Setup::new(args.nodes.prepare()?, 1, "default", MEMORY), 1)?;
     let process = format!("/proc/{}", nodes.all()[0].process());
     let resident = || machine::status(&process, "VmRSS").map(|kib| kib as f64 * 1024.0);
-    let (mut figures, symbols) = (Figures::default(), args.symbols as f64);
-    let (empty, begun) = (resident()?, Instant::now());
+    let mut figures = Figures::default();
+    let symbols = args.symbols as f64;
+    let empty = resident()?;
+    let begun = Instant::now();
     let ids = issue(&nodes, args.symbols)?;
     figures.add("seconds", "issue the ids", begun.elapsed().as_secs_f64());
-    let (named, begun) = (resident()?, Instant::now());
+    let named = resident()?;
+    let begun = Instant::now();
     store_one_tick_each(&nodes, &ids)?;
     figures.add("seconds", "store the ticks", begun.elapsed().as_secs_f64());
     figures.add("resident bytes", "a name", (named - empty) / symbols);
@@ -176,8 +180,10 @@ fn list(figures: &mut Figures, nodes: &Nodes, command: &str, symbols: usize) -> 
     let child = nodes.program().args(command.split(' ')).stdout(Stdio::piped()).spawn();
     let mut child = child.doing(command)?;
     let Some(output) = child.stdout.take() else { return fail("a command without output") };
-    let (mut output, process) = (BufReader::new(output), format!("/proc/{}", child.id()));
-    let (mut names, mut most_kib) = (0, 0);
+    let mut output = BufReader::new(output);
+    let process = format!("/proc/{}", child.id());
+    let mut names = 0;
+    let mut most_kib = 0;
     while !output.fill_buf().doing(command)?.is_empty() {
         // Read while the command waits for this pipe; once it has ended, the figure is gone.
         if names % (symbols / 20).max(1) == 0 {

@@ -55,7 +55,8 @@ impl Watch {
         let ids = runtime.block_on(client.intern(&names, ANSWER_WITHIN)).doing("the symbols")?;
         let view = client.view();
         let mut groups: BTreeMap<Vec<NodeId>, usize> = BTreeMap::new();
-        let (mut partitions, mut lines) = (Vec::new(), Vec::new());
+        let mut partitions = Vec::new();
+        let mut lines = Vec::new();
         for symbol in ids {
             let partition = view.route(0, symbol).partition;
             let Some(assignment) = view.placement().assignment(partition) else { continue };
@@ -181,7 +182,8 @@ impl Line {
 }
 
 fn watch(shared: &Shared, mut lines: Vec<Line>) -> Result<()> {
-    let (mut next, mut number) = (Instant::now(), 0);
+    let mut next = Instant::now();
+    let mut number = 0;
     while !shared.stop.load(Ordering::Acquire) {
         let requested = shared.requested.load(Ordering::Acquire);
         if requested != shared.marked.load(Ordering::Relaxed) {

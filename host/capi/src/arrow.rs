@@ -170,9 +170,8 @@ fn columns(rows: &[zepto_tick], has_nulls: bool) -> Vec<(Field, ArrayRef)> {
     };
     let received =
         |tick: &zepto_tick| Some(tick.receive_time_ns).filter(|ns| !has_nulls || *ns > 0);
-    let price = |tick: &zepto_tick| match has_nulls {
-        true => price_of(&slot::tick_of(tick.slot())),
-        false => Some(tick.price),
+    let price = |tick: &zepto_tick| {
+        if has_nulls { price_of(&slot::tick_of(tick.slot())) } else { Some(tick.price) }
     };
     let prices: PrimitiveArray<Int64Type> = rows.iter().map(price).collect();
     let scaled = |(field, values): (Field, ArrayRef)| {

@@ -300,7 +300,8 @@ pub unsafe extern "C" fn zepto_plugin_load(
         let name = unsafe { name.read("name") }?;
         // SAFETY: guaranteed by the caller.
         let path = unsafe { path.read("path") }?;
-        let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
+        let shared = &client.shared;
+        let within = Duration::from_nanos(timeout_ns);
         let done = shared
             .block_on(shared.client.at(address).within(within).reload_plugin(name, path))??;
         out.map_or(Ok(()), |out| out.put(zepto_text(done)))
@@ -347,7 +348,8 @@ pub unsafe extern "C" fn zepto_status_json(
         let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let address = unsafe { address.read("address") }?;
-        let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
+        let shared = &client.shared;
+        let within = Duration::from_nanos(timeout_ns);
         let status = shared.block_on(shared.member(address).status(within))??;
         out.put(zepto_text::json(&status)?)
     };

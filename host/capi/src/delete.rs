@@ -97,9 +97,10 @@ unsafe fn count_or_delete(
         }
         let range = range_of(deletion.from_ns, deletion.to_ns);
         let client = shared.client.within(timeout_of(deletion.timeout_ns));
-        let deleted = match deletes {
-            true => shared.block_on(client.delete(symbols, range)),
-            false => shared.block_on(client.count_to_delete(symbols, range)),
+        let deleted = if deletes {
+            shared.block_on(client.delete(symbols, range))
+        } else {
+            shared.block_on(client.count_to_delete(symbols, range))
         }??;
         // SAFETY: guaranteed by the caller.
         if let Some(ticks) = unsafe { ticks.as_mut() } {
@@ -114,7 +115,8 @@ unsafe fn count_or_delete(
 /// # Safety
 /// The names must be readable.
 unsafe fn symbols_of(deletion: &zepto_deletion) -> Result<Symbols, Failure> {
-    let (table, count) = (table_of(deletion.table)?, deletion.symbols_len as usize);
+    let table = table_of(deletion.table)?;
+    let count = deletion.symbols_len as usize;
     match (deletion.flags, count) {
         (0, _) => {
             // SAFETY: guaranteed by the caller.

@@ -74,7 +74,8 @@ extensible!(zepto_event = 56, at first 48);
 
 impl zepto_event {
     pub(crate) fn plain(kind: u32) -> Self {
-        let (struct_size, ticks) = (size_of::<Self>() as u32, core::ptr::null());
+        let struct_size = size_of::<Self>() as u32;
+        let ticks = core::ptr::null();
         Self {
             struct_size,
             kind,
@@ -114,7 +115,8 @@ impl zepto_event {
                 let _written = write!(text, "{gap}");
                 let is_dropped = matches!(gap.reason, GapReason::Dropped);
                 let kind = if is_dropped { ZEPTO_EVENT_DROPPED } else { ZEPTO_EVENT_LOST };
-                let (partition, symbol) = (gap.partition, gap.symbol.unwrap_or(0));
+                let partition = gap.partition;
+                let symbol = gap.symbol.unwrap_or(0);
                 Self { partition, symbol, ..Self::plain(kind) }
             }
             Event::Interrupted(why) => {

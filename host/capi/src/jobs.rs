@@ -27,7 +27,8 @@ pub unsafe extern "C" fn zepto_jobs_json(
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
-        let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
+        let shared = &client.shared;
+        let within = Duration::from_nanos(timeout_ns);
         let report = shared.block_on(shared.client.jobs(history != 0, within))??;
         out.put(zepto_text::json(&report)?)
     };
@@ -56,7 +57,8 @@ pub unsafe extern "C" fn zepto_plan_json(
         // SAFETY: guaranteed by the caller.
         let strategy = unsafe { strategy.read("strategy") }?;
         let strategy = Some(strategy).filter(|name| !name.is_empty());
-        let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
+        let shared = &client.shared;
+        let within = Duration::from_nanos(timeout_ns);
         let plan = shared.block_on(shared.client.make_plan(strategy, within))??;
         out.put(zepto_text::json(&plan)?)
     };
@@ -171,7 +173,8 @@ pub(crate) fn operate(
     timeout_ns: u64,
     index: *mut u64,
 ) -> Result<(), Failure> {
-    let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
+    let shared = &client.shared;
+    let within = Duration::from_nanos(timeout_ns);
     let done = shared.block_on(shared.client.operate(operation, within))??;
     if !index.is_null() {
         // SAFETY: it is not NULL, so it is writable.

@@ -71,7 +71,8 @@ impl Listener {
         run: impl FnOnce(User, &dyn Fn() -> bool) + Send + 'static,
     ) -> Result<Self, Failure> {
         let is_ended = Arc::new(AtomicBool::new(false));
-        let (flag, lent) = (Arc::clone(&is_ended), User(user));
+        let flag = Arc::clone(&is_ended);
+        let lent = User(user);
         let thread = Builder::new().name("zepto-callback".into()).spawn(move || {
             sigpipe::block_in_this_thread();
             IS_LISTENER.set(true);
@@ -80,8 +81,15 @@ impl Listener {
         let thread = thread.map_err(|error| {
             Failure::new(ZEPTO_E_IO, format!("cannot start a thread for the callback: {error}"))
         })?;
-        let (state, user) = (HandleState::new(), OwnedUser::new(user, user_drop));
-        Ok(Self { state, shared: Arc::clone(shared), is_ended, wake: Box::new(wake), thread, user })
+        let user = OwnedUser::new(user, user_drop);
+        Ok(Self {
+            state: HandleState::new(),
+            shared: Arc::clone(shared),
+            is_ended,
+            wake: Box::new(wake),
+            thread,
+            user,
+        })
     }
 
     /// Waits for the thread, and drops the argument of the callback.

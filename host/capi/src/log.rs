@@ -123,10 +123,13 @@ impl Subscriber for LogSubscriber {
         let Some(sink) = sink.filter(|_| !IN_LOG_CALLBACK.replace(true)) else { return };
         let mut text = LineText::default();
         event.record(&mut text);
-        let (target, text) = (event.metadata().target(), text.message + &text.fields);
+        let target = event.metadata().target();
+        let text = text.message + &text.fields;
         let level = level_number(*event.metadata().level());
-        let (function, user) = (sink.function, sink.user.user);
-        let (target, text) = (zepto_str::of(target), zepto_str::of(&text));
+        let function = sink.function;
+        let user = sink.user.user;
+        let target = zepto_str::of(target);
+        let text = zepto_str::of(&text);
         // SAFETY: guaranteed by the caller; the texts live until the function returns.
         run_callback(|| unsafe { function(user.get(), level, target, text) });
         IN_LOG_CALLBACK.set(false);

@@ -97,8 +97,8 @@ extensible!(zepto_quote = 48);
 
 impl zepto_quote {
     pub(crate) fn of(&Quote { time_ns, bid, ask }: &Quote) -> Self {
-        let ((bid_price, bid_size), (ask_price, ask_size)) =
-            (bid.unwrap_or_default(), ask.unwrap_or_default());
+        let (bid_price, bid_size) = bid.unwrap_or_default();
+        let (ask_price, ask_size) = ask.unwrap_or_default();
         Self {
             struct_size: size_of::<Self>() as u32,
             has_bid: bid.is_some().into(),
@@ -218,7 +218,8 @@ pub unsafe extern "C" fn zepto_book_get(
             return Err(Failure::invalid("a book has all ticks before to_ns; leave from_ns 0"));
         }
         let book = shared.block_on(client.book(series, ..range.end, book))??;
-        let (bids, asks) = (book.bids().take(limit as usize), book.asks().take(limit as usize));
+        let bids = book.bids().take(limit as usize);
+        let asks = book.asks().take(limit as usize);
         let has_beginning = book.has_beginning();
         out.put(zepto_book { bids: bids.collect(), asks: asks.collect(), has_beginning })
     };
@@ -298,7 +299,8 @@ pub unsafe extern "C" fn zepto_quotes_get(
         let options = QuoteOptions { book, every, limit: Some(limit.into()) };
         let mut pages = shared.block_on(client.quotes(series, range, options))??;
         let quotes = shared.block_on(pages.all())??;
-        let (next_ns, has_beginning) = (pages.next_ns().unwrap_or(0), pages.has_beginning());
+        let next_ns = pages.next_ns().unwrap_or(0);
+        let has_beginning = pages.has_beginning();
         out.put(zepto_quotes { quotes, next_ns, has_beginning })
     };
     // SAFETY: guaranteed by the caller.

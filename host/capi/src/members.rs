@@ -122,7 +122,8 @@ pub unsafe extern "C" fn zepto_members_wait(
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
-        let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
+        let shared = &client.shared;
+        let within = Duration::from_nanos(timeout_ns);
         let future =
             shared.client.wait_until("the topology has not changed", within, |placement| {
                 placement.index > after_index

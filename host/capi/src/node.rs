@@ -135,8 +135,10 @@ fn open(toml: &str, polled: bool) -> Result<zepto_node, Failure> {
             return Err(start_failure(&error));
         }
     };
-    let (state, address) = (Arc::new(HandleState::new()), running.advertised().to_owned());
-    let (failure, secret) = (running.failure(), running.secret());
+    let state = Arc::new(HandleState::new());
+    let address = running.advertised().to_owned();
+    let failure = running.failure();
+    let secret = running.secret();
     let rounds = polled
         .then(|| Polled::new(running.take_rounds(), Arc::clone(&state), runtime.handle().clone()));
     let running = Mutex::new(Some(running));

@@ -174,7 +174,8 @@ pub(crate) unsafe fn open(
         not_in_callback()?;
         // SAFETY: guaranteed by the caller.
         let given = unsafe { sized::read_or_zero(options) }?;
-        let (shared, (durability, options)) = (&client.shared, read_options(given)?);
+        let shared = &client.shared;
+        let (durability, options) = read_options(given)?;
         let mut producer = shared.block_on(make(&shared.client, durability, options))??;
         if given.flags & ZEPTO_PRODUCER_KEEP_REFUSED != 0 {
             producer.keep_refused();

@@ -169,7 +169,8 @@ pub unsafe extern "C" fn zepto_aggregate_get(
 
 pub(crate) fn aggregate_of(aggregate: &Aggregate, start_ns: u64) -> zepto_aggregate {
     let vwap = aggregate.vwap();
-    let (first, last) = (aggregate.first, aggregate.last);
+    let first = aggregate.first;
+    let last = aggregate.last;
     zepto_aggregate {
         struct_size: size_of::<zepto_aggregate>() as u32,
         has_vwap: u32::from(vwap.is_some()),

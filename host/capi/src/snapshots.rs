@@ -32,7 +32,8 @@ pub unsafe extern "C" fn zepto_snapshot_create(
         let label = unsafe { label.read("label") }?.to_owned();
         // SAFETY: guaranteed by the caller.
         let directory = unsafe { directory.read("directory") }?.to_owned();
-        let (asked_by, within_ms) = ("libzepto".into(), deadline_ns / 1_000_000);
+        let asked_by = "libzepto".into();
+        let within_ms = deadline_ns / 1_000_000;
         let create = Operation::CreateSnapshot { label, directory, asked_by, within_ms };
         operate(client, create, timeout_ns, snapshot)
     };
@@ -71,7 +72,8 @@ pub unsafe extern "C" fn zepto_snapshots_json(
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
-        let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
+        let shared = &client.shared;
+        let within = Duration::from_nanos(timeout_ns);
         let list = shared.block_on(shared.client.snapshots(within))??;
         out.put(zepto_text::json(&list)?)
     };

@@ -171,7 +171,8 @@ pub unsafe extern "C" fn zepto_replay_open(
     // SAFETY: guaranteed by the caller.
     let out = unsafe { Out::clear(out, "out") };
     let body = |shared: &Arc<Shared>, ParsedSelection { client, selection, .. }| {
-        let (out, pace) = (out?, Speed::new(speed));
+        let out = out?;
+        let pace = Speed::new(speed);
         if pace.is_none() && speed != 0.0 {
             return Err(Failure::invalid(format!("speed is {speed}; give 0 or a positive number")));
         }
@@ -321,7 +322,8 @@ pub unsafe extern "C" fn zepto_subscribe_events(
     // SAFETY: guaranteed by the caller.
     let out = unsafe { Out::clear(out, "out") };
     let body = |shared: &Arc<Shared>, parsed| {
-        let (out, take) = (out?, take.ok_or_else(|| Failure::null("take"))?);
+        let out = out?;
+        let take = take.ok_or_else(|| Failure::null("take"))?;
         // SAFETY: guaranteed by the caller.
         let mut subscriber = unsafe { subscribe(shared, parsed, options) }?;
         let waker = subscriber.waker();

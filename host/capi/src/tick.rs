@@ -123,7 +123,8 @@ impl zepto_tick {
     /// Whether the event time and the receive time are the same moment in different units. Then one
     /// of them is wrong.
     pub(crate) fn has_mixed_units(&self) -> bool {
-        let (event, receive) = (self.event_time_ns, self.receive_time_ns);
+        let event = self.event_time_ns;
+        let receive = self.receive_time_ns;
         unit_beside(event, receive).or(unit_beside(receive, event)).is_some()
     }
 

@@ -67,7 +67,8 @@ pub unsafe extern "C" fn zepto_range(
         let after = unsafe { after.as_ref() };
         let was_last = || Failure::new(ZEPTO_E_NOT_FOUND, "`after` was the last page");
         let after = after.map(|page| page.next.ok_or_else(was_last)).transpose()?;
-        let (symbol, pages) = (series.symbol.clone(), client.ticks(series, range));
+        let symbol = series.symbol.clone();
+        let pages = client.ticks(series, range);
         let TickPage { ticks, next } = shared.block_on(pages.page_after(after, limit))??;
         let ticks = ticks.iter().map(zepto_tick::of).collect();
         out.put(zepto_ticks { names: vec![symbol], starts: vec![0], ticks, next })

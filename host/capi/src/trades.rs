@@ -56,7 +56,8 @@ unsafe fn parse(options: *const zepto_join_options) -> Result<JoinOptions, Failu
 
 /// So many trades, and the others that have the time of the last one.
 async fn read(mut pages: Trades, limit: usize) -> Result<zepto_trades, MarketError> {
-    let (mut page, mut next) = (TradePage::default(), None);
+    let mut page = TradePage::default();
+    let mut next = None;
     while next.is_none()
         && let Some(more) = pages.next_page().await?
     {

@@ -108,7 +108,8 @@ unsafe fn open(
         let out = unsafe { Out::clear(out, "out") }?;
         not_in_callback()?;
         let report = report.ok_or_else(|| Failure::null("changed"))?;
-        let (own, mut old) = (Arc::clone(shared), shared.client.view());
+        let own = Arc::clone(shared);
+        let mut old = shared.client.view();
         let wakeup = Arc::new(Notify::new());
         let woken = Arc::clone(&wakeup);
         let run = move |user, is_ended: &dyn Fn() -> bool| {

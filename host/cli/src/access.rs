@@ -173,7 +173,8 @@ impl Named {
         key_file: Option<&Path>,
         change: impl FnOnce(Option<Entry>) -> Result<Option<Entry>, &'static str>,
     ) -> Result<(), Failure> {
-        let (name, path) = (&self.name, &self.file.canonicalize().unwrap_or(self.file.clone()));
+        let name = &self.name;
+        let path = &self.file.canonicalize().unwrap_or(self.file.clone());
         let lock = File::open(folder(path)).and_then(|folder| folder.lock().map(|()| folder));
         let _lock = lock.map_err(|error| failure(path, error))?;
         let old = fs::metadata(path).ok();

@@ -44,7 +44,8 @@ pub async fn connect(
     (seeds, secret): (&[String], &SecretArgs),
     signals: &mut Signals,
 ) -> Result<Client, Failure> {
-    let (name, secret) = (name.to_owned(), secret.read()?.cloned());
+    let name = name.to_owned();
+    let secret = secret.read()?.cloned();
     let options = ClientOptions { name, secret, ..ClientOptions::new(seeds) };
     let connected = signals.unless_interrupted(Client::connect(options, CONNECT_WITHIN)).await?;
     connected.map_err(|error| Failure::of_client(doing, &error))

@@ -62,9 +62,10 @@ pub fn run(args: DoctorArgs) -> Result<(), Failure> {
                 .left("finding", |finding| finding.text.clone())
                 .text()
         })?;
-        match errors.is_empty() {
-            true => Ok(()),
-            false => Err(Failure::failed("a node would not work here; see", errors.join(", "))),
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(Failure::failed("a node would not work here; see", errors.join(", ")))
         }
     })
 }

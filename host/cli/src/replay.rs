@@ -75,7 +75,8 @@ pub async fn run(args: ReplayArgs) -> Result<(), Failure> {
     let times = times::selected(args.times, &zone);
     let times = times.map_err(|why| Failure::Usage(format!("replay: {why}")))?;
     let mut signals = Signals::listen()?;
-    let (cluster, doing) = (&args.cluster, args.cluster.doing("replay"));
+    let cluster = &args.cluster;
+    let doing = args.cluster.doing("replay");
     let client = cluster::connect(("replay", &doing), (&cluster.at, &cluster.secret), &mut signals);
     let client = client.await?.within(args.timeout);
     signals.unless_interrupted(replay(&args, &client, times, zone)).await?
@@ -87,7 +88,8 @@ async fn replay(
     times: TimeRange,
     zone: TimeZone,
 ) -> Result<(), Failure> {
-    let (cluster, table) = (&args.cluster, args.table.table);
+    let cluster = &args.cluster;
+    let table = args.table.table;
     let parts = cluster.explain("replay", args.star.resolve(client, table, &args.symbols).await)?;
     let symbols = cluster.explain("replay", client.join_symbols(parts).await)?;
     let series = Series::only(table, core::slice::from_ref(&symbols));
@@ -100,7 +102,8 @@ async fn replay(
         }
         let mut shown = Shown::begin((args.csv, cluster.json), zone, false).await?;
         shown.names = replay.names().clone();
-        let (limit, mut count) = (args.limit.unwrap_or(u64::MAX), 0);
+        let limit = args.limit.unwrap_or(u64::MAX);
+        let mut count = 0;
         while count < limit
             && let Some(ticks) = cluster.explain("replay", replay.next_ticks().await)?
         {

@@ -42,8 +42,10 @@ pub fn raise_descriptor_limit() {
 }
 
 async fn serve(args: RunArgs, config: Config) -> Result<(), Failure> {
-    let (announce, with_stdin) = (args.announce, args.exit_with_stdin);
-    let (mut signals, mut hangups) = (Signals::listen()?, Hangups::listen()?);
+    let announce = args.announce;
+    let with_stdin = args.exit_with_stdin;
+    let mut signals = Signals::listen()?;
+    let mut hangups = Hangups::listen()?;
     let mut stdin_ends = Box::pin(stdin_end(with_stdin));
     let started = tokio::select! {
         started = Node::start(config) => started,
@@ -51,7 +53,8 @@ async fn serve(args: RunArgs, config: Config) -> Result<(), Failure> {
         () = &mut stdin_ends => return Err(Failure::Interrupted),
     };
     let node = started.map_err(|error| failure_of(&error))?;
-    let (address, incarnation) = (node.address().to_string(), node.incarnation());
+    let address = node.address().to_string();
+    let incarnation = node.incarnation();
     tracing::info!(node = node.name(), address, incarnation, "serving");
     if announce {
         let announcement = Announcement {

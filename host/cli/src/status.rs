@@ -40,7 +40,8 @@ pub struct StatusArgs {
 /// # Errors
 /// The node does not answer.
 pub async fn run(StatusArgs { hot, cluster }: StatusArgs) -> Result<(), Failure> {
-    let (client, doing) = (cluster.client()?, cluster.doing("status"));
+    let client = cluster.client()?;
+    let doing = cluster.doing("status");
     let failed = |error| Failure::of_client(&doing, &error);
     if hot {
         return format::print(&loads::busiest(client, cluster.json).await.map_err(failed)?);
@@ -128,7 +129,8 @@ fn upload_lines(Uploads { waiting, unknown, .. }: &Uploads) -> String {
 fn text(report: &Report, version: Version, snapshots: &str) -> String {
     let status = &report.status;
     let log = if status.leader { ", leads the control log" } else { "" };
-    let (store, log_counters) = (&status.store, &status.log);
+    let store = &status.store;
+    let log_counters = &status.log;
     let commit = report.commit.as_ref().map(|commit| format!(" ({commit})")).unwrap_or_default();
     let mut text = problem_line(report);
     text += &format!(
@@ -221,7 +223,8 @@ fn peers(status: &Status) -> String {
 
 /// The requests and heartbeats that the node receives.
 fn server(status: &Status) -> String {
-    let (server, beats) = (&status.server, &status.heartbeats);
+    let server = &status.server;
+    let beats = &status.heartbeats;
     let turned_away: u64 = server.turned_away.iter().map(|(_, count)| count).sum();
     let ignored = beats.malformed
         + beats.unauthenticated

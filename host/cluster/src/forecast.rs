@@ -80,7 +80,8 @@ impl Forecast {
     /// Partitions that get another owner.
     pub fn owners(&self) -> impl Iterator<Item = Transfer> + '_ {
         self.partitions().filter_map(|(partition, before, after)| {
-            let (from, to) = (before.owner()?, after.owner()?);
+            let from = before.owner()?;
+            let to = after.owner()?;
             (from != to).then_some(Transfer { partition, from, to })
         })
     }
@@ -229,7 +230,8 @@ pub(crate) mod tests {
         for command in [join(1001), Command::Activate { node: NodeId(1001), incarnation }] {
             topology.apply(topology.placement.index + 1, 0, &command);
         }
-        let (mut placement, mut moved) = (topology.placement, 0);
+        let mut placement = topology.placement;
+        let mut moved = 0;
         loop {
             let wave = balance::wave(&placement, balance::Scope::All);
             if wave.is_empty() {

@@ -152,7 +152,8 @@ mod tests {
             weight: 100,
             zone: String::new(),
         };
-        let (a, b) = (NodeId(1), NodeId(2));
+        let a = NodeId(1);
+        let b = NodeId(2);
         for (command, index) in [
             Command::Bootstrap { cluster: 1, bits: 8, copies: 1 },
             join("a"),

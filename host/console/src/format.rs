@@ -16,7 +16,8 @@ const NOTIONAL_DECIMALS: usize = 18;
 /// A product of price and size, in units of 1e-18, as the shortest exact decimal.
 pub fn notional(units: i128) -> String {
     let scale = 10u128.pow(NOTIONAL_DECIMALS as u32);
-    let (whole, part) = (units.unsigned_abs() / scale, units.unsigned_abs() % scale);
+    let whole = units.unsigned_abs() / scale;
+    let part = units.unsigned_abs() % scale;
     let sign = if units < 0 { "-" } else { "" };
     if part == 0 {
         return format!("{sign}{whole}");

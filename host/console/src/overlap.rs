@@ -94,7 +94,8 @@ fn narrowed(Narrowed { input, times }: &Narrowed) -> String {
 /// Refuses `--again` beside `--overlap skip`.
 pub fn check_again(overlap: Overlap, again: bool) -> Result<(), &'static str> {
     static BOTH: LazyLock<String> = LazyLock::new(|| {
-        let (again, skip) = (Flag::On("again"), Flag::With("overlap", "skip"));
+        let again = Flag::On("again");
+        let skip = Flag::With("overlap", "skip");
         format!("{again} sends all rows, and {skip} only missing ones; leave one out")
     });
     if overlap == Overlap::Skip && again { Err(BOTH.as_str()) } else { Ok(()) }

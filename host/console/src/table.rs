@@ -54,7 +54,8 @@ impl<R> Table<R> {
         alignment: Alignment,
         cell: impl Fn(&R) -> T,
     ) -> Self {
-        let (mut text, mut bounds) = (heading.to_owned(), vec![0, heading.len()]);
+        let mut text = heading.to_owned();
+        let mut bounds = vec![0, heading.len()];
         for row in &self.rows {
             write!(text, "{}", cell(row)).expect("a string takes any text");
             bounds.push(text.len());

@@ -13,9 +13,10 @@ use zepto_abi::{Epoch, Refusal};
 /// `StaleEpoch` if the message is behind, `AheadEpoch` if the receiver is.
 #[inline]
 pub fn check(held: Epoch, carried: Epoch) -> Result<(), Refusal> {
-    let planted = match carried < held {
-        true => Defect::OldEpochAccepted.planted(),
-        false => Defect::EpochFromMessage.planted(),
+    let planted = if carried < held {
+        Defect::OldEpochAccepted.planted()
+    } else {
+        Defect::EpochFromMessage.planted()
     };
     if carried == held || planted {
         Ok(())

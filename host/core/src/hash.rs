@@ -71,7 +71,8 @@ mod tests {
         for symbol in 0..256 * 400 {
             counts[partition_of(3, symbol, bits).0 as usize] += 1;
         }
-        let (low, high) = (counts.iter().min().unwrap(), counts.iter().max().unwrap());
+        let low = counts.iter().min().unwrap();
+        let high = counts.iter().max().unwrap();
         assert!(*low > 300 && *high < 500, "400 expected, seen {low} to {high}");
     }
 }

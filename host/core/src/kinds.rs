@@ -39,7 +39,8 @@ impl KindSet {
 
     /// The union of two sets.
     pub const fn union(self, other: Self) -> Self {
-        let (a, b) = (self.0, other.0);
+        let a = self.0;
+        let b = other.0;
         Self([a[0] | b[0], a[1] | b[1], a[2] | b[2], a[3] | b[3]])
     }
 

@@ -108,9 +108,10 @@ enum Scope {
 impl From<Selector> for Encoded {
     fn from(selector: Selector) -> Self {
         let Selector { table, first_ns, last_ns, kinds, single, .. } = selector;
-        let scope = match selector.is_narrow() {
-            true => Scope::Narrow(selector.symbols, kinds, single),
-            false => selector.symbols.map_or(Scope::All, Scope::Named),
+        let scope = if selector.is_narrow() {
+            Scope::Narrow(selector.symbols, kinds, single)
+        } else {
+            selector.symbols.map_or(Scope::All, Scope::Named)
         };
         Self { table, scope, first_ns, last_ns }
     }

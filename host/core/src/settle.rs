@@ -44,7 +44,8 @@ impl Settling {
         self.tails.extend(tails);
         self.marks
             .extend(marks.into_iter().map(|(partition, end)| (partition, NonZeroU64::new(end))));
-        let (tails, marks) = (self.tails.len() - before.0, self.marks.len() - before.1);
+        let tails = self.tails.len() - before.0;
+        let marks = self.marks.len() - before.1;
         self.batches.push_back(Batch { end, tails, marks });
     }
 

@@ -232,7 +232,8 @@ impl Cluster {
         others: &[Member],
         log: &Path,
     ) -> std::io::Result<Child> {
-        let (program, data_dir) = (std::env::current_exe()?, self.dir.path().join(name));
+        let program = std::env::current_exe()?;
+        let data_dir = self.dir.path().join(name);
         let command = node_command(&program, name, listen, &data_dir, &[]);
         let mut command = Command::from(command);
         command.args(["--profile", "fast", "--log", "info", "--copies", &self.copies.to_string()]);

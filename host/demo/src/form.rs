@@ -22,7 +22,8 @@ pub(super) async fn form(
     display: &Display,
 ) -> Result<Client, Failure> {
     display.show_step("waiting until every node has its partitions");
-    let (name, secret) = ("demo".into(), secret.read()?.cloned());
+    let name = "demo".into();
+    let secret = secret.read()?.cloned();
     let options = ClientOptions { name, secret, ..ClientOptions::new(addresses) };
     let failed = |error| Failure::of_client("demo", &error);
     let client = Client::connect(options, CONNECT_WITHIN).await.map_err(failed)?;
@@ -90,7 +91,8 @@ mod tests {
 
         fn change(&mut self, partition: usize, what: ChangeKind) {
             let assignment = &self.0.placement.assignments[partition];
-            let (node, epoch) = (assignment.owner().unwrap(), assignment.epoch);
+            let node = assignment.owner().unwrap();
+            let epoch = assignment.epoch;
             let change = AssignmentChange { partition: PartitionId(partition as u32), epoch, what };
             let incarnation = Incarnation(1);
             self.run(&Command::Change { node, incarnation, changes: vec![change] });

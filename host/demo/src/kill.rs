@@ -130,7 +130,8 @@ impl Scenario<'_> {
     /// Chooses the node to kill. Also returns the placement before the kill.
     async fn choose_target(&self) -> Result<(Target, Placement), Failure> {
         let members = self.cluster.members();
-        let (mut placement, mut leader) = (None, None);
+        let mut placement = None;
+        let mut leader = None;
         for (name, address) in &members {
             let failed = |error| Failure::of_client(&format!("demo: {name}"), &error);
             let status = self.client.status_at(address, ANSWER_WITHIN).await.map_err(failed)?;

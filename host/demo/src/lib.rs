@@ -63,7 +63,8 @@ pub async fn run(args: DemoArgs) -> Result<(), Failure> {
     // Most mistakes are found here, before anything starts.
     args.check()?;
     let feed = open(&args)?;
-    let (mut signals, terminal_end) = (Signals::listen()?, terminal_end()?);
+    let mut signals = Signals::listen()?;
+    let terminal_end = terminal_end()?;
     args.secret.read()?;
     let cluster = Cluster::new(&args)?;
     let display = Display::new(args.nodes.into());
@@ -194,7 +195,9 @@ fn count_rows(args: &DemoArgs) -> Result<u64, Failure> {
         let text = format!("demo: --kill reads {} twice, so it must be a file", path.display());
         return Err(Failure::Usage(text));
     }
-    let (mut feed, mut rows, mut batch) = (open(args)?, 0, Vec::new());
+    let mut feed = open(args)?;
+    let mut rows = 0;
+    let mut batch = Vec::new();
     loop {
         batch.clear();
         let read = feed.next_batch(&mut batch, BATCH_ROWS);
@@ -271,7 +274,8 @@ async fn run_scenario(
     if args.kills_all() {
         return Ok((None, Some(crash(cluster, client, gauges, display).await?)));
     }
-    let (pauses, victim) = (args.kill == Some(Kill::Pause), args.victim());
+    let pauses = args.kill == Some(Kill::Pause);
+    let victim = args.victim();
     let scenario = Scenario { pauses, victim, cluster, client, gauges, outage, display };
     Ok((Some(scenario.run().await?), None))
 }

@@ -72,7 +72,8 @@ impl RowSet {
             self.beyond += 1;
             return Seen::Beyond;
         }
-        let (word, bit) = (&mut self.words[(row / 64) as usize], 1u64 << (row % 64));
+        let word = &mut self.words[(row / 64) as usize];
+        let bit = 1u64 << (row % 64);
         if *word & bit != 0 {
             self.duplicates += 1;
             return Seen::Duplicate;

@@ -57,9 +57,10 @@ pub(super) async fn serve(
     let members = cluster.members();
     let nodes = Vec::from_iter(members.iter().filter_map(|(name, _)| describe(cluster, name)));
     display.clear();
-    format::print(&match args.json {
-        true => format!("{}\n", serde_json::json!({ "nodes": nodes })),
-        false => invitation(args, &nodes),
+    format::print(&if args.json {
+        format!("{}\n", serde_json::json!({ "nodes": nodes }))
+    } else {
+        invitation(args, &nodes)
     })?;
     tokio::select! {
         failed = send_market(&client, market.collect()) => failed,
@@ -120,7 +121,8 @@ async fn send_market(client: &Client, mut market: Vec<Instrument>) -> Result<Inf
         let time_ns = now_ns.saturating_sub(back * PAST_STEP_NS);
         ticks.extend(market.iter_mut().map(|it| it.past_trade(time_ns)));
     }
-    let (mut round, mut told) = (0, BTreeSet::new());
+    let mut round = 0;
+    let mut told = BTreeSet::new();
     loop {
         now_ns = clock.wall_ns().max(now_ns + 1);
         // The activity rises and falls, so that the chart has something to show.

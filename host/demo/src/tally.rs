@@ -166,7 +166,8 @@ impl SymbolTally {
     }
 
     fn compare(&self, symbol: &str, answer: &Summary, mismatches: &mut Vec<Mismatch>) {
-        let (expected, seen) = (self.report(), SymbolReport::of_answer(answer));
+        let expected = self.report();
+        let seen = SymbolReport::of_answer(answer);
         let prices = self.trades.prices.as_ref();
         let trade_times = prices.map(|prices| (prices.first.0, prices.last.0));
         let edges = answer.trades.first.zip(answer.trades.last);
@@ -198,7 +199,8 @@ impl Trades {
         if row.size == 0 {
             return;
         }
-        let (at, price) = ((row.event_time_ns, row.price), row.price);
+        let at = (row.event_time_ns, row.price);
+        let price = row.price;
         match &mut self.prices {
             Some(prices) => prices.add(at),
             None => self.prices = Some(Prices { first: at, last: at, high: price, low: price }),
@@ -207,7 +209,8 @@ impl Trades {
 
     /// The average price, rounded down. Division rounds a negative quotient up, so it is corrected.
     fn vwap(&self) -> Option<i64> {
-        let (notional, size) = (self.notional.sum()?, i128::try_from(self.size).ok()?);
+        let notional = self.notional.sum()?;
+        let size = i128::try_from(self.size).ok()?;
         if size == 0 {
             return None;
         }
@@ -247,7 +250,8 @@ impl Notional {
     fn plus(self, row: &Row) -> Self {
         // Below 2^127 for any row.
         let product = i128::from(row.price) * i128::from(row.size);
-        let (upper, lower) = (product >> 64, product as u64);
+        let upper = product >> 64;
+        let lower = product as u64;
         Self { upper: self.upper + upper, lower: self.lower + u128::from(lower) }
     }
 

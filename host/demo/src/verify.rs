@@ -115,8 +115,10 @@ async fn read_back(
         while readers.len() < READERS
             && let Some((symbol, (_, address))) = symbols.next()
         {
-            let (client, state) = (client.clone(), Arc::clone(&state));
-            let (symbol, address) = (symbol.clone(), address.clone());
+            let client = client.clone();
+            let state = Arc::clone(&state);
+            let symbol = symbol.clone();
+            let address = address.clone();
             readers.spawn(async move { read_symbol(&client, &address, &symbol, &state).await });
         }
         match readers.join_next().await {
@@ -146,7 +148,8 @@ async fn read_symbol(
     let failed =
         |error| Failure::of_client(&format!("reading {} at {address}", symbol.name), &error);
     let series = Series { table: TABLE, ..symbol.name.as_str().into() };
-    let (mut ticks, mut last) = (client.at(address).within(ANSWER_WITHIN).ticks(series, ..), None);
+    let mut ticks = client.at(address).within(ANSWER_WITHIN).ticks(series, ..);
+    let mut last = None;
     while let Some(page) = ticks.next_page().await.map_err(failed)? {
         let mut state = state.locked();
         check_page(&mut state, symbol, &page, &mut last);
@@ -165,7 +168,8 @@ fn check_page(
     let name = &symbol.name;
     findings.stored += ticks.len() as u64;
     for tick in ticks {
-        let (position, row) = (Position::of(tick), tick.user[0]);
+        let position = Position::of(tick);
+        let row = tick.user[0];
         if tick.symbol != symbol.id {
             findings.mismatch(format!("{name}: row {row} has symbol id {}", tick.symbol));
         }
@@ -202,7 +206,8 @@ mod tests {
 
     #[test]
     fn pages_in_order_have_no_mismatch() {
-        let (mut state, mut last) = (state(4), None);
+        let mut state = state(4);
+        let mut last = None;
         check_page(&mut state, &symbol(), &[tick(1, 1, 0), tick(1, 2, 1)], &mut last);
         check_page(&mut state, &symbol(), &[tick(1, 3, 2), tick(2, 1, 3)], &mut last);
         assert_eq!((state.findings.stored, state.findings.mismatches), (4, 0));
@@ -211,7 +216,8 @@ mod tests {
 
     #[test]
     fn every_kind_of_error_is_found() {
-        let (mut state, mut last) = (state(4), None);
+        let mut state = state(4);
+        let mut last = None;
         check_page(
             &mut state,
             &symbol(),

@@ -26,7 +26,8 @@ fn csv_tally_equals_published_results() {
     let Some(path) = data("crypto-2024-08-08.csv.zst") else { return };
     let Some(expected) = data("crypto-2024-08-08.expected.json") else { return };
     let mut feed = feed::open(&path, &Options::default()).unwrap();
-    let (mut tally, mut rows) = (Tally::new(), Vec::new());
+    let mut tally = Tally::new();
+    let mut rows = Vec::new();
     while feed.next_batch(&mut rows, BATCH_ROWS).unwrap() > 0 {
         tally.add(feed.names(), &rows);
         rows.clear();

@@ -227,8 +227,8 @@ impl Connection {
         sequence: Option<u64>,
         is_dry: bool,
     ) -> PyResult<u64> {
-        let (client, times) =
-            (self.client()?.within(self.timeout.max(DELETE_WITHIN)), filter.times());
+        let client = self.client()?.within(self.timeout.max(DELETE_WITHIN));
+        let times = filter.times();
         let symbols = match filter.symbols {
             Some(names) => admin::Symbols::named(filter.table, names),
             None => admin::Symbols::all(filter.table),

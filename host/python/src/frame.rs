@@ -27,11 +27,10 @@ pub(crate) fn input(
         // Only the whole frame knows the numbers of its rows.
         check(&frame).map_err(refusal)?;
     }
-    let (name, length) = (Frame::NAME.into(), Some(frame.rows()));
-    let rows = match once {
-        true => Rows::Remembered(Box::new(frame)),
-        false => Rows::Unremembered(Box::new(frame)),
-    };
+    let name = Frame::NAME.into();
+    let length = Some(frame.rows());
+    let rows =
+        if once { Rows::Remembered(Box::new(frame)) } else { Rows::Unremembered(Box::new(frame)) };
     Ok(Input { name, length, rows })
 }
 

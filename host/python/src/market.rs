@@ -83,7 +83,9 @@ pub(crate) fn book(
     depth: Option<usize>,
     book: Option<&str>,
 ) -> PyResult<Answer> {
-    let (series, kind, to_ns) = (filter.series()?, book_kind(book)?, filter.times().end);
+    let series = filter.series()?;
+    let kind = book_kind(book)?;
+    let to_ns = filter.times().end;
     let book = ask(py, connection, |client| client.book(series.clone(), ..to_ns, kind))?;
     let is_whole = book.has_beginning() || book.changed_ns().is_none();
     Ok((batch(answers::book(&book, depth.unwrap_or(usize::MAX)))?, (0, 0), is_whole))
@@ -98,7 +100,8 @@ pub(crate) fn quotes(
     book: Option<&str>,
 ) -> PyResult<Answer> {
     let (every, zone) = intervals.as_ref().map(calendar).transpose()?.unzip();
-    let (series, book) = (filter.series()?, book_kind(book)?);
+    let series = filter.series()?;
+    let book = book_kind(book)?;
     let (quotes, is_whole) = ask(py, connection, |client| {
         let options = QuoteOptions { book, every: every.clone(), limit: None };
         let pages = client.quotes(series.clone(), filter.times(), options);
@@ -135,7 +138,8 @@ pub(crate) fn trades(
             after: after.map_err(invalid("after"))?,
         })
     };
-    let (series, quotes) = (filter.series()?, join.map(options).transpose()?);
+    let series = filter.series()?;
+    let quotes = join.map(options).transpose()?;
     let (page, is_whole) = ask(py, connection, |client| {
         let options = TradeOptions { quotes: quotes.clone(), limit: None };
         let pages = client.trades(series.clone(), filter.times(), options);
@@ -167,7 +171,8 @@ pub(crate) fn bars(
         book: book_kind(book)?,
         limit: None,
     };
-    let (series, (calendar, zone)) = (filter.series()?, calendar(&intervals)?);
+    let series = filter.series()?;
+    let (calendar, zone) = calendar(&intervals)?;
     let (bars, is_whole) = ask(py, connection, |client| {
         let pages = client.bars_with(series.clone(), filter.times(), calendar.clone(), options);
         async move {

@@ -54,7 +54,8 @@ pub(crate) fn runtime(_: Python<'_>) -> PyResult<&'static Runtime> {
 
 /// Waits without the GIL. A signal whose handler raises drops the future, as does the exit.
 pub(crate) fn wait<T: Send>(py: Python<'_>, future: impl Future<Output = T> + Send) -> PyResult<T> {
-    let (runtime, mut future) = (runtime(py)?, pin!(future));
+    let runtime = runtime(py)?;
+    let mut future = pin!(future);
     loop {
         let turn = async { tokio::time::timeout(SIGNALS_EVERY, &mut future).await };
         match py.detach(|| runtime.block_on(turn)) {

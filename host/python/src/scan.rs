@@ -39,7 +39,8 @@ impl Reader {
         let (scan, watchdog) = self.0.get()?;
         let next = async {
             let mut scan = scan.lock().await;
-            let (block, columns) = (scan.next_block().await?, scan.selection().columns);
+            let block = scan.next_block().await?;
+            let columns = scan.selection().columns;
             Ok(block.map(|it| (LateTimes::of_block(&it, columns), zepto_arrow::batch(it, columns))))
         };
         let next = wait(py, watchdog.guard(next))?.map_err(of_scan)?;

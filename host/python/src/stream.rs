@@ -73,9 +73,10 @@ impl Iterator for Stream {
             Some(next.and_then(|it| RecordBatch::from_pyarrow_bound(&it)).map_err(|error| {
                 // It becomes a string of C.
                 let text = error.to_string().replace('\0', " ");
-                match error.is_instance_of::<PyOSError>(py) {
-                    true => io::Error::other(text).into(),
-                    false => ArrowError::ExternalError(text.into()),
+                if error.is_instance_of::<PyOSError>(py) {
+                    io::Error::other(text).into()
+                } else {
+                    ArrowError::ExternalError(text.into())
                 }
             }))
         })

@@ -60,7 +60,8 @@ impl Subscriber {
         let Filter { start_ns: from_ns, kinds, table, .. } = filter;
         let mut wanted = Vec::new();
         for symbols in filter.parts(py, connection)? {
-            let (all, kinds) = (SubscriberOptions::of(symbols), kinds.unwrap_or(KindSet::ALL));
+            let all = SubscriberOptions::of(symbols);
+            let kinds = kinds.unwrap_or(KindSet::ALL);
             let options = SubscriberOptions { table, kinds, from_ns, issues_symbols, ..all };
             wanted.push(options);
         }

@@ -92,7 +92,8 @@ impl Filter {
                 connection.ask(py, |client| client.join_symbols(parts.clone()))?
             }
         };
-        let (table, kinds) = (self.table, self.kinds.unwrap_or(KindSet::ALL));
+        let table = self.table;
+        let kinds = self.kinds.unwrap_or(KindSet::ALL);
         Ok(Selection { table, kinds, ..Selection::of(symbols) }.during(self.times()))
     }
 }
@@ -133,7 +134,8 @@ pub(crate) fn sides_and_ids(ticks: &Bound<'_, PyAny>) -> PyResult<Batch> {
 /// An array of decimals as the nearest floats.
 #[pyfunction]
 pub(crate) fn floats<'py>(array: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
-    let (py, array) = (array.py(), make_array(FromPyArrow::from_pyarrow_bound(array)?));
+    let py = array.py();
+    let array = make_array(FromPyArrow::from_pyarrow_bound(array)?);
     let decimals = array.as_primitive_opt().ok_or_else(|| failed("the array has no decimals"))?;
     py.detach(|| zepto_arrow::floats(decimals)).into_data().to_pyarrow(py)
 }

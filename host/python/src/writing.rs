@@ -91,7 +91,8 @@ impl Shared {
 
     fn send(&self, client: &Client, mut plan: Plan, inputs: Vec<Input>) -> Result<(), Unwritten> {
         self.lengths.locked().1 = inputs.iter().map(|input| input.length).sum();
-        let (say, mut later) = (self.say(), inputs.into_iter());
+        let say = self.say();
+        let mut later = inputs.into_iter();
         while let Some(input) = later.next() {
             let length = input.length.unwrap_or(0);
             self.unless_stopped(async {
@@ -145,15 +146,17 @@ impl Writing {
         inputs: impl FnOnce(&Plan, &Shared) -> Result<Vec<Input>, Unwritten> + Send + 'static,
     ) -> PyResult<Self> {
         connection.reach(py)?;
-        let (watchdog, shared) = (connection.watchdog()?.clone(), Arc::<Shared>::default());
+        let watchdog = connection.watchdog()?.clone();
+        let shared = Arc::<Shared>::default();
         let (done, is_done) = watch::channel(false);
         let writing = Self { shared: Local::new(Arc::clone(&shared)), is_done };
         runtime(py)?.spawn_blocking(move || {
             let sent = inputs(&plan, &shared).and_then(|all| {
                 let watching = tokio::spawn(Arc::clone(&shared).end_at_silence(watchdog.clone()));
-                let sent = match is_dry {
-                    true => shared.count(&watchdog.client, &plan, &all),
-                    false => shared.send(&watchdog.client, plan, all),
+                let sent = if is_dry {
+                    shared.count(&watchdog.client, &plan, &all)
+                } else {
+                    shared.send(&watchdog.client, plan, all)
                 };
                 watching.abort();
                 let silence = shared.silence.get().cloned().map(Failure::Unreachable);
@@ -183,7 +186,8 @@ impl Writing {
             connection.check_remembers(py)?;
         }
         Self::begin(py, connection, order, move |plan, shared| {
-            let (schema, batches) = (table.0.schema(), table.0.collect::<Result<_, _>>());
+            let schema = table.0.schema();
+            let batches = table.0.collect::<Result<_, _>>();
             let batches = batches.map_err(|error| Unwritten::input(error.to_string()))?;
             let frame = Frame::new(schema, batches);
             Ok(vec![frame::input(frame, &plan.choices.options, settings.once, &shared.gauges)?])
@@ -204,7 +208,8 @@ impl Writing {
 
     /// Waits for the end for some time. Returns it if it has come.
     fn wait(&self, py: Python<'_>, within_ms: u64) -> PyResult<Option<End>> {
-        let (shared, mut is_done) = (self.shared.get()?, self.is_done.clone());
+        let shared = self.shared.get()?;
+        let mut is_done = self.is_done.clone();
         let end = async { is_done.wait_for(|is_done| *is_done).await.is_ok() };
         match wait(py, async { tokio::time::timeout(Duration::from_millis(within_ms), end).await })?
         {

@@ -22,7 +22,8 @@ pub struct Pod {
 
 impl Pod {
     pub fn new(name: &str, address: &str) -> Self {
-        let (name, address) = (name.to_owned(), address.to_owned());
+        let name = name.to_owned();
+        let address = address.to_owned();
         Self { name, address, zone: "eu-central-1a", ready: true, terminating: false }
     }
 

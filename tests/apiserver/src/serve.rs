@@ -58,7 +58,8 @@ pub struct Shared {
 pub async fn accept(listener: TcpListener, acceptor: TlsAcceptor, shared: Arc<Shared>) {
     loop {
         let (stream, _) = listener.accept().await.unwrap();
-        let (acceptor, shared) = (acceptor.clone(), Arc::clone(&shared));
+        let acceptor = acceptor.clone();
+        let shared = Arc::clone(&shared);
         tokio::spawn(async move {
             let Ok(stream) = acceptor.accept(stream).await else {
                 shared.distrusted.send_modify(|count| *count += 1);
@@ -117,7 +118,8 @@ async fn answer(
 /// The decoded parameters of a URL.
 fn query(text: &str) -> Query {
     let decode = |text: &str| {
-        let (mut bytes, mut rest) = (Vec::new(), text.as_bytes());
+        let mut bytes = Vec::new();
+        let mut rest = text.as_bytes();
         while let Some((first, behind)) = rest.split_first() {
             let hex = (*first == b'%').then(|| core::str::from_utf8(&behind[..2]).unwrap());
             bytes.push(hex.map_or(*first, |hex| u8::from_str_radix(hex, 16).unwrap()));

@@ -119,7 +119,8 @@ impl Store {
             (Some(_), None) => "DELETED",
         };
         let shown = slice.as_ref().or(before.as_ref().map(|(_, slice)| slice)).unwrap();
-        let (service, object) = (shown.service, shown.item(name, version));
+        let service = shown.service;
+        let object = shown.item(name, version);
         if let Some(slice) = slice {
             self.slices.insert(name.to_owned(), (version, slice));
         }

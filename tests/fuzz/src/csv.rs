@@ -81,7 +81,8 @@ pub(crate) fn drain(feed: &mut dyn Feed) -> Drained {
 
 /// Reads any bytes as a file, or as the lines of a file.
 pub fn run(input: &[u8]) {
-    let (choice, piece) = (input.first().copied().unwrap_or(0), input.get(1).copied().unwrap_or(0));
+    let choice = input.first().copied().unwrap_or(0);
+    let piece = input.get(1).copied().unwrap_or(0);
     let body = input.get(2..).unwrap_or_default();
     if choice & 1 == 1 {
         let options = Options { depth: choice & 2 != 0, ..Options::default() };
@@ -136,8 +137,8 @@ fn lines(body: &[u8]) -> u64 {
 fn to_csv(drained: &Drained) -> Vec<u8> {
     let mut text = format!("{HEADER}\n");
     for row in &drained.rows {
-        let (symbol, kind) =
-            (&drained.names[row.symbol as usize], KIND_NAMES[usize::from(row.kind)]);
+        let symbol = &drained.names[row.symbol as usize];
+        let kind = KIND_NAMES[usize::from(row.kind)];
         let price = match row.flags & NO_PRICE {
             0 => Units(row.price.into()).to_string(),
             _ => String::new(),

@@ -22,7 +22,8 @@ const DAY_NS: u64 = 1_715_126_400_000_000_000;
 
 /// Reads any bytes as a file, or as the records of a file.
 pub fn run(input: &[u8]) {
-    let (choice, piece) = (input.first().copied().unwrap_or(0), input.get(1).copied().unwrap_or(0));
+    let choice = input.first().copied().unwrap_or(0);
+    let piece = input.get(1).copied().unwrap_or(0);
     let body = input.get(2..).unwrap_or_default();
     let schema = SCHEMAS.get(usize::from(choice & 3)).map(|(schema, ..)| *schema);
     let file = match schema {

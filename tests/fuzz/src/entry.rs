@@ -75,7 +75,8 @@ pub(crate) fn restarted() -> Topology {
     if let Command::Join { incarnation, .. } = &mut again {
         *incarnation = Incarnation(2);
     }
-    let (upgrade, on) = (Version::NEWEST, Command::Journal(Box::new(JournalStep::On)));
+    let upgrade = Version::NEWEST;
+    let on = Command::Journal(Box::new(JournalStep::On));
     let commands =
         [Command::Upgrade { version: upgrade }, on, deletion(), again, offer(Vec::new())];
     for (index, command) in (6..).zip(&commands) {
@@ -119,8 +120,10 @@ fn deletion() -> Command {
 
 /// Entries that fit [`restarted`], or create a cluster with journals.
 fn journal_steps() -> Vec<Command> {
-    let (node, incarnation) = (NodeId(1), Incarnation(2));
-    let (partition, epoch) = (PartitionId(3), Epoch(4));
+    let node = NodeId(1);
+    let incarnation = Incarnation(2);
+    let partition = PartitionId(3);
+    let epoch = Epoch(4);
     let changes = vec![AssignmentChange { partition, epoch, what: ChangeKind::Release }];
     vec![
         Command::Journal(Box::new(JournalStep::Create { cluster: 1, bits: 4, copies: 2 })),
@@ -203,8 +206,15 @@ fn return_steps() -> Vec<Command> {
 
 /// A feed position in [`formed`].
 pub(crate) fn feed_position() -> FeedPosition {
-    let (feed, since) = (ProducerId(9), Epoch(2));
-    FeedPosition { feed, table: 1, first_row: 5, bytes: 300, checksum: 7, rows: 10, since }
+    FeedPosition {
+        feed: ProducerId(9),
+        table: 1,
+        first_row: 5,
+        bytes: 300,
+        checksum: 7,
+        rows: 10,
+        since: Epoch(2),
+    }
 }
 
 fn join(name: &str) -> Command {
@@ -230,7 +240,8 @@ fn initial_commands() -> Vec<Command> {
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let (node, incarnation) = (NodeId(1), Incarnation(1));
+    let node = NodeId(1);
+    let incarnation = Incarnation(1);
     let change = |what| AssignmentChange { partition: PartitionId(3), epoch: Epoch(4), what };
     let changes = vec![change(ChangeKind::Fill(NodeId(2))), change(ChangeKind::Switch(NodeId(2)))];
     let mut commands = initial_commands();

@@ -43,7 +43,8 @@ pub fn run(input: &[u8]) {
             },
         )
         .expect("memory");
-    let (mut expected, rows) = (ticks(&store), store.rows());
+    let mut expected = ticks(&store);
+    let rows = store.rows();
     let others = rows - expected.len() as u64;
     if store.splice(P, &fetched.ticks).is_ok() {
         expected.extend(fetched.ticks);

@@ -44,7 +44,9 @@ impl PayloadBudget for Budget {
 /// Reads any bytes as a stream of frames.
 pub fn run(input: &[u8]) {
     let mut choices = Choices::new(input);
-    let (phase, budget, step) = (choices.byte(), choices.byte(), choices.byte());
+    let phase = choices.byte();
+    let budget = choices.byte();
+    let step = choices.byte();
     let stream = input.get(3..).unwrap_or_default();
     let bytes_max = if budget & 1 == 0 { usize::MAX } else { usize::from(budget) };
     let is_established = phase & 1 == 0;
@@ -61,7 +63,8 @@ fn read(stream: &[u8], is_established: bool, mut budget: Budget, step: usize) ->
     if is_established {
         reader.establish();
     }
-    let (mut frames, mut received) = (Vec::new(), 0);
+    let mut frames = Vec::new();
+    let mut received = 0;
     for piece in stream.chunks(step.min(stream.len().max(1))) {
         let mut rest = piece;
         received += piece.len();

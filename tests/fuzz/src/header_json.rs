@@ -88,7 +88,8 @@ fn describe(path: &CStr, document: &[u8]) -> String {
         ) -> usize;
     }
     let mut line = vec![0; 8 * document.len() + 128];
-    let (json, room) = (document.as_ptr(), line.len());
+    let json = document.as_ptr();
+    let room = line.len();
     // SAFETY: the path ends with a zero, and both buffers have the sizes that the function is told.
     let used =
         unsafe { describe_json(path.as_ptr(), json, document.len(), line.as_mut_ptr(), room) };
@@ -108,14 +109,15 @@ fn pick<T: Copy>(rng: &mut Mutator, all: &[T]) -> T {
 /// A random value, and a path into it.
 fn random_value(rng: &mut Mutator, depth: u64) -> (String, Vec<String>) {
     let space = |rng: &mut Mutator| pick(rng, &["", "", "", " ", "\n\t\r"]);
-    let (mut parts, mut path) = (Vec::new(), Vec::new());
+    let mut parts = Vec::new();
+    let mut path = Vec::new();
     let text = match rng.below(if depth == 0 { 2 } else { 5 }) {
         0 => pick(rng, &SCALARS).to_owned(),
         1 => format!("\"{}\"", (0..rng.below(4)).map(|_| pick(rng, &PIECES)).collect::<String>()),
         kind => {
             for index in 0..rng.below(4) {
-                let ((inner, below), (key, spelled)) =
-                    (random_value(rng, depth - 1), pick(rng, &KEYS));
+                let (inner, below) = random_value(rng, depth - 1);
+                let (key, spelled) = pick(rng, &KEYS);
                 let (step, part) = match kind {
                     2 => (index.to_string(), inner),
                     _ => (
@@ -188,7 +190,8 @@ fn check(line: &str, expected: &Result<Value, &str>, case: &str) {
         if fields[at] == "0" { Ok(fields[at + 1]) } else { Err(fields[at]) }
     };
     let parse = |hex: &&str| serde_json::from_slice::<Value>(&unhex(hex)).ok();
-    let (value, other) = (expected.as_ref().ok(), *expected.as_ref().err().unwrap_or(&INVALID));
+    let value = expected.as_ref().ok();
+    let other = *expected.as_ref().err().unwrap_or(&INVALID);
     let text = value.and_then(Value::as_str).map(|text| text.as_bytes().to_vec());
     assert_eq!(read(0).map(unhex), text.ok_or(other), "{case}");
     // For serde_json, -0 is a fraction.

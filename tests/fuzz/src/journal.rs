@@ -61,7 +61,8 @@ pub fn run(input: &[u8]) {
         Some(file) => files[file].1 = sealed(format, rest),
     }
     let files = files.map(|(name, bytes)| (name, Arc::new(File(Mutex::new(bytes)))));
-    let (disk, shards) = (Arc::new(Memory(Mutex::new(files.into()))), 1 + u16::from(choice >> 7));
+    let disk = Arc::new(Memory(Mutex::new(files.into())));
+    let shards = 1 + u16::from(choice >> 7);
     match start(&disk, 2, shards) {
         Ok((copies, _)) => {
             let again = start(&disk, 3, shards).expect("a journal that a start has left");
@@ -83,13 +84,15 @@ fn start(
     let (cluster, bits) = found.cluster().unwrap_or((7, 2));
     let config =
         StoreConfig { partition_bits: bits, bytes_max: 16 << 20, retention: Default::default() };
-    let (mut stores, mut recovered) = (Vec::new(), Vec::new());
+    let mut stores = Vec::new();
+    let mut recovered = Vec::new();
     for shard in 0..shards {
         let (mut store, _) = zepto_store::open(config).expect("a store");
         recovered.push(found.replay((shard, shards), &mut store, 0)?);
         stores.push(store);
     }
-    let (incarnation, names) = (Incarnation(incarnation), Arc::new(|_| String::new()));
+    let incarnation = Incarnation(incarnation);
+    let names = Arc::new(|_| String::new());
     let node = "a".into();
     let setup = Setup {
         cluster,
@@ -131,7 +134,8 @@ fn sealed(format: Format, value: &[u8]) -> Vec<u8> {
 fn append_block((name, log): &mut (String, Vec<u8>), format: Format, bytes: &[u8]) {
     let position = name[4..20].parse::<u64>().expect("a position") + log.len() as u64;
     let body = if format == Format::One { bytes.as_chunks::<64>().0.as_flattened() } else { bytes };
-    let (seed, length) = (mix(mix(mix(1)) ^ position), body.len() as u64);
+    let seed = mix(mix(mix(1)) ^ position);
+    let length = body.len() as u64;
     let sum = xxh3_64_with_seed(body, seed);
     let header = match format {
         Format::One => vec![u64::from_le_bytes(*b"zeptoblk"), position, length / 64, sum],

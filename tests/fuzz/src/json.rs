@@ -17,7 +17,8 @@ const FIRST: &str = r#"{"time":1723161600000,"symbol":"A","data":[{"price":1,"si
 /// Reads any bytes as a file, or as further lines of a file.
 pub fn run(input: &[u8]) {
     let [choice, piece, body @ ..] = input else { return };
-    let (direction, depth) = (Some(Direction::Forward), choice & 2 != 0);
+    let direction = Some(Direction::Forward);
+    let depth = choice & 2 != 0;
     let options = Options { on_bad_row: OnBadRow::Skip, direction, depth, ..Options::default() };
     let read = |file: Vec<u8>, piece| {
         let feed = zepto_feed::from_reader("fuzz.jsonl", Pieces::new(file, piece), &options);

@@ -79,15 +79,18 @@ fn receiver(mut choices: Choices<'_>) {
 /// Credit frames: cursors never go back and never pass the last sent slot, and refusals name only
 /// slots that are not settled.
 fn sender(mut choices: Choices<'_>) {
-    let (opened, sent) = (choices.piece(), u64::from(choices.byte()));
+    let opened = choices.piece();
+    let sent = u64::from(choices.byte());
     let Ok(mut sending) = Sending::new(opened) else { return };
     assert!((1..=LANE_SLOTS_MAX as u64).contains(&sending.window()));
     let sent = sending.take(sent, sent).end;
     assert!(sent <= sending.window());
     while !choices.is_empty() {
-        let (before, payload) = ((sending.consumed(), sending.settled()), choices.piece());
+        let before = (sending.consumed(), sending.settled());
+        let payload = choices.piece();
         let result = sending.credit(payload);
-        let (consumed, settled) = (sending.consumed(), sending.settled());
+        let consumed = sending.consumed();
+        let settled = sending.settled();
         assert!(settled <= consumed && consumed <= sent);
         assert!(consumed >= before.0 && settled >= before.1);
         assert!(sending.refusals.len() * REFUSED_RANGE_BYTES <= payload.len());

@@ -69,7 +69,9 @@ pub fn run(input: &[u8]) {
             8 => refuse(&mut receiver, &mut choices),
             _ => receiver.set_parked(choices.byte() & 1 == 1),
         }
-        let (tail, consumed, settled) = (receiver.tail(), receiver.consumed(), receiver.settled());
+        let tail = receiver.tail();
+        let consumed = receiver.consumed();
+        let settled = receiver.settled();
         assert!(settled <= consumed && consumed <= tail, "{settled} {consumed} {tail}");
         assert!(tail - settled <= u64::from(SLOTS), "more slots than there are");
     }
@@ -104,7 +106,8 @@ fn take(receiver: &mut Receiver<Heap>, choices: &mut Choices<'_>) {
 
 /// Refuses some unsettled slots. A full ring of refusals is not a defect.
 fn refuse(receiver: &mut Receiver<Heap>, choices: &mut Choices<'_>) {
-    let (settled, tail) = (receiver.settled(), receiver.tail());
+    let settled = receiver.settled();
+    let tail = receiver.tail();
     if settled == tail {
         return;
     }

@@ -63,7 +63,8 @@ fn content(index: u64) -> [u64; 8] {
 
 fn push(sender: &mut Sender<Heap>, count: u8) {
     for _ in 0..count % 10 {
-        let (index, room) = (sender.head(), sender.room());
+        let index = sender.head();
+        let room = sender.room();
         assert_eq!(sender.push(&content(index)).is_ok(), room > 0);
     }
     let wakeups = [sender.publish(), sender.publish(), sender.wakeup_due()];

@@ -67,7 +67,8 @@ fn series_queries() -> Vec<SeriesQuery> {
 }
 
 fn requests() -> Vec<Request> {
-    let (node, incarnation) = (NodeId(3), Incarnation(1 << 50));
+    let node = NodeId(3);
+    let incarnation = Incarnation(1 << 50);
     let range = TimeRange { from_ns: 5, to_ns: u64::MAX };
     let mut requests = vec![
         Request::Ping,
@@ -184,9 +185,14 @@ fn requests() -> Vec<Request> {
 }
 
 fn read_requests() -> [ReadRequest; 5] {
-    let (node, incarnation, nonce) = (NodeId(3), Incarnation(1 << 50), 1 << 100);
-    let ([_, terms], (step, _)) = (crate::reading::requests(), crate::reading::steps().remove(1));
-    let (shard, slots, is_shared) = (1, 64, true);
+    let node = NodeId(3);
+    let incarnation = Incarnation(1 << 50);
+    let nonce = 1 << 100;
+    let [_, terms] = crate::reading::requests();
+    let (step, _) = crate::reading::steps().remove(1);
+    let shard = 1;
+    let slots = 64;
+    let is_shared = true;
     let subscribe = SubscribeRequest { node, incarnation, shard, slots, nonce, is_shared, terms };
     [
         ReadRequest::Step(step),
@@ -211,7 +217,8 @@ fn read_answers() -> [ReadAnswer; 7] {
 }
 
 fn responses() -> Vec<Response> {
-    let (node, incarnation) = (NodeId(3), Incarnation(1 << 50));
+    let node = NodeId(3);
+    let incarnation = Incarnation(1 << 50);
     let mut aggregate = Aggregate::default();
     aggregate.add(Edge { time_ns: 1, sequence: 2, price: -3 }, 4);
     let summary = Summary { trades: aggregate.clone(), ..Summary::default() };

@@ -94,7 +94,8 @@ impl Mutator {
     }
 
     fn flip(&mut self, out: &mut [u8]) {
-        let (at, bit) = (self.index(out.len()), self.below(8));
+        let at = self.index(out.len());
+        let bit = self.below(8);
         if let Some(byte) = out.get_mut(at) {
             *byte ^= 1 << bit;
         }
@@ -138,7 +139,8 @@ mod tests {
     fn inputs_depend_only_on_seed() {
         let seeds = [b"abc".to_vec(), Vec::new(), vec![7; 5000]];
         let inputs = |seed| {
-            let (mut mutator, mut out) = (Mutator::new(seed), Vec::new());
+            let mut mutator = Mutator::new(seed);
+            let mut out = Vec::new();
             let one = |_| {
                 mutator.next_input(&seeds, &mut out);
                 assert!(out.len() <= INPUT_BYTES);
@@ -152,7 +154,9 @@ mod tests {
 
     #[test]
     fn inputs_need_no_seeds() {
-        let (mut mutator, mut out, mut longest) = (Mutator::new(3), Vec::new(), 0);
+        let mut mutator = Mutator::new(3);
+        let mut out = Vec::new();
+        let mut longest = 0;
         for _ in 0..100 {
             mutator.next_input(&[], &mut out);
             longest = longest.max(out.len());

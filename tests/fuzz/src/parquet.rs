@@ -12,7 +12,8 @@ pub const TARGET: Target =
 /// Reads any bytes as a file.
 pub fn run(input: &[u8]) {
     let read = |on_bad_row| {
-        let (file, options) = (input.to_vec(), Options { on_bad_row, ..Options::default() });
+        let file = input.to_vec();
+        let options = Options { on_bad_row, ..Options::default() };
         let feed = zepto_feed::from_reader("fuzz.parquet", Pieces::new(file, usize::MAX), &options);
         feed.ok().map(|mut feed| drain(&mut *feed))
     };

@@ -39,7 +39,8 @@ pub fn run(input: &[u8]) {
         assert_eq!(Rest::read(&Schedule::default().write_with(rest)), Ok(rest));
     }
     if let Ok(kept) = SnapKept::read(input) {
-        let (details, files) = (SnapDetails::default(), SnapFiles::default());
+        let details = SnapDetails::default();
+        let files = SnapFiles::default();
         assert_eq!(SnapKept::read(&Snap::default().write_kept(&details, &files, &kept)), Ok(kept));
     }
     if let Ok(response) = Response::read(input) {

@@ -37,7 +37,8 @@ pub(crate) fn store() -> (Store, StoreReader) {
     let partitions = [0, 1].map(PartitionId);
     partitions.iter().for_each(|id| store.open_partition(*id, EPOCH, 1).expect("a partition"));
     for number in 0..TICKS {
-        let (symbol, kind) = (number as u32 % SYMBOLS, 1 + (number / 7 % 3) as u8);
+        let symbol = number as u32 % SYMBOLS;
+        let kind = 1 + (number / 7 % 3) as u8;
         let tick = Tick { symbol, kind, event_time_ns: number % 500, size: 1, ..Tick::default() };
         let series = store.create_series(0, symbol).expect("a series");
         store.append(series, &tick).expect("room");

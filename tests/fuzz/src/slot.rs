@@ -46,7 +46,9 @@ fn seeds() -> Vec<Vec<u8>> {
     let since = Epoch(3);
     let resume = Control::Continue { index: 1, partition: PartitionId(9), last: 1 << 40, since };
     let tick = Tick { symbol: 5, table: 2, kind: 1, price: -7, size: 9, ..Tick::default() };
-    let (next, unsettled, keep) = (9, 7, false);
+    let next = 9;
+    let unsettled = 7;
+    let keep = false;
     let fill = Control::BeginFill {
         partition: PartitionId(9),
         epoch: since,

@@ -61,7 +61,8 @@ pub fn run(input: &[u8]) {
     let request = crate::reading::requests()[usize::from(choice % 2)].clone();
     let lanes =
         Filled { slots: slots_of(input).take(SLOTS as usize).collect(), opened: Vec::new() };
-    let (mut receiver, mut ticks) = (Receiver::new(request, true, lanes), Vec::new());
+    let mut receiver = Receiver::new(request, true, lanes);
+    let mut ticks = Vec::new();
     let mut caught_up = 0;
     for _ in 0..16 * SLOTS {
         match VIEW.with(|view| receiver.poll(view, &mut ticks, TICKS_MAX)) {

@@ -47,10 +47,12 @@ pub fn run(input: &[u8]) {
 /// A message that is valid, or has one wrong word in its head. Its data may be too short.
 fn message(choices: &mut Choices<'_>, region: u64, reply: u64, sequence: u64) -> (Line, Vec<u8>) {
     let kind = choices.byte();
-    let (first, count) = (usize::from(choices.byte()), usize::from(choices.byte() % 5));
+    let first = usize::from(choices.byte());
+    let count = usize::from(choices.byte() % 5);
     let store = (kind & 1 == 1).then(|| {
         let place = choices.byte();
-        let (line, word) = (usize::from(place >> 4), usize::from(place & 0xf));
+        let line = usize::from(place >> 4);
+        let word = usize::from(place & 0xf);
         Word { line, word, value: u64::from(place) }
     });
     let head = match kind % 8 {

@@ -17,7 +17,8 @@ fn audit_log_has_commands_and_denials_as_text() {
     firm.run("olga", "delete ES --yes").code(0);
     let odd = "x\"}\n{\"event\":\"command\"}\u{2028}\u{1b}[2J";
     firm.run("olga", &format!("weight {odd} 5")).code(1);
-    let (commands, outcomes) = (firm.audit("command"), firm.audit("outcome"));
+    let commands = firm.audit("command");
+    let outcomes = firm.audit("outcome");
     let pairs = commands.iter().zip(&outcomes).filter(|(first, last)| first["id"] == last["id"]);
     let all = pairs.map(|(it, end)| json!([it["identity"], it["request"], end["outcome"]]));
     let expected = json!([["olga", "delete", "done"], ["olga", "weight", "refused"]]);
@@ -35,7 +36,8 @@ fn audit_log_has_commands_and_denials_as_text() {
 fn full_audit_log_stops_operators_but_no_ticks() {
     let firm = Firm::new(1);
     add(&firm.0, "olga", "operator");
-    let (log, link) = (firm.0.path().join("a/audit.log"), firm.0.path().join("link"));
+    let log = firm.0.path().join("a/audit.log");
+    let link = firm.0.path().join("link");
     std::os::unix::fs::symlink("/dev/full", &link).and_then(|()| fs::rename(link, &log)).unwrap();
     firm.write("both.csv", &["ES", "NQ"], 3);
     firm.run("olga", "feed both.csv").code(0);

@@ -86,7 +86,8 @@ fn port_without_identities_shows_ticks_only_to_those_who_could_query() {
     put(&secret, SECRET);
     let with_secret = ["--admin=127.0.0.1:0", "--secret-file", secret.to_str().unwrap()];
     let start = |name, more: &[&str]| Host::start(name, &dir.path().join(name), &[], more);
-    let (local, locked) = (start("a", &with_secret[..1]), start("b", &with_secret));
+    let local = start("a", &with_secret[..1]);
+    let locked = start("b", &with_secret);
     for (host, flags, code) in [
         (&local, &[][..], 200),
         (&local, &["-H", "Host: localhost:8080"], 200),
@@ -124,7 +125,8 @@ fn page_names_what_only_another_node_knows() {
             .any(|it| it.as_f64() > Some(0.0))
             .then_some(view)
     });
-    let (problem, figures) = (&view["problems"][0], &view["nodes"][1]["figures"]);
+    let problem = &view["problems"][0];
+    let figures = &view["nodes"][1]["figures"];
     assert!(problem["node"] == "b" && problem.to_string().contains("raise --memory"), "{problem}");
     assert!(figures["refusals"]["Overloaded"].as_u64() > Some(0), "{figures}");
     assert!(figures["plugins"][0]["grants"].to_string().contains("metric"), "{figures}");

@@ -20,8 +20,8 @@ impl Firm {
     /// Makes a change while an identity sends ticks, in shared memory and over TCP, and watches
     /// them. Each must be stored once, and be seen once.
     pub(super) fn under_load(&mut self, name: &str, change: impl FnOnce(&mut Self)) {
-        let (watch, is_done) =
-            (self.spawn(name, "watch LOAD* --from 0 --csv"), AtomicBool::new(false));
+        let watch = self.spawn(name, "watch LOAD* --from 0 --csv");
+        let is_done = AtomicBool::new(false);
         let names = Vec::from_iter((0..8).map(|number| format!("LOAD{number}")));
         let send = |options| {
             let (_runtime, client) = connect(options);
@@ -211,7 +211,8 @@ fn recorded_heartbeats_keep_no_dead_node_alive() {
     firm.0.nodes[1].disk().faults.set(Fault::ClockAhead, -3_600);
     let (_runtime, client) = firm.connect("root");
     let placement = client.view().placement().clone();
-    let (dead, socket) = (&placement.members[2], UdpSocket::bind("127.0.0.1:0").unwrap());
+    let dead = &placement.members[2];
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut keys = HeartbeatKeys::new(options(&firm.0, "node").secret.unwrap(), placement.cluster);
     firm.0.end([2], Signal::KILL);
     let mut seq = 1 << 20;

@@ -108,7 +108,8 @@ fn peers(site: &Site, name: &str, role: zepto_rpc::Role) -> Peers {
 /// The node waits for its seed, so it checks each request and carries out none.
 #[test]
 fn every_request_and_lane_needs_its_role() {
-    let (requests, mut site) = (requests(), Site::new(2, true));
+    let requests = requests();
+    let mut site = Site::new(2, true);
     let rows = BTreeSet::from_iter(TABLE.iter().flat_map(|it| it.split(' ')).map(str::to_owned));
     assert_eq!(BTreeSet::from_iter(requests.iter().map(row_of)), rows);
     for kinds in [
@@ -191,8 +192,11 @@ fn one_identity_leaves_connections_and_lanes_to_others() {
     let firm = Firm::new(1);
     ["greedy", "modest"].iter().for_each(|name| add(&firm.0, name, "producer"));
     let (runtime, client) = firm.connect("root");
-    let (member, _inside) = (client.view().placement().members[0].clone(), runtime.enter());
-    let (node, incarnation, at) = (member.id, member.incarnation, &member.address);
+    let member = client.view().placement().members[0].clone();
+    let _inside = runtime.enter();
+    let node = member.id;
+    let incarnation = member.incarnation;
+    let at = &member.address;
     let ticks = encode(&LaneRequest { node, incarnation, ..lane(LanePurpose::SyncedProducer) });
     let take = |name, kind| -> Result<Box<dyn core::any::Any>, zepto_rpc::CallError> {
         let peers = peers(&firm.0, name, zepto_rpc::Role::Client);

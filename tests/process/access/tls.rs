@@ -9,7 +9,8 @@ use zepto_tests::harness::{Ended, Process, SOON, eventually, system};
 
 #[test]
 fn wrong_certificates_are_refused_with_their_reason() {
-    let (own, foreign) = (Authority::new("own"), Authority::new("foreign"));
+    let own = Authority::new("own");
+    let foreign = Authority::new("foreign");
     let mut firm = Firm::with(1, |site| {
         site.add_disks();
         own.equip(site, "accept");
@@ -42,7 +43,8 @@ fn wrong_certificates_are_refused_with_their_reason() {
 
 #[test]
 fn certificates_and_their_authority_change_under_load() {
-    let (old, new) = (Authority::new("old"), Authority::new("new"));
+    let old = Authority::new("old");
+    let new = Authority::new("new");
     let mut firm = Firm::with(3, |site| {
         site.is_apart = system::can_run_apart();
         old.equip(site, "require");

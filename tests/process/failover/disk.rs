@@ -53,7 +53,8 @@ fn replace_node_with_full_disk(leads: bool) {
     let full = nodes.remove(place.expect("one leads and two do not"));
     let feed = Feeder::start(&nodes[0]);
     // A request that would keep the node for a long time.
-    let (runtime, address) = (Runtime::new().expect("a runtime"), full.address.clone());
+    let runtime = Runtime::new().expect("a runtime");
+    let address = full.address.clone();
     let wait = Request::Placement { after: u64::MAX, wait_ms: u32::MAX };
     runtime.spawn(async move { ask_once(&address, None, &wait, LONG).await });
     fill_disk(&full);

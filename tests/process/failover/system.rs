@@ -97,7 +97,8 @@ fn read_only_disk_ends_node() {
 #[test]
 fn only_node_keeps_its_ticks_on_a_full_disk() {
     let cluster = Cluster::of(&[], &[]);
-    let (config, folder) = (cluster.path().join("node.toml"), cluster.path().join("snapshots"));
+    let config = cluster.path().join("node.toml");
+    let folder = cluster.path().join("snapshots");
     fs::write(&config, format!("[snapshots]\ndir = {folder:?}\n")).expect("a temporary file");
     // No journal: with one, a full disk refuses ticks, as `journal::disks` shows.
     let config = config.to_str().expect("a path");

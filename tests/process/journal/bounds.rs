@@ -63,7 +63,8 @@ fn restart_with(site: &mut Site, flag: &str, value: &str) {
 
 #[test]
 fn journal_is_read_with_another_number_of_shards() {
-    let (mut site, mut rows) = (journaled(1, SHORT_LOG), 10_000);
+    let mut site = journaled(1, SHORT_LOG);
+    let mut rows = 10_000;
     feed(&site, rows);
     wait_checkpoint(&mut site, 0);
     for shards in ["4", "2", "1"] {

@@ -41,7 +41,8 @@ fn with_small_disk(others: &[&str]) -> Option<(Cluster, String)> {
 #[test]
 fn other_nodes_take_over_while_a_disk_is_full() {
     let Some((cluster, other)) = with_small_disk(&["a", "c"]) else { return };
-    let (b, file) = (cluster.get("b"), cluster.path().join("ticks.csv"));
+    let b = cluster.get("b");
+    let file = cluster.path().join("ticks.csv");
     data::write_made(&file, 0..1_000);
     cluster.feed(&file, &[]).code(0);
     fs::write(&other, vec![1; 40 << 20]).expect("room for it");
@@ -63,7 +64,8 @@ fn other_nodes_take_over_while_a_disk_is_full() {
 #[test]
 fn full_disk_refuses_ticks_until_there_is_room() {
     let Some((cluster, other)) = with_small_disk(&["a"]) else { return };
-    let (b, data_dir) = (cluster.get("b"), cluster.data_dir("b"));
+    let b = cluster.get("b");
+    let data_dir = cluster.data_dir("b");
     b.process.wait_for("tmpfs", SOON);
     let wait_state = |state: &str| {
         eventually(state, SOON, || Some(b.status()).filter(|it| it["journal"]["state"] == state))
@@ -177,7 +179,8 @@ fn only_copy_is_still_read_after_its_disk_has_failed() {
 #[test]
 fn only_node_fails_its_health_check_once_a_restart_costs_nothing() {
     let directory = tempfile::tempdir().unwrap();
-    let (data_dir, file) = (directory.path().join("a"), directory.path().join("ticks.csv"));
+    let data_dir = directory.path().join("a");
+    let file = directory.path().join("ticks.csv");
     let disk = Disk::new(&directory.path().join("disk"), &data_dir.join("journal"));
     let mut command = Command::new(binary::path());
     disk.apply(command.args(arguments("a", &data_dir, &[], &["--admin", "127.0.0.1:0"])));
@@ -212,7 +215,8 @@ fn node_whose_disk_has_no_room_at_all_is_replaced() {
 #[test]
 fn deletion_names_a_disk_without_any_room_and_frees_one_with_little() {
     let Some((cluster, other)) = with_small_disk(&["a"]) else { return };
-    let (b, file) = (cluster.get("b"), cluster.path().join("ticks.csv"));
+    let b = cluster.get("b");
+    let file = cluster.path().join("ticks.csv");
     data::write_made(&file, 0..300_000);
     cluster.feed(&file, &[]).code(0);
     let delete = |rows: u64| {

@@ -105,7 +105,8 @@ fn kills_during_replay_lose_nothing() {
 
 #[test]
 fn kills_during_checkpoints_lose_nothing() {
-    let (mut site, mut stored) = (journaled(1, SHORT_LOG), 0);
+    let mut site = journaled(1, SHORT_LOG);
+    let mut stored = 0;
     for files in 1..=8 {
         site.nodes[0].disk().faults.set(Fault::JournalKillsAt, files);
         let running = site.feed(&file(&site, stored + 100_000));
@@ -244,7 +245,8 @@ fn thirty_nodes_are_killed_and_have_every_tick() {
     wait_calm(&mut site);
     // Enough symbols for every node.
     let line = |row| format!("{},S{},trade,{row},1", 1_723_075_200_000_000_000 + row, row % 5_000);
-    let (rows, input) = (Vec::from_iter((1..=ROWS).map(line)), site.path().join("ticks.csv"));
+    let rows = Vec::from_iter((1..=ROWS).map(line));
+    let input = site.path().join("ticks.csv");
     std::fs::write(&input, format!("ts_ns,symbol,kind,price,size\n{}\n", rows.join("\n")))
         .expect("a file");
     assert_eq!(site.feed(&input).wait(LONG).code(0).acknowledged(), ROWS);

@@ -247,7 +247,8 @@ fn power_cut_after_a_stop_loses_nothing() {
 
 #[test]
 fn power_cuts_during_checkpoints_lose_no_synced_tick() {
-    let (mut site, mut rows) = (journaled(1, SHORT_LOG), 0);
+    let mut site = journaled(1, SHORT_LOG);
+    let mut rows = 0;
     for files in 1..=8 {
         site.nodes[0].disk().faults.set(Fault::JournalKillsAt, files);
         let running = site.feed(&file(&site, rows + 50_000));

@@ -18,7 +18,8 @@ fn without_journal(nodes: usize) -> Site {
 fn new_cluster_keeps_its_ticks_without_any_setting() {
     let directory = tempfile::tempdir().expect("a directory");
     let start = || Host::start("a", &directory.path().join("a"), &[], &[]);
-    let (mut node, made) = (start(), data::make(directory.path(), 10_000));
+    let mut node = start();
+    let made = data::make(directory.path(), 10_000);
     assert_eq!(node.status()["journal"]["state"], "on");
     run(["feed", made.file.to_str().expect("a path"), "--to", &node.address], LONG).code(0);
     for signal in [Signal::INT, Signal::KILL, Signal::TERM] {

@@ -137,7 +137,8 @@ fn start_on_a_failing_disk_changes_nothing() {
 fn second_process_cannot_use_the_same_folder() {
     let site = small(1);
     let config = format!("[journal]\ndir = {:?}\n", site.path().join("apart"));
-    let (mut site, mut twin) = (found(site, &config), small(1));
+    let mut site = found(site, &config);
+    let mut twin = small(1);
     feed(&site, ROWS);
     twin.nodes[0].config = config;
     twin.start([0]);
@@ -150,9 +151,10 @@ fn second_process_cannot_use_the_same_folder() {
 fn founder_on_an_empty_disk_is_reported_and_gets_no_tick() {
     let mut site = found(small(3), "");
     feed(&site, ROWS);
-    let (data_dir, cluster) = (site.path().join("a"), |site: &mut Site, node| {
+    let data_dir = site.path().join("a");
+    let cluster = |site: &mut Site, node| {
         site.until("a status", |site| site.status(node))["cluster"].as_str().unwrap().to_owned()
-    });
+    };
     site.end([0], Signal::KILL);
     fs::remove_dir_all(&data_dir).unwrap();
     site.start([0]);

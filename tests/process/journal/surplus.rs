@@ -110,8 +110,8 @@ fn loss_stays_on_record_and_its_ticks_return_with_the_node_that_was_given_up() {
     site.start(site.all());
     site.wait_calm();
     let losses = site.run(1, &["losses", "--json"]).code(0).json();
-    let (symbols, each) =
-        (losses["losses"][0]["symbols"].as_array().unwrap(), ROWS / data::SYMBOLS);
+    let symbols = losses["losses"][0]["symbols"].as_array().unwrap();
+    let each = ROWS / data::SYMBOLS;
     let summary = site.until("an answer", |site| site.summary(0));
     assert!(symbols.iter().all(|name| summary["symbols"][name.as_str().unwrap()].is_null()));
     assert_eq!(
@@ -156,7 +156,8 @@ fn interrupted_feed_does_not_double_restored_rows() {
 
 #[test]
 fn journal_of_another_cluster_adds_only_what_is_missing() {
-    let (mut site, mut other) = (found(small(1), ""), found(small(1), ""));
+    let mut site = found(small(1), "");
+    let mut other = found(small(1), "");
     feed(&site, ROWS);
     feed(&other, 2 * ROWS);
     other.feed_with(&file(&other, ROWS), &["--again"]).wait(LONG).code(0);
@@ -239,7 +240,8 @@ fn ticks_come_back_after_a_majority_has_formed_on_an_old_control_log() {
 fn ticks_of_unknown_age_are_neither_undeleted_nor_destroyed() {
     let mut site = small(3);
     site.nodes[0].more.extend(["--copies".into(), "3".into()]);
-    let (mut site, each) = (found(site, ""), ROWS / data::SYMBOLS);
+    let mut site = found(site, "");
+    let each = ROWS / data::SYMBOLS;
     feed(&site, ROWS);
     site.end([2], Signal::KILL);
     fs::remove_file(site.path().join("c/control.redb")).unwrap();

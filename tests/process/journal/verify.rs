@@ -142,7 +142,8 @@ fn old_ticks_that_are_sent_again_push_out_no_newer_ones() {
 
 /// A file with trades of one symbol: their times after the start, and their prices.
 fn trades_of_one(site: &Site, rows: impl Iterator<Item = (u64, u64)>) -> std::path::PathBuf {
-    let (file, start) = (site.path().join("one.csv"), 1_700_000_000_000_000_000u64);
+    let file = site.path().join("one.csv");
+    let start = 1_700_000_000_000_000_000u64;
     let lines: String =
         rows.map(|(time, price)| format!("{},A,trade,{price},1\n", start + time)).collect();
     std::fs::write(&file, format!("ts_ns,symbol,kind,price,size\n{lines}")).expect("a file");

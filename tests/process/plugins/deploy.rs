@@ -137,7 +137,8 @@ fn one_refusal_rolls_all_back() {
 fn probation_outlasts_restarts() {
     let (mut site, _) = prepare(1);
     found(&mut site);
-    let (good, weak) = (Version::new(&site, "good"), Version::with(&site, "TRAP", "0x140"));
+    let good = Version::new(&site, "good");
+    let weak = Version::with(&site, "TRAP", "0x140");
     deploy(&site, &good).code(0);
     deploy(&site, &weak).code(0);
     let restart = |site: &mut Site, signal| {
@@ -161,7 +162,8 @@ fn version_that_does_not_open_at_a_restart_fails_its_probation() {
     let without_grant = site.nodes[0].more.clone();
     site.nodes[0].more.extend(["--grant", "own:random"].map(Into::into));
     found(&mut site);
-    let (good, needy) = (Version::new(&site, "good"), Version::with(&site, "CAPS", r"\01"));
+    let good = Version::new(&site, "good");
+    let needy = Version::with(&site, "CAPS", r"\01");
     deploy(&site, &good).code(0);
     deploy(&site, &needy).code(0);
     site.end([0], Signal::TERM);

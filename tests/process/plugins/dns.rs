@@ -8,7 +8,8 @@ use zepto_tests::harness::{Host, LONG, Process, SOON, dns, eventually};
 
 /// The arguments for a discovery plugin, in a small cluster.
 fn discovery(plugin: &str, config: &Value) -> Vec<String> {
-    let (file, config) = (format!("{plugin}.wasm"), format!("{plugin}={config}"));
+    let file = format!("{plugin}.wasm");
+    let config = format!("{plugin}={config}");
     words(&["--plugin", &file, "--plugin-config", &config, "--partition-bits", "4"])
 }
 
@@ -121,8 +122,9 @@ fn node_takes_the_zone_of_its_entry_under_another_id() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let double = runtime.block_on(Double::start("token", &[("zepto-abcde", slice)]));
     let file = |name, text: &str| write(&directory.path().join(name), text.as_bytes());
-    let (api, ca, token) =
-        (double.origin(), file("ca", &double.authority.pem), file("token", "token"));
+    let api = double.origin();
+    let ca = file("ca", &double.authority.pem);
+    let token = file("token", "token");
     let config = json!({"api": api, "namespace": "trading", "service": "zepto"});
     let http = format!("k8s:http=GET {api}/*;ca={}", ca.display());
     let secret = format!("k8s:secret=token=file:{}@{api}", token.display());

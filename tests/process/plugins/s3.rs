@@ -92,7 +92,8 @@ impl<'a> Desk<'a> {
 
 /// Writes a configuration with a folder for snapshots, and returns its path.
 fn saving_in(home: &Path, folder: &str) -> String {
-    let (file, folder) = (home.join(format!("{folder}.toml")), home.join(folder));
+    let file = home.join(format!("{folder}.toml"));
+    let folder = home.join(folder);
     fs::write(&file, format!("[snapshots]\ndir = {folder:?}\n")).expect("a file");
     file.display().to_string()
 }
@@ -143,7 +144,8 @@ fn without_sending_a_day_twice(desk: &Desk<'_>) {
         node.run(&["snapshot", "delete", name]).code(0);
         (format!("{}/{name}/", desk.prefix), metric(&node, "bytes_copied"))
     };
-    let (first, second) = (upload(1), upload(2));
+    let first = upload(1);
+    let second = upload(2);
     assert!(first.1 == 0 && second.1 > 0, "{first:?} {second:?}");
     desk.s3.delete(&first.0);
     assert_eq!(desk.verified()[0].1, 2_000);
@@ -230,7 +232,8 @@ fn before_it_is_deleted(desk: &Desk<'_>) {
 fn hook_hears_of_the_snapshot_of_a_stop() {
     let top = tempfile::tempdir().expect("a directory");
     let Some(hook) = built(top.path(), "clang", "snapshot_hook.c", &WASM) else { return };
-    let (hook, config) = (format!("upload={hook}"), saving_in(top.path(), "saved"));
+    let hook = format!("upload={hook}");
+    let config = saving_in(top.path(), "saved");
     let more = ["--profile", "fast", "--copies", "1", "--config", &config, "--plugin", &hook];
     let more = [&more[..], &["--plugin", "snapshot-veto.wasm"]].concat();
     let node = Host::start("a", &top.path().join("a"), &[], &more);
@@ -238,7 +241,8 @@ fn hook_hears_of_the_snapshot_of_a_stop() {
     node.process.signal(Signal::TERM);
     let ended = node.process.wait(LONG).code(0);
     let folder = top.path().join("saved");
-    let (name, folder) = (system::entries(&folder).remove(0), folder.display());
+    let name = system::entries(&folder).remove(0);
+    let folder = folder.display();
     ended.reports(&[
         &format!("written: {folder}/.{name}.partial/ticks/"),
         &format!("complete: {folder}/{name}/ticks/"),

@@ -39,7 +39,8 @@ impl Script {
     }
 
     fn build(&self, version: &str) -> String {
-        let (tests, file) = (Path::new(env!("CARGO_MANIFEST_DIR")), format!("{version}.so"));
+        let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let file = format!("{version}.so");
         let mut command = Command::new("cc");
         command.args(NATIVE).arg(format!("-DVERSION=\"{version}\""));
         command.arg("-I").arg(tests.join("../include")).args(["-o", &self.path(&file)]);
@@ -52,7 +53,8 @@ impl Script {
     /// Writes a configuration in which the strategy reads its word from this file.
     fn configure(&self, file: &str, word: &str) {
         fs::write(self.path(file), word).expect("a file");
-        let (plugin, config) = (self.path("1.so"), self.path(file));
+        let plugin = self.path("1.so");
+        let config = self.path(file);
         let text = format!("[[plugins]]\nname = \"s\"\nfile = {plugin:?}\nconfig = {config:?}\n");
         fs::write(self.path("zepto.toml"), text).expect("a file");
     }
@@ -108,7 +110,8 @@ fn strategy_is_asked_again() {
 fn only_what_the_strategy_says_moves() {
     let Some((script, mut cluster)) = Script::cluster(&["a", "b"]) else { return };
     // Only S7 has ticks.
-    let (file, ticks) = (cluster.path().join("S7.csv"), 20);
+    let file = cluster.path().join("S7.csv");
+    let ticks = 20;
     data::write_made(&file, (0..ticks).map(|row| 7 + 50 * row));
     cluster.feed(&file, &[]).code(0);
     for (name, word) in [("c", "nothing"), ("d", "refused")] {
@@ -125,7 +128,8 @@ fn only_what_the_strategy_says_moves() {
     assert_eq!(status(a)["undecided"], true);
     script.say("later");
     wait_for(&cluster, "says later, with 2 moving");
-    let (text, seen) = (a.run(&["rebalance", "status"]).code(0).stdout, status(a));
+    let text = a.run(&["rebalance", "status"]).code(0).stdout;
+    let seen = status(a);
     assert!(text.starts_with("moves wait for their time\n"), "{text}");
     assert!(text.contains("2 moves wait, the first until 2100-01-01T00:00:00Z"), "{text}");
     assert_eq!(seen["owners"].as_array().map(Vec::len), Some(2), "{seen}");
@@ -151,7 +155,8 @@ fn only_what_the_strategy_says_moves() {
 #[test]
 fn native_strategy_ends_a_new_node_only_once() {
     let Some(script) = Script::new("crash") else { return };
-    let (data_dir, config) = (script.0.path().join("a"), script.path("zepto.toml"));
+    let data_dir = script.0.path().join("a");
+    let config = script.path("zepto.toml");
     let more = ["--profile", "fast", "--allow-native", "--config", &config];
     Host::spawn("a", &data_dir, &[], &more).wait(SOON).killed_by(Signal::KILL);
     let again = Host::start("a", &data_dir, &[], &more);

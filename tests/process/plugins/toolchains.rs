@@ -43,7 +43,8 @@ fn wasi_library(name: &str) -> Option<PathBuf> {
 }
 
 fn by_clang(example: &str, compiler: &str, flags: &[&str]) -> PathBuf {
-    let (module, mut command) = (built(&format!("{example}.wasm")), Command::new(compiler));
+    let module = built(&format!("{example}.wasm"));
+    let mut command = Command::new(compiler);
     command.args(["--target=wasm32-wasi", "-mexec-model=reactor", "-Wl,--stack-first"]);
     command.args(["-O2", "-I../../../include"]);
     command.args(["-Wall", "-Wextra", "-Werror"]).args(flags).arg(format!("labels.{example}"));
@@ -149,7 +150,8 @@ fn go_runs() {
     if !system::works("go", &["version"]) {
         return skipped("the example in Go: it needs go, 1.24 or newer");
     }
-    let (module, mut go) = (built("go.wasm"), Command::new("go"));
+    let module = built("go.wasm");
+    let mut go = Command::new("go");
     go.envs([("GOOS", "wasip1"), ("GOARCH", "wasm"), ("GOTOOLCHAIN", "local")]);
     go.env("GOCACHE", built("go")).args(["build", "-buildmode=c-shared", "-buildvcs=false"]);
     build("go", go.arg("-o").arg(&module));

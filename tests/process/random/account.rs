@@ -82,7 +82,8 @@ impl Account {
     /// Adds newer rows to a file, or begins the next file. From now on, any of them may be stored.
     pub fn grow(&mut self, file: usize, rows: u64) {
         if file == self.files.len() {
-            let (held, saved) = (vec![0..=0], vec![0..=0]);
+            let held = vec![0..=0];
+            let saved = vec![0..=0];
             // A few rows do not show a direction.
             let is_backward = file % 2 == 1 && rows >= 1000;
             self.files.push(File { rows: 0, held, saved, deleted: Vec::new(), is_backward });
@@ -92,9 +93,10 @@ impl Account {
         self.files[file].deleted.resize((before + rows) as usize, false);
         self.files[file].held.push(before..=before + rows);
         let trades = (0..before + rows).map(|row| (name(file, row), trade(file, row)));
-        match self.files[file].is_backward {
-            true => data::write(&self.path(file), trades.rev()),
-            false => data::write(&self.path(file), trades),
+        if self.files[file].is_backward {
+            data::write(&self.path(file), trades.rev())
+        } else {
+            data::write(&self.path(file), trades)
         }
     }
 
@@ -143,7 +145,8 @@ impl Account {
     /// Deletes the ticks with the times of these rows: of all symbols, or of the one that a file
     /// has in a row. Returns the arguments of `delete` for this, and the number of ticks.
     pub fn delete(&mut self, symbol: Option<(usize, u64)>, rows: Range<u64>) -> (Vec<String>, u64) {
-        let (symbol, mut ticks) = (symbol.map(|(file, row)| name(file, row)), 0);
+        let symbol = symbol.map(|(file, row)| name(file, row));
+        let mut ticks = 0;
         for (file, File { rows: end, deleted, .. }) in self.files.iter_mut().enumerate() {
             for row in rows.start..rows.end.min(*end) {
                 if symbol.as_ref().is_none_or(|symbol| *symbol == name(file, row)) {
@@ -186,9 +189,10 @@ impl Account {
             }
         }
         let total: usize = due.values().map(Vec::len).sum();
-        match summary["total_ticks"] == total {
-            true => Ok(()),
-            false => Err(format!("{} ticks, but {total} of the files", summary["total_ticks"])),
+        if summary["total_ticks"] == total {
+            Ok(())
+        } else {
+            Err(format!("{} ticks, but {total} of the files", summary["total_ticks"]))
         }
     }
 

@@ -86,7 +86,8 @@ fn replace_some_times(o: &mut Operator, due: &mut Vec<Print>) {
 
 /// A named producer is dropped at any point of its source, alone or with all nodes.
 fn produce(o: &mut Operator, due: &mut Vec<Print>) {
-    let (prints, runtime) = (prints(o), tokio::runtime::Runtime::new().expect("a runtime"));
+    let prints = prints(o);
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     for is_last in [false, false, true] {
         let at = o.any_node();
         let seeds = vec![o.site.nodes[at].address.clone()];
@@ -97,7 +98,8 @@ fn produce(o: &mut Operator, due: &mut Vec<Print>) {
         let mut producer = runtime.block_on(opening).expect("a producer");
         let names = Vec::from_iter((0..SYMBOLS).map(|number| format!("C{number}")));
         let ids = producer.symbols(&names, LONG).expect("ids");
-        let (first, all) = (producer.position(), prints.len() as u64);
+        let first = producer.position();
+        let all = prints.len() as u64;
         let end = if is_last { all } else { o.rng.within(first, all) };
         let committed = if is_last { all } else { o.rng.within(first, end) };
         o.note(format!("a named producer sends {first}..{end}, and commits {committed}"));
@@ -139,7 +141,9 @@ fn delete_one(o: &mut Operator, due: &mut Vec<Print>) {
 }
 
 fn prints(o: &mut Operator) -> Vec<Print> {
-    let (rows, first, kinds) = (o.rng.log_within(5, 20_000), o.rng.below(200), o.rng.within(1, 2));
+    let rows = o.rng.log_within(5, 20_000);
+    let first = o.rng.below(200);
+    let kinds = o.rng.within(1, 2);
     let print = |_| Print {
         symbol: format!("C{}", o.rng.below(SYMBOLS)),
         kind: KINDS[o.rng.below(kinds) as usize].into(),

@@ -27,7 +27,8 @@ impl Deploys {
             node.config += &format!("[[plugins]]\nfile = {path:?}\ndeploy = true\n");
         }
         let needy = Version::with(&o.site, "CAPS", r"\01").path;
-        let (rng, possible) = (Rng::new(!seed), vec![sha256.clone()]);
+        let rng = Rng::new(!seed);
+        let possible = vec![sha256.clone()];
         Self { rng, configured: sha256, needy, possible, begun: None }
     }
 

@@ -13,7 +13,8 @@ pub fn ticks(site: &Site, node: usize) -> Result<Ticks, String> {
     if !ended.status.success() {
         return Err(ended.stderr);
     }
-    let (mut ticks, utc) = (Ticks::new(), parse_zone("UTC")?);
+    let mut ticks = Ticks::new();
+    let utc = parse_zone("UTC")?;
     for line in ended.stdout.lines().skip(1) {
         let fields: Vec<&str> = line.splitn(6, ',').collect();
         let [symbol, time, "trade", price, size, _] = fields[..] else {

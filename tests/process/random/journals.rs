@@ -43,7 +43,8 @@ fn begin_feed(o: &mut Operator) -> Feed {
     let feed = start_feed(o);
     let drain = (o.site.nodes.len() > o.copies && o.one_in(3)).then(|| {
         let node = o.any_node();
-        let (name, address) = (o.site.nodes[node].name.clone(), o.site.nodes[node].address.clone());
+        let name = o.site.nodes[node].name.clone();
+        let address = o.site.nodes[node].address.clone();
         o.note(format!("drain {name}"));
         o.site.spawn(&["drain", &name, "--at", &address])
     });
@@ -86,13 +87,15 @@ fn cut_power(o: &mut Operator, node: usize) {
 }
 
 fn crash_under_feed(o: &mut Operator) {
-    let (nodes, feed) = (o.all_nodes(), begin_feed(o));
+    let nodes = o.all_nodes();
+    let feed = begin_feed(o);
     o.kill(&nodes);
     come_back(o, feed);
 }
 
 fn kills_in_turn(o: &mut Operator) {
-    let (nodes, feed) = (o.all_nodes(), begin_feed(o));
+    let nodes = o.all_nodes();
+    let feed = begin_feed(o);
     for node in nodes {
         o.kill(&[node]);
         o.dawdle(1_500);
@@ -101,7 +104,8 @@ fn kills_in_turn(o: &mut Operator) {
 }
 
 fn power_cut(o: &mut Operator) {
-    let (nodes, feed) = (o.all_nodes(), begin_feed(o));
+    let nodes = o.all_nodes();
+    let feed = begin_feed(o);
     o.kill(&nodes);
     o.may_report_loss = true;
     nodes.into_iter().for_each(|node| cut_power(o, node));
@@ -110,7 +114,8 @@ fn power_cut(o: &mut Operator) {
 
 /// One node loses power, and the others are killed. Their copies are whole.
 fn one_power_cut(o: &mut Operator) {
-    let (nodes, feed) = (o.all_nodes(), begin_feed(o));
+    let nodes = o.all_nodes();
+    let feed = begin_feed(o);
     o.kill(&nodes);
     cut_power(o, nodes[0]);
     come_back(o, feed);
@@ -123,7 +128,8 @@ fn dispensable<'a>(o: &Operator, nodes: &'a [usize]) -> &'a [usize] {
 
 /// A job removes files of all journals under a feed, and all nodes are stopped soon after.
 fn clean_up_job(o: &mut Operator) {
-    let (nodes, feed) = (o.all_nodes(), start_feed(o));
+    let nodes = o.all_nodes();
+    let feed = start_feed(o);
     let ending =
         *o.rng.pick(&[".blocks", ".blocks", ".ticks", ".manifest", ".position", "journal"]);
     o.dawdle(250);
@@ -139,7 +145,8 @@ fn clean_up_job(o: &mut Operator) {
 
 /// Bits flip in any files of all nodes, under a feed. They are verified, and then killed.
 fn rot(o: &mut Operator) {
-    let (nodes, feed) = (o.all_nodes(), start_feed(o));
+    let nodes = o.all_nodes();
+    let feed = start_feed(o);
     o.may_log_errors = true;
     for &node in nodes.iter().cycle().take(3 * nodes.len()) {
         let ending = *o.rng.pick(&[".ticks", ".ticks", ".blocks", ".manifest"]);
@@ -164,7 +171,9 @@ fn rot(o: &mut Operator) {
 fn rot_at_night(o: &mut Operator) {
     /// The bytes before the first chunk of a file.
     const MAGIC_BYTES: u64 = 8;
-    let (nodes, mut spoiled, mut chunk) = (o.all_nodes(), BTreeSet::new(), Chunk::default());
+    let nodes = o.all_nodes();
+    let mut spoiled = BTreeSet::new();
+    let mut chunk = Chunk::default();
     if o.one_in(2) {
         o.kill(&nodes)
     } else {
@@ -209,7 +218,8 @@ fn old_journal(o: &mut Operator) {
 
 /// Under a feed, one disk is full, fails writes, fails the reads of a start, or is replaced.
 fn bad_disk(o: &mut Operator) {
-    let (node, feed) = (o.any_node(), start_feed(o));
+    let node = o.any_node();
+    let feed = start_feed(o);
     let fail = |o: &mut Operator, fault, error: Errno| {
         o.note(format!("{} gets {fault:?}: {error}", o.site.nodes[node].name));
         o.site.nodes[node].disk().faults.set(fault, error.raw_os_error().into());

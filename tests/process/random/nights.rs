@@ -17,10 +17,7 @@ pub fn rows_beyond(o: &Operator, mib: u64) -> u64 {
 /// Stops all nodes, at once or one after another.
 fn stop_all(o: &mut Operator) {
     let nodes = o.all_nodes();
-    match o.one_in(3) {
-        true => nodes.iter().for_each(|&node| o.stop(&[node])),
-        false => o.stop(&nodes),
-    }
+    if o.one_in(3) { nodes.iter().for_each(|&node| o.stop(&[node])) } else { o.stop(&nodes) }
 }
 
 /// All nodes have saved their ticks and ended, and with them their reports of earlier losses.
@@ -50,7 +47,8 @@ pub fn calm(o: &mut Operator) {
 /// The nodes are stopped during a feed. A paused node keeps the feed from ending before.
 pub fn under_feed(o: &mut Operator) {
     o.may_log_errors = true;
-    let (nodes, feed) = (o.all_nodes(), start_feed(o));
+    let nodes = o.all_nodes();
+    let feed = start_feed(o);
     o.dawdle(150);
     if o.one_in(2) {
         o.pause(nodes[0], 500);
@@ -65,7 +63,8 @@ pub fn under_feed(o: &mut Operator) {
 /// the number of nodes that were killed.
 fn trouble(o: &mut Operator) -> usize {
     o.may_log_errors = true;
-    let (nodes, mut killed) = (o.all_nodes(), 0);
+    let nodes = o.all_nodes();
+    let mut killed = 0;
     let some = if o.one_in(2) { &nodes[..] } else { &nodes[..1] };
     match o.rng.below(6) {
         0 | 1 => o.stop(some),
@@ -141,7 +140,8 @@ fn wait_held(o: &mut Operator, hold: Hold) {
         return o.watch_for(4_000);
     }
     o.watch("returning ticks", |_, status| status["gaps"]["returning"] != 0);
-    let (node, word) = (o.any_node(), if hold == Hold::Memory { "memory" } else { "folder" });
+    let node = o.any_node();
+    let word = if hold == Hold::Memory { "memory" } else { "folder" };
     o.site.until(&format!("the status begins with \"returning\" and {word:?}"), |site| {
         let status = site.run(node, &["status"]).stdout;
         status.lines().next().filter(|l| l.contains("returning") && l.contains(word)).map(drop)
@@ -152,9 +152,10 @@ fn wait_held(o: &mut Operator, hold: Hold) {
 pub fn held(o: &mut Operator) {
     let hold = hold(o);
     for _ in 0..o.rng.below(4) {
-        match o.one_in(2) {
-            true => wait_held(o, hold),
-            false => o.dawdle(3_000),
+        if o.one_in(2) {
+            wait_held(o, hold)
+        } else {
+            o.dawdle(3_000)
         }
         trouble(o);
     }
@@ -206,7 +207,8 @@ pub fn cancelled(o: &mut Operator) {
         let members = status["members"].as_array().expect("members");
         members.iter().all(|member| member["state"] == "ACTIVE")
     });
-    let (at, stops) = (o.any_node(), folders::stops(o));
+    let at = o.any_node();
+    let stops = folders::stops(o);
     o.note("snapshot cancel-return");
     o.may_report_loss = true;
     o.account.give_up();
@@ -223,10 +225,12 @@ pub fn cancelled(o: &mut Operator) {
 
 /// A file of the stop is damaged overnight, if other nodes have saved its ticks as well.
 pub fn damaged(o: &mut Operator) {
-    let (nodes, earlier) = (o.all_nodes(), folders::stops(o));
+    let nodes = o.all_nodes();
+    let earlier = folders::stops(o);
     o.stop(&nodes);
     saved(o);
-    let (stops, choice) = (&folders::stops(o) - &earlier, o.rng.split());
+    let stops = &folders::stops(o) - &earlier;
+    let choice = o.rng.split();
     if folders::ticks(&stops) == o.account.total() * o.copies as u64 {
         o.may_log_errors = true;
         let file = folders::damage(&stops, choice);

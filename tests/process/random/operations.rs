@@ -105,7 +105,8 @@ fn restart(o: &mut Operator) {
 
 /// Kills a node. It comes back at once, or after the others have declared it dead.
 fn kill(o: &mut Operator) {
-    let (node, is_long) = (o.any_node(), o.one_in(4));
+    let node = o.any_node();
+    let is_long = o.one_in(4);
     let act = |o: &mut Operator| {
         o.kill(&[node]);
         if is_long && o.site.nodes.len() > o.copies.max(2) {
@@ -126,7 +127,8 @@ fn kill(o: &mut Operator) {
 
 /// Drains a node. Then it is stopped, or returns to service.
 fn drain(o: &mut Operator) {
-    let (node, at) = (o.any_node(), o.any_node());
+    let node = o.any_node();
+    let at = o.any_node();
     let name = o.site.nodes[node].name.clone();
     perhaps_under_feed(o, |o| {
         o.note(format!("drain {name}"));
@@ -144,7 +146,8 @@ fn drain(o: &mut Operator) {
 fn copies(o: &mut Operator) {
     let most = o.site.nodes.len().min(3);
     let others: Vec<usize> = (1..=most).filter(|&copies| copies != o.copies).collect();
-    let (copies, at) = (*o.rng.pick(&others), o.any_node());
+    let copies = *o.rng.pick(&others);
+    let at = o.any_node();
     perhaps_under_feed(o, |o| {
         o.note(format!("copies {copies}"));
         o.site.run(at, &["copies", &copies.to_string()]).code(0);

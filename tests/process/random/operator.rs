@@ -71,7 +71,8 @@ impl<'a> Operator<'a> {
         if has_journal {
             site.add_disks();
             for node in &mut site.nodes {
-                let (shards, kib) = (*rng.pick(&[1, 1, 2]), *rng.pick(&[64, 64, 256, 65_536]));
+                let shards = *rng.pick(&[1, 1, 2]);
+                let kib = *rng.pick(&[64, 64, 256, 65_536]);
                 node.config =
                     format!("shards = {shards}\n[journal]\ncheckpoint_bytes = \"{kib}KiB\"\n");
             }
@@ -98,8 +99,10 @@ impl<'a> Operator<'a> {
 
     /// Starts the cluster for the first time.
     pub fn found(&mut self) {
-        let (bits, copies) = (*self.rng.pick(&[4, 4, 6]), self.copies);
-        let (nodes, restore) = (self.site.nodes.len(), self.site.restore);
+        let bits = *self.rng.pick(&[4, 4, 6]);
+        let copies = self.copies;
+        let nodes = self.site.nodes.len();
+        let restore = self.site.restore;
         let folder = self.site.nodes[0].folder.file_name().expect("a name").display().to_string();
         self.note(format!("{nodes} nodes, {copies} copies, 2^{bits} partitions"));
         self.note(format!("restore = {restore}, a saves to {folder}"));
@@ -284,7 +287,8 @@ impl<'a> Operator<'a> {
     #[track_caller]
     pub fn watch(&mut self, what: &str, mut is_reached: impl FnMut(&Self, &Value) -> bool) {
         let nodes = self.site.running();
-        let (wait, mut turn) = (Wait::new(what), 0);
+        let wait = Wait::new(what);
+        let mut turn = 0;
         loop {
             turn += 1;
             let mut turns = nodes.iter().cycle().skip(turn).take(nodes.len());
@@ -316,7 +320,8 @@ impl<'a> Operator<'a> {
     /// Waits until any node answers what the account says.
     #[track_caller]
     pub fn compare(&mut self) {
-        let (node, mut wait) = (self.any_node(), Wait::new("the ticks of the account"));
+        let node = self.any_node();
+        let mut wait = Wait::new("the ticks of the account");
         loop {
             match self.compare_at(node) {
                 Ok(()) => return,
@@ -390,7 +395,8 @@ impl<'a> Operator<'a> {
         }
         self.site.directory.disable_cleanup(true);
         for node in &self.site.nodes {
-            let (file, log) = (self.site.path().join(format!("{}.log", node.name)), node.log());
+            let file = self.site.path().join(format!("{}.log", node.name));
+            let log = node.log();
             std::fs::write(&file, &log).expect("a file");
             let last = node.log_end();
             report += &format!("--- the end of {}\n{last}\n", file.display());

@@ -28,7 +28,8 @@ fn retention(o: &mut Operator) {
 
 /// With history, the cluster deletes the first rows of all files by their age.
 fn keep(o: &mut Operator) {
-    let (at, now_s) = (o.any_node(), jiff::Timestamp::now().as_second() as u64);
+    let at = o.any_node();
+    let now_s = jiff::Timestamp::now().as_second() as u64;
     let age = format!("{}s", now_s - START_NS / 1_000_000_000 - o.rng.within(1_000, 20_000));
     o.note(format!("history keep {age}"));
     let done = o.site.run(at, &["history", "keep", &age, "--yes", "--json"]).code(0).json();

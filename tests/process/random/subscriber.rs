@@ -88,7 +88,8 @@ impl Subscriber {
     #[track_caller]
     pub fn ticks(&self) -> Result<Ticks, String> {
         let received = self.received.lock().expect("no panic");
-        let (ticks, fault) = (received.ticks.clone(), received.fault.clone());
+        let ticks = received.ticks.clone();
+        let fault = received.fault.clone();
         let interruption = received.interruption.clone();
         drop(received);
         assert_eq!(fault, None, "the subscriber got a wrong event");

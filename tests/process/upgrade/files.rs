@@ -99,7 +99,8 @@ fn journals_and_evicted_ticks_of_fourth_release_are_whole() {
 /// The cluster has every field of every tick that a release exported, and no other tick.
 #[track_caller]
 fn check_export(site: &Site, release: Release) {
-    let (lines, expected) = (export(site), release.export());
+    let lines = export(site);
+    let expected = release.export();
     assert_eq!(lines.iter().zip(&expected).find(|(line, expected)| line != expected), None);
     assert_eq!(lines.len(), expected.len());
 }

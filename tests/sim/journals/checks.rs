@@ -40,7 +40,8 @@ impl World {
     pub(super) fn note_losses(&mut self, command: &Command, applied: &Applied) {
         let Applied::Changed(events) = applied else { return };
         self.note_switches(command);
-        let (levels, index) = (&mut self.journals.levels, self.log.index());
+        let levels = &mut self.journals.levels;
+        let index = self.log.index();
         self.log.assignments().for_each(|(id, assignment)| levels.placed(id, &assignment, index));
         let reports = |event: &Event| {
             matches!(
@@ -69,8 +70,8 @@ impl World {
     fn content_at(&self, node: NodeId, partition: PartitionId) -> Option<Content> {
         let process = self.machines[node.0 as usize - 1].process.as_ref()?;
         // A promoted copy shows its last ticks only once it has the view.
-        let (reader, epoch) =
-            (reader_of(process)(partition), self.log.placement().assignment(partition)?.epoch);
+        let reader = reader_of(process)(partition);
+        let epoch = self.log.placement().assignment(partition)?.epoch;
         Content::read(reader, partition, self.plan.bits)
             .filter(|_| reader.epoch(partition) == Some(epoch))
     }
@@ -85,7 +86,8 @@ impl World {
             self.run_for(MS)?;
             contents = self.agreed_contents();
         }
-        let (contents, levels) = (contents?, &self.journals.levels);
+        let contents = contents?;
+        let levels = &self.journals.levels;
         for content in &contents {
             self.check_partition(content)?;
             levels.check(content, (levels.count(), self.log.index()), self.has_retention())?;
@@ -122,7 +124,8 @@ impl World {
     }
 
     fn check_survival(&self, contents: &[Content]) -> Verdict {
-        let (levels, mut aside) = (&self.journals.levels, BTreeSet::new());
+        let levels = &self.journals.levels;
+        let mut aside = BTreeSet::new();
         for site in &self.journals.sites {
             for file in AsideFile::all(&site.disk).expect("a folder") {
                 let read = file.read(&site.disk, |name, tick| {
@@ -141,7 +144,8 @@ impl World {
 
     /// What the owners have, if all replicas have the same. They are asked to show it next time.
     fn agreed_contents(&self) -> Result<Vec<Content>, Failure> {
-        let (mut contents, mut verdict) = (Vec::new(), Ok(()));
+        let mut contents = Vec::new();
+        let mut verdict = Ok(());
         for (partition, assignment) in self.log.assignments() {
             let content = assignment.owner().and_then(|owner| self.content_at(owner, partition));
             let Some(content) = content else {

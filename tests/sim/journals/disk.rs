@@ -185,7 +185,8 @@ impl SimDisk {
             .collect();
         let (name, file) = *all.get(rng.below(all.len().max(1) as u64) as usize)?;
         let File { cached, durable, .. } = &mut files[*file];
-        let (byte, bit) = (rng.below(durable.len() as u64) as usize, 1 << rng.below(8));
+        let byte = rng.below(durable.len() as u64) as usize;
+        let bit = 1 << rng.below(8);
         durable[byte] ^= bit;
         cached[byte] ^= bit;
         Some(name.clone())

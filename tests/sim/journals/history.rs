@@ -83,10 +83,8 @@ impl World {
                 if self.has_retention() { HistoryStep::OnAfterRetention } else { HistoryStep::On };
             return self.propose(step.into());
         }
-        let (shard, bytes) = (
-            self.rng.below(self.plan.shards.into()) as u16,
-            *self.rng.pick(&[0, 0, 0, 8_000, u64::MAX]),
-        );
+        let shard = self.rng.below(self.plan.shards.into()) as u16;
+        let bytes = *self.rng.pick(&[0, 0, 0, 8_000, u64::MAX]);
         send(&self.machines[node], shard, ShardCommand::EvictBeyond(bytes));
         let restarting = self.log.placement().journals.history.restarting.first_key_value();
         if let Some((&node, &(incarnation, _))) = restarting
@@ -104,7 +102,8 @@ impl World {
         let machine = &self.machines[node];
         let Some(process) = &machine.process else { return };
         let shard = &process.shards[usize::from(number)].shard;
-        let (holes, index) = (shard.unmended(), self.log.index());
+        let holes = shard.unmended();
+        let index = self.log.index();
         let all_run = self.machines.iter().all(|it| it.is_lost || self.is_healthy(it.id));
         if holes.is_empty() || !all_run || shard.view_index() < self.log.placement().index {
             return;

@@ -143,8 +143,8 @@ impl World {
     /// Whether all nodes that are left run, with complete journals, and no deletion is on its way.
     pub(super) fn have_journals_rested(&self) -> bool {
         let processes = self.machines.iter().flat_map(|machine| &machine.process);
-        let (mut shards, last) =
-            (processes.flat_map(|it| &it.shards), self.log.placement().deletions.last());
+        let mut shards = processes.flat_map(|it| &it.shards);
+        let last = self.log.placement().deletions.last();
         self.plan.journals.is_none()
             || self.journals.are_complete
                 && !self.journals.requests.is_deleting()
@@ -184,7 +184,8 @@ impl World {
 
     /// Applies a planned fault.
     pub(super) fn inject_into_journals(&mut self, fault: JournalFault) {
-        let (now, journals) = (self.now(), &mut self.journals);
+        let now = self.now();
+        let journals = &mut self.journals;
         match fault {
             JournalFault::SwitchOn => self.propose(Command::Journal(Box::new(JournalStep::On))),
             JournalFault::Delete => self.begin_deletion(),
@@ -255,7 +256,8 @@ impl World {
         if names.is_empty() {
             return;
         }
-        let (name, meddling) = (self.rng.pick(&names), *self.rng.pick(&Meddling::ALL));
+        let name = self.rng.pick(&names);
+        let meddling = *self.rng.pick(&Meddling::ALL);
         site.disk.meddle(name, meddling);
         site.is_meddled = true;
         // The node may end before it has written the file again.
@@ -278,7 +280,8 @@ impl World {
 
     /// A machine loses power, or only its disk does.
     fn reboot(&mut self, node: usize) {
-        let (now, site) = (self.now(), &mut self.journals.sites[node]);
+        let now = self.now();
+        let site = &mut self.journals.sites[node];
         if now.is_multiple_of(3) {
             return site.disk.remount();
         }

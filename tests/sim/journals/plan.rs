@@ -224,10 +224,8 @@ impl Plan {
             }
         }
         for _ in 0..4 {
-            let (at, node) = (
-                rng.within(15 * MS, self.heal_ns - 16 * MS),
-                1 + rng.below(self.nodes.into()) as u32,
-            );
+            let at = rng.within(15 * MS, self.heal_ns - 16 * MS);
+            let node = 1 + rng.below(self.nodes.into()) as u32;
             self.faults.push((at, Fault::Pin { partition: rng.below(4) as u32, node }));
             let severs = (1..=self.nodes).map(|node| Fault::Sever { node });
             for fault in severs.chain([Fault::Journal(JournalFault::Delete)]).filter(|_| !is_quiet)
@@ -257,7 +255,8 @@ impl Plan {
             3 => vec![(0, end(node, cuts_power && rng.chance(500_000), rng))],
             4 => vec![(0, mishap(Mishap::Kill, rng))],
             5 if for_ns.is_multiple_of(2) => {
-                let (after, count) = (rng.below(8), rng.within(1, 8));
+                let after = rng.below(8);
+                let count = rng.within(1, 8);
                 vec![(0, end(node, false, rng)), (1, JournalFault::BadReads { node, after, count })]
             }
             // The node is killed again while it starts.

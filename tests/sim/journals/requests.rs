@@ -86,7 +86,8 @@ impl World {
 
     /// Asks all shards of the running members, which must know an index; `None` if one is gone.
     fn begin_sync(&self, index: u64) -> Option<Sync> {
-        let (members, mut answers) = (self.running(), Vec::new());
+        let members = self.running();
+        let mut answers = Vec::new();
         for &(node, _) in &members {
             let machine = &self.machines[node.0 as usize - 1];
             for shard in 0..self.plan.shards {
@@ -113,7 +114,8 @@ impl World {
             if sync.members != self.running() || self.log.placement().offline().next().is_some() {
                 return Progress::Failed;
             }
-            let (now, count) = (self.now(), sync.after.0);
+            let now = self.now();
+            let count = sync.after.0;
             self.trace().note(|| format!("{now:>12} {count} acknowledged ticks are synced"));
             self.journals.levels.synced(sync.after);
         }
@@ -122,7 +124,8 @@ impl World {
 
     /// Syncs a cluster that is at rest.
     pub(super) fn sync_now(&mut self) -> Verdict {
-        let (deadline, mut waiting) = (self.now() + RECOVER_WITHIN_NS, None);
+        let deadline = self.now() + RECOVER_WITHIN_NS;
+        let mut waiting = None;
         loop {
             ensure(Oracle::Liveness, self.now() < deadline, || "a sync does not end".into())?;
             self.run_for(MS)?;
@@ -151,7 +154,8 @@ impl World {
     }
 
     fn take_name(&mut self, producer: usize) {
-        let (holder, scope) = (self.rng.bits(), Scope::Name(producer.to_string()));
+        let holder = self.rng.bits();
+        let scope = Scope::Name(producer.to_string());
         let step = WriterStep::Take { scope, seen: Epoch(self.log.index()) };
         self.commit(&Command::Writer { holder, step });
         let held = self.log.writers().get(holder).expect("the name");
@@ -201,9 +205,11 @@ impl World {
         if self.feeders[producer].named.is_some() {
             return self.take_name(producer);
         }
-        let (feed, index) = (self.feeders[producer].producer.id(), self.log.index());
+        let feed = self.feeders[producer].producer.id();
+        let index = self.log.index();
         let kept = self.log.feeds_at(index).iter().find(|position| position.feed == feed).copied();
-        let (position, now) = (kept.unwrap_or(new_feed(feed)), self.now());
+        let position = kept.unwrap_or(new_feed(feed));
+        let now = self.now();
         self.trace().note(|| format!("{now:>12} producer {producer} continues at {position:?}"));
         self.feeders[producer].continue_at(position, Arc::clone(self.log.view(index)));
     }
@@ -249,7 +255,8 @@ impl World {
     /// Takes the cut from the owners, once all of them can tell it.
     fn cut(&mut self, mut deleting: Deleting) -> Option<Deleting> {
         deleting.deletion.seen = self.log.index();
-        let (placement, mut told) = (self.log.placement(), Vec::new());
+        let placement = self.log.placement();
+        let mut told = Vec::new();
         for (node, machine) in self.machines.iter().enumerate() {
             let view = machine.view.load_full();
             let process = machine.process.as_ref().filter(|_| view.index() == self.log.index());
@@ -263,7 +270,8 @@ impl World {
         if cut.len() < placement.assignments.len() || is_hindered {
             return (!self.healed).then_some(deleting);
         }
-        let (selector, mut answers) = (&deleting.deletion.selector, Vec::new());
+        let selector = &deleting.deletion.selector;
+        let mut answers = Vec::new();
         for (node, process, ends) in told {
             let read =
                 |(id, _): &(_, u64)| Content::read(reader_of(process)(*id), *id, self.plan.bits);

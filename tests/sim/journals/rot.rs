@@ -97,7 +97,8 @@ impl World {
     /// Where rot is the only fault, a loss is on record only if a sequence is missing.
     pub(super) fn check_rot(&self, contents: &[Content]) -> Verdict {
         for content in contents.iter().filter(|_| self.journal_plan().has_only_rot) {
-            let (id, mut losses) = (content.partition, self.log.placement().recovery.losses.iter());
+            let id = content.partition;
+            let mut losses = self.log.placement().recovery.losses.iter();
             let lacks_ticks = content.ticks.len() as u64 + 1 < content.watermark;
             let is_right = lacks_ticks || !losses.any(|loss| loss.partitions.contains(id));
             ensure(Oracle::Survival, is_right, || format!("a false alarm about partition {id}"))?;

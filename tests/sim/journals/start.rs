@@ -67,9 +67,11 @@ impl World {
             stores.iter_mut().for_each(|(store, _)| store.keep_history());
         }
         self.journals.sites[node].disk.reopen();
-        let (found, shards) = (self.read_folder(node), self.plan.shards);
+        let found = self.read_folder(node);
+        let shards = self.plan.shards;
         let starting = Starting { stores, replayed: None, opened: None, offer: None };
-        let (starting, found) = (self.journals.sites[node].starting.insert(starting), found?);
+        let starting = self.journals.sites[node].starting.insert(starting);
+        let found = found?;
         let each = (0..).zip(&mut starting.stores);
         let recovered = each.map(|(shard, (store, _))| found.replay((shard, shards), store, 0));
         let recovered = recovered.collect::<Result<_, _>>()?;
@@ -80,13 +82,15 @@ impl World {
 
     /// Opens the journal of a starting node, if the cluster has journals and it is not open yet.
     fn open_journal(&mut self, node: usize) -> Result<(), JournalError> {
-        let (setup, is_on) = (self.setup(node), self.log.placement().journals.is_on());
+        let setup = self.setup(node);
+        let is_on = self.log.placement().journals.is_on();
         let Some(starting) = &mut self.journals.sites[node].starting else { return Ok(()) };
         let Some((found, recovered)) = starting.replayed.take().filter(|_| is_on) else {
             return Ok(());
         };
         let (journal, mut all) = Journal::open(&found, &setup, recovered)?;
-        let (damage, mut copies) = (journal.damage(), Vec::new());
+        let damage = journal.damage();
+        let mut copies = Vec::new();
         self.network.trace.note(|| format!("node {} has found damage: {damage:?}", node + 1));
         self.journals.levels.check_damage(damage);
         for (parts, (store, _)) in all.iter_mut().zip(&mut starting.stores) {
@@ -172,7 +176,8 @@ impl World {
             },
             _ => return,
         };
-        let (node, delay) = (node - 1, self.delay());
+        let node = node - 1;
+        let delay = self.delay();
         match applied {
             _ if !self.is_starting(node, incarnation) => {}
             Applied::Changed(_) => self.after(delay, Event::Journal(step(node, incarnation))),
@@ -223,7 +228,8 @@ impl World {
             Ok(opened) => opened,
             Err(error) => return assert!(self.journals.sites[node].disk.has_refused(), "{error}"),
         };
-        let ((workers, ends), machine) = (Workers::new(journal, parts), &mut self.machines[node]);
+        let (workers, ends) = Workers::new(journal, parts);
+        let machine = &mut self.machines[node];
         for (shard, (recorder, _)) in (0..).zip(ends) {
             assert!(
                 send(machine, shard, ShardCommand::Journal(Box::new(recorder))),

@@ -44,7 +44,8 @@ struct Thread {
 impl Workers {
     /// Also returns what each shard gets.
     pub(super) fn new(journal: Journal, parts: Vec<Parts>) -> (Self, Vec<(Recorder, Producers)>) {
-        let (mut threads, mut ends) = (Vec::new(), Vec::new());
+        let mut threads = Vec::new();
+        let mut ends = Vec::new();
         for (shard, parts) in parts.into_iter().enumerate() {
             let Parts { recorder, producers, mut writer, mut syncer, mut checkpointer } = parts;
             let mut add = |worker, step| {
@@ -84,8 +85,10 @@ impl World {
     /// # Panics
     /// If the journal fails on a good disk: the schedule has found a defect.
     pub(super) fn run_workers(&mut self, node: usize, incarnation: Incarnation) {
-        let (now, plan) = (self.now(), self.journal_plan());
-        let (machine, site) = (&mut self.machines[node], &self.journals.sites[node]);
+        let now = self.now();
+        let plan = self.journal_plan();
+        let machine = &mut self.machines[node];
+        let site = &self.journals.sites[node];
         let Some(process) = machine.process.as_mut().filter(|_| machine.incarnation == incarnation)
         else {
             return;
@@ -143,11 +146,14 @@ impl World {
 
     /// A node leaves while its disk is full.
     fn look_at_space(&mut self, node: usize) {
-        let (now, machine) = (self.now(), &mut self.machines[node]);
+        let now = self.now();
+        let machine = &mut self.machines[node];
         let workers = machine.process.as_mut().and_then(|it| it.workers.as_mut());
         let Some(workers) = workers.filter(|it| it.full_disk.1 <= now) else { return };
-        let (view, (controller, due)) = (machine.view.load(), &mut workers.full_disk);
-        let (placement, space) = (view.placement(), workers.journal.space());
+        let view = machine.view.load();
+        let (controller, due) = &mut workers.full_disk;
+        let placement = view.placement();
+        let space = workers.journal.space();
         let me = placement.member(machine.id).filter(|me| me.incarnation == machine.incarnation);
         *due = now + SPACE_EVERY_NS;
         if let Some(command) = me.and_then(|me| controller.step(placement, me, space)) {

@@ -160,9 +160,10 @@ impl World {
     /// Only the files of stops have the numbers of rows, and only those of feeds.
     fn may_be_sent_again(&self, id: u64, has_numbers: bool) -> bool {
         let feeder = &self.feeders[(id >> 32) as usize - 1];
-        match feeder.plan.is_feed {
-            true => !has_numbers,
-            false => feeder.producer.outcome(id & 0xFFFF_FFFF) == Outcome::Waiting,
+        if feeder.plan.is_feed {
+            !has_numbers
+        } else {
+            feeder.producer.outcome(id & 0xFFFF_FFFF) == Outcome::Waiting
         }
     }
 
@@ -212,7 +213,8 @@ impl World {
         kept.extend(ticks.map(|(_, tick)| tick.user[0]));
         let only = file.acknowledged.difference(&kept).next();
         ensure(Oracle::Snapshots, only.is_none(), || {
-            let (snapshot, tick) = (&file.saved.offer.snapshot, only.map(|id| name(*id)));
+            let snapshot = &file.saved.offer.snapshot;
+            let tick = only.map(|id| name(*id));
             format!("{snapshot} was deleted, and no other file has {tick:?}")
         })
     }

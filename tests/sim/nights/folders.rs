@@ -76,7 +76,8 @@ impl World {
         let is_published = own.map(|own| own.for_each(|file| file.is_hidden = false)).is_some();
         let listed = self.list(node);
         let has_failed = listed.is_none() || !(is_published || self.is_away(node));
-        let (state, mut found) = (&self.nights.nodes[node], listed.unwrap_or_default());
+        let state = &self.nights.nodes[node];
+        let mut found = listed.unwrap_or_default();
         for saved in &mut found {
             saved.absence = state.tasks.unreadable.get(&saved.offer.snapshot).cloned();
         }
@@ -101,7 +102,8 @@ impl World {
     /// A node deletes what it may, after a return or a scheduled snapshot.
     pub(super) fn tidy(&mut self, node: usize) -> Verdict {
         let view = self.machines[node].view.load_full();
-        let (placement, mut old) = (view.placement(), Vec::new());
+        let placement = view.placement();
+        let mut old = Vec::new();
         let tidied = &mut self.nights.nodes[node].tasks.tidied;
         if !placement.returns.is_running() && *tidied != placement.returns.changed {
             *tidied = placement.returns.changed;
@@ -137,7 +139,8 @@ impl World {
 
     /// What nodes have written into the directory of a scheduled snapshot.
     fn file_of(&self, node: usize, directory: &Directory) -> Option<File> {
-        let (manifest, mut rows) = (directory.manifest.as_ref()?, BTreeMap::new());
+        let manifest = directory.manifest.as_ref()?;
+        let mut rows = BTreeMap::new();
         for part in manifest.here() {
             let written = part.files.iter().filter_map(|file| directory.files[&file.path].as_ref());
             for partition in part.partitions.iter() {
@@ -156,7 +159,8 @@ impl World {
             of: manifest.partitions,
             feeds: Vec::new(),
         };
-        let (ticks, is_scheduled) = (manifest.ticks, manifest.scheduled);
+        let ticks = manifest.ticks;
+        let is_scheduled = manifest.scheduled;
         let saved = Saved { offer, ticks, is_scheduled, writer: None, absence: None };
         (!rows.is_empty()).then(|| self.new_file(saved, rows, manifest.feeds.clone()))
     }

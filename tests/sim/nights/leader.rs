@@ -38,7 +38,8 @@ impl World {
 
     /// A node asks to join until the log has taken it.
     pub(super) fn join_again(&mut self, node: usize) {
-        let (id, incarnation) = (self.machines[node].id, self.machines[node].incarnation);
+        let id = self.machines[node].id;
+        let incarnation = self.machines[node].incarnation;
         let member = self.log.placement().member(id);
         if member.is_some_and(|member| member.incarnation < incarnation) && self.has_quorum() {
             self.propose(join(id.0, incarnation, self.plan.shards));
@@ -53,7 +54,8 @@ impl World {
             self.nights.leader.node = self.rng.below(self.machines.len() as u64) as usize;
             return;
         }
-        let (now, view) = (self.now(), self.machines[node].view.load_full());
+        let now = self.now();
+        let view = self.machines[node].view.load_full();
         let placement = view.placement();
         let members = placement.members.iter().map(|one| (one.incarnation, one.takes_part()));
         let members: Vec<_> = members.collect();

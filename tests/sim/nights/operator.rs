@@ -102,9 +102,11 @@ impl World {
     }
 
     fn carry_out(&mut self, act: Act) {
-        let (now, nodes) = (self.now(), self.machines.len());
+        let now = self.now();
+        let nodes = self.machines.len();
         let node = self.rng.below(nodes as u64) as usize;
-        let (id, incarnation) = (self.machines[node].id, self.machines[node].incarnation);
+        let id = self.machines[node].id;
+        let incarnation = self.machines[node].incarnation;
         let for_ns = self.rng.log_within(2 * MS, 100 * MS);
         self.note(|| format!("{act:?}: node {id}, {for_ns} ns"));
         match act {
@@ -121,7 +123,8 @@ impl World {
             Act::PauseAll => (1..=nodes as u32)
                 .for_each(|node| self.inject(Fault::PauseNode { node, for_ns: for_ns / 4 })),
             Act::Disturb => {
-                let (producers, rng) = (self.feeders.len(), &mut self.rng);
+                let producers = self.feeders.len();
+                let rng = &mut self.rng;
                 let fault = Fault::draw(Focus::Nights, nodes as u32, producers, rng);
                 self.after(0, Event::Fault(fault));
             }
@@ -134,7 +137,8 @@ impl World {
             Act::FailFiles => self.nights.nodes[node].mount.fails_until = now + for_ns,
             Act::Damage => self.damage(node),
             Act::Cancel => {
-                let (seen, at_ms) = (self.log.placement().returns.changed, self.wall_ms());
+                let seen = self.log.placement().returns.changed;
+                let at_ms = self.wall_ms();
                 let end = ReturnStep::End { seen, at_ms, cancelled_by: "operator".into() };
                 self.propose(Command::Return(Box::new(end)));
             }
@@ -144,8 +148,11 @@ impl World {
 
     /// The cluster begins a snapshot by itself.
     pub(super) fn schedule_snapshot(&mut self) {
-        let (name, at_ms) = (format!("scheduled{}", self.now()), self.wall_ms());
-        let (directory, asked_by, deadline_ms) = (String::new(), String::new(), at_ms + 50);
+        let name = format!("scheduled{}", self.now());
+        let at_ms = self.wall_ms();
+        let directory = String::new();
+        let asked_by = String::new();
+        let deadline_ms = at_ms + 50;
         let begin = SnapshotStep::Begin { name, directory, asked_by, at_ms, deadline_ms };
         self.propose(Command::Snapshot(Box::new(begin)));
     }

@@ -43,7 +43,8 @@ impl World {
     }
 
     pub(crate) fn step_program(&mut self, producer: usize) -> Verdict {
-        let (now, feeder) = (self.now(), &self.feeders[producer]);
+        let now = self.now();
+        let feeder = &self.feeders[producer];
         let Program { is_waiting, due } = self.nights.programs[producer];
         let step_ns =
             if feeder.is_done() || is_waiting { 2 * LULL_NS } else { feeder.plan.step_ns };
@@ -54,7 +55,8 @@ impl World {
         }
         let feeder = &mut self.feeders[producer];
         feeder.step(now).map_err(|message| Failure { oracle: Oracle::Conservation, message })?;
-        let (position, is_refused) = (feeder.position(), feeder.refused.is_some());
+        let position = feeder.position();
+        let is_refused = feeder.refused.is_some();
         let is_refused = is_refused || (position.is_none() && feeder.is_done());
         self.request_lanes();
         let is_offline = self.feeders[producer].producer.view().placement().offline().count() > 0;

@@ -59,7 +59,8 @@ impl World {
     /// A node waits no longer for others to take its partitions.
     pub(crate) fn end_hand_over(&mut self, node: usize) {
         self.machines[node].process.iter_mut().for_each(|process| process.stopping = None);
-        let (id, view) = (self.machines[node].id, self.machines[node].view.load_full());
+        let id = self.machines[node].id;
+        let view = self.machines[node].view.load_full();
         let is_silent = |other: NodeId| self.machines[other.0 as usize - 1].silent_since.is_some();
         let mut left = departure(view.placement(), id, is_silent);
         if view.placement().member(id).is_some_and(|member| member.state == MemberState::Dead) {
@@ -117,9 +118,10 @@ impl World {
                 answers.retain(|answer| {
                     answer.try_recv().map(|some| all.extend(some)) == Err(TryRecvError::Empty)
                 });
-                match answers.is_empty() {
-                    true => (self.plan_file(node, &view, all), 4 * MS),
-                    false => (Stage::Collect(view, answers, all), 0),
+                if answers.is_empty() {
+                    (self.plan_file(node, &view, all), 4 * MS)
+                } else {
+                    (Stage::Collect(view, answers, all), 0)
                 }
             }
             Stage::Seal(file) => (self.seal(node, *file), 0),
@@ -134,7 +136,8 @@ impl World {
                 (Stage::Leave, 0)
             }
             Stage::Leave => {
-                let (id, incarnation) = (self.machines[node].id, self.machines[node].incarnation);
+                let id = self.machines[node].id;
+                let incarnation = self.machines[node].incarnation;
                 self.propose(Command::DeclareDead { node: id, incarnation });
                 (Stage::Exit, MS)
             }
@@ -144,7 +147,8 @@ impl World {
     }
 
     fn ask_shards(&mut self, node: usize, left: Departure) -> Stage {
-        let (machine, shards) = (&self.machines[node], self.plan.shards);
+        let machine = &self.machines[node];
+        let shards = self.plan.shards;
         let view = machine.view.load_full();
         let (wanted, is_last): (Partitions, bool) = match left {
             Departure::Free | Departure::Holds(_)
@@ -198,8 +202,8 @@ impl World {
             of: view.partitions() as u32,
             feeds: Vec::new(),
         };
-        let (ticks, writer) =
-            (rows.values().map(|rows| rows.len() as u64).sum(), Some(plan.writer));
+        let ticks = rows.values().map(|rows| rows.len() as u64).sum();
+        let writer = Some(plan.writer);
         let saved = Saved { offer, ticks, is_scheduled: false, writer, absence: None };
         let file = self.new_file(saved, rows, plan.feeds);
         Stage::Seal(Box::new(File { numbers: plan.numbers, is_hidden: true, ..file }))

@@ -30,7 +30,8 @@ impl World {
     pub(super) fn add_senders(&mut self) {
         for _ in 0..self.machines.len() {
             let plan = ProducerPlan { is_feed: false, ticks: 0, ..self.plan.producers[0] };
-            let (number, rng) = (self.feeders.len(), self.rng.split());
+            let number = self.feeders.len();
+            let rng = self.rng.split();
             let sender = Feeder::new(number, plan, self.plan.bits, &self.exchange, rng);
             self.after(self.plan.pull_ns, Event::Pull(sender.party()));
             self.feeders.push(sender);
@@ -45,8 +46,10 @@ impl World {
         if self.has_handed_over(node) {
             return self.end_attempt(node);
         }
-        let (now, view) = (self.now(), self.machines[node].view.load_full());
-        let (placement, tasks) = (view.placement(), &mut self.nights.nodes[node].tasks);
+        let now = self.now();
+        let view = self.machines[node].view.load_full();
+        let placement = view.placement();
+        let tasks = &mut self.nights.nodes[node].tasks;
         let Some(mut attempt) = tasks.attempt.take() else {
             let id = self.machines[node].id;
             let is_own = |part: &&Part| part.is_open() && part.source.node == id;
@@ -60,7 +63,8 @@ impl World {
             }
             return;
         };
-        let (part, begun) = (attempt.part.clone(), attempt.begun);
+        let part = attempt.part.clone();
+        let begun = attempt.begun;
         let known = placement.returns.part(part.producer);
         let is_wanted = known.is_some_and(|known| known.is_open() && known.source == part.source)
             && placement.keeps_sent(&part, begun);
@@ -73,13 +77,15 @@ impl World {
     }
 
     fn has_joined(&self, node: usize) -> bool {
-        let (machine, view) = (&self.machines[node], self.machines[node].view.load());
+        let machine = &self.machines[node];
+        let view = self.machines[node].view.load();
         view.placement().member(machine.id).is_some_and(|m| m.incarnation == machine.incarnation)
     }
 
     /// Checks the files of a part, and begins to send them unless there is something to report.
     fn begin_attempt(&mut self, node: usize, part: &Part, begun: u64) -> Option<Outcome> {
-        let (name, partitions) = (&part.source.snapshot, &part.source.partitions);
+        let name = &part.source.snapshot;
+        let partitions = &part.source.partitions;
         let until = self.now() + STALLED_AFTER_NS;
         self.nights.nodes[node].tasks.unreadable.insert(name.clone(), "refused".into());
         let Some(file) = self.reach(node).and_then(|folder| folder.get(name)) else {
@@ -89,7 +95,8 @@ impl World {
         let rows = partitions.iter().flat_map(|one| file.rows[&one].iter().map(move |r| (one, *r)));
         let mut unsent: Vec<(PartitionId, Row)> = rows.collect();
         unsent.sort_by_key(|(_, row)| row.symbol);
-        let (feeds, numbers) = (file.feeds.clone(), file.numbers.clone());
+        let feeds = file.feeds.clone();
+        let numbers = file.numbers.clone();
         let sent = Outcome::Sent { ticks: unsent.len() as u64, feeds, numbers };
         self.nights.nodes[node].tasks.unreadable.remove(name);
         if let Some(damaged) = damaged {
@@ -98,7 +105,8 @@ impl World {
         if !part.is_checked || part.stage != PartStage::Open(String::new()) {
             return Some(Outcome::Checked);
         }
-        let (sender, view) = (self.sender_of(node), self.machines[node].view.load_full());
+        let sender = self.sender_of(node);
+        let view = self.machines[node].view.load_full();
         let position = FeedPosition { since: Epoch(begun), ..new_feed(part.producer) };
         self.feeders[sender].continue_at(position, view);
         let attempt = Attempt { part: part.clone(), begun, until, unsent: unsent.into(), sent };
@@ -115,7 +123,9 @@ impl World {
                 return waits("the folder");
             }
         }
-        let (now, burst, sender) = (self.now(), self.rng.log_within(4, 64), self.sender_of(node));
+        let now = self.now();
+        let burst = self.rng.log_within(4, 64);
+        let sender = self.sender_of(node);
         let Feeder { producer, clock, .. } = &mut self.feeders[sender];
         for _ in 0..burst {
             let Some((_, row)) = attempt.unsent.front() else { break };

@@ -45,7 +45,8 @@ impl Conservation {
                 Outcome::Waiting | Outcome::Forgotten => false,
             };
             ensure(Oracle::Conservation, right, || {
-                let (acknowledged, stored) = (acknowledged.contains(&id), stored.contains(&id));
+                let acknowledged = acknowledged.contains(&id);
+                let stored = stored.contains(&id);
                 format!(
                     "{}: {outcome:?}, but acknowledged: {acknowledged}, stored: {stored}",
                     name(id)

@@ -91,7 +91,8 @@ impl Durability {
     /// Nodes that have or had a tick. Lost nodes count too: the tick was safe until they were lost,
     /// like every tick that was acknowledged before.
     fn holders(&self, id: u64) -> impl Iterator<Item = NodeId> {
-        let (low, high) = ((id, NodeId(0), Incarnation(0)), (id + 1, NodeId(0), Incarnation(0)));
+        let low = (id, NodeId(0), Incarnation(0));
+        let high = (id + 1, NodeId(0), Incarnation(0));
         self.held.range(low..high).map(|(_, node, _)| *node)
     }
 
@@ -112,7 +113,8 @@ impl Durability {
 
     /// Checks that every copy that may become the owner has a tick which a subscriber has got.
     pub fn delivered(&self, tick: &Tick, by: &Placement) -> Verdict {
-        let (id, partition) = (tick.user[0], hash::partition_of(0, tick.symbol, by.bits));
+        let id = tick.user[0];
+        let partition = hash::partition_of(0, tick.symbol, by.bits);
         let mut copies = by.assignment(partition).into_iter().flat_map(|it| it.in_sync());
         copies.try_for_each(|node| {
             ensure(Oracle::Subscriptions, self.has(id, (node, partition), by), || {
@@ -140,7 +142,8 @@ impl Durability {
             readable.insert(tick.user[0]);
         }
         let mut lost = self.settled.keys().filter(|id| !readable.contains(id));
-        let (first, count) = (lost.next(), lost.count() + 1);
+        let first = lost.next();
+        let count = lost.count() + 1;
         ensure(Oracle::Durability, may_lose || first.is_none(), || {
             let first = first.map_or(String::new(), |id| name(*id));
             format!("the final owners lack {count} acknowledged ticks, the first is {first}")

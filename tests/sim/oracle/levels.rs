@@ -199,7 +199,8 @@ impl Levels {
                 || self.may_be_lost(one)
                 || drops && self.is_dropped(tick, content);
             ensure(Oracle::Durability, is_kept, || {
-                let (tick, reported) = (name(tick.user[0]), &self.reported);
+                let tick = name(tick.user[0]);
+                let reported = &self.reported;
                 format!(
                     "partition {partition} lacks {tick}, acknowledged at {index} and synced at \
                      {synced_at:?}; reported: {reported:?}"
@@ -235,7 +236,8 @@ impl Levels {
 /// Checks that each sequence has one tick, and that the ticks of each producer keep their order.
 /// Deletions leave gaps.
 pub fn check_order(content: &Content) -> Verdict {
-    let (mut last, mut sequence) = (BTreeMap::new(), 0);
+    let mut last = BTreeMap::new();
+    let mut sequence = 0;
     content.ticks.iter().try_for_each(|tick| {
         let id = tick.user[0];
         let before = (last.insert(id >> 32, id).unwrap_or(0), sequence);

@@ -18,7 +18,8 @@ pub fn check(content: &Content) -> Verdict {
             format!("{} of partition {partition} comes after {}", name(id), name(before))
         })?;
     }
-    let (visible, watermark) = (content.ticks.len() as u64, content.watermark);
+    let visible = content.ticks.len() as u64;
+    let watermark = content.watermark;
     ensure(Oracle::Order, visible + 1 == watermark, || {
         format!("{visible} ticks of partition {partition} are visible below watermark {watermark}")
     })

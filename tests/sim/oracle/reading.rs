@@ -82,7 +82,8 @@ impl Stored {
 
 /// Names a tick and its place.
 pub fn place(tick: &Tick, stored: &Stored) -> String {
-    let (Tick { symbol, sequence, .. }, partition) = (tick, stored.partition);
+    let Tick { symbol, sequence, .. } = tick;
+    let partition = stored.partition;
     format!("{} (symbol {symbol}, sequence {sequence} in {partition})", name(tick.user[0]))
 }
 
@@ -107,9 +108,10 @@ impl Taken {
         let end = self.end(stored.partition).sequence;
         stored.ticks.iter().try_for_each(|tick| {
             let id = tick.user[0];
-            let is_right = match tick.sequence < end {
-                true => id & 0xFFFF_FFFF <= self.sent[(id >> 32) as usize - 1],
-                false => !self.acknowledged.contains(&id),
+            let is_right = if tick.sequence < end {
+                id & 0xFFFF_FFFF <= self.sent[(id >> 32) as usize - 1]
+            } else {
+                !self.acknowledged.contains(&id)
             };
             ensure(Oracle::Scans, is_right, || {
                 format!("{} is on the wrong side of a cut at {end}", place(tick, stored))

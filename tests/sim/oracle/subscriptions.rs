@@ -53,8 +53,17 @@ impl Delivered {
             None => (0..1 << bits).map(PartitionId).collect::<Vec<_>>(),
         };
         let partitions = partitions.into_iter().map(|id| (id, Received::default())).collect();
-        let ((taken, has_past), is_caught_up, interruption) = (start, false, None);
-        Self { number, selection, taken, bits, has_past, is_caught_up, interruption, partitions }
+        let (taken, has_past) = start;
+        Self {
+            number,
+            selection,
+            taken,
+            bits,
+            has_past,
+            is_caught_up: false,
+            interruption: None,
+            partitions,
+        }
     }
 
     /// Checks the next event.
@@ -81,7 +90,8 @@ impl Delivered {
 
     fn add_tick(&mut self, tick: &Tick) -> Verdict {
         self.selection.check(ORACLE, tick)?;
-        let (number, partition) = (self.number, partition_of(0, tick.symbol, self.bits));
+        let number = self.number;
+        let partition = partition_of(0, tick.symbol, self.bits);
         let received = self.partitions.entry(partition).or_default();
         let last = received.ticks.last().map_or(0, |last| last.sequence);
         ensure(ORACLE, last < tick.sequence, || {
@@ -111,7 +121,8 @@ impl Delivered {
     }
 
     fn compare(&self, received: &Received, stored: &Stored) -> Verdict {
-        let (number, partition) = (self.number, stored.partition);
+        let number = self.number;
+        let partition = stored.partition;
         let end = self.taken.end(partition);
         ensure(ORACLE, received.is_new == (stored.base_epoch != end.life), || {
             let told = if received.is_new { "told" } else { "not told" };

@@ -117,7 +117,8 @@ impl World {
 
     /// Draws what a program reads. Only a scan has an end in time.
     fn draw_selection(&mut self, is_scan: bool) -> Selection {
-        let (mut selection, rng) = (Selection::ALL, &mut self.rng);
+        let mut selection = Selection::ALL;
+        let rng = &mut self.rng;
         if rng.chance(500_000) {
             let mut symbols = symbols_of(MIXED, self.plan.bits);
             let sure = *rng.pick(&symbols);

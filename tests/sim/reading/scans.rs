@@ -18,8 +18,9 @@ pub(super) struct Scanning {
 impl World {
     pub(super) fn begin_scan(&mut self, program: &mut Program, taken: Taken) -> Stage {
         let selection = program.selection.clone();
-        let (times, kinds, wanted) =
-            (selection.times, selection.kinds, Wanted::Chunks(ColumnSet::ALL));
+        let times = selection.times;
+        let kinds = selection.kinds;
+        let wanted = Wanted::Chunks(ColumnSet::ALL);
         let question = Question { table: Some(0), times, kinds, wanted };
         let symbols = selection.symbols.as_deref();
         let mut progress = Progress::new(question, &taken.cut, &program.view, symbols);

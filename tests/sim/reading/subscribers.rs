@@ -53,7 +53,8 @@ pub(super) struct Subscribing {
 impl World {
     pub(super) fn subscribe(&mut self, program: &mut Program, taken: Taken) -> Stage {
         let selection = program.selection.clone();
-        let (kinds, from_ns) = (selection.kinds, selection.times.from_ns);
+        let kinds = selection.kinds;
+        let from_ns = selection.times.from_ns;
         let has_past = from_ns > 0 || self.rng.chance(500_000);
         let symbols_from = selection.symbols.is_none().then_some(0);
         let interest = Interest { table: 0, kinds, from_ns, symbols_from };
@@ -66,7 +67,8 @@ impl World {
         let request = ShardRequest { interest, cursors: cursors.collect() };
         let receiver = Receiver::new(request, has_past, SimLanes::default());
         let start = (&taken.cut, has_past);
-        let (now, number) = (self.now(), program.number);
+        let now = self.now();
+        let number = program.number;
         self.trace().note(|| format!("{now:>12} subscriber {number}: {selection:?}, {start:?}"));
         program.idle = 0;
         Stage::Subscribing(Box::new(Subscribing {
@@ -80,7 +82,9 @@ impl World {
 
     /// Takes some events, and looks after the lanes.
     pub(super) fn receive(&mut self, program: &mut Program, it: &mut Subscribing) -> Verdict {
-        let (mut ticks, now, number) = (Vec::new(), self.now(), program.number);
+        let mut ticks = Vec::new();
+        let now = self.now();
+        let number = program.number;
         for _ in 0..self.rng.within(1, EVENTS_MAX) {
             let Some(event) = it.receiver.poll(&program.view, &mut ticks, it.ticks_max) else {
                 break;
@@ -140,7 +144,8 @@ impl World {
     }
 
     fn open_for_subscriber(&mut self, program: &Program, it: &mut Subscribing, lane: WantedLane) {
-        let (number, from) = (lane.number, lane.from);
+        let number = lane.number;
+        let from = lane.from;
         let node = from.node.0 as usize - 1;
         let refused = |why: &str| (number, Err(why.into()));
         if !self.machines[node].holds_memory_of(lane.incarnation) {
@@ -153,7 +158,8 @@ impl World {
         let new = self.create_lane(self.machines[node].party(), program.party(), it.slots);
         let (sender_gone, receiver_gone) = <(Arc<AtomicBool>, Arc<AtomicBool>)>::default();
         let sender = LaneSender::new(new.sender, Silent(Arc::clone(&receiver_gone)));
-        let (now, reader) = (self.now(), program.number);
+        let now = self.now();
+        let reader = program.number;
         self.trace().note(|| format!("{now:>12} subscriber {reader} opens {lane:?}"));
         if !send(
             &self.machines[node],

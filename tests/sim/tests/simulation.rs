@@ -32,7 +32,8 @@ fn check_schedules(focus: Focus) {
 /// Runs a schedule. A failure names the command that replays it.
 fn failure_of(schedule: Schedule) -> Option<String> {
     let failure = run(schedule).failure?;
-    let (focus, seed) = (schedule.focus.name(), schedule.seed);
+    let focus = schedule.focus.name();
+    let seed = schedule.seed;
     let flag = if schedule.has_journal { "" } else { " --no-journal" };
     Some(format!("{failure}\nreplay: target/debug/sim --focus {focus} --replay {seed}{flag}"))
 }
@@ -118,7 +119,8 @@ fn same_seed_gives_same_trace() {
     let other = String::from_utf8(other.stdout).unwrap();
     for seed in 0..seeds {
         let schedule = Schedule::new(seed, None);
-        let (first, second) = (run(schedule), run(schedule));
+        let first = run(schedule);
+        let second = run(schedule);
         assert_eq!((first.hash, first.events), (second.hash, second.events), "seed {seed}");
         let hash = format!("hash {:016x}", first.hash);
         let line = other.lines().find(|line| line.starts_with(&format!("{schedule}: ")));
@@ -149,7 +151,8 @@ fn detector_tolerates_pauses_and_loss() {
     let node_hours = setting("ZEPTO_SIM_NODE_HOURS", 1_000);
     let conditions = Conditions { hours: node_hours / 5, ..LOSSY };
     let report = detection::run_healthy(1, conditions);
-    let (confirmed, hours) = (report.false_deaths, report.node_hours);
+    let confirmed = report.false_deaths;
+    let hours = report.node_hours;
     let timed_out: u64 = report.false_timeouts.iter().sum();
     println!("{timed_out} false timeouts in {hours} node-hours, {confirmed} of them confirmed");
     assert!(confirmed <= hours / 10_000, "{confirmed} false deaths in {hours} node-hours");
@@ -191,7 +194,8 @@ fn every_planted_defect_is_caught() {
     // Planted defects make assertions fail. Their output would hide the result of this test.
     std::panic::set_hook(Box::new(|_| {}));
     let budget = setting("ZEPTO_SIM_BUDGET", 2_000);
-    let (corpus, mut missed) = (corpus(), Vec::new());
+    let corpus = corpus();
+    let mut missed = Vec::new();
     for &defect in Defect::ALL {
         let mut lines = include_str!("../defects.txt").lines();
         let known = lines.find_map(|line| line.strip_prefix(&format!("{defect:?} ")));

@@ -82,7 +82,8 @@ pub fn run(settings: Settings, args: &DeliveryArgs) -> Result<()> {
         ("Redis, XREAD BLOCK", peer("redis-server"), redis::deliver),
         ("NATS without JetStream", peer("nats-server"), nats::deliver),
     ];
-    let (mut table, mut disturbance) = (Table::default(), Disturbance::default());
+    let mut table = Table::default();
+    let mut disturbance = Disturbance::default();
     for _ in 0..settings.rounds {
         for (name, program, start) in &systems {
             let Some(program) = program else { continue };
@@ -162,7 +163,9 @@ fn send(sender: &mut dyn Sender, rate: u64, ticks: u64) -> Result<Vec<(u64, Inst
 
 /// When each tick arrived. Fails unless each arrives once.
 fn receive(receiver: &mut dyn Receiver, ticks: u64) -> Result<Vec<Instant>> {
-    let (mut moments, mut numbers, mut count) = (vec![None; ticks as usize], Vec::new(), 0);
+    let mut moments = vec![None; ticks as usize];
+    let mut numbers = Vec::new();
+    let mut count = 0;
     while count < ticks {
         receiver.receive(&mut numbers)?;
         let now = Instant::now();

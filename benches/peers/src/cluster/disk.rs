@@ -39,7 +39,8 @@ pub struct Disk {
 impl Disk {
     /// Runs `fio` in a directory of its own, and returns its report.
     fn fio(&self, within: Duration, more: &[&str]) -> Result<Value> {
-        let (dir, runtime) = (directory()?, format!("--runtime={}ms", within.as_millis()));
+        let dir = directory()?;
+        let runtime = format!("--runtime={}ms", within.as_millis());
         let arguments = [&APPEND[..], more, &[&runtime]].concat();
         let fio = Server::start("fio", &self.program, arguments, dir.path(), Output::Pipe)?;
         serde_json::from_slice(&fio.finish()?).doing("the report of fio")

@@ -144,8 +144,8 @@ pub fn flat_out<P: Publisher>(publishers: Vec<P>, load: Load) -> Result<Flow> {
         joined.map(|run| run.unwrap_or_else(|_| fail("a producer's thread panicked"))).collect()
     });
     let runs: Vec<Run> = runs.into_iter().collect::<Result<_>>()?;
-    let (begun, ended) =
-        (runs.iter().map(|run| run.begun).min(), runs.iter().map(|r| r.ended).max());
+    let begun = runs.iter().map(|run| run.begun).min();
+    let ended = runs.iter().map(|r| r.ended).max();
     let (Some(begun), Some(ended)) = (begun, ended) else { return fail("there is no producer") };
     let ticks: u64 = runs.iter().map(|run| run.ticks).sum();
     let per_second = ticks as f64 / ended.duration_since(begun).as_secs_f64();
@@ -162,7 +162,9 @@ struct Run {
 fn send<P: Publisher>(publisher: &mut P, ticks: u64, within: Duration) -> Result<Run> {
     let begun = Instant::now();
     let mut ledger = Ledger::default();
-    let (mut sent, mut until, mut rounds) = (0, ticks, 0);
+    let mut sent = 0;
+    let mut until = ticks;
+    let mut rounds = 0;
     let mut stall = StallCheck::new();
     loop {
         let burst = until.min(sent + BURST);
@@ -206,9 +208,11 @@ fn send_on_time<P: Publisher>(publisher: &mut P, pace: Pace) -> Result<Vec<u64>>
     let latencies = vec![u64::MAX; total as usize];
     let begun = Instant::now();
     let mut ledger = Ledger { acknowledged: 0, trace: Some(Trace { begun, pace, latencies }) };
-    let (mut sent, mut stall) = (0, StallCheck::new());
+    let mut sent = 0;
+    let mut stall = StallCheck::new();
     while ledger.acknowledged < total {
-        let (now, before) = (begun.elapsed(), sent);
+        let now = begun.elapsed();
+        let before = sent;
         while sent < total && pace.due(sent) <= now && publisher.offer(sent)? {
             sent += 1;
         }

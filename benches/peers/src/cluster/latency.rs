@@ -99,7 +99,8 @@ impl Case {
 
 /// Compares the latency of acknowledgements, and prints it.
 pub fn acknowledgements(settings: Settings, args: &LatencyArgs) -> Result<()> {
-    let (mut cases, lasts) = (Vec::new(), args.common.seconds);
+    let mut cases = Vec::new();
+    let lasts = args.common.seconds;
     for &rate in &args.paces.rates {
         cases.extend(args.producers.iter().map(|&idle| Case::Paced(Pace { rate, lasts, idle })));
     }
@@ -128,7 +129,8 @@ pub fn compare(
     cases: &[Case],
     divisor: &str,
 ) -> Result<()> {
-    let (mut table, mut disturbance) = (Table::default(), Disturbance::default());
+    let mut table = Table::default();
+    let mut disturbance = Disturbance::default();
     for round in 1..=settings.rounds {
         eprintln!("round {round} of {}", settings.rounds);
         for system in systems {

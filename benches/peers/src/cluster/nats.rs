@@ -241,7 +241,8 @@ impl Publisher for Stream {
 /// Measures deliveries by one server that stores nothing. Each symbol is a subject in the
 /// subscriber's inbox, which is one subscription with a wildcard.
 pub fn deliver(program: &Path, measure: Measure<'_>) -> Result<()> {
-    let (dir, [port]) = (directory()?, free_ports()?);
+    let dir = directory()?;
+    let [port] = free_ports()?;
     let arguments = ["-a", "127.0.0.1", "-p", &port.to_string()];
     let mut server = Server::start("nats", program, arguments, dir.path(), Output::Log)?;
     server.wait_for_port(port, START_WITHIN)?;

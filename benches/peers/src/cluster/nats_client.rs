@@ -22,7 +22,8 @@ impl Connection {
         link.out().extend_from_slice(hello.as_bytes());
         link.answer(ANSWER_WITHIN, |link| {
             while let Some((text, length)) = line(link.unread()) {
-                let (is_pong, is_error) = (text == b"PONG", text.starts_with(b"-ERR"));
+                let is_pong = text == b"PONG";
+                let is_error = text.starts_with(b"-ERR");
                 let text = String::from_utf8_lossy(text).into_owned();
                 link.take(length);
                 if is_error {
@@ -40,7 +41,8 @@ impl Connection {
     /// Sends a request to the JetStream API. An error in the answer is a failure.
     pub fn ask(&mut self, subject: &str, body: &str, within: Duration) -> Result<Vec<u8>> {
         self.asked += 1;
-        let (inbox, asked) = (&self.inbox, self.asked);
+        let inbox = &self.inbox;
+        let asked = self.asked;
         let request = format!("PUB {subject} {inbox}{asked} {}\r\n{body}\r\n", body.len());
         self.link.out().extend_from_slice(request.as_bytes());
         let until = Instant::now() + within;
@@ -82,7 +84,8 @@ impl Connection {
         let bytes = self.link.unread();
         let Some((text, length)) = line(bytes) else { return Ok(false) };
         let Some(words) = text.strip_prefix(b"MSG ") else {
-            let (is_ping, is_error) = (text == b"PING", text.starts_with(b"-ERR"));
+            let is_ping = text == b"PING";
+            let is_error = text.starts_with(b"-ERR");
             let error = is_error.then(|| String::from_utf8_lossy(text).into_owned());
             self.link.take(length);
             if is_ping {
@@ -91,7 +94,8 @@ impl Connection {
             return error.map_or(Ok(true), |error| Err(Failure(format!("NATS error: {error}"))));
         };
         let mut words = words.split(|byte| *byte == b' ');
-        let (subject, size) = (words.next(), words.next_back().and_then(number));
+        let subject = words.next();
+        let size = words.next_back().and_then(number);
         let (Some(subject), Some(size)) = (subject, size) else {
             return fail("an invalid message of NATS");
         };
@@ -108,7 +112,8 @@ impl Connection {
 /// Writes a number in decimal, without allocating.
 pub fn push_number(out: &mut Vec<u8>, number: u64) {
     let mut digits = [0; 20];
-    let (mut rest, mut first) = (number, digits.len());
+    let mut rest = number;
+    let mut first = digits.len();
     loop {
         first -= 1;
         digits[first] = b'0' + (rest % 10) as u8;

@@ -241,7 +241,8 @@ fn add(link: &mut Link, number: u64) {
 /// Measures deliveries by one server without a replica. All symbols share a stream, because every
 /// XREAD would have to name all streams again.
 pub fn deliver(program: &Path, measure: Measure<'_>) -> Result<()> {
-    let (dir, [port]) = (directory()?, free_ports()?);
+    let dir = directory()?;
+    let [port] = free_ports()?;
     let arguments = ["--bind", "127.0.0.1", "--save", "", "--port", &port.to_string()];
     let mut server = Server::start("redis", program, arguments, dir.path(), Output::Log)?;
     server.wait_for_port(port, START_WITHIN)?;

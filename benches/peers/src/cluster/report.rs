@@ -19,10 +19,7 @@ measurement.";
 
 /// Prints why a system has no figures.
 pub fn print_left_out(settings: Settings, name: &str, why: &str) {
-    match settings.json {
-        true => println!("{}", json!({ "left_out": name, "why": why })),
-        false => println!("left out: {name}: {why}"),
-    }
+    if settings.json { println!("{}", json!({ "left_out": name, "why": why })) } else { println!("left out: {name}: {why}") }
 }
 
 /// Prints the results.
@@ -35,7 +32,8 @@ pub fn print(settings: Settings, load: Load, contenders: &[Contender]) {
     let pairs =
         contenders.iter().flat_map(|ours| contenders.iter().map(move |other| (ours, other)));
     for (ours, other) in pairs.filter(|(a, b)| is_compared(a.system.role(), b.system.role())) {
-        let (what, over) = (ours.system.name(), other.system.name());
+        let what = ours.system.name();
+        let over = other.system.name();
         let [one, many] =
             [0, 1].map(|n| median(&ours.per_second[n]) / median(&other.per_second[n]));
         if settings.json {

@@ -79,7 +79,8 @@ pub fn run(settings: Settings, args: &ClusterArgs) -> Result<()> {
 pub fn compare(settings: Settings, load: Load, systems: Vec<Box<dyn System>>) -> Result<()> {
     let contender = |system| Contender { system, knobs: [0; 2], per_second: Default::default() };
     let mut ready: Vec<Contender> = systems.into_iter().map(contender).collect();
-    let (mut disturbance, mut is_ours_left_out) = (Disturbance::default(), false);
+    let mut disturbance = Disturbance::default();
+    let mut is_ours_left_out = false;
     for round in 1..=settings.rounds {
         for mut contender in std::mem::take(&mut ready) {
             let name = contender.system.name();

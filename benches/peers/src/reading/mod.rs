@@ -69,7 +69,8 @@ struct Loaded {
 
 /// Runs the measurements, and prints the figures.
 pub fn run(settings: Settings, args: &ReadingArgs) -> Result<()> {
-    let (program, dir) = (args.nodes.prepare()?, directory()?);
+    let program = args.nodes.prepare()?;
+    let dir = directory()?;
     let nodes = beside::cluster(&program, 1, 1)?;
     match &args.input {
         Some(input) => drop(nodes.command(&["feed", &input.display().to_string()])?),
@@ -82,7 +83,8 @@ pub fn run(settings: Settings, args: &ReadingArgs) -> Result<()> {
     let Loaded { systems, sums } = python.call("load", json!([snapshot, uri]))?;
     eprintln!("{} ticks", sums.rows);
 
-    let (mut figures, mut disturbance) = (Figures::default(), Disturbance::default());
+    let mut figures = Figures::default();
+    let mut disturbance = Disturbance::default();
     let few = ColumnSet::TIME | ColumnSet::KIND | ColumnSet::PRICE | ColumnSet::SIZE;
     let ours = [("zepto", few | ColumnSet::SEQUENCE), ("zepto, all columns", ColumnSet::ALL)];
     for _ in 0..settings.rounds {
@@ -136,7 +138,9 @@ fn scan(nodes: &Nodes, columns: ColumnSet, keeps: bool) -> Result<Reading> {
     let (client, runtime) = nodes.with_runtime()?;
     let begun = Instant::now();
     let scan = runtime.block_on(client.scan(Selection { columns, ..Selection::of(Symbols::All) }));
-    let (mut first, mut kept, mut sums) = (None, Vec::new(), Sums::default());
+    let mut first = None;
+    let mut kept = Vec::new();
+    let mut sums = Sums::default();
     for batch in Batches::new(scan.doing("the scan")?).blocking(runtime.handle().clone()) {
         let batch = batch.doing("the scan")?;
         first.get_or_insert_with(|| begun.elapsed());

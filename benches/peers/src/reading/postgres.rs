@@ -36,7 +36,8 @@ impl Postgres {
             eprintln!("left out: apt-get install -y --no-install-recommends postgresql");
             return Ok(None);
         };
-        let (dir, [port]) = (directory()?, free_ports()?);
+        let dir = directory()?;
+        let [port] = free_ports()?;
         let is_root = rustix::process::geteuid().is_root();
         if is_root {
             std::os::unix::fs::chown(dir.path(), Some(NOBODY), None).doing("the directory")?;

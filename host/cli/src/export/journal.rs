@@ -50,7 +50,8 @@ pub struct JournalExportArgs {
 /// Not all ticks were read, or not all were written.
 pub async fn run(args: JournalExportArgs) -> Result<(), Failure> {
     let (report, is_stream) = Signals::listen()?.unless_interrupted(export(&args)).await??;
-    let (faults, OfflineReport { mut tables, other_generations, .. }) = (report.faults(), report);
+    let faults = report.faults();
+    let OfflineReport { mut tables, other_generations, .. } = report;
     let ticks = tables.remove(&args.table.table).unwrap_or(0);
     match args.file.path().map(|path| path.display().to_string()) {
         Some(path) if args.json => {
@@ -86,7 +87,8 @@ async fn export(args: &JournalExportArgs) -> Result<(OfflineReport, bool), Failu
         eprintln!("zepto-host: the ticks are from {dir}, where this node had its journal");
     }
     let mut output = args.file.open().await?;
-    let (format, is_stream) = (args.file.format(&output, args.json)?, output.is_stream());
+    let format = args.file.format(&output, args.json)?;
+    let is_stream = output.is_stream();
     let writing = args.file.write((&mut output, format), async |to, it| write(args, to, it).await);
     let report = writing.await?;
     args.file.on_output(|| output.complete()).await?;

@@ -94,7 +94,8 @@ pub async fn run(args: ExportArgs) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     let output = signals.unless_interrupted(args.file.open()).await??;
     let format = args.file.format(&output, args.cluster.json)?;
-    let (cluster, doing) = (&args.cluster, args.cluster.doing("export"));
+    let cluster = &args.cluster;
+    let doing = args.cluster.doing("export");
     let client = cluster::connect(("export", &doing), (&cluster.at, &cluster.secret), &mut signals);
     let client = client.await?.within(args.timeout);
     let is_stream = output.is_stream();
@@ -116,7 +117,8 @@ async fn export(
     times: TimeRange,
     (mut output, format): (Output, Format),
 ) -> Result<u64, Failure> {
-    let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
+    let table = args.table.table;
+    let kinds = args.kinds.unwrap_or(KindSet::ALL);
     let parts =
         args.cluster.explain("export", args.star.resolve(client, table, &args.symbols).await)?;
     let symbols = match args.order {
@@ -168,9 +170,10 @@ impl Scans<'_> {
         format: Format,
     ) -> Result<Result<(u64, u64), ExportError>, Failure> {
         let file = output.file().map_err(|error| self.args.file.failure(error.into()))?;
-        let bar = match output.is_terminal() {
-            true => ProgressBar::hidden(),
-            false => progress::bar(Some(0), progress::COUNT),
+        let bar = if output.is_terminal() {
+            ProgressBar::hidden()
+        } else {
+            progress::bar(Some(0), progress::COUNT)
         };
         let mut writer = Writer::new(file, format, self.args.file.extras());
         self.ticks.set(0);

@@ -163,8 +163,10 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
     let doing = format!("feed to {}", args.to.join(", "));
     let client = cluster::connect(("feed", &doing), (&args.to, &args.secret), &mut signals).await?;
     let client = args.transport.apply(client, &doing).await?;
-    let (count, total) = (inputs.len(), inputs.iter().map(|input| input.length).sum());
-    let (mut done, mut later) = (0, inputs.into_iter());
+    let count = inputs.len();
+    let total = inputs.iter().map(|input| input.length).sum();
+    let mut done = 0;
+    let mut later = inputs.into_iter();
     while let Some(input) = later.next() {
         let number = count - later.len();
         cluster::wait_for_return(&client, &doing, &mut signals).await?;
@@ -176,7 +178,8 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
             let [sent, acked] = [gauges.sent(), gauges.settled()].map(format::count);
             format!("{file}{sent} rows sent, {acked} acknowledged, ")
         };
-        let (shown, sender) = (bar.clone(), client.clone());
+        let shown = bar.clone();
+        let sender = client.clone();
         let send = move |gauges: &Gauges| {
             let cluster = Blocking { client: &sender, gauges };
             let sent =

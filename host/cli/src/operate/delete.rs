@@ -68,7 +68,8 @@ pub struct DeleteArgs {
 /// # Errors
 /// The range is empty, the deletion is refused, or no node answers.
 pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
-    let (cluster, table) = (&args.cluster, args.table.table);
+    let cluster = &args.cluster;
+    let table = args.table.table;
     let range = times::selected(args.times, &args.timezone.unwrap_or(TimeZone::UTC));
     let range = range.map_err(|why| Failure::Usage(format!("delete: {why}")))?;
     let range = range.from_ns..range.to_ns;
@@ -77,16 +78,15 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
             "delete: --sequence belongs to one symbol; name only that".into(),
         ));
     }
-    let symbols = match args.all_symbols {
-        true => Symbols::all(table),
-        false => Symbols::named(table, args.symbols),
-    };
+    let symbols =
+        if args.all_symbols { Symbols::all(table) } else { Symbols::named(table, args.symbols) };
     let symbols = symbols.of_kinds(args.kinds.unwrap_or(KindSet::ALL));
     let symbols = args.sequence.into_iter().fold(symbols, Symbols::at_sequence);
     let client = cluster.client()?.within(args.timeout);
-    let answer = match args.yes {
-        true => client.delete(symbols, range).await,
-        false => client.count_to_delete(symbols, range).await,
+    let answer = if args.yes {
+        client.delete(symbols, range).await
+    } else {
+        client.count_to_delete(symbols, range).await
     };
     if let Err(ClientError::Unknown(why)) = &answer {
         let hint = "; the ticks may have been deleted; repeat the command without --yes to see it";

@@ -87,7 +87,8 @@ pub async fn journal(args: JournalArgs) -> Result<(), Failure> {
 }
 
 async fn switch_on(cluster: &ClusterArgs, within: Duration) -> Result<(), Failure> {
-    let (client, what) = (cluster.client()?, "journal on");
+    let client = cluster.client()?;
+    let what = "journal on";
     let index = cluster.explain(what, client.within(DECIDE_WITHIN).switch_journal_on().await)?;
     let mut late = "some nodes".to_owned();
     let waiting = client.wait_for_journals(|all| {

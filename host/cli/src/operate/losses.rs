@@ -45,7 +45,8 @@ pub struct LossesArgs {
 pub async fn losses(LossesArgs { clear, table, cluster }: LossesArgs) -> Result<(), Failure> {
     let client = cluster.client()?.within(DECIDE_WITHIN);
     let report = cluster.explain(WHAT, client.recovery().await)?;
-    let (mut objects, mut lines) = (Vec::new(), Vec::new());
+    let mut objects = Vec::new();
+    let mut lines = Vec::new();
     for Loss { is_shortened, nodes, partitions, at_ms, ticks, .. } in &report.losses {
         let symbols = client.symbols_in(table.table, (partitions, report.bits)).await;
         let symbols = cluster.explain(WHAT, symbols)?;
@@ -53,13 +54,13 @@ pub async fn losses(LossesArgs { clear, table, cluster }: LossesArgs) -> Result<
         let ticks = ticks.filter(|ticks| *ticks > 0);
         let had =
             ticks.map_or_else(String::new, |it| format!(" ({} at the last count)", count(it)));
-        let (kind, what) = match is_shortened {
-            true => {
-                ("shortened", format!("went on from the journal of {nodes}, and may lack ticks"))
-            }
-            false => ("emptied", format!("lost their ticks{had}, which only {nodes} had")),
+        let (kind, what) = if *is_shortened {
+            ("shortened", format!("went on from the journal of {nodes}, and may lack ticks"))
+        } else {
+            ("emptied", format!("lost their ticks{had}, which only {nodes} had"))
         };
-        let (at, number) = (time(Some(*at_ms)), counted(partitions.len() as u64, "partition"));
+        let at = time(Some(*at_ms));
+        let number = counted(partitions.len() as u64, "partition");
         lines.push(format!("{at}: {number} {what}; {}", in_words(&symbols, table.table)));
         objects.push(json!({
             "at_ms": at_ms, "kind": kind, "node": nodes, "partitions": partitions.len(),

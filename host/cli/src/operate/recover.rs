@@ -81,13 +81,12 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
         cluster.explain("recover", print_forecast(cluster.client()?, show_table).await)?;
     }
     if !accept_loss && offline.partitions > 0 {
-        let first = match has_journal {
-            true => {
-                "start these nodes again if you can, since their journals have the ticks; \
+        let first = if has_journal {
+            "start these nodes again if you can, since their journals have the ticks; \
                  otherwise each partition would go on from the best journal of a running node, and \
                  may lack its last ticks; those that no such journal has"
-            }
-            false => "they",
+        } else {
+            "they"
         };
         return Err(Failure::Usage(format!(
             "recover: {offline}; {first} would restart empty, and their ticks would be lost for \

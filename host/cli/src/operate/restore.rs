@@ -49,7 +49,8 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
     let RestoreArgs { dir, all, with_deleted, cluster } = args;
     let open = if all { OfflineJournal::open } else { OfflineJournal::open_beside_node };
     let mut journal = open(&dir).map_err(|why| Failure::failed(WHAT, why))?;
-    let (mut signals, doing) = (Signals::listen()?, cluster.doing(WHAT));
+    let mut signals = Signals::listen()?;
+    let doing = cluster.doing(WHAT);
     let client =
         cluster::connect(("restore", &doing), (&cluster.at, &cluster.secret), &mut signals);
     let client = client.await?.within(WITHIN);

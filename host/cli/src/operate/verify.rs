@@ -19,14 +19,18 @@ type Found = Result<Verification, String>;
 
 /// Runs the command.
 pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
-    let (client, members) = (cluster.client()?, cluster.status(WHAT).await?.members);
+    let client = cluster.client()?;
+    let members = cluster.status(WHAT).await?.members;
     if !cluster.explain(WHAT, client.has_journal().await)? {
         return Err(Failure::failed(&cluster.doing(WHAT), format!("the journal is {OFF}")));
     }
     let all = verify_all(client, &members).await;
-    let (mut nodes, mut text, mut unsound) = (Vec::new(), Vec::new(), Vec::new());
+    let mut nodes = Vec::new();
+    let mut text = Vec::new();
+    let mut unsound = Vec::new();
     for (MemberStatus { name, .. }, found) in members.iter().zip(&all) {
-        let (journal, error) = (found.as_ref().ok(), found.as_ref().err());
+        let journal = found.as_ref().ok();
+        let error = found.as_ref().err();
         nodes.push(json!({"name": name, "journal": journal, "error": error}));
         text.extend(lines(found).iter().map(|line| format!("node {name}: {line}")));
         unsound.extend((!journal.is_some_and(is_sound)).then_some(name.as_str()));
@@ -47,7 +51,8 @@ pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
 
 /// With history, has the running members mend each other before some copies are dropped.
 pub(super) async fn before_fewer_copies(cluster: &ClusterArgs, copies: u8) -> Result<(), Failure> {
-    let (client, mut status) = (cluster.client()?, cluster.status("copies").await?);
+    let client = cluster.client()?;
+    let mut status = cluster.status("copies").await?;
     if copies >= status.copies || !cluster.explain("copies", client.has_history().await)? {
         return Ok(());
     }
@@ -105,12 +110,11 @@ fn lines(found: &Found) -> Vec<String> {
 }
 
 fn missing(one: &MissingTicks) -> String {
-    let advice = match one.is_lost {
-        true => {
-            "no running copy had them; try `zepto-host journal restore` with the data directory of \
+    let advice = if one.is_lost {
+        "no running copy had them; try `zepto-host journal restore` with the data directory of \
              each node, or load these times with `zepto-host feed --overlap skip`"
-        }
-        false => "another copy may have them; start all nodes",
+    } else {
+        "another copy may have them; start all nodes"
     };
     format!("lacks up to {}: {advice}", which(one))
 }

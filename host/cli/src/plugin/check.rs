@@ -72,8 +72,10 @@ async fn examine(path: &Path, limits: Limits) -> Result<Result<Value, LoadError>
     let directory = tempfile::tempdir().map_err(|error| failed(error.to_string()))?;
     let loader = Loader::new(directory.path(), false, true);
     let loader = Arc::new(loader.map_err(|error| failed(error.to_string()))?);
-    let (ticker, stop) = (Arc::clone(loader.engines().ticker()), Arc::new(AtomicBool::new(false)));
-    let (running, stopped) = (Arc::clone(&ticker), Arc::clone(&stop));
+    let ticker = Arc::clone(loader.engines().ticker());
+    let stop = Arc::new(AtomicBool::new(false));
+    let running = Arc::clone(&ticker);
+    let stopped = Arc::clone(&stop);
     let ticking = tokio::task::spawn_blocking(move || running.run(&stopped));
     let path = path.to_owned();
     let examined = tokio::task::spawn_blocking(move || facts(&loader, &path, limits)).await;

@@ -53,8 +53,10 @@ pub(super) async fn deploy(args: DeployArgs) -> Result<(), Failure> {
     let DeployArgs { file, name, undo, timeout: within, cluster } = args;
     let module = file.as_deref().map(read).transpose()?;
     let plugin = undo.or(name).or(file.as_deref().map(PluginFile::stem)).unwrap_or_default();
-    let (client, asked_by) = (cluster.client()?.within(DECIDE_WITHIN), operator());
-    let (mut last, mut shown) = (None, BTreeMap::new());
+    let client = cluster.client()?.within(DECIDE_WITHIN);
+    let asked_by = operator();
+    let mut last = None;
+    let mut shown = BTreeMap::new();
     let progress = |report: &DeployReport| {
         for node in report.nodes.iter().filter(|node| node.has_turn || node.answer.is_some()) {
             let (_, text) = state(node);

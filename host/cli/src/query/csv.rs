@@ -88,7 +88,8 @@ pub(super) fn quotes(symbol: &str, quotes: &[Quote]) -> String {
 /// Each level comes with its side and its number there.
 pub(super) fn book<'a>(levels: impl Iterator<Item = (&'a str, u64, Level)>) -> String {
     let line = |(side, at, level): (&str, u64, Level)| {
-        let (price, orders) = (prices([Some(level.price)]), or_empty(level.orders));
+        let price = prices([Some(level.price)]);
+        let orders = or_empty(level.orders);
         format!("{side},{at},{price},{},{orders}\n", size(level.size))
     };
     core::iter::once("side,level,price,size,orders\n".to_owned()).chain(levels.map(line)).collect()

@@ -148,9 +148,10 @@ pub(super) async fn note_sizes(
     let is_of_quotes = series.kinds.is_some_and(|kinds| kinds != KindSet::TRADES);
     let (all, _) = args.result(client.aggregate(series, from_ns..to_ns).await)?;
     if let Some(all) = all.filter(|all| all.count > 0 && all.size == 0) {
-        let hint = match is_of_quotes {
-            true => "for bars of quotes, write --price bid, ask or mid instead of --kinds",
-            false => "`query range` shows such ticks",
+        let hint = if is_of_quotes {
+            "for bars of quotes, write --price bid, ask or mid instead of --kinds"
+        } else {
+            "`query range` shows such ticks"
         };
         let ticks = format::counted(all.count, "tick");
         eprintln!("zepto-host: no price counts, because of {ticks} of size 0; {hint}");

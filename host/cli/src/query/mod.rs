@@ -138,7 +138,8 @@ impl QueryArgs {
 
     fn calendar(&self) -> Result<Calendar, Failure> {
         let length = self.interval.unwrap_or(INTERVAL_DEFAULT);
-        let (offset, zone) = (Duration::from_nanos(self.offset.unwrap_or(0)), self.zone());
+        let offset = Duration::from_nanos(self.offset.unwrap_or(0));
+        let zone = self.zone();
         Calendar::new(length, offset, zone.iana_name().unwrap_or("UTC")).map_err(|why| match why {
             CalendarError::Offset => usage(
                 "--offset must be shorter than --interval: write how long after the full interval, \
@@ -179,7 +180,8 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     check(&args)?;
     let client = args.cluster.client()?.within(args.timeout);
     let client = if args.partial { client.partial() } else { client };
-    let (table, kinds) = (args.table.table, args.kinds);
+    let table = args.table.table;
+    let kinds = args.kinds;
     let series = args.symbol.clone().map(|symbol| Series { table, symbol, kinds });
     let answer = async {
         match series.clone() {
@@ -254,8 +256,10 @@ async fn all_symbols(args: &QueryArgs, client: &Client) -> Result<(), Failure> {
 
 /// Runs a query about one symbol.
 async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result<(), Failure> {
-    let (symbol, TimeRange { from_ns, to_ns }) = (&series.symbol.clone(), args.times()?);
-    let (range, limit) = (from_ns..to_ns, args.limit.unwrap_or(LIMIT_DEFAULT));
+    let symbol = &series.symbol.clone();
+    let TimeRange { from_ns, to_ns } = args.times()?;
+    let range = from_ns..to_ns;
+    let limit = args.limit.unwrap_or(LIMIT_DEFAULT);
     match args.query {
         QueryName::Summary => {
             let (summary, missing) = args.result(client.summary(series, range).await)?;
@@ -284,7 +288,8 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
         QueryName::Quotes => market::quotes(args, client, series).await,
         QueryName::Trades => trades::show(args, client, series).await,
         QueryName::Ohlcv => {
-            let (calendar, zone) = (args.calendar()?, args.zone());
+            let calendar = args.calendar()?;
+            let zone = args.zone();
             let length = calendar.length_ns();
             let mut show = Pages::of_bars(args, symbol, length);
             let bars = client.bars_with(series.clone(), range, calendar, args.market.bars(limit));

@@ -46,7 +46,9 @@ pub(super) fn show(args: &QueryArgs, rows: &[Row], missing: &MissingNodes) -> Re
 }
 
 fn table(out: &mut impl Write, rows: &[Row]) -> io::Result<()> {
-    let (mut left, mut widths, mut symbols) = (reports(rows).peekable(), Vec::new(), 0);
+    let mut left = reports(rows).peekable();
+    let mut widths = Vec::new();
+    let mut symbols = 0;
     while widths.is_empty() || left.peek().is_some() {
         let table = Table::of(left.by_ref().take(PAGE_ROWS).inspect(|_| symbols += 1))
             .left("SYMBOL", |(name, _)| *name)

@@ -95,7 +95,8 @@ pub async fn run(args: WatchArgs) -> Result<(), Failure> {
     let from_ns = from_ns.map_err(|why| Failure::Usage(format!("watch: --from: {why}")))?;
     let file = args.position_file.as_deref().map(PositionFile::open).transpose()?;
     let mut signals = Signals::listen()?;
-    let (cluster, doing) = (&args.cluster, args.cluster.doing("watch"));
+    let cluster = &args.cluster;
+    let doing = args.cluster.doing("watch");
     let watched = async {
         let nodes = (&*cluster.at, &cluster.secret);
         let client = cluster::connect(("watch", &doing), nodes, &mut signals).await?;
@@ -128,7 +129,8 @@ async fn watch(
     zone: TimeZone,
     (file, stop): (Option<&PositionFile>, &Notify),
 ) -> Result<(), Failure> {
-    let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
+    let table = args.table.table;
+    let kinds = args.kinds.unwrap_or(KindSet::ALL);
     let selected =
         args.cluster.explain("watch", args.star.resolve(client, table, &args.symbols).await)?;
     let series = Series::only(table, &selected);
@@ -171,10 +173,12 @@ async fn show(
     save(&subscribers)?;
     eprintln!("zepto-host: watching; Ctrl-C ends it");
     let mut shown = Shown::begin((args.csv, args.cluster.json), zone, has_header).await?;
-    let (mut left, mut behind) = (args.limit.unwrap_or(u64::MAX), subscribers.len());
+    let mut left = args.limit.unwrap_or(u64::MAX);
+    let mut behind = subscribers.len();
     let mut missed = Missed::default();
     // When to save, and the subscriber whose ticks the limit has cut, with those that are shown.
-    let (mut due, mut last) = (None, None);
+    let mut due = None;
+    let mut last = None;
     while left > 0 {
         if due.take_if(|due| *due <= Instant::now()).is_some() {
             save(&subscribers)?;

@@ -110,7 +110,9 @@ fn symbols(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
         return Ok(Arc::new(ONE_SYMBOL.slice(0, rows).with_values(name)));
     }
     // In a replay, symbols take turns. pandas refuses a dictionary that has a name twice.
-    let (mut keys, mut names, mut known) = (Vec::with_capacity(rows), Vec::new(), BTreeMap::new());
+    let mut keys = Vec::with_capacity(rows);
+    let mut names = Vec::new();
+    let mut known = BTreeMap::new();
     for series in &block.series {
         let key = *known.entry(series.symbol).or_insert_with(|| {
             names.push(&series.name);
@@ -138,7 +140,9 @@ fn kinds(block: &mut Block, _rows: usize) -> Result<ArrayRef, ArrowError> {
 fn prices(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
     let Block { prices, sizes, flags, .. } = &*block;
     let has_price = |row: usize| {
-        let (price, size, flags) = (prices[row], sizes[row], flags[row]);
+        let price = prices[row];
+        let size = sizes[row];
+        let flags = flags[row];
         price_of(&Tick { price, size, flags, ..Tick::default() }).is_some()
     };
     // Without flags, every tick has a price.

@@ -16,9 +16,8 @@ pub struct LateTimes {
 impl LateTimes {
     /// Those in these columns of a block.
     pub fn of_block(block: &Block, columns: ColumnSet) -> Self {
-        let of = |column, times: &[u64]| match columns.contains(column) {
-            true => count(times.iter().copied()),
-            false => 0,
+        let of = |column, times: &[u64]| {
+            if columns.contains(column) { count(times.iter().copied()) } else { 0 }
         };
         Self {
             event: of(ColumnSet::TIME, &block.event_times_ns),

@@ -28,13 +28,15 @@ const RESTING: u64 = 10_000;
 /// A tick about every 10 µs, with a whole price and size.
 fn tick(number: u64, table: u16, kind: u8, price: u64, word: u64) -> Tick {
     let event_time_ns = START_NS + 10_000 * number + mix(number) % 10_000;
-    let (price, size) = ((price * UNIT).cast_signed(), (1 + mix(!number) % 50) * UNIT);
+    let price = (price * UNIT).cast_signed();
+    let size = (1 + mix(!number) % 50) * UNIT;
     Tick { event_time_ns, table, kind, price, size, user: [0, word], ..Tick::default() }
 }
 
 /// One of ten is a trade, and the others are best prices.
 fn quote_or_trade(number: u64) -> Tick {
-    let (price, best) = (5_000 + mix(number >> 12) % 40, word::of(mark::BEST, 0, 0));
+    let price = 5_000 + mix(number >> 12) % 40;
+    let best = word::of(mark::BEST, 0, 0);
     match mix(number + 1) % 20 {
         0 | 1 => tick(number, JOIN, Kind::TRADE, price, word::of(mark::TRADE, side::BUY, 0)),
         2..11 => tick(number, JOIN, Kind::BID, price - mix(number) % 2, best),
@@ -81,7 +83,8 @@ fn now() -> Instant {
 }
 
 async fn join(client: &Client) -> Figures {
-    let (begun, mut sum) = (now(), 0);
+    let begun = now();
+    let mut sum = 0;
     let options = TradeOptions { quotes: Some(JoinOptions::default()), limit: None };
     let mut trades = client.trades("S0", .., options).await?;
     while let Some(page) = trades.next_page().await? {
@@ -93,7 +96,8 @@ async fn join(client: &Client) -> Figures {
 
 /// The simplest book: one tree of orders, and one of levels. Returns the size of all levels.
 fn plain_book(ticks: &[Tick]) -> u128 {
-    let (mut orders, mut levels) = (BTreeMap::new(), BTreeMap::<_, u128>::new());
+    let mut orders = BTreeMap::new();
+    let mut levels = BTreeMap::<_, u128>::new();
     for tick in ticks {
         let (mark, side, id) = word::parts(tick.user[1]);
         if let Some((level, size)) = orders.remove(&id) {
@@ -113,11 +117,14 @@ fn plain_book(ticks: &[Tick]) -> u128 {
 
 async fn book(client: &Client, count: u64) -> Figures {
     let ticks = Vec::from_iter(orders(count));
-    let (begun, mut builder) = (now(), Builder::new(None));
-    ticks.iter().try_for_each(|tick| builder.add(tick, &mut |_| ()))?;
-    let (built, in_memory) = (builder.end(u64::MAX, &mut |_| ())?, begun.elapsed());
     let begun = now();
-    let (size, plain) = (plain_book(&ticks), begun.elapsed());
+    let mut builder = Builder::new(None);
+    ticks.iter().try_for_each(|tick| builder.add(tick, &mut |_| ()))?;
+    let built = builder.end(u64::MAX, &mut |_| ())?;
+    let in_memory = begun.elapsed();
+    let begun = now();
+    let size = plain_book(&ticks);
+    let plain = begun.elapsed();
     let begun = now();
     let read = client.book(Series { table: BOOK, .."S0".into() }, ..u64::MAX, None).await?;
     let times = [("memory", in_memory), ("plain", plain), ("seconds", begun.elapsed())];
@@ -128,7 +135,10 @@ async fn book(client: &Client, count: u64) -> Figures {
 }
 
 async fn replay(client: &Client, count: u64) -> Figures {
-    let (begun, mut first, mut seen, mut last_ns) = (now(), None, 0, 0);
+    let begun = now();
+    let mut first = None;
+    let mut seen = 0;
+    let mut last_ns = 0;
     let all = Selection { table: REPLAY, ..Selection::of(Symbols::All) };
     let mut replay = client.replay(all.during(..START_NS + 10_000 * count)).await?;
     while let Some(ticks) = replay.next_ticks().await? {

@@ -44,7 +44,9 @@ fn measure(mut producer: TickProducer, rounds: usize) -> Result<(), Box<dyn std:
     let take = |producer: &mut TickProducer, ticks: &[Tick]| -> Result<(), IngestError> {
         ticks.iter().try_for_each(|tick| producer.ingest(tick))
     };
-    let (mut one, mut batch, mut flush) = (Vec::new(), Vec::new(), Vec::new());
+    let mut one = Vec::new();
+    let mut batch = Vec::new();
+    let mut flush = Vec::new();
     for _ in 0..rounds {
         age(&mut ticks);
         one.push(ns(&mut producer, BURST, |p| take(p, &ticks).expect("room")));

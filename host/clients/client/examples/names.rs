@@ -11,9 +11,12 @@ const SINGLE: u32 = 5_000;
 
 /// A name like `AAAB  250221C00250000`: two hundred strikes, calls and puts, twenty days.
 fn name(number: u32) -> String {
-    let (strike, number) = (number % 200, number / 200);
-    let (side, number) = (if number % 2 == 0 { 'C' } else { 'P' }, number / 2);
-    let (day, root) = (number % 20, number / 20);
+    let strike = number % 200;
+    let number = number / 200;
+    let side = if number.is_multiple_of(2) { 'C' } else { 'P' };
+    let number = number / 2;
+    let day = number % 20;
+    let root = number / 20;
     let root: String = [17_576, 676, 26, 1]
         .map(|power| char::from(b'A' + (root / power % 26) as u8))
         .into_iter()
@@ -50,7 +53,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         times.push(begun.elapsed());
     }
     times.sort_unstable();
-    let (median, slowest) = (times[times.len() / 2], times[times.len() - 1]);
+    let median = times[times.len() / 2];
+    let slowest = times[times.len() - 1];
     println!("{SINGLE} ids one by one: median {median:.1?}, slowest {slowest:.1?}");
     Ok(())
 }

@@ -48,8 +48,10 @@ fn placement(index: u64, members: &[String]) -> Placement {
     let mut topology = Topology::empty();
     topology.apply(1, 0, &Command::Bootstrap { cluster: 1, bits: 4, copies: 1 });
     for address in members {
-        let (name, address) = (format!("at{}", address.replace(['.', ':'], "-")), address.clone());
-        let (incarnation, zone) = (Incarnation(index), String::new());
+        let name = format!("at{}", address.replace(['.', ':'], "-"));
+        let address = address.clone();
+        let incarnation = Incarnation(index);
+        let zone = String::new();
         let join = Command::Join { name, incarnation, address, shards: 1, weight: 100, zone };
         topology.apply(topology.placement.index + 1, 0, &join);
         let node = NodeId(topology.placement.members.len() as u32);
@@ -156,7 +158,8 @@ async fn intern(client: &Client) -> Result<Vec<u32>, ClientError> {
 
 #[tokio::test]
 async fn silent_seed_is_skipped() {
-    let ((silent, first), (_living, second)) = (member().await, member().await);
+    let (silent, first) = member().await;
+    let (_living, second) = member().await;
     silent.silent.store(true, Ordering::Release);
     let client = timeout(SOON, connect(&[&first, &second])).await.expect("soon");
     assert_eq!(client.view().index(), 5);
@@ -164,7 +167,8 @@ async fn silent_seed_is_skipped() {
 
 #[tokio::test]
 async fn joining_seed_is_skipped() {
-    let ((joining, first), (_joined, second)) = (member().await, member().await);
+    let (joining, first) = member().await;
+    let (_joined, second) = member().await;
     joining.joining.store(true, Ordering::Release);
     let client = connect(&[&first, &second]).await;
     assert_eq!(client.view().index(), 5);
@@ -195,7 +199,8 @@ async fn placement_follows_other_member() {
 
 #[tokio::test]
 async fn symbols_come_from_other_member() {
-    let ((first, a), (second, b)) = (member().await, member().await);
+    let (first, a) = member().await;
+    let (second, b) = member().await;
     let client = connect(&[&a, &b]).await;
     assert_eq!(intern(&client).await.expect("ids"), [1, 2]);
     assert_eq!(first.asked.load(Ordering::Acquire), 1);
@@ -211,7 +216,8 @@ async fn symbols_come_from_other_member() {
 
 #[tokio::test]
 async fn sync_goes_to_other_member_and_is_repeated() {
-    let ((first, a), (second, b)) = (member().await, member().await);
+    let (first, a) = member().await;
+    let (second, b) = member().await;
     let client = connect(&[&a, &b]).await.within(LONG);
     first.joining.store(true, Ordering::Release);
     second.leaderless.store(true, Ordering::Release);
@@ -230,31 +236,37 @@ async fn symbols_wait_for_election() {
     let (only, address) = member().await;
     let client = connect(&[&address]).await;
     only.leaderless.store(true, Ordering::Release);
-    let (interning, elected) = (intern(&client), async {
+    let interning = intern(&client);
+    let elected = async {
         tokio::time::sleep(Duration::from_millis(500)).await;
         only.leaderless.store(false, Ordering::Release);
-    });
+    };
     let (issued, ()) = tokio::join!(interning, elected);
     assert_eq!(issued.expect("ids"), [1, 2]);
 }
 
 #[tokio::test]
 async fn waiting_client_asks_less_and_less_often() {
-    let ((refusing, a), (slow, b), (_other, c)) = (member().await, member().await, member().await);
+    let (refusing, a) = member().await;
+    let (slow, b) = member().await;
+    let (_other, c) = member().await;
     refusing.leaderless.store(true, Ordering::Release);
-    let (refused, waiting) = (connect(&[&a]).await, connect(&[&b, &c]).await);
-    let (names, within) = (["A".to_owned()], Duration::from_secs(4));
+    let refused = connect(&[&a]).await;
+    let waiting = connect(&[&b, &c]).await;
+    let names = ["A".to_owned()];
+    let within = Duration::from_secs(4);
     let query = Query { ask: QueryKind::Summary, partial: false };
     let (ids, answer) = tokio::join!(refused.intern(&names, within), waiting.query(query, within));
     assert!(ids.is_err() && answer.is_err());
-    let (asked, pinged) =
-        (refusing.asked.load(Ordering::Acquire), slow.pinged.load(Ordering::Acquire));
+    let asked = refusing.asked.load(Ordering::Acquire);
+    let pinged = slow.pinged.load(Ordering::Acquire);
     assert!((2..20).contains(&asked) && pinged <= 2, "{asked} requests, {pinged} pings");
 }
 
 #[tokio::test]
 async fn slow_member_is_not_skipped() {
-    let ((slow, a), (other, b)) = (member().await, member().await);
+    let (slow, a) = member().await;
+    let (other, b) = member().await;
     let client = connect(&[&a, &b]).await;
     // The member answers pings, but the placement takes longer than a silent member would get.
     let waited = client.placement_at(&a, 5, Duration::from_millis(1500));
@@ -270,7 +282,8 @@ async fn drain(client: &Client) -> Result<u64, ClientError> {
 
 #[tokio::test]
 async fn operation_with_an_unknown_outcome_is_not_repeated() {
-    let ((stuck, a), (healthy, b)) = (member().await, member().await);
+    let (stuck, a) = member().await;
+    let (healthy, b) = member().await;
     stuck.leaderless.store(true, Ordering::Release);
     let unknown = drain(&Client::direct(ClientOptions::new([a, b]))).await;
     assert!(matches!(unknown, Err(ClientError::Unknown(_))), "{unknown:?}");
@@ -279,7 +292,8 @@ async fn operation_with_an_unknown_outcome_is_not_repeated() {
 
 #[tokio::test]
 async fn operation_skips_a_node_that_fell_silent_on_an_open_connection() {
-    let ((first, a), (second, b)) = (member().await, member().await);
+    let (first, a) = member().await;
+    let (second, b) = member().await;
     let client = Client::direct(ClientOptions::new([&a, &b]));
     client.ping().await.expect("the first one answers");
     first.silent.store(true, Ordering::Release);
@@ -293,7 +307,8 @@ async fn operation_skips_a_node_that_fell_silent_on_an_open_connection() {
 
 #[tokio::test]
 async fn refusal_of_a_given_address_is_the_answer() {
-    let ((joining, a), (_other, b)) = (member().await, member().await);
+    let (joining, a) = member().await;
+    let (_other, b) = member().await;
     joining.joining.store(true, Ordering::Release);
     let refused = Client::direct(ClientOptions::new([a, b])).ping().await;
     assert!(matches!(refused, Err(ClientError::Refused { .. })), "{refused:?}");
@@ -315,7 +330,8 @@ async fn ask_last<const N: usize>(client: &Client, times: u64, of: [&Member; N])
 
 /// A client whose seed is not the owner, once its queries reach the owner.
 async fn client_of_owner() -> (Client, [(Arc<Member>, String); 2]) {
-    let ((seed, a), (owner, b)) = (member().await, member().await);
+    let (seed, a) = member().await;
+    let (owner, b) = member().await;
     announce(&seed, &[&b, &a]);
     let client = connect(&[&a]).await;
     assert_eq!(ask_last(&client, 1, [&seed, &owner]).await, [1, 0], "the id is not known");

@@ -50,7 +50,8 @@ impl Clock {
             let [a, b, c, d, e, f, g, h] = pairs(month * 100 + date.day() as u64);
             self.text[..10].copy_from_slice(&[a, b, c, d, b'-', e, f, b'-', g, h]);
         }
-        let (hour, minute) = (second % DAY_S / 3600, second % 3600 / 60);
+        let hour = second % DAY_S / 3600;
+        let minute = second % 3600 / 60;
         let [_, _, a, b, c, d, e, f] = pairs(hour * 10_000 + minute * 100 + second % 60);
         self.text[11..19].copy_from_slice(&[a, b, b':', c, d, b':', e, f]);
         self.second = second;
@@ -118,7 +119,8 @@ impl Line<'_> {
     /// RFC 3339 in UTC, with nine decimals.
     #[inline(always)]
     pub(crate) fn time(&mut self, time_ns: u64, clock: &mut Clock) {
-        let (second, part) = (time_ns / UNITS, time_ns % UNITS);
+        let second = time_ns / UNITS;
+        let part = time_ns % UNITS;
         if second != clock.second {
             clock.set(second);
         }

@@ -82,9 +82,10 @@ fn check(block: &Block, is_long: bool) -> core::result::Result<(), ExportError> 
         return Err(ExportError::LateTime(late.map_or("", |(name, _)| name).to_owned()));
     }
     let mut numbers = block.prices.iter().zip(&block.sizes);
-    match !is_long && numbers.any(|(price, size)| price.unsigned_abs().max(*size) >= LONG) {
-        true => Err(ExportError::LongNumber),
-        false => Ok(()),
+    if !is_long && numbers.any(|(price, size)| price.unsigned_abs().max(*size) >= LONG) {
+        Err(ExportError::LongNumber)
+    } else {
+        Ok(())
     }
 }
 
@@ -122,14 +123,20 @@ impl Encoder<'_> {
         self.column(|column, block| {
             column.prices((&block.prices, &block.sizes, &block.flags), is_long)
         })?;
-        self.column(|column, block| match is_long {
-            true => column.long_decimal(&block.sizes, None),
-            false => column.int64(&block.sizes, None, u64::cast_signed),
+        self.column(|column, block| {
+            if is_long {
+                column.long_decimal(&block.sizes, None)
+            } else {
+                column.int64(&block.sizes, None, u64::cast_signed)
+            }
         })?;
         self.unless_zero(|block| &block.flags, |column, flags| column.int32(flags))?;
-        self.column(|column, block| match block.receive_times_ns.is_empty() {
-            true => column.int64(&[], Some(&vec![0; block.len()]), u64::cast_signed),
-            false => column.optional(&block.receive_times_ns),
+        self.column(|column, block| {
+            if block.receive_times_ns.is_empty() {
+                column.int64(&[], Some(&vec![0; block.len()]), u64::cast_signed)
+            } else {
+                column.optional(&block.receive_times_ns)
+            }
         })?;
         let words =
             |column: &mut Column<'_>, words: &[u64]| column.int64(words, None, u64::cast_signed);
@@ -159,7 +166,8 @@ impl Encoder<'_> {
     }
 
     fn constant(&mut self, value: u16) -> Result<()> {
-        let (column, rows) = (self.schema.column(self.next), self.blocks.iter().map(Block::len));
+        let column = self.schema.column(self.next);
+        let rows = self.blocks.iter().map(Block::len);
         self.next += 1;
         runs::constant(&mut self.group, column, value, rows.sum())
     }
@@ -170,9 +178,10 @@ impl Encoder<'_> {
         of: impl Fn(&Block) -> &[T],
         write: impl Fn(&mut Column<'_>, &[T]) -> Result<()>,
     ) -> Result<()> {
-        match self.blocks.iter().all(|block| of(block).is_empty()) {
-            true => self.constant(0),
-            false => self.column(|column, block| write(column, &filled(of(block), block))),
+        if self.blocks.iter().all(|block| of(block).is_empty()) {
+            self.constant(0)
+        } else {
+            self.column(|column, block| write(column, &filled(of(block), block)))
         }
     }
 }

@@ -13,7 +13,8 @@ const KINDS: [(u64, usize); KIND_NAMES.len()] = {
     let mut kinds = [(0, 0); KIND_NAMES.len()];
     let mut kind = 0;
     while kind < kinds.len() {
-        let (name, mut word) = (KIND_NAMES[kind].as_bytes(), [0; 8]);
+        let name = KIND_NAMES[kind].as_bytes();
+        let mut word = [0; 8];
         word.split_at_mut(name.len()).0.copy_from_slice(name);
         kinds[kind] = (u64::from_le_bytes(word), name.len());
         kind += 1;

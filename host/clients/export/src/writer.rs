@@ -68,8 +68,17 @@ impl Writer {
         let (first, sink) = oneshot::channel();
         drop(first.send(Sink::Empty(file)));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let (jobs, jobs_max) = (VecDeque::new(), JOBS_MAX.min(cores + 1));
-        Self { format, extras, blocks: Vec::new(), rows: 0, jobs, jobs_max, jobs_begun: 0, sink }
+        let jobs_max = JOBS_MAX.min(cores + 1);
+        Self {
+            format,
+            extras,
+            blocks: Vec::new(),
+            rows: 0,
+            jobs: VecDeque::new(),
+            jobs_max,
+            jobs_begun: 0,
+            sink,
+        }
     }
 
     /// Takes a block. Waits while too many are not written yet.
@@ -115,11 +124,13 @@ impl Writer {
         let spare = if self.jobs.len() < self.jobs_max { None } else { self.end_job().await? };
         let (next, sink) = oneshot::channel();
         let before = core::mem::replace(&mut self.sink, sink);
-        let (format, extras, blocks) =
-            (self.format, self.extras, core::mem::take(&mut self.blocks));
+        let format = self.format;
+        let extras = self.extras;
+        let blocks = core::mem::take(&mut self.blocks);
         (self.rows, self.jobs_begun) = (0, self.jobs_begun + 1);
         self.jobs.push_back(spawn_blocking(move || {
-            let (mut lines, mut group) = (spare, None);
+            let mut lines = spare;
+            let mut group = None;
             match format {
                 Format::Text(text) => {
                     let lines = lines.get_or_insert_with(|| Lines::with(text, extras));

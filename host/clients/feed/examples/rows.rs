@@ -12,7 +12,9 @@ const BATCH_ROWS: usize = 4096;
 fn main() -> Result<(), FeedError> {
     for file in std::env::args().skip(1) {
         let mut feed = feed::open(Path::new(&file), &Options::default())?;
-        let (mut rows, mut count, begun) = (Vec::with_capacity(BATCH_ROWS), 0, Instant::now());
+        let mut rows = Vec::with_capacity(BATCH_ROWS);
+        let mut count = 0;
+        let begun = Instant::now();
         while feed.next_batch(&mut rows, BATCH_ROWS)? > 0 {
             count += rows.len();
             rows.clear();

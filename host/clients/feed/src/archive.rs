@@ -81,7 +81,8 @@ pub(super) fn find(path: &Path) -> Result<Entry, FeedError> {
 
 /// Counts the entries of the directory. The library keeps only the last one of each name.
 fn entries(archive: &File, mut at: u64) -> usize {
-    let (mut count, mut entry) = (0, [0; ENTRY_BYTES]);
+    let mut count = 0;
+    let mut entry = [0; ENTRY_BYTES];
     while archive.read_exact_at(&mut entry, at).is_ok() && entry.starts_with(ENTRY_MAGIC) {
         // The lengths of its name, its extra field and its comment.
         let lengths = entry[28..34].as_chunks().0.iter().map(|two| u16::from_le_bytes(*two));

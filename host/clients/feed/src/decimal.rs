@@ -107,7 +107,10 @@ pub fn parse_any(text: &[u8], comma: bool, round: bool) -> Result<i128, DecimalF
         None => (text, 0),
     };
     let mark = if comma { b',' } else { b'.' };
-    let (mut value, mut decimals, mut is_fraction, mut has_digits) = (0u128, 0, false, false);
+    let mut value = 0u128;
+    let mut decimals = 0;
+    let mut is_fraction = false;
+    let mut has_digits = false;
     for byte in mantissa {
         if *byte == mark && !is_fraction {
             is_fraction = true;
@@ -143,7 +146,7 @@ pub fn parse_any(text: &[u8], comma: bool, round: bool) -> Result<i128, DecimalF
         Some(power) if shift >= 0 => value.checked_mul(power).ok_or(DecimalFault::Overflow)?,
         None if shift >= 0 => return Err(DecimalFault::Overflow),
         Some(power) if round => value / power + u128::from(value % power >= power.div_ceil(2)),
-        Some(power) if value % power == 0 => value / power,
+        Some(power) if value.is_multiple_of(power) => value / power,
         None if round => 0,
         _ => return Err(DecimalFault::TooFine),
     };
@@ -168,7 +171,8 @@ pub struct Units(pub i128);
 impl fmt::Display for Units {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let magnitude = self.0.unsigned_abs();
-        let (whole, mut part) = (magnitude / u128::from(UNITS), magnitude % u128::from(UNITS));
+        let whole = magnitude / u128::from(UNITS);
+        let mut part = magnitude % u128::from(UNITS);
         let sign = if self.0 < 0 { "-" } else { "" };
         if part == 0 {
             return f.pad(&format!("{sign}{whole}"));

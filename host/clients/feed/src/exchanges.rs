@@ -47,7 +47,8 @@ impl Exchanges {
 
     /// Whether a tick has the tag of another exchange than a symbol's.
     pub fn contradicts(&self, symbol: usize, tick: &Tick) -> bool {
-        let ((mark, _, stored), own) = (word::parts(tick.user[1]), self.tag(symbol));
+        let (mark, _, stored) = word::parts(tick.user[1]);
+        let own = self.tag(symbol);
         own != 0
             && match word::id_of(tick).filter(|_| tick.kind == Kind::TRADE) {
                 Some(_) => ![mark::TRADE_WITH_ID, mark::TRADE_WITH_TAG | own as u8].contains(&mark),

@@ -219,8 +219,14 @@ pub struct Account {
 
 impl Account {
     pub(super) fn new(file: String, on_bad_row: OnBadRow) -> Self {
-        let (names, skipped, notes) = (Names::new(), Skipped::default(), Notes::default());
-        Self { file, on_bad_row, names, exchanges: Exchanges::default(), skipped, notes }
+        Self {
+            file,
+            on_bad_row,
+            names: Names::new(),
+            exchanges: Exchanges::default(),
+            skipped: Skipped::default(),
+            notes: Notes::default(),
+        }
     }
 
     /// The index of a name; `None` if the row that has it was refused.

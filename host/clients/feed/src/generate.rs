@@ -190,7 +190,8 @@ fn zipf_weight(rank: u64) -> u64 {
 /// 1024 times the tenth root of a number up to 2^20, rounded down.
 fn tenth_root(number: u64) -> u64 {
     let power = u128::from(number) << 100;
-    let (mut root, mut step) = (0u128, 1u128 << 12);
+    let mut root = 0u128;
+    let mut step = 1u128 << 12;
     while step > 0 {
         if (root + step).pow(10) <= power {
             root += step;

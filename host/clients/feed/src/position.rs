@@ -97,7 +97,9 @@ const CHUNK_ROWS: usize = 4096;
 pub(super) fn furthest_in_rows(positions: &[Position], feed: &mut dyn Feed) -> Option<Found> {
     let mut positions = positions.to_vec();
     positions.sort_unstable();
-    let (mut digest, mut found, mut rows) = (RowDigest::default(), None, Vec::new());
+    let mut digest = RowDigest::default();
+    let mut found = None;
+    let mut rows = Vec::new();
     for position in positions {
         while let left @ 1.. = position.bytes - digest.position().bytes {
             if rows.is_empty() {
@@ -144,8 +146,10 @@ pub(super) fn furthest<E>(
 ) -> Result<Option<Found>, E> {
     let mut positions = positions.to_vec();
     positions.sort_unstable();
-    let (mut digest, mut chunk) = (Digest::new(), vec![0; CHUNK_BYTES]);
-    let (mut found, mut last) = (None, b'\n');
+    let mut digest = Digest::new();
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let mut found = None;
+    let mut last = b'\n';
     for position in positions {
         while digest.bytes < position.bytes {
             let left = (position.bytes - digest.bytes).min(CHUNK_BYTES as u64) as usize;
@@ -190,7 +194,8 @@ mod tests {
     #[test]
     fn furthest_position_of_equal_bytes_counts() {
         let text = "0123456789".repeat(CHUNK_BYTES / 4);
-        let (all, half) = (text.as_bytes(), &text.as_bytes()[..text.len() / 2]);
+        let all = text.as_bytes();
+        let half = &text.as_bytes()[..text.len() / 2];
         let longer = Position { bytes: all.len() as u64 + 1, checksum: 7 };
         let find = |mut input: &[u8], positions: &[Position]| {
             furthest(positions, |room| input.read(room)).unwrap().map(|found| found.position)

@@ -142,7 +142,8 @@ impl Source {
         if let Some(what) = unread_format(&magic) {
             return Err(FeedError::Format { file: file.to_owned(), what });
         }
-        let (is_zstd, is_gzip) = (is_zstd(&magic), magic.starts_with(&[0x1f, 0x8b]));
+        let is_zstd = is_zstd(&magic);
+        let is_gzip = magic.starts_with(&[0x1f, 0x8b]);
         let whole = Cursor::new(magic).chain(raw);
         if !is_zstd && !is_gzip {
             return Self::decoded(file, Box::new(whole), meter, None);
@@ -205,7 +206,8 @@ impl Source {
         }
         let file = self.file.clone();
         let no_room = |source| FeedError::Temporary { file: file.clone(), source };
-        let (mut copy, mut bytes) = (tempfile::tempfile().map_err(no_room)?, 0);
+        let mut copy = tempfile::tempfile().map_err(no_room)?;
+        let mut bytes = 0;
         let mut chunk = vec![0; COMPRESSED_CHUNK_BYTES];
         loop {
             match self.read(&mut chunk).map_err(|error| self.error(Place::Row(0), error))? {
@@ -258,7 +260,8 @@ fn read_some(input: &mut dyn Read, buffer: &mut [u8]) -> io::Result<usize> {
 /// The first bytes: as many as are there at once, but enough for a magic number unless the input
 /// ends before.
 fn peek(input: &mut dyn Read) -> io::Result<Vec<u8>> {
-    let (mut magic, mut held) = (vec![0; MAGIC_BYTES], 0);
+    let mut magic = vec![0; MAGIC_BYTES];
+    let mut held = 0;
     while held < MAGIC_BYTES_MIN {
         match read_some(input, &mut magic[held..])? {
             0 => break,

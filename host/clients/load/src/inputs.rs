@@ -64,7 +64,9 @@ pub fn check(
     mut empty: impl FnMut(FeedError),
 ) -> Result<Vec<Input>, FeedError> {
     let forward = forward(options);
-    let (mut inputs, mut exchanges, is_alone) = (Vec::new(), BTreeMap::new(), files.len() == 1);
+    let mut inputs = Vec::new();
+    let mut exchanges = BTreeMap::new();
+    let is_alone = files.len() == 1;
     for path in files {
         let is_file = path.as_os_str() != "-" && path.is_file();
         let needs_copy = !is_file && *overlap == Overlap::Replace;
@@ -90,7 +92,8 @@ pub fn check(
                 FeedError::Unclear { file, place: Place::Line(0), reason }
             })?;
         }
-        let (name, length) = (path.display().to_string(), feed.progress().total);
+        let name = path.display().to_string();
+        let length = feed.progress().total;
         let rows = match copy {
             Some(copy) => Rows::Unremembered(Box::new(copy)),
             None if is_file => Rows::Remembered(Box::new(path)),

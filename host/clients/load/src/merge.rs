@@ -153,11 +153,13 @@ impl<'a> Merge<'a> {
     }
 
     fn send_batch(&mut self) -> Result<(), MergeError> {
-        let (names, ticks) = (core::mem::take(&mut self.names), core::mem::take(&mut self.ticks));
+        let names = core::mem::take(&mut self.names);
+        let ticks = core::mem::take(&mut self.ticks);
         if ticks.is_empty() {
             return Ok(());
         }
-        let (ids, count) = (self.sending.producer.symbols(&names, STALLED_AFTER)?, ticks.len());
+        let ids = self.sending.producer.symbols(&names, STALLED_AFTER)?;
+        let count = ticks.len();
         let names = Names { texts: &names, ids: &ids };
         let missing = missing(self.cluster, names, ticks)?;
         self.merged.present += (count - missing.len()) as u64;

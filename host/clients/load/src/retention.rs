@@ -52,7 +52,8 @@ pub struct Watch {
 impl Watch {
     /// Asks the nodes for their limits.
     pub async fn begin(client: &Client, target: &Target) -> Self {
-        let (view, nodes) = (client.view(), limits_of(client).await);
+        let view = client.view();
+        let nodes = limits_of(client).await;
         let lowest = |of: fn(&Retention) -> Option<u64>| {
             nodes.iter().filter_map(|(limits, node)| Some((of(limits)?, node.name.clone()))).min()
         };

@@ -164,10 +164,13 @@ impl<'a, 'b> Planner<'a, 'b> {
             None if !start.kept.is_empty() && (choices.is_once || can_scan()?) => {
                 self.changed(Gate::open(*cluster))
             }
-            None if start.may_be_forgotten && choices.is_once => match can_scan()? {
-                true => self.forgotten(),
-                false => Err(StartError::Forgotten),
-            },
+            None if start.may_be_forgotten && choices.is_once => {
+                if can_scan()? {
+                    self.forgotten()
+                } else {
+                    Err(StartError::Forgotten)
+                }
+            }
             None if start.of_same_path.is_some() && can_scan()? && self.is_corrected()? => {
                 self.changed(Gate::open(*cluster))
             }

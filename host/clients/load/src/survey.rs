@@ -123,9 +123,10 @@ impl<'a> Survey<'a> {
                 // It has no row number, so it may equal a later row.
                 rest.holds(names, tick)?;
             }
-            match rest.may_have(names, tick)? {
-                true => sums.add(names, tick),
-                false => counts.add_absent(any.covers(&names.resolve(tick))),
+            if rest.may_have(names, tick)? {
+                sums.add(names, tick)
+            } else {
+                counts.add_absent(any.covers(&names.resolve(tick)))
             }
             Ok(())
         })?;
@@ -229,7 +230,8 @@ impl<'a> Survey<'a> {
         let mut respected = Vec::from_iter(self.selectors(|index| index > since));
         let earlier = || self.selectors(move |index| index <= since);
         if earlier().next().is_some() {
-            let (mut unsure, mut has_survivors) = (Deleted::new(earlier()), false);
+            let mut unsure = Deleted::new(earlier());
+            let mut has_survivors = false;
             let mut stored = Comparison::new(self.cluster, Equality::Exact);
             let Reading { ids, .. } = self.read(feed, self.end(), |names, _, tick| {
                 let is_lost =
@@ -367,7 +369,9 @@ impl<'a> Survey<'a> {
         end: u64,
         mut give: impl FnMut(Names<'_>, &Row, &Tick) -> Result<(), OverlapError>,
     ) -> Result<Reading, OverlapError> {
-        let (mut reading, mut rows, mut number) = (Reading::default(), Vec::new(), self.first_row);
+        let mut reading = Reading::default();
+        let mut rows = Vec::new();
+        let mut number = self.first_row;
         while !reading.has_failed && number < end {
             self.cluster.check()?;
             rows.clear();
@@ -382,8 +386,8 @@ impl<'a> Survey<'a> {
                     .ids
                     .extend(self.cluster.wait(self.cluster.client.intern(new, STALLED_AFTER))?);
             }
-            let (names, exchanges) =
-                (Names { texts: feed.names(), ids: &reading.ids }, feed.exchanges());
+            let names = Names { texts: feed.names(), ids: &reading.ids };
+            let exchanges = feed.exchanges();
             for row in rows.iter().take((end - number) as usize) {
                 let tag = exchanges.map_or(0, |all| all.tag(row.symbol as usize));
                 give(names, row, &tick_of(row, self.from.table, number, tag))?;

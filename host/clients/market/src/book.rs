@@ -241,7 +241,8 @@ impl Book {
             self.prices = kind;
         }
         self.has_prices = true;
-        let (best, levels) = (&mut self.best[side as usize], &mut self.sides[side as usize]);
+        let best = &mut self.best[side as usize];
+        let levels = &mut self.sides[side as usize];
         let given = price_of(tick).map(|price| (price, u128::from(tick.size)));
         if let (None, Some((price, size)), false) = (kind, given, self.has_orders) {
             let mut others = levels.iter().map(|it| it.price).chain(best.map(|(price, _)| price));

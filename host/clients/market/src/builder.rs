@@ -41,9 +41,10 @@ impl Builder {
             self.release_before(time_ns, changed)?;
             // An event from just before a snapshot may have been received after it.
             let mut before = self.early.range(..=(time_ns.max(tick.receive_time_ns), u64::MAX));
-            let snapshot_ns = match is_of_snapshot(tick) {
-                true => Some(effective_ns(tick)),
-                false => before.next_back().map(|((snapshot_ns, _), _)| *snapshot_ns),
+            let snapshot_ns = if is_of_snapshot(tick) {
+                Some(effective_ns(tick))
+            } else {
+                before.next_back().map(|((snapshot_ns, _), _)| *snapshot_ns)
             };
             if let Some(snapshot_ns) = snapshot_ns {
                 self.early.insert((snapshot_ns, tick.sequence), *tick);

@@ -97,9 +97,10 @@ pub fn is_of_snapshot(tick: &Tick) -> bool {
 /// which may be days old. They take effect together, when the snapshot was received.
 #[inline]
 pub fn effective_ns(tick: &Tick) -> u64 {
-    match is_of_snapshot(tick) {
-        true => tick.event_time_ns.max(tick.receive_time_ns),
-        false => tick.event_time_ns,
+    if is_of_snapshot(tick) {
+        tick.event_time_ns.max(tick.receive_time_ns)
+    } else {
+        tick.event_time_ns
     }
 }
 

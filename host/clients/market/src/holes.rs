@@ -63,13 +63,14 @@ impl Holes {
     /// `None` if there are none.
     pub fn new(mut all: Vec<Hole>) -> Option<Self> {
         all.sort_unstable_by_key(|hole| Reverse(hole.first_ns));
-        let (ahead, open, last) = (all.len(), Vec::new(), (0, NO_TICK));
+        let ahead = all.len();
+        let last = (0, NO_TICK);
         let mut continued = Vec::from_iter(all.iter().copied().filter(|hole| hole.is_continued));
         continued.sort_unstable_by_key(|hole| Reverse(hole.last_ns));
         (ahead > 0).then_some(Self {
             all,
             ahead,
-            open,
+            open: Vec::new(),
             continued,
             open_sequence: 0,
             last,

@@ -62,7 +62,8 @@ impl Overlay {
     /// one warns by itself.
     pub fn is_mixed(&mut self) -> bool {
         self.unchecked = 0;
-        let (stored, sources) = (self.stored.book(), self.sources.each_ref().map(Builder::book));
+        let stored = self.stored.book();
+        let sources = self.sources.each_ref().map(Builder::book);
         let has_it = |book: &Book| {
             book.changed_ns() == stored.changed_ns()
                 && book.bids().eq(stored.bids())

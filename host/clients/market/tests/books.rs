@@ -43,7 +43,8 @@ fn sides(book: &Book) -> Sides {
 fn build(kind: Option<BookKind>, ticks: &[Tick]) -> Result<(Book, Vec<(u64, Sides)>), BookError> {
     let mut ticks = Vec::from_iter((1..).zip(ticks).map(|(sequence, it)| Tick { sequence, ..*it }));
     ticks.sort_by_key(|tick| tick.event_time_ns);
-    let (mut builder, mut all) = (Builder::new(kind), Vec::new());
+    let mut builder = Builder::new(kind);
+    let mut all = Vec::new();
     let mut note = |book: &Book| all.push((book.quote().time_ns, sides(book)));
     ticks.iter().try_for_each(|tick| builder.add(tick, &mut note))?;
     Ok((builder.end(u64::MAX, &mut note)?, all))
@@ -197,7 +198,8 @@ proptest! {
 
 #[test]
 fn unclear_ticks_are_refused_by_name() {
-    let (bid, add) = (|at, size| price(1, Kind::BID, at, size), |id| order(1, *b"AB", id, 5, 1));
+    let bid = |at, size| price(1, Kind::BID, at, size);
+    let add = |id| order(1, *b"AB", id, 5, 1);
     let error = |ticks: &[Tick]| build(None, ticks).err();
     assert_eq!(error(&[bid(5, 1), bid(5, 2), price(2, Kind::ASK, 6, 1)]), None);
     assert_eq!(error(&[bid(5, 1), bid(4, 1)]), Some(BookError::TopOrLevels));
@@ -210,7 +212,8 @@ fn unclear_ticks_are_refused_by_name() {
 
 #[test]
 fn kind_chooses_among_the_books_of_a_symbol() {
-    let (best, level) = (|tick| marked(mark::BEST, tick), |tick| marked(mark::LEVEL, tick));
+    let best = |tick| marked(mark::BEST, tick);
+    let level = |tick| marked(mark::LEVEL, tick);
     let ticks = [
         level(price(1, Kind::BID, 3, 1)),
         best(price(2, Kind::BID, 5, 1)),
@@ -248,11 +251,13 @@ fn snapshot_is_whole_only_with_each_row_up_to_its_last() {
 #[test]
 fn book_knows_whether_it_has_its_beginning() {
     let has = |kind, ticks: &[Tick]| build(Some(kind), ticks).unwrap().0.has_beginning();
-    let (clear, bid) = (price(1, Kind::CLEAR, 0, 0), price(2, Kind::BID, 5, 1));
+    let clear = price(1, Kind::CLEAR, 0, 0);
+    let bid = price(2, Kind::BID, 5, 1);
     assert!(has(BookKind::Top, &[bid]) && has(BookKind::Levels, &[clear, bid]));
     assert!(!has(BookKind::Levels, &[bid]));
     assert!(!has(BookKind::Top, &[marked(mark::BEST, bid)]), "retention has dropped the ask");
-    let (add, cancel) = (order(2, *b"AB", 7, 5, 1), order(3, *b"CB", 7, 5, 1));
+    let add = order(2, *b"AB", 7, 5, 1);
+    let cancel = order(3, *b"CB", 7, 5, 1);
     assert!(has(BookKind::Orders, &[clear, add, cancel]));
     assert!(!has(BookKind::Orders, &[clear, cancel]), "the order was deleted");
 }

@@ -90,7 +90,8 @@ impl Links {
 
     /// Moves partitions along the shortest chain to a member with room, and returns that member.
     fn pass_on(&mut self, giver: usize, has_room: impl Fn(usize) -> bool) -> Option<usize> {
-        let (mut reached, mut queue) = (BTreeMap::new(), VecDeque::from([giver]));
+        let mut reached = BTreeMap::new();
+        let mut queue = VecDeque::from([giver]);
         let taker = 'search: loop {
             let Some(from) = queue.pop_front() else {
                 self.dead_ends.extend(reached.into_keys().chain([giver]));

@@ -120,9 +120,10 @@ pub fn wave(placement: &Placement, scope: Scope<'_>) -> Vec<PlannedMove> {
         Scope::All => (Rest::Balanced, &BTreeMap::new(), &[][..]),
         Scope::Rest { rest, named, moves } => (rest, named, moves),
     };
-    let mut changes = match rest == Rest::Balanced && !named.is_empty() {
-        true => owner_moves(&with_pins_for(placement, named, moves), Givers::Staying),
-        false => owner_moves(placement, Givers::Staying),
+    let mut changes = if rest == Rest::Balanced && !named.is_empty() {
+        owner_moves(&with_pins_for(placement, named, moves), Givers::Staying)
+    } else {
+        owner_moves(placement, Givers::Staying)
     };
     changes.retain(|AssignmentChange { partition, .. }| {
         placement.pins.contains_key(partition)

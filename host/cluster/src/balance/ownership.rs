@@ -237,7 +237,8 @@ mod tests {
         assert!(moves.iter().all(|step| step.to == 16));
         // They come from the whole circle, not from one part of it.
         apply(&mut holders, &moves);
-        let (low, high) = (moves[0].partition.0, moves.len() as u32);
+        let low = moves[0].partition.0;
+        let high = moves.len() as u32;
         assert!(moves.iter().any(|step| step.partition.0.abs_diff(low) > 4 * high));
     }
 

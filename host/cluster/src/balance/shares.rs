@@ -57,14 +57,16 @@ pub(super) fn owner_moves(placement: &Placement, givers: Givers) -> Vec<Assignme
         if stays != holder && !moving && may_take(placement, assignment, members[stays].id) {
             changes.push(change(placement, partition, ChangeKind::Move(members[stays].id)));
         }
-        holders.push(match pin.is_some() || moving {
-            true => Holder::Pinned(stays as u16),
-            false => Holder::Movable(holder as u16),
+        holders.push(if pin.is_some() || moving {
+            Holder::Pinned(stays as u16)
+        } else {
+            Holder::Movable(holder as u16)
         });
     }
-    let moves = match placement.journals.is_on() {
-        true => chains::plan(&placement.assignments, &holders, &candidates),
-        false => ownership::plan(&holders, &candidates),
+    let moves = if placement.journals.is_on() {
+        chains::plan(&placement.assignments, &holders, &candidates)
+    } else {
+        ownership::plan(&holders, &candidates)
     };
     changes.extend(moves.into_iter().filter_map(|step| {
         let from = members[usize::from(step.from?)];
@@ -160,7 +162,8 @@ pub(super) fn copy_moves(placement: &Placement, givers: Givers) -> Vec<Assignmen
 /// partitions; the others share the rest.
 fn copy_quotas(candidates: &[Candidate], held: &[usize], partitions: usize) -> Vec<usize> {
     let mut open = candidates.to_vec();
-    let (mut left, mut quotas) = (held.iter().sum::<usize>(), vec![0; held.len()]);
+    let mut left = held.iter().sum::<usize>();
+    let mut quotas = vec![0; held.len()];
     while open.iter().any(|candidate| candidate.weight > 0) {
         let shares = ownership::quotas(left, &open, held);
         let is_full = |member: &usize| shares[*member] > partitions;

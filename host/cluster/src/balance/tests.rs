@@ -371,9 +371,11 @@ fn planned_changes_are_never_refused() {
     let partition = PartitionId(owned.unwrap() as u32);
     let assignment = log.0.placement.assignments[owned.unwrap()];
     let mut others = nodes.iter().filter(|node| !assignment.holds(**node));
-    let (filled, pinned) = (*others.next().unwrap(), *others.next().unwrap());
+    let filled = *others.next().unwrap();
+    let pinned = *others.next().unwrap();
     let fill = change(&log.0.placement, partition, ChangeKind::Fill(filled));
-    let (node, incarnation) = (nodes[0], Incarnation(1));
+    let node = nodes[0];
+    let incarnation = Incarnation(1);
     assert!(log.run(&Command::Change { node, incarnation, changes: vec![fill] }));
     log.run(&Command::Pin { partition, node: pinned });
     let planned = planned(&log.0.placement, nodes[0], &log.guide());

@@ -23,7 +23,8 @@ pub fn next_before_returns(input: &Inputs<'_>, restores: &Restores) -> Option<Re
     };
     let oldest = sources.iter().min_by_key(|source| source.index)?;
     let feeds = input.saved(oldest).map(|saved| saved.offer.feeds.clone()).unwrap_or_default();
-    let (is_foreign, parts) = (oldest.is_foreign, sources.iter().map(RestorePart::of).collect());
+    let is_foreign = oldest.is_foreign;
+    let parts = sources.iter().map(RestorePart::of).collect();
     Some(RestoreStep::Begin { at_ms, is_foreign, parts, feeds })
 }
 
@@ -55,9 +56,12 @@ impl Topology {
             RestoreStep::Begin { at_ms, is_foreign, parts, feeds } => {
                 self.check_restore(*is_foreign, parts)?;
                 let restores = &mut Arc::make_mut(&mut self.snapshots).restores;
-                let (id, at_ms, is_foreign) = (JobId(index), *at_ms, *is_foreign);
+                let id = JobId(index);
+                let at_ms = *at_ms;
+                let is_foreign = *is_foreign;
                 restores.push(Restore { id, at_ms, is_foreign, parts: parts.clone() });
-                let (restores, placement) = (&self.snapshots.restores, &self.placement);
+                let restores = &self.snapshots.restores;
+                let placement = &self.placement;
                 let is_back = |partition: PartitionId| {
                     let base_epoch = placement.assignments[partition.0 as usize].base_epoch;
                     is_foreign || restores.has_returned(partition, base_epoch.0)

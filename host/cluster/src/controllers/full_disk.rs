@@ -21,7 +21,8 @@ impl FullDisk {
 
     /// What a node that is not stopping has to propose.
     pub fn step(&mut self, placement: &Placement, me: &Member, space: Space) -> Option<Command> {
-        let (node, incarnation) = (me.id, me.incarnation);
+        let node = me.id;
+        let incarnation = me.incarnation;
         let takers = placement.members.iter().filter(|other| {
             let disk = placement.recovery.disks.get(&other.id);
             other.id != node

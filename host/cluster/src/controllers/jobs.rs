@@ -39,7 +39,9 @@ impl<'a> Inputs<'a> {
     /// What a leader without a strategy plugin knows.
     pub fn of(topology: &'a Topology, now_ms: u64) -> Self {
         let Topology { placement, jobs, balancing, placed, version, strategy, .. } = topology;
-        let (balancing, placed, version) = (*balancing, *placed, *version);
+        let balancing = *balancing;
+        let placed = *placed;
+        let version = *version;
         Self { placement, jobs, balancing, now_ms, placed, version, strategy, plugin: None }
     }
 }
@@ -234,7 +236,8 @@ impl Planner {
         self.sequel.take_if(|sequel| {
             jobs.iter().any(|job| is_of_operator(job) && !sequel.of_operators.contains(&job.id))
         });
-        let (changed, balance) = (jobs.changed, jobs.balance());
+        let changed = jobs.changed;
+        let balance = jobs.balance();
         let is_busy = balance.is_some_and(|job| !job.open.is_empty() && job.changed == changed);
         if is_busy || (self.settled == changed && self.sequel.is_none() && balance.is_none()) {
             return None;
@@ -263,8 +266,12 @@ impl Planner {
         }
         if scope != Scope::All && jobs.is_due() && balance.is_none() {
             // An empty plan that holds like an operator's. A new member is not ready before.
-            let (purpose, for_index) = (Purpose::Plan, input.placed);
-            return Some(propose(Plan { purpose, for_index, ..balancing(input, moves) }));
+            let for_index = input.placed;
+            return Some(propose(Plan {
+                purpose: Purpose::Plan,
+                for_index,
+                ..balancing(input, moves)
+            }));
         }
         if !is_settled(placement) {
             return None;
@@ -284,7 +291,8 @@ impl Planner {
 
     fn end(&self, job: &Job, input: &Inputs<'_>) -> Effect {
         let begun_ms = self.begun_ms.get(&job.id).copied().unwrap_or_default();
-        let (at_ms, changed) = (input.now_ms, input.jobs.changed);
+        let at_ms = input.now_ms;
+        let changed = input.jobs.changed;
         Effect::Propose(Command::EndJob { job: job.id, begun_ms, at_ms, changed })
     }
 }
@@ -326,8 +334,7 @@ mod tests {
     }
 
     fn change(topology: &mut Topology, changes: Vec<AssignmentChange>) {
-        let (node, incarnation) = (NodeId(1), Incarnation(1));
-        apply(topology, &Command::Change { node, incarnation, changes });
+        apply(topology, &Command::Change { node: NodeId(1), incarnation: Incarnation(1), changes });
     }
 
     fn step(planner: &mut Planner, topology: &Topology, now_ms: u64) -> Option<Effect> {
@@ -347,7 +354,8 @@ mod tests {
 
     #[test]
     fn pending_moves_follow_every_change() {
-        let (mut planner, mut topology) = (Planner::default(), unbalanced());
+        let mut planner = Planner::default();
+        let mut topology = unbalanced();
         assert_eq!(plan(&mut planner, &mut topology), 8);
         // The same moves are still right.
         apply(&mut topology, &Command::Zone { node: NodeId(2), zone: "r".into() });
@@ -377,7 +385,8 @@ mod tests {
     }
 
     fn assert_failed_moves_are_tried_again(during_attempt: impl Fn(&mut Topology)) {
-        let (mut planner, mut topology) = (Planner::default(), unbalanced());
+        let mut planner = Planner::default();
+        let mut topology = unbalanced();
         plan(&mut planner, &mut topology);
         for _ in 0..MOVE_ATTEMPTS {
             let begun = topology.jobs.to_begin(&topology.placement, NodeId(1), 5, 100);

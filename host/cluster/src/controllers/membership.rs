@@ -74,7 +74,8 @@ impl Inputs<'_> {
     pub fn again(&self) -> Vec<Effect> {
         let due = |member: &Member| {
             let seen = self.opinions.get(&member.id)?;
-            let (node, incarnation) = (member.id, member.incarnation);
+            let node = member.id;
+            let incarnation = member.incarnation;
             match (member.state, seen.opinion) {
                 _ if seen.incarnation != incarnation => None,
                 (MemberState::Joining, Opinion::Alive) if seen.heard.is_some() => {

@@ -48,8 +48,15 @@ pub struct PartReport {
 impl PartReport {
     /// The part of a node that has prepared.
     pub fn new(folder: String) -> Self {
-        let (partitions, stage) = (Partitions::default(), PartStage::Ready);
-        Self { folder, partitions, stage, files: 0, ticks: 0, of: 0, bytes: 0 }
+        Self {
+            folder,
+            partitions: Partitions::default(),
+            stage: PartStage::Ready,
+            files: 0,
+            ticks: 0,
+            of: 0,
+            bytes: 0,
+        }
     }
 
     /// What a manifest says about the node.
@@ -178,7 +185,9 @@ mod tests {
         let mut topology = Topology::empty();
         topology.apply(1, 0, &Command::Bootstrap { cluster: 7, bits: 1, copies: 1 });
         topology.apply(2, 0, &Command::Upgrade { version: Version::SNAPSHOTS });
-        let (name, directory, asked_by) = ("n".to_owned(), String::new(), String::new());
+        let name = "n".to_owned();
+        let directory = String::new();
+        let asked_by = String::new();
         let begin = SnapshotStep::Begin { name, directory, asked_by, at_ms: 1, deadline_ms: 9 };
         topology.apply(3, 0, &Command::Snapshot(Box::new(begin)));
         let id = JobId(3);

@@ -209,19 +209,26 @@ mod tests {
     impl World {
         fn new(is_shared: bool) -> Self {
             let topology = Topology::empty();
-            let (parts, sealed) = (BTreeMap::new(), BTreeMap::new());
+            let parts = BTreeMap::new();
+            let sealed = BTreeMap::new();
             let mut world = Self { topology, id: JobId(0), is_shared, parts, sealed, now_ms: 1 };
             world.apply(Command::Bootstrap { cluster: 7, bits: 4, copies: 2 });
             world.apply(Command::Upgrade { version: Version::SNAPSHOTS });
             for (name, node) in ["a", "b", "c"].into_iter().zip(NODES) {
-                let (incarnation, shards, weight) = (INCARNATION, 1, 100);
-                let (name, address, zone) = (name.into(), "h:1".into(), String::new());
+                let incarnation = INCARNATION;
+                let shards = 1;
+                let weight = 100;
+                let name = name.into();
+                let address = "h:1".into();
+                let zone = String::new();
                 let join = Command::Join { name, incarnation, address, shards, weight, zone };
                 world.apply(join);
                 world.apply(Command::Activate { node, incarnation });
             }
             world.admit();
-            let (name, directory, asked_by) = ("n".into(), String::new(), String::new());
+            let name = "n".into();
+            let directory = String::new();
+            let asked_by = String::new();
             let begin =
                 SnapshotStep::Begin { name, directory, asked_by, at_ms: 0, deadline_ms: 1_000 };
             world.apply(Command::Snapshot(Box::new(begin)));
@@ -286,7 +293,8 @@ mod tests {
         }
 
         fn perform(&mut self, effect: &Effect) {
-            let (id, at_ms) = (self.id, self.now_ms);
+            let id = self.id;
+            let at_ms = self.now_ms;
             let step = |step| Command::Snapshot(Box::new(step));
             match effect {
                 Effect::Prepare(node) => {

@@ -70,7 +70,9 @@ mod tests {
     #[test]
     fn snapshot_of_history_goes_on_while_it_makes_progress() {
         let (name, directory, asked_by, begun_ms, feeds) = Default::default();
-        let (id, stage, deadline_ms) = (JobId(1), Stage::Preparing, deadline_ms(0, USUAL_MS, true));
+        let id = JobId(1);
+        let stage = Stage::Preparing;
+        let deadline_ms = deadline_ms(0, USUAL_MS, true);
         let snapshot =
             Snapshot { id, name, directory, asked_by, begun_ms, deadline_ms, stage, feeds };
         let mut watch = Watch::default();

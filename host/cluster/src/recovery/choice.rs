@@ -41,7 +41,9 @@ impl Placement {
         back: Option<NodeId>,
         absent: Absent,
     ) -> Vec<Event> {
-        let (mut whole, mut short, mut owned) = (Vec::new(), Vec::new(), Vec::new());
+        let mut whole = Vec::new();
+        let mut short = Vec::new();
+        let mut owned = Vec::new();
         let mut refuted = BTreeMap::<NodeId, Vec<PartitionId>>::new();
         let mut all =
             BTreeMap::from_iter(self.journals.holes.mending.keys().map(|id| (*id, Vec::new())));
@@ -123,8 +125,8 @@ impl Placement {
         // It may have carried out deletions that this log lacks, so no copy may catch up with it.
         let may_differ = self.copies > 1 && self.may_be_forked(partition, node);
         let best = if may_differ { Condition::Short } else { Condition::Whole };
-        let (condition, end) =
-            (offer.condition(incarnation)?.min(best), copy.map_or(1, |copy| copy.end));
+        let condition = offer.condition(incarnation)?.min(best);
+        let end = copy.map_or(1, |copy| copy.end);
         Some(
             match self
                 .holed(partition, node)
@@ -179,7 +181,8 @@ impl Placement {
         may_exceed: impl Fn(NodeId) -> bool,
         tally: &mut Tally,
     ) {
-        let (journals, declared) = (Arc::clone(&self.journals), usize::from(self.copies));
+        let journals = Arc::clone(&self.journals);
+        let declared = usize::from(self.copies);
         for (&node, offer) in &journals.offers {
             if !self.member(node).is_some_and(Member::can_hold) {
                 continue;

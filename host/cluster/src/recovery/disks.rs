@@ -38,9 +38,10 @@ impl DiskReport {
     }
 
     pub(super) fn check(&self) -> Result<(), Refused> {
-        match self.dir.len() <= PATH_BYTES_MAX {
-            true => Ok(()),
-            false => Err(Refused::Invalid(format!("a path has up to {PATH_BYTES_MAX} bytes"))),
+        if self.dir.len() <= PATH_BYTES_MAX {
+            Ok(())
+        } else {
+            Err(Refused::Invalid(format!("a path has up to {PATH_BYTES_MAX} bytes")))
         }
     }
 }

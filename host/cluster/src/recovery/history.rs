@@ -50,8 +50,8 @@ impl Placement {
     /// The sequence below which a partition still has the ticks that were settled under a base
     /// epoch.
     pub fn shared_below(&self, partition: PartitionId, base_epoch: Epoch) -> Option<u64> {
-        let (mut base_epochs, mut below) =
-            ([self.assignment(partition)?.base_epoch, base_epoch], u64::MAX);
+        let mut base_epochs = [self.assignment(partition)?.base_epoch, base_epoch];
+        let mut below = u64::MAX;
         // Both go back to the last base epoch that they have in common.
         while base_epochs[0] != base_epochs[1] {
             base_epochs.sort_unstable();

@@ -79,9 +79,10 @@ impl Placement {
 
     /// Why the partitions of a running owner may not have answered.
     pub fn why_unserved(&self, owner: NodeId) -> &'static str {
-        match self.owned_by(owner).any(|partition| self.is_mending(partition)) {
-            true => "it is mending damaged files from other copies, which needs room on its disk",
-            false => "its partitions kept moving during the query",
+        if self.owned_by(owner).any(|partition| self.is_mending(partition)) {
+            "it is mending damaged files from other copies, which needs room on its disk"
+        } else {
+            "its partitions kept moving during the query"
         }
     }
 
@@ -126,7 +127,8 @@ impl Placement {
         };
         let others = self.members.iter().filter(move |it| it.id != mender && it.takes_part());
         others.filter_map(move |member| {
-            let (own, (base_epoch, right_below)) = (describe(mender)?, describe(member.id)?);
+            let own = describe(mender)?;
+            let (base_epoch, right_below) = describe(member.id)?;
             let same_below = match own.0 == base_epoch {
                 _ if Defect::MendMixesHistories.planted() => u64::MAX,
                 true => own.1.min(right_below),
@@ -156,8 +158,8 @@ impl Placement {
                 copy.settled = holed.settled.min(first).clamp(1, copy.end);
             }
         }
-        let (mut events, mut tally) =
-            (self.choose_owners(epoch, None, Absent::Awaited), Tally::default());
+        let mut events = self.choose_owners(epoch, None, Absent::Awaited);
+        let mut tally = Tally::default();
         self.prefer_offered(epoch, |_| false, &mut tally);
         self.spread(epoch, &mut tally);
         events.extend(tally.events());

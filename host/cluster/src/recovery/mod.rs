@@ -91,9 +91,10 @@ impl Recovery {
     pub fn check(&self, placement: &Placement) -> Result<(), &'static str> {
         let lost = self.losses.iter().flat_map(|loss| loss.partitions.iter());
         let mut all = lost.chain(self.evidence.partitions());
-        match all.all(|partition| placement.assignment(partition).is_some()) {
-            true => Ok(()),
-            false => Err("a loss of a partition that does not exist"),
+        if all.all(|partition| placement.assignment(partition).is_some()) {
+            Ok(())
+        } else {
+            Err("a loss of a partition that does not exist")
         }
     }
 }
@@ -101,7 +102,8 @@ impl Recovery {
 impl Placement {
     /// The index from which the log weighs journals and records losses, if it does.
     pub fn records_since(&self) -> Option<u64> {
-        let (own, journals) = (self.recovery.since, self.journals.since);
+        let own = self.recovery.since;
+        let journals = self.journals.since;
         (own > 0 && journals > 0).then(|| own.max(journals))
     }
 

@@ -66,9 +66,10 @@ impl Placement {
     }
 
     pub(crate) fn check_takers(&self) -> Result<(), Refused> {
-        match self.members.iter().any(Member::can_hold) {
-            true => Ok(()),
-            false => Err(Refused::Invalid("no active member can take the partitions".into())),
+        if self.members.iter().any(Member::can_hold) {
+            Ok(())
+        } else {
+            Err(Refused::Invalid("no active member can take the partitions".into()))
         }
     }
 

@@ -178,7 +178,8 @@ impl Placement {
         });
         let since = absent.get(&node).map_or(Epoch(0), |(since, _)| *since);
         let last = absent.get(&node).and_then(|(_, last)| offer.condition(*last));
-        let (is_last, may_be_old) = (last.is_some(), last < Some(Condition::Short));
+        let is_last = last.is_some();
+        let may_be_old = last < Some(Condition::Short);
         let mut refuted = BTreeMap::<_, Vec<PartitionId>>::new();
         for copy in offer.copies.iter().filter(|copy| copy.end > 1) {
             let base_epoch = self.assignments[copy.partition.0 as usize].base_epoch;
@@ -255,7 +256,8 @@ impl Placement {
             self.forget_surplus(partition, leader);
         }
         // A change of the journals while this lives would copy them, once for each partition.
-        let (journals, mut is_refuted) = (Arc::clone(&self.journals), false);
+        let journals = Arc::clone(&self.journals);
+        let mut is_refuted = false;
         for (&node, offer) in journals.offers.iter().filter(|(node, _)| **node != leader) {
             let Some(copy) = offer.copy(partition) else { continue };
             // A fill may have changed any other copy since it was offered.
@@ -342,7 +344,8 @@ impl Placement {
     pub(crate) fn claims(&self, partition: PartitionId) -> impl Iterator<Item = (NodeId, Claim)> {
         let all = (partition, NodeId(0))..=(partition, NodeId(u32::MAX));
         self.recovery.evidence.surplus.range(all).filter_map(move |(&(_, node), surplus)| {
-            let (claim, copy) = (surplus.claim?, self.journals.offered(node, partition)?);
+            let claim = surplus.claim?;
+            let copy = self.journals.offered(node, partition)?;
             // A later deletion would spare the surplus, and a forgotten one spoils the copy.
             let has_deleted = self.deletions.last() > claim.at.0
                 || self.deletions.forgotten > 0 && claim.condition == Condition::Damaged;

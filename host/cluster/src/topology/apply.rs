@@ -83,7 +83,8 @@ impl Topology {
     }
 
     fn dispatch(&mut self, epoch: Epoch, command: &Command) -> Result {
-        let (placement, version) = (&mut self.placement, self.version);
+        let placement = &mut self.placement;
+        let version = self.version;
         if let Command::Bootstrap { cluster, bits, copies } = command {
             return placement.bootstrap(*cluster, *bits, *copies);
         }

@@ -40,7 +40,8 @@ impl Topology {
         if !self.assigns_blank() || !self.placement.journals.offers.is_empty() {
             return;
         }
-        let (placement, version) = (&mut self.placement, self.version);
+        let placement = &mut self.placement;
+        let version = self.version;
         events.extend(placement.replace_dead_owners(epoch));
         if placement.offline().next().is_none() {
             events.retain(|it| !matches!(it, Event::Offline { .. } | Event::Stopped { .. }));
@@ -144,8 +145,9 @@ mod tests {
     }
 
     fn join(node: NodeId, incarnation: Incarnation) -> Command {
-        let (name, address, zone) = (format!("n{node}"), "h:1".into(), String::new());
-        Command::Join { name, incarnation, address, shards: 1, weight: 100, zone }
+        let name = format!("n{node}");
+        let address = "h:1".into();
+        Command::Join { name, incarnation, address, shards: 1, weight: 100, zone: String::new() }
     }
 
     fn founded(version: Version, copies: u8) -> Topology {
@@ -160,11 +162,13 @@ mod tests {
     /// plans.
     fn grow(topology: &mut Topology, members: u32) -> usize {
         for _ in 0..members {
-            let (node, incarnation) = (NodeId(topology.placement.ids + 1), Incarnation(1));
+            let node = NodeId(topology.placement.ids + 1);
+            let incarnation = Incarnation(1);
             apply(topology, &join(node, incarnation));
             apply(topology, &Command::Activate { node, incarnation });
         }
-        let (mut planner, mut plans) = (Planner::default(), 0);
+        let mut planner = Planner::default();
+        let mut plans = 0;
         while let Some(Effect::Propose(command)) = planner.step(&Inputs::of(topology, 5)) {
             plans += usize::from(matches!(command, Command::Plan(_)));
             apply(topology, &command);
@@ -213,7 +217,8 @@ mod tests {
     #[test]
     fn restart_without_a_journal_loses_nothing() {
         let mut topology = founded(Version::NEWEST, 0);
-        let (node, incarnation) = (NodeId(1), Incarnation(2));
+        let node = NodeId(1);
+        let incarnation = Incarnation(2);
         apply(&mut topology, &join(node, incarnation));
         let events = apply(&mut topology, &Command::Activate { node, incarnation });
         assert_eq!(events, [Event::Active(node, incarnation)]);

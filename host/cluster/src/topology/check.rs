@@ -72,7 +72,8 @@ impl Placement {
         let known = assignment.base_epoch <= assignment.epoch && assignment.epoch.0 <= self.index;
         rule(known, || "an epoch from the future".into())?;
         // No allocation: every client checks every partition after each change.
-        let (mut nodes, mut count) = ([NodeId(0); IN_SYNC_MAX + COPIES_MAX], 0);
+        let mut nodes = [NodeId(0); IN_SYNC_MAX + COPIES_MAX];
+        let mut count = 0;
         for node in assignment.in_sync().chain(assignment.filling()) {
             nodes[count] = node;
             count += 1;

@@ -44,9 +44,12 @@ impl Tally {
     /// The events, the most important first.
     pub fn events(self) -> Vec<Event> {
         let offline = self.offline.into_iter();
-        let offline = offline.map(|(node, partitions)| match self.is_expected {
-            true => Event::Stopped { node, partitions },
-            false => Event::Offline { node, partitions },
+        let offline = offline.map(|(node, partitions)| {
+            if self.is_expected {
+                Event::Stopped { node, partitions }
+            } else {
+                Event::Offline { node, partitions }
+            }
         });
         let moved = self.moved.into_iter();
         let moved = moved.map(|(from, to, partitions)| Event::Moved { partitions, from, to });
@@ -198,9 +201,12 @@ impl Placement {
                 let zone = self.zone_number(node);
                 new.in_sync().any(|other| other != node && self.zone_number(other) == zone)
             };
-            let preference = |node: NodeId| match version.keeps_jobs() {
-                true => (is_doubled(node), node != earlier_owner),
-                false => (false, false),
+            let preference = |node: NodeId| {
+                if version.keeps_jobs() {
+                    (is_doubled(node), node != earlier_owner)
+                } else {
+                    (false, false)
+                }
             };
             let rank = |node: &NodeId| {
                 let position = self.position(*node)?;
@@ -355,7 +361,9 @@ impl Placement {
             return Err(Refused::Invalid(format!("an entry has 1 to {CHANGES_MAX} changes")));
         }
         let mut candidates = None;
-        let (mut shares, mut tally, mut fit) = (self.shares(), Tally::default(), false);
+        let mut shares = self.shares();
+        let mut tally = Tally::default();
+        let mut fit = false;
         for change in changes {
             let Some(old) = self.assignment(change.partition).copied() else { continue };
             if old.epoch != change.epoch || old.owner() != Some(node) {

@@ -218,7 +218,8 @@ impl Deploys {
         if answer != Answer::Refused {
             return Ok(Vec::new());
         }
-        let (node, why) = (member.name.clone(), shorten(why).to_owned());
+        let node = member.name.clone();
+        let why = shorten(why).to_owned();
         deploy.stage = Stage::RolledBack { node, why };
         Ok(vec![Event::Deploy(plugin.clone(), deploy.module, deploy.stage.clone())])
     }
@@ -245,7 +246,8 @@ impl Deploys {
             }
             None => None,
         };
-        let (asked_by, stage) = (asked_by.to_owned(), Stage::Rolling { turn: None });
+        let asked_by = asked_by.to_owned();
+        let stage = Stage::Rolling { turn: None };
         let deploy = Deploy { id, module, previous, asked_by, stage, answers: BTreeMap::new() };
         if !is_name(plugin) || !deploy.is_valid() {
             return Err(invalid("the name of the plugin or of the operator is too long".into()));

@@ -87,8 +87,14 @@ impl FeedPositions {
                 (position.checksum == FeedPosition::TO_COMPARE).then_some(*position)
             }
             _ => {
-                let (feed, checksum) = (ProducerId(!position.feed.0), FeedPosition::TO_COMPARE);
-                Some(FeedPosition { feed, bytes: 0, rows: 0, checksum, ..*position })
+                let feed = ProducerId(!position.feed.0);
+                Some(FeedPosition {
+                    feed,
+                    bytes: 0,
+                    rows: 0,
+                    checksum: FeedPosition::TO_COMPARE,
+                    ..*position
+                })
             }
         };
         let mut ids = BTreeSet::new();
@@ -120,7 +126,8 @@ mod tests {
     use crate::topology::{Assignment, Topology};
 
     fn position(feed: u64, rows: u64, since: u64) -> FeedPosition {
-        let (feed, since) = (ProducerId(feed), Epoch(since));
+        let feed = ProducerId(feed);
+        let since = Epoch(since);
         FeedPosition { feed, table: 0, first_row: 0, bytes: rows * 40, checksum: 7, rows, since }
     }
 

@@ -188,7 +188,8 @@ impl Placement {
 
     /// Does what their owners would, if they found that all replicas differ.
     fn drop_replicas(&mut self, epoch: Epoch, version: Version) -> Vec<Event> {
-        let (before, mut events) = (self.clone(), Vec::new());
+        let before = self.clone();
+        let mut events = Vec::new();
         for owner in &before.members {
             for place in 0..self.copies.into() {
                 let changes = Vec::from_iter(before.owned_by(owner.id).filter_map(|partition| {

@@ -308,20 +308,16 @@ impl Topology {
             unkept: Arc::default(),
             is_blank: false,
         };
-        let (symbols, feeds) = (Symbols::default(), FeedPositions::default());
-        let (version, balancing) = (Version::FIRST, Balancing::default());
-        let (jobs, snapshots) = (Arc::default(), Arc::default());
-        let (placed, copies_are_open) = (0, false);
         Self {
             placement,
-            symbols,
-            version,
-            feeds,
-            balancing,
-            jobs,
-            placed,
-            snapshots,
-            copies_are_open,
+            symbols: Symbols::default(),
+            version: Version::FIRST,
+            feeds: FeedPositions::default(),
+            balancing: Balancing::default(),
+            jobs: Arc::default(),
+            placed: 0,
+            snapshots: Arc::default(),
+            copies_are_open: false,
             deploys: Arc::default(),
             strategy: strategy::State::default(),
             writers: Writers::default(),

@@ -243,9 +243,10 @@ impl Topology {
                     begun_ms: *at_ms,
                     deadline_ms: *deadline_ms,
                     stage: Stage::Preparing,
-                    feeds: match self.version.keeps_writers() {
-                        true => self.feeds.for_snapshot(placement),
-                        false => self.feeds.iter().filter(is_kept).copied().collect(),
+                    feeds: if self.version.keeps_writers() {
+                        self.feeds.for_snapshot(placement)
+                    } else {
+                        self.feeds.iter().filter(is_kept).copied().collect()
                     },
                 });
                 let surplus = snapshots.list.len().saturating_sub(SNAPSHOTS_KEPT_MAX);
@@ -267,7 +268,9 @@ impl Topology {
                     let epoch = assignments[partition.0 as usize].epoch;
                     return Err(Refused::Changed { partition, epoch });
                 }
-                let (at_ms, is_long, ends) = (*at_ms, *is_long, ends.clone());
+                let at_ms = *at_ms;
+                let is_long = *is_long;
+                let ends = ends.clone();
                 snapshot.stage = Stage::Writing(Cut { index, at_ms, is_long, ends });
                 Ok(Vec::new())
             }
@@ -276,7 +279,9 @@ impl Topology {
                 let Stage::Writing(Cut { at_ms: cut_ms, .. }) = snapshot.stage else {
                     return invalid("the snapshot has no cut yet");
                 };
-                let (at_ms, ticks, bytes) = (*at_ms, *ticks, *bytes);
+                let at_ms = *at_ms;
+                let ticks = *ticks;
+                let bytes = *bytes;
                 snapshot.stage = Stage::Complete { at_ms, cut_ms, ticks, bytes };
                 snapshot.feeds.clear();
                 Ok(vec![Event::SnapshotComplete(snapshot.name.clone(), ticks)])
@@ -308,8 +313,14 @@ mod tests {
     }
 
     fn begin(name: &str) -> SnapshotStep {
-        let (name, directory, asked_by) = (name.into(), String::new(), String::new());
-        SnapshotStep::Begin { name, directory, asked_by, at_ms: 1, deadline_ms: 9 }
+        let name = name.into();
+        SnapshotStep::Begin {
+            name,
+            directory: String::new(),
+            asked_by: String::new(),
+            at_ms: 1,
+            deadline_ms: 9,
+        }
     }
 
     #[test]

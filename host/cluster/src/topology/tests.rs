@@ -149,7 +149,8 @@ fn held(log: &Log, partition: u32) -> Vec<u32> {
 #[test]
 fn change_needs_owner_and_current_epoch() {
     let mut log = Log::new(6, 1);
-    let (a, b) = (log.active("a", 1), log.active("b", 1));
+    let a = log.active("a", 1);
+    let b = log.active("b", 1);
     let fill = change(&log, a, 5, ChangeKind::Move(b));
     log.ok(&fill);
     assert!(log.epoch(4) < log.epoch(5), "an unaffected partition keeps its epoch");
@@ -170,8 +171,10 @@ fn change_needs_owner_and_current_epoch() {
 #[test]
 fn outdated_changes_are_skipped() {
     let mut log = Log::new(6, 2);
-    let (a, b) = (log.active("a", 1), log.active("b", 1));
-    let (good, bad) = (log.epoch(1), Epoch(log.epoch(2).0 + 7));
+    let a = log.active("a", 1);
+    let b = log.active("b", 1);
+    let good = log.epoch(1);
+    let bad = Epoch(log.epoch(2).0 + 7);
     let admit = |partition, epoch| AssignmentChange {
         partition: PartitionId(partition),
         epoch,
@@ -220,7 +223,8 @@ fn no_partition_moves_to_leaving_member() {
     for (version, stays) in [(2, true), (3, false)] {
         let mut log = Log::new(4, 2);
         log.ok(&Command::Upgrade { version: Version(version) });
-        let (a, b) = (log.active("a", 1), log.active("b", 1));
+        let a = log.active("a", 1);
+        let b = log.active("b", 1);
         log.ok(&change(&log, a, 1, ChangeKind::Move(b)));
         log.ok(&Command::Leave { node: b, incarnation: Incarnation(1) });
         let target = log.topology.placement.assignments[1].target;
@@ -231,7 +235,8 @@ fn no_partition_moves_to_leaving_member() {
 #[test]
 fn only_in_sync_replica_takes_over() {
     let mut log = Log::new(4, 2);
-    let (a, b) = (log.active("a", 1), log.active("b", 1));
+    let a = log.active("a", 1);
+    let b = log.active("b", 1);
     let assignment = log.topology.placement.assignments[3];
     assert_eq!((assignment.owner(), assignment.filling().collect::<Vec<_>>()), (Some(a), vec![b]));
     assert!(matches!(
@@ -250,7 +255,8 @@ fn only_in_sync_replica_takes_over() {
 #[test]
 fn events_name_their_members() {
     let mut log = Log::new(4, 2);
-    let (a, b) = (log.active("a", 1), log.active("b", 1));
+    let a = log.active("a", 1);
+    let b = log.active("b", 1);
     log.ok(&change(&log, a, 3, ChangeKind::Admit(b)));
     let dead = Command::DeclareDead { node: a, incarnation: Incarnation(1) };
     let mut events = log.ok(&dead);
@@ -270,7 +276,8 @@ fn events_name_their_members() {
 #[test]
 fn death_promotes_and_backfills_together() {
     let mut log = Log::new(4, 2);
-    let (a, b) = (log.active("a", 1), log.active("b", 1));
+    let a = log.active("a", 1);
+    let b = log.active("b", 1);
     for partition in 0..16 {
         log.ok(&change(&log, a, partition, ChangeKind::Admit(b)));
     }
@@ -287,7 +294,8 @@ fn death_promotes_and_backfills_together() {
 #[test]
 fn dropped_replica_is_backfilled_again() {
     let mut log = Log::new(4, 2);
-    let (a, b) = (log.active("a", 1), log.active("b", 1));
+    let a = log.active("a", 1);
+    let b = log.active("b", 1);
     log.ok(&change(&log, a, 3, ChangeKind::Admit(b)));
     assert!(matches!(
         log.refused(&change(&log, a, 3, ChangeKind::Drop(a))),
@@ -308,7 +316,8 @@ fn dropped_replica_is_backfilled_again() {
 #[test]
 fn recover_resets_offline_partitions() {
     let mut log = Log::new(4, 1);
-    let (a, b) = (log.active("a", 1), log.active("b", 1));
+    let a = log.active("a", 1);
+    let b = log.active("b", 1);
     assert!(matches!(log.refused(&Command::Recover { partitions: 0 }), Refused::Invalid(_)));
     log.ok(&Command::DeclareDead { node: a, incarnation: Incarnation(1) });
     let text = log.refused(&Command::Recover { partitions: 3 }).to_string();
@@ -467,7 +476,8 @@ proptest! {
 #[test]
 fn restarted_replica_is_not_in_sync() {
     let mut log = Log::new(6, 2);
-    let (a, b) = (log.active("a", 1), log.active("b", 1));
+    let a = log.active("a", 1);
+    let b = log.active("b", 1);
     for partition in [1, 2] {
         log.ok(&change(&log, a, partition, ChangeKind::Admit(b)));
     }
@@ -489,7 +499,8 @@ fn skipped_entry_changes_index_and_hash() {
     log.topology.pass(before.index + 1);
     let after = &log.topology.placement;
     assert_eq!((after.index, after.hash != before.hash), (before.index + 1, true));
-    let (index, hash) = (before.index, before.hash);
+    let index = before.index;
+    let hash = before.hash;
     assert_eq!(Placement { index, hash, ..after.clone() }, before);
     let mut again = Topology { placement: before, ..log.topology.clone() };
     again.pass(index + 1);

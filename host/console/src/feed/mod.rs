@@ -160,7 +160,8 @@ impl Plan {
                 })
             }
         };
-        let (mut closed, mut unread) = (Ok(()), 0);
+        let mut closed = Ok(());
+        let mut unread = 0;
         if is_acknowledged(&pumped) {
             closed = self.close(cluster, &mut gate, feed.names(), later.is_empty());
         } else if self.counts_rest && !cluster.gauges.is_stopped() {

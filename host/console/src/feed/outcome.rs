@@ -110,11 +110,10 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
         Err(PumpError::Feed(error)) if unacknowledged(pumped).is_none() => {
             let rows = pumped.rows;
             let stored = format!("{error}; the {} rows before it are stored", format::count(rows));
-            let next = match can_repeat {
-                true => {
-                    format!("{stored}: repair the file, and feed it again to continue there")
-                }
-                false => format!("{stored}; --skip-rows {rows} continues behind them"),
+            let next = if *can_repeat {
+                format!("{stored}: repair the file, and feed it again to continue there")
+            } else {
+                format!("{stored}; --skip-rows {rows} continues behind them")
             };
             Err(Failure::Failed(next))
         }

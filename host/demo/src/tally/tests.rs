@@ -146,7 +146,8 @@ fn edge(edge: &mut Option<Edge>) -> &mut Edge {
 
 #[test]
 fn every_changed_value_is_named() {
-    let (tally, right) = (tally(&rows()), answers(&rows()));
+    let tally = tally(&rows());
+    let right = answers(&rows());
     for (number, (change, fields)) in CHANGES.iter().enumerate() {
         let mut wrong = right.clone();
         change(wrong.get_mut("A").unwrap());

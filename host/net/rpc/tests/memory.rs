@@ -49,7 +49,8 @@ fn handshakes_use_little_memory() {
     setrlimit(Resource::Nofile, raised).unwrap();
     let room = limit.maximum.map_or(PEERS, |most| (most as usize).saturating_sub(200) / 2);
     // With few descriptors, connect in several rounds. Memory kept from earlier rounds counts, too.
-    let (per_server, mut left) = (1000, PEERS);
+    let per_server = 1000;
+    let mut left = PEERS;
     let runtime = runtime();
     let config = Config { hello_timeout: LONG * 4, ..Config::default() };
     // Do not count the memory of the runtime, its threads and a first connection.
@@ -106,7 +107,8 @@ fn stalled_peer_fills_no_memory() {
             drop(raw);
         });
         let node = Node::start(Config::default()).await;
-        let (ping_after, ping_dead) = (LONG * 10, LONG * 20);
+        let ping_after = LONG * 10;
+        let ping_dead = LONG * 20;
         let config = Config {
             payload_bytes_max: MIB as u32,
             queue_bytes_max: 4 * MIB,
@@ -120,14 +122,16 @@ fn stalled_peer_fills_no_memory() {
         let before = resident_bytes();
         let mut first = JoinSet::new();
         for _ in 0..300 {
-            let (peers, address) = (peers.clone(), address.clone());
+            let peers = peers.clone();
+            let address = address.clone();
             first.spawn(async move { peers.call(&address, vec![1; MIB], LONG * 4).await });
         }
         let queued = || peers.counters().iter().map(|peer| peer.requests).sum::<u64>();
         until("300 wait for the stalled peer", || queued() == 301).await;
         let mut senders = JoinSet::new();
         for _ in 0..SENDERS {
-            let (peers, address) = (peers.clone(), address.clone());
+            let peers = peers.clone();
+            let address = address.clone();
             senders.spawn(async move {
                 for number in 0..REQUESTS / SENDERS {
                     match peers.call(&address, vec![1; 1000], ms(0)).await {

@@ -65,7 +65,9 @@ fn concurrent_connections_leak_no_descriptor() {
     let peers = Peers::new(Config::default(), 3, hello);
     let answers: usize = std::thread::scope(|scope| {
         let threads = (0..THREADS).map(|thread| {
-            let (handle, address, peers) = (runtime.handle(), &node.address, &peers);
+            let handle = runtime.handle();
+            let address = &node.address;
+            let peers = &peers;
             scope.spawn(move || handle.block_on(within(random_steps(thread, address, peers))))
         });
         let threads: Vec<_> = threads.collect();

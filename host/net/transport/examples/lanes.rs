@@ -171,7 +171,8 @@ impl<T: Transport> End<T> {
 
     /// Slots that settle per second, in millions.
     fn stream(&mut self, slots: u64) -> Result<f64, Failure> {
-        let (start, end) = (now(), self.tx.head() + slots);
+        let start = now();
+        let end = self.tx.head() + slots;
         while self.tx.cursors().settled < end {
             while self.tx.head() < end && self.tx.push(&[self.tx.head(); 8]).is_ok() {}
             let _no_sleeper = self.tx.publish();
@@ -195,7 +196,8 @@ impl<T: Transport> End<T> {
 
     fn measure(&mut self, name: &str, rounds: usize) -> Result<(), Failure> {
         self.take(0)?;
-        let (one, many) = (self.one_way(1, rounds)?, self.one_way(64, rounds)?);
+        let one = self.one_way(1, rounds)?;
+        let many = self.one_way(64, rounds)?;
         let streamed = self.stream(rounds as u64 * 50)?;
         println!("{name} {one:.0} {many:.0} {streamed:.2}");
         Ok(())

@@ -82,7 +82,8 @@ async fn proposer(raft: Arc<Raft>, name: String, until: Instant) -> Vec<Duration
 }
 
 async fn measure(raft: &Arc<Raft>, label: &str, flying: usize) {
-    let (begun, synced) = (Instant::now(), raft.status().transactions);
+    let begun = Instant::now();
+    let synced = raft.status().transactions;
     let until = begun + Duration::from_secs(5);
     let proposers: Vec<_> = (0..flying)
         .map(|i| tokio::spawn(proposer(Arc::clone(raft), format!("{label}{i}"), until)))
@@ -109,7 +110,8 @@ async fn lose_leaders(switch: &Switch, directory: &Path, times: Times, label: &s
         let leader = switch.leader(0).await;
         commit(&leader, Command::Intern { names: vec![format!("{label}-lost-{run}")] }).await;
         let lost = Instant::now();
-        let (id, name) = (leader.id(), leader.leader().unwrap().name);
+        let id = leader.id();
+        let name = leader.leader().unwrap().name;
         switch.0.lock().unwrap().remove(&name);
         leader.stop().await;
         let next = switch.leader(id).await;

@@ -321,7 +321,8 @@ fn find_identity(directory: &Path, node: &str) -> Result<Option<Identity>> {
     let Some(bytes) = read_small(&path)? else { return Ok(None) };
     let identity = parse_identity(&path, &bytes)?;
     if identity.node != node {
-        let (found, wanted) = (identity.node, node.to_owned());
+        let found = identity.node;
+        let wanted = node.to_owned();
         return Err(DataDirError::OtherNode { path: directory.to_owned(), found, wanted });
     }
     Ok(Some(identity))

@@ -102,7 +102,8 @@ pub(crate) fn open_database(path: &Path) -> Result<Database, LogError> {
 /// Opens a copy in memory. After a crash, opening the file itself would write to it.
 pub(crate) fn open_copy(path: &Path) -> Result<Database, LogError> {
     let open = || -> Result<Database, redb::Error> {
-        let (bytes, copy) = (fs::read(path)?, InMemoryBackend::new());
+        let bytes = fs::read(path)?;
+        let copy = InMemoryBackend::new();
         copy.set_len(bytes.len() as u64)?;
         copy.write(0, &bytes)?;
         Ok(builder().create_with_backend(copy)?)

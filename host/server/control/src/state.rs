@@ -361,7 +361,8 @@ impl Applier {
         {
             let topology = &self.state.topology;
             let mut topology = topology.write().unwrap_or_else(PoisonError::into_inner);
-            let (applied, index) = (topology.placement.index, restored.placement.index);
+            let applied = topology.placement.index;
+            let index = restored.placement.index;
             if index < applied {
                 return Err(ApplyError::Backwards { applied, index });
             }

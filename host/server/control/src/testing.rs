@@ -33,8 +33,16 @@ pub fn activate(node: u32, incarnation: u64) -> Command {
 
 /// The position of a feed that began at index 2.
 pub fn feed_position(feed: u64) -> FeedPosition {
-    let (feed, since) = (ProducerId(feed), Epoch(2));
-    FeedPosition { feed, table: 1, first_row: 5, bytes: 300, checksum: 7, rows: 10, since }
+    let feed = ProducerId(feed);
+    FeedPosition {
+        feed,
+        table: 1,
+        first_row: 5,
+        bytes: 300,
+        checksum: 7,
+        rows: 10,
+        since: Epoch(2),
+    }
 }
 
 pub fn intern(name: &str) -> Command {

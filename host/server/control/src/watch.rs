@@ -215,7 +215,8 @@ mod tests {
             let (sender, receiver) = channel(0);
             let tasks: Vec<_> = (0..50)
                 .map(|number| {
-                    let (mut receiver, order) = (receiver.clone(), Arc::clone(&order));
+                    let mut receiver = receiver.clone();
+                    let order = Arc::clone(&order);
                     tokio::task::spawn_local(async move {
                         receiver.wait().await.unwrap();
                         order.lock().unwrap().push(number);

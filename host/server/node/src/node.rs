@@ -105,9 +105,10 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
     let (secret, access) = access::open(&config)?;
     let rpc = zepto_rpc::Config { secret, ..zepto_rpc::Config::default() };
     let mut data_dir = DataDir::open(&config.data_dir, &config.node_id)?;
-    config.shards = Some(match config.chooses_shards() {
-        true => data_dir.keep_shards(config.shard_count())?,
-        false => config.shard_count(),
+    config.shards = Some(if config.chooses_shards() {
+        data_dir.keep_shards(config.shard_count())?
+    } else {
+        config.shard_count()
     });
     let bound = zepto_rpc::bind(&config.listen)?;
     // Needs the bound address: some transports are only allowed on loopback.
@@ -146,7 +147,8 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
     });
     let observer = Arc::new(Observer::new(&config, Arc::clone(&local)));
     let service = Arc::new(Service::new(Arc::clone(&local), Arc::clone(&observer)));
-    let (folder, mut tasks) = (observer.journal.guard(), Tasks::default());
+    let folder = observer.journal.guard();
+    let mut tasks = Tasks::default();
     if let Some(access) = local.access.clone() {
         access.audit.check().map_err(StartError::Access)?;
         tasks.spawn(access.run());
@@ -160,7 +162,8 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         let node = (&*local, &service.joining, &observer);
         let (entered, settings, starting) =
             enter(&config, &mut data_dir, node, consensus.clone(), &mut tasks).await?;
-        let (node, log) = (entered.node, entered.log.clone());
+        let node = entered.node;
+        let log = entered.log.clone();
         let failure = tasks.failure();
         let shards = observer.journal.offer(starting, (&config, &log, node), &failure).await?;
         let rounds = assemble((&config, others), &service, entered, shards, bound.udp, &mut tasks)?;
@@ -176,7 +179,8 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
             return Err(error);
         }
     };
-    let (address, stop_timeout) = (bound.address, Duration::from_millis(config.stop_timeout_ms));
+    let address = bound.address;
+    let stop_timeout = Duration::from_millis(config.stop_timeout_ms);
     let locks = (folder, data_dir);
     Ok(Node { service, address, admin, locks, stop_server, server, tasks, rounds, stop_timeout })
 }
@@ -215,7 +219,8 @@ fn serve(
     let listener =
         TcpListener::from_std(listener).map_err(|e| StartError::system("the listener", e))?;
     let (stop, stopped) = oneshot::channel();
-    let (handler, tally) = (Arc::clone(service), Arc::clone(&service.observer.server));
+    let handler = Arc::clone(service);
+    let tally = Arc::clone(&service.observer.server);
     let server = tokio::spawn(async move {
         let shutdown = async move { stopped.await.unwrap_or(Duration::MAX) };
         match Server::serve_counted(listener, handler, rpc, tally, shutdown).await {
@@ -250,19 +255,23 @@ fn assemble(
     udp: UdpSocket,
     tasks: &mut Tasks,
 ) -> Result<Vec<Round>, StartError> {
-    let (local, observer) = (&*service.local, &service.observer);
-    let (me, views) = ((node, local.incarnation), log.state().views());
+    let local = &*service.local;
+    let observer = &service.observer;
+    let me = (node, local.incarnation);
+    let views = log.state().views();
     let (shards, rounds) = shards::start((config, others), me, (views, starts), local, tasks)?;
     for poller in shards.iter().map(|port| Arc::clone(port.poller())) {
         log.state().on_view(move || poller.ask_for_round());
     }
-    let (store_limit_bytes, opinions) = (config.memory.0, Default::default());
+    let store_limit_bytes = config.memory.0;
+    let opinions = Default::default();
     let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions };
     if let Some(access) = &local.access {
         access.joined.get_or_init(|| joined.clone());
     }
     observer.journal.start_workers(workers, (local, &joined), &tasks.failure())?;
-    let (own, env) = (Arc::clone(observer), Arc::clone(&local.env));
+    let own = Arc::clone(observer);
+    let env = Arc::clone(&local.env);
     tasks.spawn(journal::watch::run(own, joined.clone(), env, tasks.failure()));
     fetch::start(&joined, &local.peers, config.history.bytes_per_s, tasks);
     let lanes = IncomingLanes::start(local, &joined, tasks)?;
@@ -375,13 +384,15 @@ impl Node {
     }
 
     async fn end(self, interrupt: BoxFuture<'static, ()>) -> StopReport {
-        let (interrupt, within) = (interrupt.shared(), self.stop_timeout);
+        let interrupt = interrupt.shared();
+        let within = self.stop_timeout;
         let Self { service, admin, locks, stop_server, server, tasks, .. } = self;
         // A part that has failed may never hand over its partitions, or answer.
         let patience = if tasks.failure().is_broken() { BROKEN_WAIT } else { Duration::MAX };
         // Load balancers must learn first that this node takes no more work.
         service.observer.condition.drain();
-        let (mut left, mut abandoned) = (false, None);
+        let mut left = false;
+        let mut abandoned = None;
         if let Some(Parts { joined, snapshots, balancer, history, .. }) = service.parts.get() {
             balancer.stop_calls().await;
             let leaver =

@@ -178,7 +178,8 @@ impl Tasks {
         if let Some(log) = self.log.take() {
             log.stop().await;
         }
-        let (shards, threads) = (self.shards.take(), core::mem::take(&mut self.threads));
+        let shards = self.shards.take();
+        let threads = core::mem::take(&mut self.threads);
         let joined = tokio::task::spawn_blocking(move || {
             if let Some(shards) = shards {
                 shards.stop();
@@ -213,9 +214,10 @@ mod tests {
         for is_thread in [true, false] {
             let mut tasks = Tasks::default();
             let failure = tasks.failure();
-            match is_thread {
-                true => tasks.thread("zepto-x", |_| panic!("on purpose")).unwrap(),
-                false => tasks.spawn(async { panic!("on purpose") }),
+            if is_thread {
+                tasks.thread("zepto-x", |_| panic!("on purpose")).unwrap()
+            } else {
+                tasks.spawn(async { panic!("on purpose") })
             }
             let why = failure.reason().await;
             assert!(why.contains("panicked") && why.contains("start the node again"), "{why}");

@@ -20,8 +20,14 @@ impl StubLog {
     /// commits each at index 7.
     pub fn new(refusals: u32) -> Self {
         let (state, applier) = State::new(Box::new(|_, _, _| {}));
-        let (applier, at_next_barrier) = (Mutex::new(applier), Mutex::default());
-        Self { state, applier, at_next_barrier, refusals: AtomicU32::new(refusals), leads: true }
+        let applier = Mutex::new(applier);
+        Self {
+            state,
+            applier,
+            at_next_barrier: Mutex::default(),
+            refusals: AtomicU32::new(refusals),
+            leads: true,
+        }
     }
 
     /// Applies a command as the next entry.

@@ -108,7 +108,9 @@ pub async fn start_deployed(
     loader: &Arc<Loader>,
 ) -> Result<(Plugins, Vec<Manager>), StartPluginError> {
     let mut handles: BTreeMap<String, Handle> = BTreeMap::new();
-    let (mut files, mut running, mut managers) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
+    let mut files = BTreeMap::new();
+    let mut running = BTreeSet::new();
+    let mut managers = Vec::new();
     for config in configs.iter().take(PLUGINS_MAX) {
         let name = config.called();
         let failed = |error| StartPluginError { name: name.clone(), error };
@@ -256,9 +258,10 @@ impl Plugins {
     fn handle(&self, name: &str) -> Result<&Handle, String> {
         self.handles.get(name).ok_or_else(|| {
             let names: Vec<&str> = self.handles.keys().map(String::as_str).collect();
-            match names.is_empty() {
-                true => "this node has no plugins".to_owned(),
-                false => format!("no plugin is named {name:?}; this node has {}", names.join(", ")),
+            if names.is_empty() {
+                "this node has no plugins".to_owned()
+            } else {
+                format!("no plugin is named {name:?}; this node has {}", names.join(", "))
             }
         })
     }
@@ -289,7 +292,8 @@ impl Plugins {
     pub async fn deploy(&self, name: &str, file: PluginFile) -> Result<String, String> {
         // A large module takes many seconds to compile, and the version in service gets no events
         // while its manager loads one. This way, the manager finds it in the cache.
-        let (loader, module) = (Arc::clone(&self.loader), file.clone());
+        let loader = Arc::clone(&self.loader);
+        let module = file.clone();
         let compiled = tokio::task::spawn_blocking(move || loader.engines().load(&module)).await;
         compiled.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
         self.replace(name, Command::Reload, file).await
@@ -327,9 +331,10 @@ impl Plugins {
 
     /// Sets what [`Self::is_deployed`] returns.
     pub fn set_deployed(&self, name: &str, is_deployed: bool) {
-        match is_deployed {
-            true => self.deployed.locked().insert(name.to_owned()),
-            false => self.deployed.locked().remove(name),
+        if is_deployed {
+            self.deployed.locked().insert(name.to_owned())
+        } else {
+            self.deployed.locked().remove(name)
         };
     }
 

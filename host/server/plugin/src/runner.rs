@@ -125,7 +125,8 @@ impl Delivery {
             body: &part.body,
         };
         let is_last = response.is_last();
-        let (status, body) = (part.status.code(), response.write());
+        let status = part.status.code();
+        let body = response.write();
         Self { token, status, body, is_last, ..Self::plain(EV_HTTP) }
     }
 

@@ -22,7 +22,8 @@ impl Uncounted {
             .cold
             .digest(from..to)
             .inspect_err(|error| tracing::warn!(%error, "cannot compare a copy"));
-        let (mut kept_from, (mut ticks, mut checksum)) = (image.kept_from, cold.ok()?);
+        let mut kept_from = image.kept_from;
+        let (mut ticks, mut checksum) = cold.ok()?;
         for rows in image.into_series().iter().map(|series| series.rows()) {
             kept_from = kept_from.max(rows.left.expired_below);
             rows.ticks(&(from..to)).for_each(|tick| {

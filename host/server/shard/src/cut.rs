@@ -28,9 +28,12 @@ pub fn ends<'a>(
         let is_current = reader.epoch(partition) == Some(view.epoch(partition));
         is_current.then(|| reader.watermark(partition)).flatten()
     };
-    let tells = |assignment: &Assignment| match Defect::CutOfLaggingCopy.planted() {
-        true => assignment.in_sync().last() == Some(me),
-        false => assignment.owner() == Some(me),
+    let tells = |assignment: &Assignment| {
+        if Defect::CutOfLaggingCopy.planted() {
+            assignment.in_sync().last() == Some(me)
+        } else {
+            assignment.owner() == Some(me)
+        }
     };
     let all = asked.iter().map_while(|id| Some((id, view.placement().assignment(id)?)));
     let mine = all.filter(|(_, assignment)| tells(assignment));
@@ -107,7 +110,8 @@ pub fn read<'a>(
 
 /// Whether a deletion may have removed ticks that a part of a scan has.
 fn deletes_from(deletion: &Deletion, question: &Question, part: &Part) -> bool {
-    let (selector, times) = (&deletion.selector, question.times);
+    let selector = &deletion.selector;
+    let times = question.times;
     let is_selected = |symbol: &u32| selector.has_series(selector.table, *symbol);
     deletion.sequences(part.end.partition).is_some()
         && selector.kinds.intersects(question.kinds)

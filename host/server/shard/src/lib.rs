@@ -193,9 +193,10 @@ impl<T: Transport> Shard<T> {
         work += usize::from(self.ledger.journal.as_mut().is_some_and(Recorder::poll));
         work += usize::from(self.ledger.evict(now));
         work += self.send_lanes.send_watermarks(&self.ledger);
-        match self.is_saved {
-            true => self.receive_lanes.iter_mut().for_each(ReceiveLane::ignore),
-            false => work += self.drain_receive_lanes(now),
+        if self.is_saved {
+            self.receive_lanes.iter_mut().for_each(ReceiveLane::ignore)
+        } else {
+            work += self.drain_receive_lanes(now);
         }
         work += self.ingest_lanes.drain(
             &mut self.run,
@@ -264,8 +265,8 @@ impl<T: Transport> Shard<T> {
         for lane in &mut self.receive_lanes {
             lane.settle(&self.ledger);
         }
-        let (Ledger { store, counters, .. }, (at, ticks, bytes)) =
-            (&self.ledger, self.settled_recorded);
+        let Ledger { store, counters, .. } = &self.ledger;
+        let (at, ticks, bytes) = self.settled_recorded;
         let is_needed = store.has_history()
             && (counters.appended - ticks >= RECORD_SETTLED_TICKS
                 || store.is_tight() && now.since(at) >= WATERMARKS_EVERY
@@ -331,7 +332,8 @@ impl<T: Transport> Shard<T> {
 
     /// The state in words, for the report of a failed simulation.
     pub fn debug_state(&self) -> String {
-        let (roles, barriers) = (self.ledger.debug_state(), self.barriers.debug_state());
+        let roles = self.ledger.debug_state();
+        let barriers = self.barriers.debug_state();
         let owners: Vec<String> = self.receive_lanes.iter().map(ReceiveLane::debug_state).collect();
         let replicas = self.send_lanes.debug_state();
         format!("{roles}, {replicas}, {barriers}, lanes from owners {owners:?}")
@@ -424,7 +426,8 @@ impl<T: Transport> Shard<T> {
             self.subscribers.recheck(&mut self.ledger);
             work += dropped.len();
         }
-        let (ledger, send_lanes) = (&mut self.ledger, &self.send_lanes);
+        let ledger = &mut self.ledger;
+        let send_lanes = &self.send_lanes;
         let settled =
             self.ingest_lanes.awake.iter_mut().map(|lane| lane.settle(ledger, send_lanes));
         work + settled.sum::<usize>()
@@ -442,7 +445,8 @@ impl<T: Transport> Shard<T> {
 
     /// Takes ticks from the owners whose replica this shard is; drops lanes that ended.
     fn drain_receive_lanes(&mut self, now: Nanos) -> usize {
-        let (ledger, mut work) = (&mut self.ledger, 0);
+        let ledger = &mut self.ledger;
+        let mut work = 0;
         self.receive_lanes.retain_mut(|lane| match lane.drain(&mut self.run, ledger, now) {
             Ok(done) => {
                 work += done;

@@ -33,9 +33,10 @@ impl Syncs {
         let before = self.0.len();
         for _ in 0..before {
             let Some(mut waiting) = self.0.pop_front() else { break };
-            match waiting.is_over(ledger) && !hides_ticks() {
-                true => (waiting.answer)(()),
-                false => self.0.push_back(waiting),
+            if waiting.is_over(ledger) && !hides_ticks() {
+                (waiting.answer)(())
+            } else {
+                self.0.push_back(waiting)
             }
         }
         before - self.0.len()

@@ -107,7 +107,8 @@ impl SymbolQuery {
     /// # Errors
     /// Those of a scan.
     pub async fn book(&self, client: &Client) -> Result<Value, ClientError> {
-        let (series, kind) = (self.series(None), self.book_kind());
+        let series = self.series(None);
+        let kind = self.book_kind();
         let book = client.bounded_book(series, ..u64::MAX, kind, BOOK_ENTRIES_MAX).await;
         or_note(book.map(|book| {
             json!({

@@ -48,7 +48,8 @@ pub(crate) fn series_of(word: u64) -> (u16, u32) {
 
 fn values_of(tick: &Tick) -> [u64; COLUMNS] {
     let Tick { sequence, event_time_ns: time, receive_time_ns: received, user: [a, b], .. } = *tick;
-    let (series, price) = (series_word((tick.table, tick.symbol)), tick.price as u64);
+    let series = series_word((tick.table, tick.symbol));
+    let price = tick.price as u64;
     [series, sequence, time, received, tick.kind.into(), tick.flags.into(), price, tick.size, a, b]
 }
 
@@ -78,10 +79,16 @@ impl Chunk {
     pub fn ticks(&self) -> impl ExactSizeIterator<Item = Tick> + '_ {
         let count = self.len();
         let [series, sequences, times, received, kinds, flags, prices, sizes, a, b] = &self.columns;
-        let (sequences, times, received) =
-            (&sequences[..count], &times[..count], &received[..count]);
-        let (kinds, flags, prices) = (&kinds[..count], &flags[..count], &prices[..count]);
-        let (series, sizes, a, b) = (&series[..count], &sizes[..count], &a[..count], &b[..count]);
+        let sequences = &sequences[..count];
+        let times = &times[..count];
+        let received = &received[..count];
+        let kinds = &kinds[..count];
+        let flags = &flags[..count];
+        let prices = &prices[..count];
+        let series = &series[..count];
+        let sizes = &sizes[..count];
+        let a = &a[..count];
+        let b = &b[..count];
         (0..count).map(
             #[inline(always)]
             move |row| Tick {
@@ -105,9 +112,13 @@ impl Chunk {
     /// They are out of order, or their sequences are too far apart.
     pub fn decoded(&self) -> Result<Decoded, ChunkError> {
         let [keys, sequences, times, received, kinds, flags, prices, sizes, a, b] = &self.columns;
-        let (mut series, mut start, mut base, mut last) = (Vec::new(), 0, u64::MAX, 0);
+        let mut series = Vec::new();
+        let mut start = 0;
+        let mut base = u64::MAX;
+        let mut last = 0;
         for run in keys.chunk_by(|a, b| a == b) {
-            let (key, rows) = (series_of(run[0]), start..start + run.len());
+            let key = series_of(run[0]);
+            let rows = start..start + run.len();
             let is_next = series.last().is_none_or(|(before, _)| *before < key);
             if !is_next || !sequences[rows.clone()].is_sorted_by(|a, b| a < b) {
                 return Err(ChunkError::Malformed);

@@ -58,9 +58,10 @@ impl Codec {
         let count = if is_regular { 0 } else { self.find_deviations::<STEPS>(first, rest, usual) };
         let deviations = &self.deviations[..count];
         let is_signed = deviations.iter().fold(0, |bits, one| bits | one) >> 63 == 1;
-        let divisor = match is_signed {
-            true => divide::<true>(deviations, &mut self.codes),
-            false => divide::<false>(deviations, &mut self.codes),
+        let divisor = if is_signed {
+            divide::<true>(deviations, &mut self.codes)
+        } else {
+            divide::<false>(deviations, &mut self.codes)
         };
         let flags = u16::from(STEPS) * HAS_STEPS + u16::from(is_signed) * IS_SIGNED;
         let head = Head { form: (count as u16) << FLAG_BITS | flags, first, usual, divisor };
@@ -68,7 +69,8 @@ impl Codec {
         if (1..rest.len()).contains(&count) {
             out.extend_from_slice(&self.bitmap[..rest.len().div_ceil(8)]);
         }
-        let (codes, mut length) = (&mut self.codes[..count.next_multiple_of(8)], 0);
+        let codes = &mut self.codes[..count.next_multiple_of(8)];
+        let mut length = 0;
         codes[count..].fill(0);
         for group in codes.as_chunks().0 {
             length += pack(group, self.packed[length..].first_chunk_mut()?);
@@ -85,7 +87,8 @@ impl Codec {
         rest: &[u64],
         usual: u64,
     ) -> usize {
-        let (mut before, mut count) = (first, 0);
+        let mut before = first;
+        let mut count = 0;
         let mut mark = |marks: u8, value: &u64| {
             let deviation = term::<STEPS>(before, *value).wrapping_sub(usual);
             self.deviations[count % CHUNK_TICKS_MAX] = deviation;
@@ -114,7 +117,8 @@ impl Codec {
         let (Head { form, first, usual, divisor }, after) =
             postcard::take_from_bytes(bytes).ok()?;
         let (head, rest) = values.split_first_mut()?;
-        let (count, has_steps) = (usize::from(form >> FLAG_BITS), form & HAS_STEPS != 0);
+        let count = usize::from(form >> FLAG_BITS);
+        let has_steps = form & HAS_STEPS != 0;
         (*bytes, *head) = (after, first);
         if count == 0 {
             let (mut value, step) = if has_steps { (first, usual) } else { (usual, 0) };
@@ -130,13 +134,15 @@ impl Codec {
             _ => bitmap.copy_from_slice(bytes.split_off(..bitmap.len())?),
         }
         let deviations = &mut self.deviations[..count.next_multiple_of(8)];
-        match form & IS_SIGNED != 0 {
-            true => multiply::<true>(bytes, divisor, deviations)?,
-            false => multiply::<false>(bytes, divisor, deviations)?,
+        if form & IS_SIGNED != 0 {
+            multiply::<true>(bytes, divisor, deviations)?
+        } else {
+            multiply::<false>(bytes, divisor, deviations)?
         }
-        let used = match has_steps {
-            true => self.apply_deviations::<true>(first, rest, usual),
-            false => self.apply_deviations::<false>(first, rest, usual),
+        let used = if has_steps {
+            self.apply_deviations::<true>(first, rest, usual)
+        } else {
+            self.apply_deviations::<false>(first, rest, usual)
         };
         (used == count).then_some(())
     }
@@ -149,7 +155,8 @@ impl Codec {
         rest: &mut [u64],
         usual: u64,
     ) -> usize {
-        let (mut before, mut count) = (first, 0);
+        let mut before = first;
+        let mut count = 0;
         let mut apply = |marks: u8, value: &mut u64| {
             let is_marked = u64::from(marks >> 7);
             let term = (self.deviations[count % CHUNK_TICKS_MAX] * is_marked).wrapping_add(usual);
@@ -171,7 +178,8 @@ impl Codec {
 /// that all are zero.
 pub(crate) fn skip(bytes: &mut &[u8], values: usize) -> Option<bool> {
     let (Head { form, first, usual, .. }, after) = postcard::take_from_bytes(bytes).ok()?;
-    let (count, rest) = (usize::from(form >> FLAG_BITS), values.checked_sub(1)?);
+    let count = usize::from(form >> FLAG_BITS);
+    let rest = values.checked_sub(1)?;
     *bytes = after.get(if (1..rest).contains(&count) { rest.div_ceil(8) } else { 0 }..)?;
     (0..count.div_ceil(8)).try_for_each(|_| crate::packing::skip(bytes))?;
     Some((count, first, usual) == (0, 0, 0))
@@ -191,7 +199,8 @@ fn vote<const STEPS: bool>(values: &[u64]) -> (u64, bool) {
         0 => (sample, 1),
         _ => (leader, if sample == leader { lead + 1 } else { lead - 1 }),
     });
-    let (all, votes) = (samples.len(), samples.filter(|sample| *sample == leader).count());
+    let all = samples.len();
+    let votes = samples.filter(|sample| *sample == leader).count();
     (if 2 * votes >= all { leader } else { 0 }, votes == all)
 }
 
@@ -209,7 +218,8 @@ fn divide<const SIGNED: bool>(deviations: &[u64], codes: &mut Numbers) -> u64 {
     let mut divisor = deviations.first().map_or(1, |first| size(*first));
     'again: loop {
         // A multiple of the divisor gives its quotient, and any other number more than `most`.
-        let (twos, most) = (divisor.trailing_zeros(), u64::MAX / divisor);
+        let twos = divisor.trailing_zeros();
+        let most = u64::MAX / divisor;
         let inverse = inverse(divisor >> twos);
         for (deviation, code) in deviations.iter().zip(&mut *codes) {
             let quotient = size(*deviation).wrapping_mul(inverse).rotate_right(twos);
@@ -251,9 +261,11 @@ mod tests {
     use proptest::prelude::*;
 
     fn round_trip<const STEPS: bool>(values: &[u64]) -> usize {
-        let (mut codec, mut bytes) = (Codec::default(), Vec::new());
+        let mut codec = Codec::default();
+        let mut bytes = Vec::new();
         codec.encode::<STEPS>(values, &mut bytes).unwrap();
-        let (mut rest, mut back) = (&bytes[..], vec![7; values.len()]);
+        let mut rest = &bytes[..];
+        let mut back = vec![7; values.len()];
         Codec::default().decode(&mut rest, &mut back).unwrap();
         assert_eq!((&back[..], rest), (values, &[][..]));
         assert_eq!(codec.decode(&mut &bytes[..bytes.len() - 1], &mut back), None);

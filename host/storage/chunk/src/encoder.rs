@@ -82,7 +82,9 @@ impl Encoder {
     }
 
     fn is_scattered(&self, series: &SeriesRows, sequences: &Range<u64>) -> bool {
-        let (mut first, mut last, mut covered) = (u64::MAX, 0, 0);
+        let mut first = u64::MAX;
+        let mut last = 0;
+        let mut covered = 0;
         for times in series
             .columns(sequences)
             .flat_map(|it| it.columns.event_times_ns.chunks(self.ticks_max))

@@ -37,7 +37,10 @@ impl Chunk {
             sequences: extremes(sequences),
             times: extremes(times),
         };
-        let (mut bids, mut asks, mut low_kinds, mut kind_bits) = (0, 0, 0, 0);
+        let mut bids = 0;
+        let mut asks = 0;
+        let mut low_kinds = 0;
+        let mut kind_bits = 0;
         for kind in kinds {
             bids += u64::from(*kind == Kind::BID as u64);
             asks += u64::from(*kind == Kind::ASK as u64);
@@ -50,7 +53,9 @@ impl Chunk {
             let mut marks = marks.fold(0, |a, b| a | b);
             while marks != 0 {
                 let row = first + marks.trailing_zeros() as usize;
-                let (time_ns, sequence, price) = (times[row], sequences[row], prices[row] as i64);
+                let time_ns = times[row];
+                let sequence = sequences[row];
+                let price = prices[row] as i64;
                 trades.add(Edge { time_ns, sequence, price }, sizes[row]);
                 marks &= marks - 1;
             }

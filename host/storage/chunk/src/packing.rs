@@ -31,7 +31,8 @@ pub(crate) fn pack(group: &Group, [head, bytes @ ..]: &mut Window) -> usize {
 fn shift_in<const N: usize>(numbers: &[u64; N], width: usize, bytes: &mut [u8; 71]) {
     let mut word = 0;
     for (place, number) in numbers.iter().enumerate() {
-        let (byte, bit) = (place * width / 8 % 64, place * width % 8);
+        let byte = place * width / 8 % 64;
+        let bit = place * width % 8;
         word |= number << bit;
         bytes[byte..byte + 8].copy_from_slice(&word.to_le_bytes());
         word >>= (bit + width) & SHIFTED_BITS_MAX;
@@ -59,7 +60,8 @@ pub(crate) fn unpack(bytes: &mut &[u8]) -> Option<Group> {
     *bytes = bytes.get(1 + width..)?;
     let mut group = [0; 8];
     for (place, number) in group.iter_mut().enumerate() {
-        let (byte, bit) = (place * width / 8 % 64, place * width % 8);
+        let byte = place * width / 8 % 64;
+        let bit = place * width % 8;
         *number = u64::from_le_bytes(*window[byte..].first_chunk()?) >> bit & mask;
     }
     Some(group)

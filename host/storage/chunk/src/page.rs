@@ -14,11 +14,13 @@ use crate::column::{Codec, skip};
 /// # Errors
 /// A chunk is damaged, or does not fit the block. The page is useless then.
 pub fn decode_page(page: &mut Page, columns: ColumnSet) -> Result<(), ChunkError> {
-    let (stored, rows) = (take(&mut page.chunks), page.block.len());
+    let stored = take(&mut page.chunks);
+    let rows = page.block.len();
     if stored.is_empty() {
         return Ok(());
     }
-    let (mut chunks, mut before) = (Vec::new(), 0);
+    let mut chunks = Vec::new();
+    let mut before = 0;
     for chunk in &stored {
         let body = take_checked(&mut &chunk.bytes[..]).ok_or(ChunkError::Checksum)?;
         let (count, rest) = take_count(body).ok_or(ChunkError::Malformed)?;
@@ -55,7 +57,8 @@ struct Decoder<'a> {
 
 impl Decoder<'_> {
     fn fill(&mut self, block: &mut Block) -> Option<()> {
-        let (word, byte) = (|value| value, |value| value as u8);
+        let word = |value| value;
+        let byte = |value| value as u8;
         // The block knows the series.
         self.skip()?;
         self.column(ColumnSet::SEQUENCE, &mut block.sequences, word)?;

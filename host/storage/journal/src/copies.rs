@@ -91,7 +91,9 @@ impl Copies {
         let Some(partition) = record.partition() else { return };
         match (record, self.all.get_mut(&partition)) {
             (Record::Open { base_epoch, began, .. }, _) => {
-                let (settled, deleted, is_filling) = (1, 0, false);
+                let settled = 1;
+                let deleted = 0;
+                let is_filling = false;
                 let copy = CopyState { base_epoch, began, settled, deleted, is_filling };
                 self.all.insert(partition, copy);
             }

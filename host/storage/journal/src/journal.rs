@@ -219,7 +219,8 @@ impl Journal {
     /// Has the files converted to a later format, as soon as the disk has room for both. Earlier
     /// programs refuse the journal from then on. Call it until [`Self::format`] is that one.
     pub fn convert(&self, format: Format) {
-        let (shared, mut root) = (&self.shared, self.shared.root.locked());
+        let shared = &self.shared;
+        let mut root = self.shared.root.locked();
         let may_write = shared.is_complete() && !root.is_stopped && self.failure().is_none();
         if format <= root.format || !may_write || !shared.has_root(&root).is_ok_and(|has| has) {
             return;
@@ -328,7 +329,8 @@ impl Journal {
 
     /// The room of the journal at the last look.
     pub fn space(&self) -> Space {
-        let (counters, spare) = (self.counters(), self.shared.spare.load(Relaxed));
+        let counters = self.counters();
+        let spare = self.shared.spare.load(Relaxed);
         Space {
             is_full: self.is_full() || self.is_stuck(),
             used: counters.log_bytes + counters.checkpoint_bytes,
@@ -446,7 +448,8 @@ impl Parts {
         Recovered { producers, copies, log, records, damage, flawed, cold, .. }: Recovered,
         file: LogFile,
     ) -> Result<Self> {
-        let ((blocks, taken), (returned, buffers)) = (sync_channel(1), sync_channel(1));
+        let (blocks, taken) = sync_channel(1);
+        let (returned, buffers) = sync_channel(1);
         let (images, received) = sync_channel(1);
         let is_first = !shared.is_complete();
         let (news, checkpoints) = sync_channel(1);
@@ -500,9 +503,10 @@ impl Parts {
         self.recorder.poll();
         // The files that the replay has given to the store are about to go.
         while self.recorder.evict(store) {}
-        match self.checkpointer.is_first {
-            true => Err(JournalError::disk("begin", "the log")(io::ErrorKind::StorageFull.into())),
-            false => Ok(()),
+        if self.checkpointer.is_first {
+            Err(JournalError::disk("begin", "the log")(io::ErrorKind::StorageFull.into()))
+        } else {
+            Ok(())
         }
     }
 }

@@ -193,7 +193,8 @@ impl Shared {
         shard: usize,
         new: impl FnOnce() -> Arc<ColdFiles>,
     ) -> &Arc<ColdFiles> {
-        let (files, shared) = (self.logs[shard].cold.get_or_init(new), Arc::downgrade(self));
+        let files = self.logs[shard].cold.get_or_init(new);
+        let shared = Arc::downgrade(self);
         let wake = move || {
             shared.upgrade().iter().for_each(|it| it.logs[shard].wake(Worker::Checkpointer))
         };
@@ -228,7 +229,8 @@ impl Shared {
 
     /// Notes whether the disk is full. It stays full until there is somewhat more room.
     pub fn look_at_space(&self) -> Result<()> {
-        let (mut free, enough) = (self.free()?, self.reserve + self.reserve / 8);
+        let mut free = self.free()?;
+        let enough = self.reserve + self.reserve / 8;
         if free < enough {
             self.logs.iter().try_for_each(|log| self.remove_spare(log))?;
             free = self.free()?;

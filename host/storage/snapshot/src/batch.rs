@@ -137,9 +137,12 @@ impl Batch {
             (false, true) => column.long_decimal(&self.prices, None),
             (false, false) => column.int64(&self.prices, None, |price| price),
         })?;
-        next(&|column| match is_long {
-            true => column.long_decimal(&self.sizes, None),
-            false => column.int64(&self.sizes, None, u64::cast_signed),
+        next(&|column| {
+            if is_long {
+                column.long_decimal(&self.sizes, None)
+            } else {
+                column.int64(&self.sizes, None, u64::cast_signed)
+            }
         })?;
         next(&|column| column.int32(&self.flags))?;
         for words in [&self.received, &self.user[0], &self.user[1]] {

@@ -38,7 +38,8 @@ type Folder<'a> = (&'a Path, Manifest);
 /// # Errors
 /// The directories belong to different snapshots or stops, or have no intact copy of a partition.
 pub fn choose(directories: &[PathBuf], selection: &Selection) -> Result<Choice, SnapshotError> {
-    let (mut folders, mut damaged) = (Vec::<Folder<'_>>::new(), Vec::new());
+    let mut folders = Vec::<Folder<'_>>::new();
+    let mut damaged = Vec::new();
     for directory in directories {
         match Manifest::read(directory) {
             Ok(manifest) => folders.push((directory, manifest)),
@@ -259,7 +260,8 @@ mod tests {
     fn stop(node: &str, cut_ms: u64, partitions: &str, ends: [u64; 4]) -> Manifest {
         let part = part(node, node, partitions);
         let stop = Some(part.partitions.iter().zip(ends).collect());
-        let (name, folder) = (format!("{cut_ms}-stop-{node}"), node.to_owned());
+        let name = format!("{cut_ms}-stop-{node}");
+        let folder = node.to_owned();
         Manifest { name, folder, cut_ms, parts: vec![part], stop, ..own_folders() }
     }
 

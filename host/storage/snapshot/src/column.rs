@@ -87,13 +87,15 @@ impl<'a> Column<'a> {
             levels[row] = price_of(&tick).is_some().into();
         }
         let present = prices.iter().zip(&levels).filter(|(_, level)| **level == 1);
-        let prices: Cow<'_, [i64]> = match levels.contains(&0) {
-            true => present.map(|(price, _)| *price).collect(),
-            false => prices.into(),
+        let prices: Cow<'_, [i64]> = if levels.contains(&0) {
+            present.map(|(price, _)| *price).collect()
+        } else {
+            prices.into()
         };
-        match is_long {
-            true => self.long_decimal(&prices, Some(&levels)),
-            false => self.int64(&prices, Some(&levels), |price| price),
+        if is_long {
+            self.long_decimal(&prices, Some(&levels))
+        } else {
+            self.int64(&prices, Some(&levels), |price| price)
         }
     }
 
@@ -106,7 +108,8 @@ impl<'a> Column<'a> {
 
     /// Appends words. A zero is a missing value.
     pub fn optional(&mut self, values: &[u64]) -> Result<()> {
-        let (mut levels, mut cells) = (Vec::with_capacity(CHUNK), Vec::with_capacity(CHUNK));
+        let mut levels = Vec::with_capacity(CHUNK);
+        let mut cells = Vec::with_capacity(CHUNK);
         for chunk in values.chunks(CHUNK) {
             levels.clear();
             levels.extend(chunk.iter().map(|value| i16::from(*value != 0)));

@@ -162,7 +162,8 @@ pub(crate) fn strangers(
 /// # Errors
 /// The system refuses it. The files stay, and a later call may succeed.
 pub fn publish(base: &Path, name: &str) -> Result<bool, SnapshotError> {
-    let (from, to) = (partial(base, name), base.join(name));
+    let from = partial(base, name);
+    let to = base.join(name);
     if exists(&from.join(manifest::FILE))? {
         let renamed =
             clean(&from).and_then(|()| fs::rename(&from, &to).map_err(SnapshotError::file(&to)));
@@ -366,7 +367,8 @@ mod tests {
         assert_eq!((list(base).unwrap().len(), unfinished(base).unwrap()), (0, vec!["n".into()]));
         let files = vec![FileEntry { path: "ticks/kept".into(), ..FileEntry::default() }];
         let part = Part { folder: "aa".into(), files, ..Part::default() };
-        let (name, folder) = ("n".to_owned(), "aa".to_owned());
+        let name = "n".to_owned();
+        let folder = "aa".to_owned();
         let manifest =
             Manifest { format: FORMAT, name, folder, parts: vec![part], ..Manifest::default() };
         seal(base, &manifest).unwrap();

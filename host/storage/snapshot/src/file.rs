@@ -117,7 +117,8 @@ fn measure(
     path: &Path,
     step: &mut dyn FnMut() -> Result<(), SnapshotError>,
 ) -> Result<(u64, String), SnapshotError> {
-    let (mut bytes, mut sum) = (0, Xxh3::new());
+    let mut bytes = 0;
+    let mut sum = Xxh3::new();
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         let read = file.read(&mut buffer).map_err(SnapshotError::file(path))?;

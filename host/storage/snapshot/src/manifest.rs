@@ -209,14 +209,18 @@ impl Manifest {
     pub fn read(directory: &Path) -> Result<Self, SnapshotError> {
         let path = directory.join(FILE);
         let none = |why: String| SnapshotError::NoSnapshot { path: directory.into(), why };
-        let text = fs::read(&path).map_err(|error| match is_absent(&error) {
-            true => none(format!("{FILE}: {error}")),
-            false => SnapshotError::file(&path)(error),
+        let text = fs::read(&path).map_err(|error| {
+            if is_absent(&error) {
+                none(format!("{FILE}: {error}"))
+            } else {
+                SnapshotError::file(&path)(error)
+            }
         })?;
         let damaged = |why: &str| SnapshotError::damaged(&path, why);
         let malformed = |error| damaged(&format!("it is not the manifest of a snapshot: {error}"));
         let mut fields: Map<String, Value> = serde_json::from_slice(&text).map_err(malformed)?;
-        let (written, format) = (fields.remove("checksum"), fields.get("format").cloned());
+        let written = fields.remove("checksum");
+        let format = fields.get("format").cloned();
         if written.is_some_and(|written| written != checksum_of(fields)) {
             return Err(damaged(
                 "it was changed since the snapshot was made: its checksum differs",
@@ -288,7 +292,8 @@ impl Manifest {
         for part in self.here() {
             let partitions: Partitions = part.partitions.iter().filter(|p| take(*p)).collect();
             if !partitions.is_empty() {
-                let (directory, part) = (directory.to_owned(), part.clone());
+                let directory = directory.to_owned();
+                let part = part.clone();
                 sources.push(Source { directory, part, partitions, days: None });
             }
         }
@@ -362,7 +367,8 @@ pub(crate) mod tests {
     use super::*;
 
     pub(crate) fn part(node: &str, folder: &str, partitions: &str) -> Part {
-        let (node, folder) = (node.to_owned(), folder.to_owned());
+        let node = node.to_owned();
+        let folder = folder.to_owned();
         Part { node, folder, partitions: partitions.parse().unwrap(), files: Vec::new() }
     }
 

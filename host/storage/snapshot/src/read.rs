@@ -61,7 +61,8 @@ impl Selection {
     fn may_be_in(&self, group: &RowGroupMetaData) -> bool {
         let has_symbol = match group.column(0).statistics() {
             Some(Statistics::ByteArray(bounds)) if !self.symbols.is_empty() => {
-                let (min, max) = (bounds.min_opt(), bounds.max_opt());
+                let min = bounds.min_opt();
+                let max = bounds.max_opt();
                 let min = min.and_then(|min| min.as_utf8().ok()).unwrap_or_default();
                 let is_below = |name: &String| match max.and_then(|max| max.as_utf8().ok()) {
                     Some(max) => name.as_str() <= max,
@@ -184,7 +185,8 @@ impl Ticks {
         let mut last: Option<(&ByteArray, u16)> = None;
         let mut series = None;
         for row in 0..columns.times.len() {
-            let (name, table) = (&columns.names[row], columns.tables[row]);
+            let name = &columns.names[row];
+            let table = columns.tables[row];
             if last != Some((name, table)) {
                 last = Some((name, table));
                 let name = name.as_utf8()?;
@@ -237,7 +239,8 @@ impl OpenFile {
         entry: &FileEntry,
         excluded: Arc<Excluded>,
     ) -> Result<Self, SnapshotError> {
-        let (file, path) = (open_checked(directory, entry)?, directory.join(&entry.path));
+        let file = open_checked(directory, entry)?;
+        let path = directory.join(&entry.path);
         let (reader, is_long) = open_ticks(file).map_err(SnapshotError::parquet(&path))?;
         Ok(Self { path, reader, excluded, next: 0, is_long })
     }
@@ -308,10 +311,12 @@ fn read_values<D: DataType, T: Default>(
     (number, rows): (usize, usize),
     convert: impl Fn(D::T) -> ParquetResult<T>,
 ) -> ParquetResult<Vec<T>> {
-    let (mut values, mut levels) = (Vec::new(), Vec::new());
+    let mut values = Vec::new();
+    let mut levels = Vec::new();
     let mut reader = get_typed_column_reader::<D>(group.get_column_reader(number)?);
     reader.read_records(rows, Some(&mut levels), None, &mut values)?;
-    let (is_full, mut values) = (values.len() == rows, values.into_iter().map(convert));
+    let is_full = values.len() == rows;
+    let mut values = values.into_iter().map(convert);
     if is_full {
         return values.collect();
     }

@@ -24,7 +24,9 @@ pub fn names<'a, W: Write + Send>(
     column: ColumnDescPtr,
     runs: impl Iterator<Item = (&'a [u8], usize)>,
 ) -> Result<()> {
-    let (mut names, mut known, mut rows) = (Vec::new(), BTreeMap::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut known = BTreeMap::new();
+    let mut rows = Vec::new();
     for (name, more) in runs {
         let index = *known.entry(name).or_insert_with(|| {
             names.push(name);
@@ -55,7 +57,8 @@ pub fn constant<W: Write + Send>(
     value: u16,
     rows: usize,
 ) -> Result<()> {
-    let (short, long) = (Some(value.into()), Some(value.into()));
+    let short = Some(value.into());
+    let long = Some(value.into());
     let (bytes, statistics) = match column.physical_type() {
         Type::INT32 => (4, Statistics::int32(short, short, None, Some(0), false)),
         _ => (8, Statistics::int64(long, long, None, Some(0), false)),
@@ -114,7 +117,8 @@ fn append<W: Write + Send>(
     })?;
     let indexes = put(indexes(count, runs))?;
     let chunk = Bytes::from(sink.into_inner()?);
-    let (length, rows) = (chunk.len() as i64, u64::from(indexes.num_values));
+    let length = chunk.len() as i64;
+    let rows = u64::from(indexes.num_values);
     let metadata = ColumnChunkMetaData::builder(column)
         .set_compression(Compression::UNCOMPRESSED)
         .set_encodings(vec![Encoding::PLAIN, Encoding::RLE, Encoding::RLE_DICTIONARY])

@@ -63,12 +63,13 @@ fn columns(
     [prices, words]: [&str; 2],
     more: &str,
 ) -> Result<Arc<Type>, ParquetError> {
-    let (price, size) = match is_long {
-        false => ("int64 price (DECIMAL(18,9))", "int64 size (DECIMAL(18,9))"),
-        true => (
+    let (price, size) = if is_long {
+        (
             "fixed_len_byte_array(9) price (DECIMAL(19,9))",
             "fixed_len_byte_array(9) size (DECIMAL(20,9))",
-        ),
+        )
+    } else {
+        ("int64 price (DECIMAL(18,9))", "int64 size (DECIMAL(18,9))")
     };
     let message = format!(
         "message ticks {{
@@ -129,9 +130,10 @@ pub fn properties() -> Result<Arc<WriterProperties>, ParquetError> {
 
 /// Checks that a file has these columns. Reading other ones would panic.
 pub(crate) fn check(file: &impl FileReader, schema: &Type) -> Result<(), ParquetError> {
-    match file.metadata().file_metadata().schema() == schema {
-        true => Ok(()),
-        false => Err(ParquetError::General("its columns are not those of a snapshot".into())),
+    if file.metadata().file_metadata().schema() == schema {
+        Ok(())
+    } else {
+        Err(ParquetError::General("its columns are not those of a snapshot".into()))
     }
 }
 
@@ -143,9 +145,10 @@ pub(crate) fn narrow<T: TryFrom<i32>>(value: i32, column: &str) -> Result<T, Par
 
 /// Checks that all columns of a row group have as many values as it has rows.
 pub(crate) fn check_lengths(rows: usize, lengths: &[usize]) -> Result<(), ParquetError> {
-    match lengths.iter().all(|length| *length == rows) {
-        true => Ok(()),
-        false => Err(ParquetError::General("its columns have different lengths".into())),
+    if lengths.iter().all(|length| *length == rows) {
+        Ok(())
+    } else {
+        Err(ParquetError::General("its columns have different lengths".into()))
     }
 }
 

@@ -49,7 +49,8 @@ impl Total {
         // It would take 2^63 ticks to exceed this.
         let volume = i128::try_from(size).unwrap_or(i128::MAX);
         let notional = fits.then_some(notional);
-        let (first_ns, last_ns) = (summary.first_time_ns, summary.last_time_ns);
+        let first_ns = summary.first_time_ns;
+        let last_ns = summary.last_time_ns;
         Self {
             symbol,
             table,
@@ -177,10 +178,16 @@ fn read_all(file: File) -> Result<Vec<Total>> {
     for number in 0..reader.num_row_groups() {
         let group = reader.get_row_group(number)?;
         let rows = group.metadata().num_rows().try_into()?;
-        let (mut names, mut tables, mut partitions) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut ticks, mut trades) = (Vec::new(), Vec::new());
-        let (mut first, mut last) = (Vec::new(), Vec::new());
-        let (mut volumes, mut notionals, mut levels) = (Vec::new(), Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut tables = Vec::new();
+        let mut partitions = Vec::new();
+        let mut ticks = Vec::new();
+        let mut trades = Vec::new();
+        let mut first = Vec::new();
+        let mut last = Vec::new();
+        let mut volumes = Vec::new();
+        let mut notionals = Vec::new();
+        let mut levels = Vec::new();
         let column = |number| group.get_column_reader(number);
         get_typed_column_reader::<ByteArrayType>(column(0)?)
             .read_records(rows, None, None, &mut names)?;

@@ -96,20 +96,19 @@ fn compare(path: &Path, total: &Total, found: &Summaries) -> Result<(), Snapshot
     let Total { symbol, table, partition, .. } = total;
     let summary = found.get(&(symbol.clone(), *table)).cloned().unwrap_or_default();
     let actual = Total::new(symbol.clone(), *table, *partition, &summary);
-    match actual == *total {
-        true => Ok(()),
-        false => {
-            let why =
-                format!("the totals of {symbol} differ: {total:?}, but its ticks are {actual:?}");
-            Err(SnapshotError::damaged(path, why))
-        }
+    if actual == *total {
+        Ok(())
+    } else {
+        let why = format!("the totals of {symbol} differ: {total:?}, but its ticks are {actual:?}");
+        Err(SnapshotError::damaged(path, why))
     }
 }
 
 /// Adds up the ticks of a part, one by one. Also counts the series with a time after 2262.
 fn summarize(source: &Source) -> Result<(Summaries, u64), SnapshotError> {
     let mut ticks = Ticks::new(core::slice::from_ref(source), Selection::default())?;
-    let (mut batch, mut found) = (Vec::new(), BTreeMap::<(u32, u16), Summary>::new());
+    let mut batch = Vec::new();
+    let mut found = BTreeMap::<(u32, u16), Summary>::new();
     let mut late = BTreeSet::new();
     while ticks.next_batch(&mut batch)? {
         for same in batch.chunk_by(|a, b| (a.symbol, a.table) == (b.symbol, b.table)) {

@@ -133,7 +133,8 @@ struct Series {
 impl Series {
     fn new(source: Source) -> Self {
         let Source { symbol, partition, held } = source;
-        let (symbol, table) = (ByteArray::from(symbol.into_bytes()), held.table());
+        let symbol = ByteArray::from(symbol.into_bytes());
+        let table = held.table();
         Self { symbol, partition, table, held: Some(held), summary: Summary::default() }
     }
 
@@ -145,7 +146,8 @@ impl Series {
         writer: &mut Writer<'_>,
     ) -> Result<Option<u64>, SnapshotError> {
         let Some(held) = &self.held else { return Ok(None) };
-        let (range, end_ns) = (range_of(day), (day + 1).checked_mul(DAY_NS));
+        let range = range_of(day);
+        let end_ns = (day + 1).checked_mul(DAY_NS);
         let ticks = held.ticks();
         // The totals come from the code that answers queries.
         self.summary.merge(&ticks.summary(range)?);
@@ -280,7 +282,8 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
         let open = self.file.take().map_or_else(|| self.create(day), Ok)?;
-        let (open, rows) = (self.file.insert(open), self.batch.len() as u64);
+        let open = self.file.insert(open);
+        let rows = self.batch.len() as u64;
         self.progress.ticks += rows;
         self.progress.unwritten = self.progress.unwritten.saturating_sub(rows);
         open.rows += rows;

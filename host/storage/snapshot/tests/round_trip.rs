@@ -168,7 +168,8 @@ fn copies_are_read_once() {
     let all = ticks(20_000, 1);
     all.iter().for_each(|tick| append(&mut store, tick));
     store.publish();
-    let (mut parts, mut bases) = (Vec::new(), Vec::new());
+    let mut parts = Vec::new();
+    let mut bases = Vec::new();
     for (node, partitions) in [("a", "0-2"), ("b", "1-3")] {
         let base = tempfile::tempdir().unwrap();
         let folder = directory::begin(base.path(), "n", node).unwrap();
@@ -180,7 +181,8 @@ fn copies_are_read_once() {
     }
     let mut directories = Vec::new();
     for (part, base) in parts.iter().zip(&bases) {
-        let (folder, parts) = (part.folder.clone(), parts.clone());
+        let folder = part.folder.clone();
+        let parts = parts.clone();
         let manifest = Manifest {
             format: FORMAT,
             name: "n".into(),
@@ -211,7 +213,8 @@ fn snapshot_of(base: &Path, ticks: &[Tick]) -> (PathBuf, Manifest) {
 
 #[test]
 fn changed_file_is_found() {
-    let (base, all) = (tempfile::tempdir().unwrap(), ticks(1_000, 1));
+    let base = tempfile::tempdir().unwrap();
+    let all = ticks(1_000, 1);
     let (directory, manifest) = snapshot_of(base.path(), &all);
     // Without all partitions, the reader needs the totals, too.
     let sources = manifest.sources(&directory, |partition| partition.0 > 0);
@@ -251,7 +254,8 @@ fn changed_file_is_found() {
 
 #[test]
 fn other_days_are_read_beside_a_damaged_one() {
-    let (base, mut all) = (tempfile::tempdir().unwrap(), ticks(1_000, 1));
+    let base = tempfile::tempdir().unwrap();
+    let mut all = ticks(1_000, 1);
     let (directory, manifest) = snapshot_of(base.path(), &all);
     fs::write(directory.join(&manifest.parts[0].files[0].path), "x").unwrap();
     let chosen = |from_ns| {
@@ -261,7 +265,8 @@ fn other_days_are_read_beside_a_damaged_one() {
         Ticks::new(&choice.sources, selection)
     };
     assert!(matches!(chosen(START_NS + DAY_NS - 1), Err(SnapshotError::NoCopy { .. })));
-    let (mut ticks, mut read) = (chosen(START_NS + DAY_NS).unwrap(), Vec::new());
+    let mut ticks = chosen(START_NS + DAY_NS).unwrap();
+    let mut read = Vec::new();
     while ticks.next_batch(&mut read).unwrap() {}
     all.retain(|tick| tick.event_time_ns >= START_NS + DAY_NS);
     assert_eq!(read.len(), all.len());
@@ -289,7 +294,8 @@ fn empty_snapshot_has_files_without_rows() {
 
 #[test]
 fn times_after_2262_come_back_and_are_counted() {
-    let (base, mut all) = (tempfile::tempdir().unwrap(), ticks(4, 1));
+    let base = tempfile::tempdir().unwrap();
+    let mut all = ticks(4, 1);
     all[2].receive_time_ns = u64::MAX;
     (all[0].event_time_ns, all[1].event_time_ns) = (1 << 63, u64::MAX - 1);
     let (directory, manifest) = snapshot_of(base.path(), &all);
@@ -314,7 +320,8 @@ fn numbers_of_every_width_come_back() {
             ..Tick::default()
         }
     };
-    let (all, (mut store, reader)) = ((0..2000).map(tick).collect::<Vec<_>>(), store());
+    let all = (0..2000).map(tick).collect::<Vec<_>>();
+    let (mut store, reader) = store();
     all.iter().for_each(|tick| append(&mut store, tick));
     store.publish();
     let base = tempfile::tempdir().unwrap();
@@ -327,15 +334,16 @@ fn numbers_of_every_width_come_back() {
 #[test]
 fn missing_price_is_null_and_both_formats_come_back() {
     for (is_long, has_nulls) in [(false, false), (false, true), (true, false), (true, true)] {
-        let (base, mut all) = (tempfile::tempdir().unwrap(), ticks(9, 1));
+        let base = tempfile::tempdir().unwrap();
+        let mut all = ticks(9, 1);
         // Only the first has no price.
         (all[0].price, all[0].size, all[0].flags) = (0, 0, NO_PRICE);
         (all[3].price, all[3].size, all[3].flags) = (0, 0, 0);
         let (mut store, reader) = store();
         all.iter().for_each(|tick| append(&mut store, tick));
         store.publish();
-        let (directory, numbers) =
-            (directory::partial(base.path(), "n"), Numbers { is_long, has_nulls });
+        let directory = directory::partial(base.path(), "n");
+        let numbers = Numbers { is_long, has_nulls };
         let target = Target { directory: &directory, prefix: "1-0", numbers };
         let whole = write(target, sources(&reader, 0..4), &mut |_| Ok(()), &|| ()).unwrap();
         let nulls = whole.files.iter().filter(|file| file.path.starts_with("ticks/")).map(|file| {

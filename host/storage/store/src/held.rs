@@ -77,7 +77,8 @@ pub struct Columns<'a> {
 impl HeldPartition {
     pub(crate) fn new(list: SeriesList, end: u64, patience: &Patience) -> Self {
         let saved = |view: &mut ReadView, cold: &Arc<Cold>| {
-            let (key, end) = ((view.table, view.symbol), end.min(cold.saved.end));
+            let key = (view.table, view.symbol);
+            let end = end.min(cold.saved.end);
             let sequences = 1..view.release_below(end).min(end);
             ColdView {
                 cold: cold.clone(),

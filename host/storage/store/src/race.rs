@@ -252,7 +252,8 @@ fn summary_at_epoch_is_complete() {
     let (mut store, reader) = store(Retention::default());
     let symbol = 2;
     let id = partition_of(TABLE, symbol, BITS);
-    let (latest, seen) = (AtomicU64::new(1), AtomicU64::new(0));
+    let latest = AtomicU64::new(1);
+    let seen = AtomicU64::new(0);
     let write = |number: u64| {
         store.close_partition(id);
         store.open_partition(id, Epoch(2 * number), 1).unwrap();

@@ -307,8 +307,8 @@ impl Reading {
             ColumnSet::ALL
         };
         let block = BlockBuilder::new(question.table.unwrap_or(0), columns);
-        let (looks_left, series_left) =
-            (rows_max * LOOKED_AT_PER_ROW, rows_max.min(SCAN_SYMBOLS_MAX));
+        let looks_left = rows_max * LOOKED_AT_PER_ROW;
+        let series_left = rows_max.min(SCAN_SYMBOLS_MAX);
         Self { question, block, rows_max, looks_left, series_left }
     }
 
@@ -505,9 +505,8 @@ fn first_unread(view: &ReadView, last: Position, times: TimeRange) -> u64 {
         return u64::MAX;
     }
     let mut segments = view.segments(last.time_ns, times.last_ns().unwrap_or(0));
-    let is_unread = |rows: &Rows<'_>| match rows.ordered {
-        true => rows.len() > 0 && rows.position(rows.len() - 1) > last,
-        false => true,
+    let is_unread = |rows: &Rows<'_>| {
+        if rows.ordered { rows.len() > 0 && rows.position(rows.len() - 1) > last } else { true }
     };
     let moved = segments.find(is_unread).map(|rows| rows.base);
     moved.or(view.staged().first().map(|tick| tick.sequence)).unwrap_or(u64::MAX)

@@ -81,7 +81,8 @@ impl Interest {
 
     /// Whether a cursor may still want some of these ticks.
     fn may_want(&self, cursor: &Cursor, ticks: &Bounds) -> bool {
-        let (key, (low, high)) = (|symbol: &u32| (self.table, *symbol), ticks.series);
+        let key = |symbol: &u32| (self.table, *symbol);
+        let (low, high) = ticks.series;
         let named = cursor.symbols.get(cursor.symbols.partition_point(|it| key(it) < low));
         named.into_iter().chain(&self.symbols_from).any(|it| key(it) <= high)
             && low.0 <= self.table
@@ -139,8 +140,15 @@ impl ControlRecord {
             Self::Passed(next) => (4, next, 0),
             Self::Unreadable => (5, 0, 0),
         };
-        let (kind, user) = (Kind::CONTROL, [partition.0.into(), 0]);
-        slot::slot_of(&Tick { sequence, symbol, kind, flags, user, ..Tick::default() })
+        let user = [partition.0.into(), 0];
+        slot::slot_of(&Tick {
+            sequence,
+            symbol,
+            kind: Kind::CONTROL,
+            flags,
+            user,
+            ..Tick::default()
+        })
     }
 
     /// The record in a control slot; `None` if this version does not know it.
@@ -228,7 +236,8 @@ impl Store {
                 cursor.symbols.iter().filter_map(find).collect()
             }
         };
-        let (from, mut work) = (cursor.next, all.len() + 1);
+        let from = cursor.next;
+        let mut work = all.len() + 1;
         let is_older = |series: &Arc<Series>| series.view(from).first_time().is_some();
         let forgotten = local.forgotten_below.checked_sub(1).filter(|last| {
             // The series of the subscriber were not among the removed ones if they are all older.

@@ -36,7 +36,8 @@ fn empty_store() -> Store {
 /// Fills a store, with a call after each batch. Returns the ticks, and the faults of this thread.
 fn fill(mut store: Store, mut after_batch: impl FnMut()) -> (u64, u64) {
     let series = store.create_series(0, 0).expect("a series");
-    let (before, mut ticks) = (stat(this_thread()).1, 0);
+    let before = stat(this_thread()).1;
+    let mut ticks = 0;
     while store.append(series, &Tick { event_time_ns: ticks, ..Tick::default() }).is_ok() {
         ticks += 1;
         if ticks % BATCH == 0 {
@@ -50,8 +51,10 @@ fn fill(mut store: Store, mut after_batch: impl FnMut()) -> (u64, u64) {
 fn preparer_takes_the_faults_within_the_limit() {
     rustix::thread::disable_transparent_huge_pages(true).expect("small pages");
     let (ticks_alone, alone) = fill(empty_store(), || {});
-    let (store, stop) = (empty_store(), &AtomicBool::new(false));
-    let (preparer, (sender, started)) = (store.preparer(), mpsc::channel());
+    let store = empty_store();
+    let stop = &AtomicBool::new(false);
+    let preparer = store.preparer();
+    let (sender, started) = mpsc::channel();
     let (mut history, (ticks, helped)) = thread::scope(|scope| {
         let helper = scope.spawn(move || {
             sender.send(this_thread()).expect("the test");

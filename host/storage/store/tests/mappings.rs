@@ -21,7 +21,8 @@ fn size(name: &str) -> u64 {
 /// Fills a store for each shard, all at the same pace.
 fn filled(shards: u64) -> Vec<Store> {
     let open = |_| {
-        let (bytes_max, retention) = (TICKS_BYTES / shards, Retention::default());
+        let bytes_max = TICKS_BYTES / shards;
+        let retention = Retention::default();
         let config = StoreConfig { partition_bits: 2, bytes_max, retention };
         let (mut store, _) = zepto_store::open(config).expect("a store");
         (0..4).for_each(|id| store.open_partition(PartitionId(id), Epoch(1), 1).expect("room"));
@@ -43,7 +44,8 @@ fn ticks_take_few_mappings_and_give_them_back() {
     for shards in [1, 16] {
         let before = (mappings(), size("VmRSS:"), size("VmSize:"));
         let stores = filled(shards);
-        let (added, resident) = (mappings() - before.0, size("VmRSS:") - before.1);
+        let added = mappings() - before.0;
+        let resident = size("VmRSS:") - before.1;
         assert!(added < 30, "{added} mappings with {shards} shards");
         let expected = TICKS_BYTES * 3 / 4..TICKS_BYTES * 9 / 8;
         assert!(expected.contains(&resident), "{resident} bytes with {shards} shards");

@@ -79,7 +79,8 @@ pub struct Mock {
 
 impl Mock {
     pub fn start() -> Self {
-        let (runtime, state) = (Runtime::new().expect("a runtime"), Arc::<Mutex<State>>::default());
+        let runtime = Runtime::new().expect("a runtime");
+        let state = Arc::<Mutex<State>>::default();
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).expect("a port");
         let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
         let shared = Arc::clone(&state);
@@ -102,7 +103,8 @@ impl Mock {
 /// A node may close a connection at any time, so an error only ends this.
 async fn serve(mut stream: BufReader<TcpStream>, state: Arc<Mutex<State>>) -> io::Result<()> {
     for _ in 0..REQUESTS_MAX {
-        let (mut lines, mut headers) = ((&mut stream).lines(), Headers::new());
+        let mut lines = (&mut stream).lines();
+        let mut headers = Headers::new();
         let Some(first) = lines.next_line().await? else { return Ok(()) };
         while let Some((name, value)) =
             lines.next_line().await?.unwrap_or_default().split_once(": ")

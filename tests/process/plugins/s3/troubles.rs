@@ -11,14 +11,16 @@ use zepto_tests::harness::{Host, LONG, SOON, data, eventually, system};
 
 /// A node with some ticks, whose role has this token.
 pub fn start(token: &str) -> (TempDir, Mock, Host) {
-    let (home, mock) = (tempfile::tempdir().expect("a directory"), Mock::start());
+    let home = tempfile::tempdir().expect("a directory");
+    let mock = Mock::start();
     fs::write(home.path().join("token"), token).expect("a file");
     let own = json!({
         "bucket": "b", "endpoint": mock.endpoint, "sts_endpoint": mock.endpoint, "role": "r",
         "token_file": home.path().join("token"), "storage_class": "GLACIER_IR", "kms_key": "k",
         "part_mib": 5,
     });
-    let (own, config) = (format!("s3={own}"), saving_in(home.path(), "saved"));
+    let own = format!("s3={own}");
+    let config = saving_in(home.path(), "saved");
     let mut more = vec!["--config", &config, "--plugin", "s3.wasm", "--plugin-config", &own];
     more.extend("--partition-bits 4 --shards 1 --copies 1 --admin 127.0.0.1:0".split(' '));
     let node = Host::start("a", &home.path().join("a"), &[], &more);

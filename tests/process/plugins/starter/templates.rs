@@ -92,7 +92,8 @@ fn takes_new_configuration(kind: &str, file: &Path) {
     let config = home.path().join("config.json");
     let write = |json: Value| fs::write(&config, json.to_string()).expect("a file");
     write(json!({"node": "none"}));
-    let (plugin, own) = (format!("p={}", file.display()), format!("p=@{}", config.display()));
+    let plugin = format!("p={}", file.display());
+    let own = format!("p=@{}", config.display());
     let mut more = vec!["--allow-native", "--plugin", &plugin, "--plugin-config", &own];
     more.extend(["--partition-bits", "4", "--limit", "p:event=10s"]);
     more.extend(if kind == "discovery" { &["--expect", "1"][..] } else { &[] });
@@ -236,7 +237,8 @@ fn new_plugins_in_rust_work() {
     if for_wasm.is_none() {
         skipped("new plugins in Rust for Wasm: run plugins/build.sh first");
     }
-    let (folder, library) = (directory.path().join(FOLDER.0), FOLDER.1.replace('-', "_"));
+    let folder = directory.path().join(FOLDER.0);
+    let library = FOLDER.1.replace('-', "_");
     new(&folder, KINDS[0], "rust").code(0);
     let build = |arguments: &[&str], environment: &[(&str, String)]| {
         let mut command = Command::new(env!("CARGO"));

@@ -46,21 +46,24 @@ pub(super) async fn run(
     table: Option<u16>,
     ChangeArgs { yes, timeout, cluster }: &ChangeArgs,
 ) -> Result<(), Failure> {
-    let (client, what) = (cluster.client()?, "history keep");
+    let client = cluster.client()?;
+    let what = "history keep";
     let Some(history) = cluster.explain(what, client.history().await)?.filter(|it| it.is_on) else {
         return Err(Failure::failed(&cluster.doing(what), format!("history is {OFF}")));
     };
     let old = cluster.explain(
         what,
-        match yes {
-            true => client.within(*timeout).keep_history(table, age.0).await,
-            false => client.within(*timeout).count_old_ticks(table, age.0).await,
+        if *yes {
+            client.within(*timeout).keep_history(table, age.0).await
+        } else {
+            client.within(*timeout).count_old_ticks(table, age.0).await
         },
     )?;
     let keep = super::status::kept(&history.keep.with(table, age.0.map(|it| it.as_nanos() as u64)));
-    let sentence = match yes {
-        true => format!("deleted {}; ticks are kept {keep}", describe(&old)),
-        false => format!("{} would be deleted; add --yes to keep ticks {keep}", describe(&old)),
+    let sentence = if *yes {
+        format!("deleted {}; ticks are kept {keep}", describe(&old))
+    } else {
+        format!("{} would be deleted; add --yes to keep ticks {keep}", describe(&old))
     };
     let ticks: u64 = old.iter().map(|table| table.ticks).sum();
     cluster.print(&json!({"ticks": ticks, "tables": old, "deleted": yes}), &sentence)

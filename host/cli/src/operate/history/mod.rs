@@ -110,7 +110,8 @@ async fn switch_on(
     age: Option<Age>,
     ChangeArgs { yes, timeout, cluster }: &ChangeArgs,
 ) -> Result<(), Failure> {
-    let (client, what) = (cluster.client()?, "history on");
+    let client = cluster.client()?;
+    let what = "history on";
     let failed = |why: String| Err(Failure::failed(&cluster.doing(what), why));
     let was_on = cluster.explain(what, client.has_history().await)?;
     for one in cluster.explain(what, client.histories(false).await)?.iter().filter(|_| !was_on) {
@@ -154,9 +155,11 @@ async fn switch_on(
 }
 
 async fn discard(ChangeArgs { yes, timeout, cluster }: &ChangeArgs) -> Result<(), Failure> {
-    let (client, what) = (cluster.client()?.within(*timeout), "history discard");
-    let (mut members, mut nodes, mut text) =
-        (cluster.status(what).await?.members, Vec::new(), String::new());
+    let client = cluster.client()?.within(*timeout);
+    let what = "history discard";
+    let mut members = cluster.status(what).await?.members;
+    let mut nodes = Vec::new();
+    let mut text = String::new();
     members.retain(|member| member.state != MemberState::Dead);
     // A copy that has given its ticks up would tell the others that there never were any.
     for member in &members {

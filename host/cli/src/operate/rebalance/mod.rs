@@ -127,9 +127,10 @@ pub async fn rebalance(args: RebalanceArgs) -> Result<(), Failure> {
 async fn set(cluster: &ClusterArgs, balancing: Balancing) -> Result<(), Failure> {
     let index = cluster.operate("rebalance", Operation::Balance { balancing }).await?;
     let is_paused = balancing == Balancing::Paused;
-    let sentence = match is_paused {
-        true => "no more partitions move until `zepto-host rebalance resume`",
-        false => "partitions move until every node has its share",
+    let sentence = if is_paused {
+        "no more partitions move until `zepto-host rebalance resume`"
+    } else {
+        "partitions move until every node has its share"
     };
     cluster.print_result(index, json!({"paused": is_paused}), sentence)
 }

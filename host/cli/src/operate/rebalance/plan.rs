@@ -81,7 +81,8 @@ pub(super) async fn plan(args: &PlanArgs) -> Result<(), Failure> {
         object["on_disk"] = sizes.are_on_disk.into();
         return format::print(&format!("{object}\n"));
     }
-    let (owners, copies) = (forecast.owners().count() as u64, forecast.copies().count() as u64);
+    let owners = forecast.owners().count() as u64;
+    let copies = forecast.copies().count() as u64;
     let mut text = format!("{}\n", shares(&forecast, loads.as_ref(), &sizes));
     text += &match owners + copies {
         0 => "nothing moves\n".to_owned(),
@@ -136,7 +137,8 @@ pub(super) async fn apply(ApplyArgs { plan, force, cluster }: &ApplyArgs) -> Res
     if named.asked_by.is_empty() {
         named.asked_by = operator();
     }
-    let (moves, leave) = (named.moves.len(), named.leave.clone());
+    let moves = named.moves.len();
+    let leave = named.leave.clone();
     if !force {
         check_room(cluster, "rebalance apply", &leave, None).await?;
     }

@@ -69,8 +69,8 @@ pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
         if left > 0 && !report.jobs.is_empty() { transfers(&forecast) } else { String::new() };
     let strategy = [suspended, undecided].into_iter().filter(|text| !text.is_empty());
     let strategy: String = strategy.map(|text| text + "\n").collect();
-    let (jobs, waits) =
-        (table_of(&report.jobs, false), String::from_iter(waiting.iter().map(wait)));
+    let jobs = table_of(&report.jobs, false);
+    let waits = String::from_iter(waiting.iter().map(wait));
     format::print(&format!("{state}{strategy}{jobs}{waits}{}{table}", speeds(&report)))
 }
 
@@ -90,9 +90,10 @@ pub(super) async fn history(cluster: &ClusterArgs) -> Result<(), Failure> {
     if cluster.json {
         return format::print(&format!("{}\n", json!(report.jobs)));
     }
-    match report.jobs.is_empty() {
-        true => format::print("there were no jobs yet\n"),
-        false => format::print(&table_of(&report.jobs, true)),
+    if report.jobs.is_empty() {
+        format::print("there were no jobs yet\n")
+    } else {
+        format::print(&table_of(&report.jobs, true))
     }
 }
 
@@ -122,9 +123,10 @@ fn table_of(jobs: &[JobReport], is_history: bool) -> String {
         .count("OF", |job| job.total)
         .count("FAILED", |job| job.failed)
         .left("BEGUN", |job| time(job.begun_ms));
-    let table = match is_history {
-        true => table.left("ENDED", |job| time(job.ended_ms)),
-        false => table.right("LEFT", |job| or_dash(job.left_s.map(left))),
+    let table = if is_history {
+        table.left("ENDED", |job| time(job.ended_ms))
+    } else {
+        table.right("LEFT", |job| or_dash(job.left_s.map(left)))
     };
     let table = table.left("ASKED BY", |job| or_dash(Some(&job.asked_by)));
     let mut text = table.left("REASON", |job| or_dash(Some(&job.reason))).text();

@@ -119,9 +119,10 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     args.cluster.explain("snapshot restore", client.check_role(Role::Operator).await)?;
     cluster::wait_for_return(&client, &doing, &mut signals).await?;
     let waits = || eprintln!("zepto-host: {}", overlap::WAITS_FOR_TURN);
-    let turn = match args.dry_run {
-        true => Ok(None),
-        false => signals.unless_interrupted(Turn::take(&client, args.table, waits)).await?,
+    let turn = if args.dry_run {
+        Ok(None)
+    } else {
+        signals.unless_interrupted(Turn::take(&client, args.table, waits)).await?
     };
     let turn = turn.map_err(|error| Failure::of_client(&doing, &error))?.map(Arc::new);
     let restored = restore_in_turn(args, asked, (client, turn.clone()), import, signals).await;
@@ -164,7 +165,8 @@ async fn restore_in_turn(
     announced.map_err(|error| Failure::of_client(&doing, &error))?;
     let ticks = import.totals.iter().map(|total| total.ticks).sum();
     let bar = progress::bar(Some(ticks), progress::COUNT);
-    let (inside, sender) = (Arc::clone(&import), client.clone());
+    let inside = Arc::clone(&import);
+    let sender = client.clone();
     let send = move |gauges: &Gauges| {
         let cluster = Blocking { client: &sender, gauges };
         (inside.run(cluster, &mut begin, turn.as_deref()), begin.overlap, gauges.is_stopped())
@@ -270,10 +272,12 @@ fn preview(
     begin: &Begin,
     replaced: Option<u64>,
 ) -> Result<(), Failure> {
-    let (Import { choice, .. }, Begin { from, twice, overlap, .. }) = (import, begin);
+    let Import { choice, .. } = import;
+    let Begin { from, twice, overlap, .. } = begin;
     let counted = import.count().map_err(|error| Failure::failed("snapshot restore", error));
     let (ticks, symbols) = counted?;
-    let (name, before) = (&choice.manifest.name, from.map_or(0, |from| from.rows));
+    let name = &choice.manifest.name;
+    let before = from.map_or(0, |from| from.rows);
     if args.cluster.json {
         let object = json!({
             "name": name,

@@ -16,9 +16,10 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
         let manifest = Manifest::read(directory).map_err(failed)?;
         let verified = check(directory, &manifest).map_err(failed)?;
         warn_of_loss(&manifest);
-        let text = match args.json {
-            true => format!("{}\n", object(directory, &manifest, &verified)),
-            false => sentence(directory, &manifest, &verified),
+        let text = if args.json {
+            format!("{}\n", object(directory, &manifest, &verified))
+        } else {
+            sentence(directory, &manifest, &verified)
         };
         format::print(&text)?;
     }
@@ -76,9 +77,10 @@ fn sentence(directory: &Path, manifest: &Manifest, verified: &Verified) -> Strin
     }
     let mut spare: Vec<String> = manifest.spare().iter().map(|nodes| nodes.join("+")).collect();
     spare.sort();
-    text += &match spare.is_empty() {
-        true => "every folder is needed to restore it\n".to_owned(),
-        false => format!("one of these folders may be lost: {}\n", spare.join(", ")),
+    text += &if spare.is_empty() {
+        "every folder is needed to restore it\n".to_owned()
+    } else {
+        format!("one of these folders may be lost: {}\n", spare.join(", "))
     };
     text
 }

@@ -137,7 +137,8 @@ impl Cluster {
             let at = self.nodes.iter().position(|node| node.id == *name);
             at.map(|at| at as u32).ok_or_else(|| format!("there is no node {name:?} in the event"))
         };
-        let (mut partitions, mut more) = (Vec::new(), Vec::new());
+        let mut partitions = Vec::new();
+        let mut more = Vec::new();
         for part in &self.partitions {
             let pinned = if part.pinned { PARTITION_PINNED } else { 0 };
             let moving = if part.moving { PARTITION_COPYING } else { 0 };

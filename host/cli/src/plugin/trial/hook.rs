@@ -38,7 +38,8 @@ struct Messages {
 impl Messages {
     /// Each has a part of what the body of `EV_SNAP_KEPT` has.
     fn of(kept: &[u8]) -> Result<Self, Malformed> {
-        let (snap, details) = (Snap::read(kept)?, SnapDetails::read(kept)?);
+        let snap = Snap::read(kept)?;
+        let details = SnapDetails::read(kept)?;
         let files = SnapFiles::read(kept, u32::MAX)?;
         let complete = Snap { snapshot_id: snap.index, ..snap };
         let begun = Snap { ticks: 0, bytes: 0, ..complete };

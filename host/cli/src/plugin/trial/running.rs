@@ -44,7 +44,9 @@ fn configs(args: &TrialArgs, snapshot: &Path) -> Result<Vec<PluginConfig>, Strin
             .map_err(|error| format!("--config is not JSON: {error}; a file is named as @FILE"))?;
     }
     (plugin.grants, plugin.limits) = (args.grant.clone(), args.limit);
-    let (node_id, listen, seeds) = (args.node_id.clone(), args.address.clone(), args.seed.clone());
+    let node_id = args.node_id.clone();
+    let listen = args.address.clone();
+    let seeds = args.seed.clone();
     let mut node = Config { node_id, listen, seeds, plugins: vec![plugin], ..Config::default() };
     node.snapshots.dir = snapshot.parent().map(Path::to_owned);
     let var = |name: &str| std::env::var(name).ok();
@@ -77,7 +79,8 @@ impl Workplace {
         };
         let loader = plugins::loader(&around).map_err(|error| error.to_string())?;
         let stop_ticker = Arc::new(AtomicBool::new(false));
-        let (ticker, stop) = (Arc::clone(loader.engines().ticker()), Arc::clone(&stop_ticker));
+        let ticker = Arc::clone(loader.engines().ticker());
+        let stop = Arc::clone(&stop_ticker);
         drop(tokio::task::spawn_blocking(move || ticker.run(&stop)));
         Ok(Self { configs, around, loader, stop_ticker })
     }

@@ -27,7 +27,8 @@ impl Snapshot {
     /// Writes a manifest and one file, which has no ticks, into a directory below `base`.
     pub fn make_up(base: &Path, node: &str) -> io::Result<Self> {
         let cut_ms = Real::new().wall_ms();
-        let (name, content) = (name_of(cut_ms, "made-up"), b"made up by zepto-host plugin try\n");
+        let name = name_of(cut_ms, "made-up");
+        let content = b"made up by zepto-host plugin try\n";
         let file = FileEntry {
             path: "ticks/made-up.txt".into(),
             bytes: content.len() as u64,

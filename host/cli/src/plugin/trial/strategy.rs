@@ -95,11 +95,12 @@ fn text(wanted: &Wanted, of_rest: &str) -> String {
         .right("PRIORITY", |one| one.priority)
         .left("GETS", |one| if one.role == 0 { "the partition" } else { "a copy" })
         .right("GROUP", |one| one.group);
-    let table = match wanted.moves.iter().any(|one| one.not_before_ns > 0) {
-        true => table.left("NOT BEFORE", |one| {
+    let table = if wanted.moves.iter().any(|one| one.not_before_ns > 0) {
+        table.left("NOT BEFORE", |one| {
             crate::operate::time(Some(one.not_before_ns / 1_000_000).filter(|ms| *ms > 0))
-        }),
-        false => table,
+        })
+    } else {
+        table
     };
     let moves = format::counted(wanted.moves.len() as u64, "move");
     let why = if wanted.why.is_empty() { String::new() } else { format!(": {}", wanted.why) };

@@ -21,7 +21,8 @@ impl Report {
         let members = Vec::from_iter(self.status.members.iter().filter(runs));
         let request = Request::Whoami(Role::Monitor);
         let asked = members.iter().map(|it| ask(peers, &it.address, &request, TOLD_WITHIN));
-        let (mut first, mut text) = (None, None);
+        let mut first = None;
+        let mut text = None;
         for (MemberStatus { name, .. }, told) in members.iter().zip(join_all(asked).await) {
             match told {
                 Ok(Response::Whoami(told)) => {

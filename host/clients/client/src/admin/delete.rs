@@ -224,7 +224,8 @@ impl Client {
         let mut scan =
             self.uncounted_scan(None, Selection { table, symbols, times, kinds, columns }).await?;
         let (cut, view) = scan.part_of(cut)?;
-        let (mut deleted, mut last_symbol) = (Deleted::default(), None);
+        let mut deleted = Deleted::default();
+        let mut last_symbol = None;
         let unread = loop {
             let block = match scan.next_block().await {
                 Ok(Some(block)) => block,

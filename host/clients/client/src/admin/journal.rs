@@ -69,7 +69,8 @@ impl Client {
         address: &str,
         mut progress: impl FnMut(&Verification),
     ) -> Result<Verification, ClientError> {
-        let (member, mut begins) = (self.at(address), true);
+        let member = self.at(address);
+        let mut begins = true;
         loop {
             let response = member.ask(Request::Verify { begins }).await?;
             let found = answer!(response, Response::Verification(found) => *found)?;

@@ -79,7 +79,8 @@ impl Client {
         // A strategy measures the load first, and then decides.
         let asked = self.within(4 * self.timeout).ask_for_plan(strategy.as_deref(), &leave).await;
         let named = if strategy.is_some() { Some(asked?) } else { if_supported(asked)? };
-        let (loads, sizes) = (self.loads(&now, 0).await.ok(), self.sizes(&now).await);
+        let loads = self.loads(&now, 0).await.ok();
+        let sizes = self.sizes(&now).await;
         let id = |name: &String| now.member_named(name).map(|member| member.id);
         let leaving: Vec<NodeId> = leave.iter().filter_map(id).collect();
         let forecast = match named.as_ref().filter(|_| strategy.is_some()) {
@@ -111,7 +112,8 @@ impl Client {
         strategy: Option<&str>,
         leave: &[String],
     ) -> Result<NamedPlan, ClientError> {
-        let (strategy, leave) = (strategy.map(str::to_owned), leave.to_vec());
+        let strategy = strategy.map(str::to_owned);
+        let leave = leave.to_vec();
         let response = self.ask(Request::MakePlan { strategy, leave }).await?;
         answer!(response, Response::Plan(plan) => *plan)
     }

@@ -141,7 +141,8 @@ impl Client {
         module: Module,
         bytes: &[u8],
     ) -> Result<(), ClientError> {
-        let (mut holders, mut reasons) = (0, Vec::new());
+        let mut holders = 0;
+        let mut reasons = Vec::new();
         let mut hint = format!("; start the nodes with --allow-deploy {plugin}");
         for member in self.survey(members, plugin).await? {
             if let Some(why) = member.obstacle() {
@@ -216,7 +217,8 @@ impl Client {
         plugin: &str,
         report: &mut DeployReport,
     ) -> Result<Option<String>, ClientError> {
-        let (surveyed, mut behind) = (self.survey(members, plugin).await?, None);
+        let surveyed = self.survey(members, plugin).await?;
+        let mut behind = None;
         let sha256 = report.module.map(|module| module.to_string());
         for DeployNode { name, answer, .. } in &mut report.nodes {
             let told = surveyed.iter().find(|member| member.name == *name);
@@ -247,7 +249,8 @@ impl Client {
         plugin: &str,
         last: &DeployReport,
     ) -> Result<DeployReport, ClientError> {
-        let (after, wait_ms) = (last.index, (self.timeout / 4).as_millis() as u32);
+        let after = last.index;
+        let wait_ms = (self.timeout / 4).as_millis() as u32;
         loop {
             let others = members.iter().map(|member| self.at(&member.address));
             for client in [self.clone()].into_iter().chain(others) {

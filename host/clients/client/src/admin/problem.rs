@@ -212,9 +212,10 @@ fn losses(gaps: &Gaps, journal: &JournalStatus) -> Option<String> {
     };
     let (short, empty): (Vec<&Emptied>, Vec<&Emptied>) = gaps.lost.iter().partition(is_shortened);
     let texts: Vec<String> = [lost(&empty), shortened(&short)].into_iter().flatten().collect();
-    let first = match journal.damage.is_empty() {
-        true => "",
-        false => "; but first try `zepto-host journal restore` on the damaged files of this node",
+    let first = if journal.damage.is_empty() {
+        ""
+    } else {
+        "; but first try `zepto-host journal restore` on the damaged files of this node"
     };
     (!texts.is_empty())
         .then(|| texts.join("; ") + first + "; `zepto-host losses` names the symbols")
@@ -282,7 +283,8 @@ pub(super) fn too_few_nodes(status: &Status) -> Option<String> {
     let can_hold = |member: &&MemberStatus| {
         member.state == MemberState::Active && !member.suspect && member.weight > 0
     };
-    let (holders, copies) = (status.members.iter().filter(can_hold).count(), status.copies);
+    let holders = status.members.iter().filter(can_hold).count();
+    let copies = status.copies;
     if status.short_of_copies == 0 || holders >= usize::from(copies) {
         return None;
     }

@@ -33,7 +33,8 @@ impl Shortage {
     pub(super) fn of(forecast: &Forecast, leaving: &[NodeId], sizes: &Sizes) -> Option<Self> {
         let Forecast { before, after } = forecast;
         let needs = sizes.overfull(forecast).into_iter().filter_map(|(node, bytes)| {
-            let (name, memory) = (&before.member(node)?.name, sizes.members.get(&node)?);
+            let name = &before.member(node)?.name;
+            let memory = sizes.members.get(&node)?;
             let limit = ceiling(memory.limit, memory.kept).unwrap_or(memory.limit);
             Some(format!("{name} would need {} and has {}", text::bytes(bytes), text::bytes(limit)))
         });
@@ -88,7 +89,8 @@ impl Client {
             let load = self.at(address).load(1, 0).await.ok()?;
             let retention = self.retention_at(address, self.timeout).await;
             let kept = retention.ok().and_then(|retention| retention.bytes_max);
-            let (used, limit) = (load.used_bytes, load.capacity_bytes);
+            let used = load.used_bytes;
+            let limit = load.capacity_bytes;
             Some((*id, Memory { used, limit, kept }, load.partitions))
         };
         let members = placement.members.iter().filter(|member| member.takes_part());

@@ -36,7 +36,8 @@ impl Client {
         id: u64,
         mut progress: impl FnMut(&SnapshotReport),
     ) -> Result<SnapshotReport, ClientError> {
-        let (mut pause, mut ended) = (PAUSE_MIN, None);
+        let mut pause = PAUSE_MIN;
+        let mut ended = None;
         loop {
             tokio::time::sleep(pause).await;
             pause = PAUSE_MAX.min(pause * 3 / 2);
@@ -120,7 +121,8 @@ impl Client {
         (ticks, bytes): (u64, u64),
         within: Duration,
     ) -> Result<(), ClientError> {
-        let (name, path) = (name.to_owned(), path.to_owned());
+        let name = name.to_owned();
+        let path = path.to_owned();
         let request = Request::Snapshot(SnapshotRequest::MayRestore { name, path, ticks, bytes });
         let response = self.within(within).ask(request).await?;
         answer!(response, Response::Snapshot(SnapshotAnswer::MayRestore) => ())

@@ -142,7 +142,8 @@ impl Client {
         let gaps = self.known_gaps(None).await?;
         // The list only adds what a return waits for, and it makes all members read their folders.
         let list = if gaps.returning > 0 { self.snapshots(self.timeout).await.ok() } else { None };
-        let (restores, journal) = (list.unwrap_or_default().restores, self.journal().await?);
+        let restores = list.unwrap_or_default().restores;
+        let journal = self.journal().await?;
         let mut report = Report::with_journal(status, emptied, gaps, &restores, journal);
         if report.status.version != WITHOUT_COMMIT {
             report.commit = self.commit_of(&report.status).await;

@@ -57,7 +57,8 @@ impl Uploads {
     }
 
     fn of<'a>(told: impl IntoIterator<Item = (&'a String, Option<Vec<PluginStatus>>)>) -> Self {
-        let (mut uploads, mut has_hook) = (Self::default(), false);
+        let mut uploads = Self::default();
+        let mut has_hook = false;
         for (node, plugins) in told {
             uploads.unknown.extend(plugins.is_none().then(|| node.clone()));
             for hook in plugins.iter().flatten().filter(|plugin| plugin.is_hook()) {
@@ -80,9 +81,10 @@ impl Uploads {
         let mut others: Vec<&str> =
             failing.map(|one| one.node.as_str()).filter(|node| *node != first.node).collect();
         others.dedup();
-        let text = match others.is_empty() {
-            true => first.to_string(),
-            false => format!("{first}; uploads also fail on {}", others.join(", ")),
+        let text = if others.is_empty() {
+            first.to_string()
+        } else {
+            format!("{first}; uploads also fail on {}", others.join(", "))
         };
         Some(Problem { kind: ProblemKind::FailedUpload, text })
     }
@@ -116,7 +118,8 @@ mod tests {
     #[test]
     fn members_that_wait_fail_or_do_not_answer_are_named() {
         let hook = |text: &str| {
-            let (name, kinds) = ("s3".into(), vec!["snapshot_hooks".into()]);
+            let name = "s3".into();
+            let kinds = vec!["snapshot_hooks".into()];
             Some(vec![PluginStatus { name, kinds, last_error: text.into(), ..Default::default() }])
         };
         // As released programs write them.

@@ -102,7 +102,8 @@ impl Client {
         partition: PartitionId,
         until: Instant,
     ) -> Result<Response, ClientError> {
-        let (inner, view) = (&self.inner, self.view());
+        let inner = &self.inner;
+        let view = self.view();
         let within = until.saturating_duration_since(Instant::now());
         let Some(owner) = inner.connected_owner(&view, partition) else {
             return self.ask_any(request, within, until).await;
@@ -156,7 +157,8 @@ impl Client {
             let why =
                 if addresses.is_empty() { "no address to ask" } else { "no time left to ask" };
             let mut last = ClientError::Unreachable(format!("there is {why}"));
-            let (inner, is_given) = (&self.inner, self.given.is_some());
+            let inner = &self.inner;
+            let is_given = self.given.is_some();
             for (address, others) in addresses.iter().zip((0..addresses.len()).rev()) {
                 let left = until.saturating_duration_since(Instant::now()).min(each);
                 if left.is_zero() {
@@ -226,8 +228,9 @@ impl Inner {
         may_skip: bool,
     ) -> Result<Response, ClientError> {
         self.forks.check()?;
-        let (peers, until, is_command) =
-            (&self.peers, Instant::now() + within, request.is_command());
+        let peers = &self.peers;
+        let until = Instant::now() + within;
+        let is_command = request.is_command();
         // An open connection may lead to a node that has just died or stopped. A command that is
         // sent there has an unknown outcome, and could not go to another node, so a ping is first.
         let (first, time) = if is_command {
@@ -235,9 +238,10 @@ impl Inner {
         } else {
             (request, within)
         };
-        let asked = match may_skip {
-            true => ask_living(peers, address, first, time).await,
-            false => ask(peers, address, first, time).await,
+        let asked = if may_skip {
+            ask_living(peers, address, first, time).await
+        } else {
+            ask(peers, address, first, time).await
         };
         match asked {
             Ok(_) if is_command => {

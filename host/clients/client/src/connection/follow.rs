@@ -109,7 +109,8 @@ mod tests {
 
     #[test]
     fn tasks_follow_different_members() {
-        let (followed, three) = (Followed::default(), addresses(&["a", "b", "c"]));
+        let followed = Followed::default();
+        let three = addresses(&["a", "b", "c"]);
         assert_eq!(followed.choose(0, &three, false).unwrap(), "a");
         assert_eq!(followed.choose(1, &three, true).unwrap(), "b");
         assert_eq!(followed.choose(0, &three, false).unwrap(), "a", "a working member is kept");
@@ -137,7 +138,8 @@ mod tests {
 
     #[test]
     fn only_member_is_tried_again() {
-        let (followed, one) = (Followed::default(), addresses(&["a"]));
+        let followed = Followed::default();
+        let one = addresses(&["a"]);
         assert_eq!(followed.choose(0, &one, false).unwrap(), "a");
         assert_eq!(followed.choose(1, &one, false), None);
         assert_eq!(followed.choose(0, &one, true).unwrap(), "a");

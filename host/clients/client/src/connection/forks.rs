@@ -30,10 +30,7 @@ impl KnownForks {
 
     /// Fails once the client has ended.
     pub fn check(&self) -> Result<(), ClientError> {
-        match self.is_undone() {
-            true => Err(ClientError::Failed(UNDONE.into())),
-            false => Ok(()),
-        }
+        if self.is_undone() { Err(ClientError::Failed(UNDONE.into())) } else { Ok(()) }
     }
 }
 

@@ -49,7 +49,8 @@ impl NodeChange {
     }
 
     fn log(self, member: &Member) {
-        let (node, address) = (&member.name, &member.address);
+        let node = &member.name;
+        let address = &member.address;
         match self {
             Self::Joined => tracing::info!(node, address, "a node has joined"),
             Self::Left => tracing::info!(node, address, "a node has left"),
@@ -64,7 +65,8 @@ impl Inner {
     pub(crate) async fn count_symbols(&self, wanted: u32) -> u32 {
         let mut failures = 0;
         loop {
-            let (view, mut is_answered) = (self.views.load_full(), false);
+            let view = self.views.load_full();
+            let mut is_answered = false;
             let members = view.placement().members.iter().filter(|member| member.takes_part());
             let mut polls: FuturesUnordered<_> =
                 members.map(|member| self.poll_at(&member.address, Duration::ZERO)).collect();
@@ -178,7 +180,8 @@ impl Inner {
             return Err(ClientError::Protocol(violation.to_string()));
         }
         self.forget_gone(&placement);
-        let (index, view) = (placement.index, Arc::new(View::compile(placement)));
+        let index = placement.index;
+        let view = Arc::new(View::compile(placement));
         // Two tasks install placements, and the view must not go back.
         let mut replaced = None;
         self.index.send_if_modified(|newest| {

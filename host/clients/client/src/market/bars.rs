@@ -79,7 +79,9 @@ impl Client {
         calendar: Calendar,
         BarOptions { fill, price, book, limit }: BarOptions,
     ) -> Result<BarReader, MarketError> {
-        let (series, times, limit) = (series.into(), time_range(range), Limit::new(limit));
+        let series = series.into();
+        let times = time_range(range);
+        let limit = Limit::new(limit);
         let mut gaps = fill.map(|fill| Gaps::new(fill, calendar.clone(), times));
         let source = if let Some(price) = price {
             let changes = Changes::begin(self, &series, times, book).await?;
@@ -173,7 +175,8 @@ impl Source {
 
 /// An aggregate without volume that has only one price.
 fn flat(edge: Edge, count: u64) -> Aggregate {
-    let (first, high) = (Some(edge), Some(edge.price));
+    let first = Some(edge);
+    let high = Some(edge.price);
     Aggregate { count, first, last: first, high, low: high, ..Aggregate::default() }
 }
 
@@ -207,7 +210,8 @@ impl QuoteBars {
         };
         let mut page = Vec::new();
         for edge in quotes.iter().filter_map(|quote| self.price.of(quote)) {
-            let (time_ns, aggregate) = (edge.time_ns, flat(edge, 1));
+            let time_ns = edge.time_ns;
+            let aggregate = flat(edge, 1);
             match &mut self.open {
                 Some((bar, end_ns)) if end_ns.is_none_or(|end_ns| time_ns < end_ns) => {
                     bar.aggregate.merge(&aggregate);
@@ -268,7 +272,8 @@ impl Gaps {
     }
 
     fn page(&mut self) -> Option<Vec<Bar>> {
-        let (mut page, to_ns) = (Vec::new(), self.times.to_ns);
+        let mut page = Vec::new();
+        let to_ns = self.times.to_ns;
         let fills_end = self.has_all && to_ns != TimeRange::NO_END;
         while page.len() < PAGE_ROWS
             && let Some(start_ns) = self.next_ns

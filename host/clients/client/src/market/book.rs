@@ -36,7 +36,8 @@ impl Client {
         most: usize,
     ) -> Result<Book, MarketError> {
         let times = time_range(before);
-        let (ticks, end_ns) = ((&series, KindSet::NONE), before.end);
+        let ticks = (&series, KindSet::NONE);
+        let end_ns = before.end;
         let (mut scan, holes) = self.scan_book(ticks, (end_ns, end_ns), &mut kind).await?;
         let mut builder = Builder::new(kind).with_holes(holes);
         while let Some(block) = scan.next_block().await? {
@@ -81,7 +82,8 @@ impl Client {
 
     /// The deletions in the times of a scan. That of a single tick corrects a book, and is none.
     async fn holes(&self, series: &Series, scan: &Scan) -> Result<Vec<Hole>, ClientError> {
-        let ((cut, view), times) = (scan.part_of(None)?, scan.selection().times);
+        let (cut, view) = scan.part_of(None)?;
+        let times = scan.selection().times;
         let symbol = self.known_ids(core::slice::from_ref(&series.symbol)).await?.pop();
         // A partial cut may be that of no owner.
         let Some(symbol) = symbol.filter(|_| !cut.ends.is_empty()) else { return Ok(Vec::new()) };
@@ -94,7 +96,9 @@ impl Client {
                 && of.last_ns >= times.from_ns
                 && of.first_ns < times.to_ns;
             let sequence = deletion.sequences(view.partition(series.table, symbol))?.end;
-            let (first_ns, last_ns, kinds) = (of.first_ns, of.last_ns, of.kinds);
+            let first_ns = of.first_ns;
+            let last_ns = of.last_ns;
+            let kinds = of.kinds;
             is_near.then_some(Hole {
                 first_ns,
                 last_ns,
@@ -173,7 +177,9 @@ impl Search<'_> {
     /// The same for orders. Their snapshots take effect in another order than that of their event
     /// times, so it looks at each clear.
     async fn first_of_orders_ns(&self, to_ns: u64) -> Result<u64, ClientError> {
-        let (times, mut last, mut pending_ns) = (time_range(..to_ns), None::<Tick>, u64::MAX);
+        let times = time_range(..to_ns);
+        let mut last = None::<Tick>;
+        let mut pending_ns = u64::MAX;
         let clears = self.selection(KindSet::of(Kind::CLEAR), times);
         let mut scan = self.client.uncounted_scan(None, clears).await?;
         while let Some(block) = scan.next_block().await? {

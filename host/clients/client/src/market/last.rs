@@ -41,7 +41,8 @@ impl Client {
         let selection = Selection { table, kinds, times, ..Selection::of(&*symbol) };
         let mut extent = Extent::of(self, selection).await?;
         let Some(span) = extent.spans.first() else { return Ok(Vec::new()) };
-        let (id, mut left) = (span.id, time_range(span.first_ns..=span.last_ns));
+        let id = span.id;
+        let mut left = time_range(span.first_ns..=span.last_ns);
         let mut all = VecDeque::new();
         while all.len() < count && left.last_ns().is_some() {
             let wanted = count - all.len();
@@ -66,7 +67,9 @@ impl Client {
 /// A time from which a range has enough ticks and not many more, or else its start.
 async fn beginning(extent: &mut Extent, times: TimeRange, wanted: u64) -> Result<u64, ClientError> {
     // The range has enough ticks from `early_ns` on, if at all, and too few from `late_ns` on.
-    let (mut early_ns, mut late_ns, mut step_ns) = (times.from_ns, times.to_ns, FIRST_NS);
+    let mut early_ns = times.from_ns;
+    let mut late_ns = times.to_ns;
+    let mut step_ns = FIRST_NS;
     while late_ns - early_ns > 1 {
         let from_ns = late_ns - step_ns.min((late_ns - early_ns) / 2);
         match extent.count(TimeRange { from_ns, ..times }).await?.checked_sub(wanted) {

@@ -113,14 +113,15 @@ impl Changes {
         let ticks = (series, KindSet::NONE);
         let (scan, holes) =
             client.scan_book(ticks, (times.from_ns, times.to_ns), &mut kind).await?;
-        let (builder, last) = (Ok(Some(Builder::new(kind).with_holes(holes))), Quote::default());
-        Ok(Self { scan, times, builder, last, before: None, has_beginning: true })
+        let builder = Ok(Some(Builder::new(kind).with_holes(holes)));
+        Ok(Self { scan, times, builder, last: Quote::default(), before: None, has_beginning: true })
     }
 
     pub async fn next_page(&mut self) -> Result<Option<Vec<Quote>>, MarketError> {
         let Self { scan, times, builder: state, last, before, has_beginning } = self;
         let Some(builder) = state.as_mut().map_err(|error| error.clone())? else { return Ok(None) };
-        let (block, mut page) = (scan.next_block().await?, Vec::new());
+        let block = scan.next_block().await?;
+        let mut page = Vec::new();
         let mut note = |book: &Book| {
             let quote = book.quote();
             let is_early = quote.time_ns < times.from_ns;

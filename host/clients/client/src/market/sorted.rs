@@ -136,7 +136,8 @@ fn sort(ticks: &[Tick], order: &mut Vec<Key>, spare: &mut Vec<Key>) {
 fn distribute(from: &[Key], to: &mut [Key], bit: u32) {
     const VALUES: usize = 1 << DIGIT_BITS;
     let digit = |key: &Key| (key.digits >> bit) as usize % VALUES;
-    let (mut places, mut sum) = ([0u32; VALUES], 0);
+    let mut places = [0u32; VALUES];
+    let mut sum = 0;
     from.iter().for_each(|key| places[digit(key)] += 1);
     places.iter_mut().for_each(|place| sum += core::mem::replace(place, sum));
     for key in from {

@@ -50,7 +50,9 @@ impl Client {
         range: impl RangeBounds<u64>,
         TradeOptions { quotes, limit }: TradeOptions,
     ) -> Result<Trades, MarketError> {
-        let (series, times, kinds) = (series.into(), time_range(range), KindSet::TRADES);
+        let series = series.into();
+        let times = time_range(range);
+        let kinds = KindSet::TRADES;
         let (scan, join) = if let Some(mut options) = quotes {
             let needed = (times.from_ns, options.end_ns(times.to_ns));
             let (scan, holes) = self.scan_book((&series, kinds), needed, &mut options.book).await?;

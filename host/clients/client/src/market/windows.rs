@@ -62,7 +62,8 @@ impl Windows {
     }
 
     async fn read_range(&mut self, mut rest: TimeRange) -> Result<(), ClientError> {
-        let (mut length_ns, mut wanted) = (None, FIRST_TICKS);
+        let mut length_ns = None;
+        let mut wanted = FIRST_TICKS;
         let usual = TICKS_PER_SYMBOL * self.extent.spans.len() as u64;
         while self.left > 0 {
             let spans = self.extent.spans.iter().filter(|span| span.overlaps(rest));
@@ -72,7 +73,8 @@ impl Windows {
             rest.from_ns = rest.from_ns.max(first_ns);
             let length = length_ns.unwrap_or_else(|| scaled(last_ns - first_ns, wanted, self.left));
             let to_ns = rest.from_ns.saturating_add(length).min(rest.to_ns);
-            let (times, before) = (TimeRange { to_ns, ..rest }, self.left);
+            let times = TimeRange { to_ns, ..rest };
+            let before = self.left;
             let times = match self.extent.collect(times, TICKS_MAX).await? {
                 Some(blocks) => self.send(blocks, (times, rest)).await.map(|()| times)?,
                 None => self.read_crowded(times, rest).await?,
@@ -95,7 +97,8 @@ impl Windows {
         rest: TimeRange,
     ) -> Result<TimeRange, ClientError> {
         // A window until `short_ns` has few ticks, and one until `long_ns` too many.
-        let (mut short_ns, mut long_ns) = (crowded.from_ns, crowded.to_ns);
+        let mut short_ns = crowded.from_ns;
+        let mut long_ns = crowded.to_ns;
         while long_ns - short_ns > 1 {
             let to_ns = short_ns + (long_ns - short_ns) / 2;
             let ticks = self.extent.count(TimeRange { to_ns, ..crowded }).await?;

@@ -77,7 +77,8 @@ impl Connector {
         &mut self,
         call: impl Future<Output = T> + Send + 'static,
     ) -> Question<T> {
-        let (poller, (answer, answered)) = (self.poller().ok().cloned(), oneshot::channel());
+        let poller = self.poller().ok().cloned();
+        let (answer, answered) = oneshot::channel();
         let task = spawn(&self.client.inner.runtime, async move {
             if answer.send(call.await).is_ok() {
                 poller.iter().for_each(|poller| poller.wake());
@@ -127,7 +128,8 @@ impl Lanes for Connector {
             purpose: self.durability.purpose(),
         };
         let dialer = Arc::clone(self.dialer.get_or_insert_with(|| self.client.dialer(&poller)));
-        let (at, has_failed) = (NodeAddress::from(member), self.failed.contains(&to));
+        let at = NodeAddress::from(member);
+        let has_failed = self.failed.contains(&to);
         let answer = self.answers.0.clone();
         let task = async move {
             let opened = dialer.open_lane(&at, request).await;

@@ -166,7 +166,8 @@ impl Stream {
 
     /// The whole number of a tick that was sent, of which the slot has the low half.
     fn number(&self, slot: &Slot) -> u64 {
-        let (last, low) = (self.sequence, slot::producer_of(slot).1);
+        let last = self.sequence;
+        let low = slot::producer_of(slot).1;
         last.wrapping_sub(u64::from((last as u32).wrapping_sub(low)))
     }
 }

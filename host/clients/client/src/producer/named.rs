@@ -63,7 +63,8 @@ impl Client {
                     .into(),
             ));
         }
-        let (patient, until) = (self.patient(), Instant::now() + self.timeout);
+        let patient = self.patient();
+        let until = Instant::now() + self.timeout;
         let left = || until.saturating_duration_since(Instant::now());
         patient.update_view(left()).await?;
         self.check_journal("a producer with a name").await?;
@@ -71,7 +72,8 @@ impl Client {
         // A partition that gets its first owner later would seem to have lost ticks.
         let is_placed = |now: &Placement| now.assignments.iter().all(|it| it.owner().is_some());
         self.wait_until("an owner for each partition", left(), is_placed).await?;
-        let (scope, holder) = (Scope::Name(name.into()), random());
+        let scope = Scope::Name(name.into());
+        let holder = random();
         let (writer, numbers) = loop {
             let seen = patient.held_at(&scope, until).await?.unwrap_or_default();
             let take = WriterStep::Take { scope: scope.clone(), seen };
@@ -106,7 +108,8 @@ impl Client {
     /// # Errors
     /// As for [`Self::producer_names`].
     pub async fn forget_producer(&self, name: &str) -> Result<bool, ClientError> {
-        let (scope, until) = (Scope::Name(name.into()), Instant::now() + self.timeout);
+        let scope = Scope::Name(name.into());
+        let until = Instant::now() + self.timeout;
         let writers = self.writers(until).await?;
         let Some(writer) = writers.iter().find(|it| it.scope == scope) else { return Ok(false) };
         self.step(writer.holder, WriterStep::End, until).await.map(|_| true)

@@ -16,7 +16,8 @@ impl Client {
     /// The start of a feed into a table. `first_row` is a checksum of the first row that the input
     /// gives.
     pub fn new_feed(&self, table: u16, first_row: u64) -> FeedPosition {
-        let (feed, since) = (ProducerId(random()), Epoch(self.view().index()));
+        let feed = ProducerId(random());
+        let since = Epoch(self.view().index());
         FeedPosition { feed, table, first_row, bytes: 0, checksum: 0, rows: 0, since }
     }
 

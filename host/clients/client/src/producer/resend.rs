@@ -115,7 +115,8 @@ impl<L: Lanes> Producer<L> {
         if self.feed.is_some() {
             ticks.extend(parked.fresh.drain(..));
         }
-        let (dropped, cause) = (ticks.len(), parked.cause.unwrap_or(Refusal::OutOfOrder));
+        let dropped = ticks.len();
+        let cause = parked.cause.unwrap_or(Refusal::OutOfOrder);
         self.parked_count -= dropped;
         ticks.iter().for_each(|tick| self.refuse(tick, cause));
         let Some(parked) = self.parked.get_mut(&partition) else { return dropped };

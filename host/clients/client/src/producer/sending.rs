@@ -424,7 +424,8 @@ impl<'a> Sending<'a> {
     /// # Errors
     /// As there. [`Gauges::abandon`] cancels the call.
     pub fn symbols(&mut self, names: &[String], within: Duration) -> Result<Vec<u32>, ClientError> {
-        let (client, names) = (self.producer.client().patient(), names.to_vec());
+        let client = self.producer.client().patient();
+        let names = names.to_vec();
         let intern = async move { client.intern(&names, within.max(client.timeout)).await };
         let ids = self.producer.wait_unless(intern, || self.gauges.is_abandoned())?;
         let issued = self.producer.client().symbols();
@@ -545,7 +546,8 @@ impl<'a> Sending<'a> {
         if self.gauges.is_stopped() {
             return Err(SendError::Stopped);
         }
-        let (account, now) = (self.producer.account(), self.producer.now());
+        let account = self.producer.account();
+        let now = self.producer.now();
         tracing::debug!(row = self.row, ?account, "waiting");
         let settled = account.settled;
         self.gauges.settled.store(settled, Ordering::Relaxed);

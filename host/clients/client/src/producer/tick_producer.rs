@@ -74,7 +74,8 @@ impl TickProducer {
     /// # Errors
     /// A name is invalid, or the log cannot be reached.
     pub fn symbols(&mut self, names: &[String], within: Duration) -> Result<Vec<u32>, ClientError> {
-        let (client, names) = (self.client.patient(), names.to_vec());
+        let client = self.client.patient();
+        let names = names.to_vec();
         let ids = self.wait_for(async move { client.intern(&names, within).await })?;
         self.producer.know_symbols(self.client.symbols());
         Ok(ids)
@@ -110,7 +111,8 @@ impl TickProducer {
         position: &FeedPosition,
         within: Duration,
     ) -> Result<(), ClientError> {
-        let (client, position) = (self.client.clone(), *position);
+        let client = self.client.clone();
+        let position = *position;
         self.wait_for(async move { client.keep_feed_position(&position, within).await })
     }
 
@@ -144,7 +146,8 @@ impl TickProducer {
     ) -> Result<T, ClientError> {
         let unknown = |error: &dyn ToString| ClientError::Unknown(error.to_string());
         let poller = self.producer.lanes().poller().map_err(|error| unknown(&error))?;
-        let (poller, (answer, answers)) = (Arc::clone(poller), sync_channel(1));
+        let poller = Arc::clone(poller);
+        let (answer, answers) = sync_channel(1);
         let runtime = &self.client.inner.runtime;
         let running = runtime.spawn(task);
         let cancel = running.abort_handle();

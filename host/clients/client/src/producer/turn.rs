@@ -37,8 +37,12 @@ impl Turn {
         table: Option<u16>,
         waits: impl FnOnce(),
     ) -> Result<Option<Self>, ClientError> {
-        let (patient, scope, holder) = (client.patient(), Scope::Turn(table), random());
-        let (mut waits, mut seen, mut looks) = (Some(waits), None, 0);
+        let patient = client.patient();
+        let scope = Scope::Turn(table);
+        let holder = random();
+        let mut waits = Some(waits);
+        let mut seen = None;
+        let mut looks = 0;
         loop {
             let until = Instant::now() + STALLED_AFTER;
             let Some(held) = if_supported(patient.held_at(&scope, until).await)? else {

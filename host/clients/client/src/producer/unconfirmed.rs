@@ -52,7 +52,8 @@ impl<L: Lanes> Producer<L> {
         let Some(issued) = self.lanes.poll_symbols() else { return 0 };
         self.counted_for = None;
         self.know_symbols(issued);
-        let (mut refused, mut highest) = (Vec::new(), None);
+        let mut refused = Vec::new();
+        let mut highest = None;
         for parked in self.parked.values_mut() {
             parked.fresh.retain(|tick: &Waiting| {
                 let symbol = slot::series_of(&tick.slot).1;

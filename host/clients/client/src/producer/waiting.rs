@@ -75,7 +75,8 @@ impl Waiting {
         within: Duration,
         is_done: impl FnMut(&mut Producer<Connector>) -> bool,
     ) {
-        let (env, until) = (self.env, self.env.now().after(within));
+        let env = self.env;
+        let until = self.env.now().after(within);
         let mut call = Call { producer, env, until, is_done, is_over: false };
         self.waiter.restart();
         while !call.is_over {

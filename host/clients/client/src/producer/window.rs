@@ -48,7 +48,9 @@ impl<T: Transport> Window<T> {
     ) -> Result<Self, Full> {
         let Opened { to, incarnation, sender } = opened;
         let tickets = has_tickets.then(|| vec![0; sender.capacity() as usize].into_boxed_slice());
-        let (excluded, introduced, settled) = (BTreeSet::new(), 0, 0);
+        let excluded = BTreeSet::new();
+        let introduced = 0;
+        let settled = 0;
         let mut window =
             Self { to, incarnation, sender, excluded, introduced, settled, marked: 0, tickets };
         token.map_or(Ok(()), |token| window.control(Control::Token(token)))?;

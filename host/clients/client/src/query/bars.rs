@@ -61,9 +61,11 @@ impl Bars {
     /// can be asked for again.
     pub async fn next_page(&mut self) -> Result<Option<Vec<Bar>>, ClientError> {
         let Then::Ask { from_ns } = self.then else { return Ok(None) };
-        let (of, merge) = (&mut self.selection, &mut self.merge);
+        let of = &mut self.selection;
+        let merge = &mut self.merge;
         of.range.from_ns = from_ns;
-        let (interval_ns, kinds) = (merge.calendar.unit_ns(), of.priced());
+        let interval_ns = merge.calendar.unit_ns();
+        let kinds = of.priced();
         let query = SeriesQuery::Bars { interval_ns, kinds, limit: merge.limit() };
         let PartialResult::Bars { bars, next_ns } = of.ask(query).await? else {
             return Err(mismatch());
@@ -236,7 +238,8 @@ mod tests {
         let mut merge = Merge::new(calendar.clone(), limit);
         let mut bars = Vec::new();
         loop {
-            let (range, limit) = (TimeRange { from_ns, ..TimeRange::ALL }, merge.limit() as usize);
+            let range = TimeRange { from_ns, ..TimeRange::ALL };
+            let limit = merge.limit() as usize;
             let answer =
                 reader.ohlcv(0, 0, range, interval, &KindSet::TRADES, limit.min(page_max)).unwrap();
             let page = merge.add(answer.bars, answer.next_start_ns);

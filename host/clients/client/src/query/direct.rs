@@ -98,7 +98,9 @@ impl Client {
 
     /// Opens another connection in the background.
     fn open_direct(&self, owner: &Member) {
-        let (inner, node, address) = (Arc::clone(&self.inner), owner.id, owner.address.clone());
+        let inner = Arc::clone(&self.inner);
+        let node = owner.id;
+        let address = owner.address.clone();
         if inner.direct.with(node, |kept| core::mem::replace(&mut kept.is_opening, true)) {
             return;
         }
@@ -134,7 +136,8 @@ struct Asking {
 
 impl Connection {
     fn new(notes: Notes) -> Option<Self> {
-        let (poller, mut notes) = (Poller::new().ok()?, Watched::new(notes, Carries::Data));
+        let poller = Poller::new().ok()?;
+        let mut notes = Watched::new(notes, Carries::Data);
         notes.watch(&poller).ok()?;
         let waiter = Waiter::new(IdlePolicy { yielding: YIELD_FOR, ..IdlePolicy::default() });
         Some(Self { waiter, poller, asking: Asking { notes, clock: Real::new(), until: Nanos(0) } })

@@ -90,9 +90,10 @@ impl Selection {
     }
 
     fn last(&self) -> SeriesQuery {
-        match self.client.is_unconfirmed {
-            true => SeriesQuery::UnconfirmedLast(self.priced()),
-            false => SeriesQuery::Last(self.priced()),
+        if self.client.is_unconfirmed {
+            SeriesQuery::UnconfirmedLast(self.priced())
+        } else {
+            SeriesQuery::Last(self.priced())
         }
     }
 
@@ -107,7 +108,8 @@ impl Selection {
 
     pub(crate) async fn ask(&self, of: SeriesQuery) -> Result<PartialResult, ClientError> {
         check_table(self.series.table)?;
-        let (client, ask) = (&self.client, self.question(of));
+        let client = &self.client;
+        let ask = self.question(of);
         let answer =
             client.query(Query { ask, partial: client.is_partial }, client.timeout).await?;
         match answer.body {

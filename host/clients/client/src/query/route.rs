@@ -39,7 +39,8 @@ impl Client {
     /// Sends a query with the timeout of this handle: to the owner of its symbol, if that is known
     /// and the caller has given no address.
     pub(super) async fn send_query(&self, query: Query) -> Result<Answer, ClientError> {
-        let (request, until) = (Request::Query(query), Instant::now() + self.timeout);
+        let request = Request::Query(query);
+        let until = Instant::now() + self.timeout;
         let (table, symbol) = match &request {
             Request::Query(Query { ask: QueryKind::Series { table, symbol, .. }, .. })
                 if self.given.is_none() =>

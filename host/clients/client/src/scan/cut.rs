@@ -65,7 +65,8 @@ impl Client {
 impl Scan {
     /// What another cut, or else its own, has of the partitions that the scan reads; and its view.
     pub(crate) fn part_of(&self, other: Option<&Cut>) -> Result<(Cut, Arc<View>), ClientError> {
-        let (own, view) = (&*self.start.cut, Arc::clone(&self.start.owners.view));
+        let own = &*self.start.cut;
+        let view = Arc::clone(&self.start.owners.view);
         let mut cut =
             Some(other.unwrap_or(own).clone()).filter(|it| it.fits(&view)).ok_or_else(foreign)?;
         cut.ends.retain(|end| own.has(end.partition, 0));
@@ -78,7 +79,9 @@ impl Owners {
     /// failed, and these are named.
     pub async fn cut(&mut self, mut left: Partitions) -> Result<(Cut, Vec<Missing>), ClientError> {
         let until = Instant::now() + self.client.timeout;
-        let (mut ends, mut index, mut rounds) = (BTreeMap::new(), u64::MAX, 0);
+        let mut ends = BTreeMap::new();
+        let mut index = u64::MAX;
+        let mut rounds = 0;
         let may_ask_log =
             self.client.is_partial && self.client.cluster_version().await?.has_partial_parts();
         let request = if may_ask_log { ReadRequest::PartialEnds } else { ReadRequest::Ends };
@@ -112,9 +115,10 @@ impl Owners {
                 let owner = self.view.owner(partition);
                 owner.is_none_or(|owner| failures.get(&owner.name).is_some_and(Failed::is_silent))
             };
-            let is_final = match self.client.is_partial {
-                true => left.iter().all(has_failed),
-                false => left.is_empty() || is_offline,
+            let is_final = if self.client.is_partial {
+                left.iter().all(has_failed)
+            } else {
+                left.is_empty() || is_offline
             };
             if is_final || Instant::now() >= until {
                 for owner in left.iter().filter_map(|partition| self.view.owner(partition)) {

@@ -51,7 +51,8 @@ impl Extent {
                 last_ns: summary.last_time_ns?,
             })
         });
-        let (second, pages) = (scan.start.clone(), scan.start);
+        let second = scan.start.clone();
+        let pages = scan.start;
         Ok(Self { spans: spans.collect(), selection: scan.selection, pages, second })
     }
 
@@ -69,10 +70,12 @@ impl Extent {
         times: TimeRange,
         most: u64,
     ) -> Result<Option<Vec<Block>>, ClientError> {
-        let (columns, ticks) = (self.selection.columns, &AtomicU64::new(0));
+        let columns = self.selection.columns;
+        let ticks = &AtomicU64::new(0);
         let has_room = || ticks.load(Relaxed) <= most;
         let read = |pages| async move {
-            let (pages, mut blocks): (&mut Pages, _) = (pages, Vec::new());
+            let pages: &mut Pages = pages;
+            let mut blocks = Vec::new();
             while has_room()
                 && let Some(block) = next_block(pages, columns).await?
             {
@@ -104,7 +107,8 @@ impl Extent {
 
     /// Two readers of half the symbols each. An owner works for one while the other has its answer.
     fn halves(&mut self, times: TimeRange, wanted: Wanted) -> [&mut Pages; 2] {
-        let (ids, question) = (self.ids(times), self.question(times, wanted));
+        let ids = self.ids(times);
+        let question = self.question(times, wanted);
         let (first, second) = ids.split_at(ids.len().div_ceil(2));
         self.pages.restart(question, first);
         self.second.restart(question, second);

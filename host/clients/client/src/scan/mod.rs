@@ -65,8 +65,13 @@ pub struct Selection {
 impl Selection {
     /// All that some symbols have in table 0.
     pub fn of(symbols: impl Into<Symbols>) -> Self {
-        let (times, kinds, columns) = (TimeRange::ALL, KindSet::ALL, ColumnSet::ALL);
-        Self { table: 0, symbols: symbols.into(), times, kinds, columns }
+        Self {
+            table: 0,
+            symbols: symbols.into(),
+            times: TimeRange::ALL,
+            kinds: KindSet::ALL,
+            columns: ColumnSet::ALL,
+        }
     }
 
     /// The same in a range of event times: `from..to`, `from..` or `..to`.
@@ -116,7 +121,8 @@ impl Client {
         &self,
         selection: Selection,
     ) -> Result<Vec<(String, Tick)>, ClientError> {
-        let (mut pages, mut all) = (self.begin(None, &selection, Wanted::Last).await?, Vec::new());
+        let mut pages = self.begin(None, &selection, Wanted::Last).await?;
+        let mut all = Vec::new();
         while let Some(page) = pages.next().await? {
             all.extend(page.block.ticks().map(|(name, tick)| (name.to_owned(), tick)));
         }

@@ -120,7 +120,8 @@ impl Owners {
 
     /// Asks an owner once.
     pub async fn ask(&self, owner: &Member, request: ReadRequest) -> Result<ReadAnswer, Failed> {
-        let (client, until) = (&self.client, Instant::now() + self.client.timeout);
+        let client = &self.client;
+        let until = Instant::now() + self.client.timeout;
         let failed = |error| Failed { node: owner.name.clone(), error };
         let answer = |response| answer!(response, Response::Read(answer) => answer).map_err(failed);
         let mut direct = None;

@@ -35,7 +35,8 @@ impl Pages {
         question: Question,
         ids: Option<&[u32]>,
     ) -> Result<Self, ClientError> {
-        let (view, table) = (owners.view.clone(), question.table.unwrap_or(0));
+        let view = owners.view.clone();
+        let table = question.table.unwrap_or(0);
         let (taken, missing) = match (cut, ids) {
             (Some(cut), _) if cut.fits(&view) => (cut.clone(), Vec::new()),
             (Some(_), _) => return Err(cut::foreign()),
@@ -60,7 +61,8 @@ impl Pages {
 
     /// The next page, with the ids that programs use; `None` after the last one.
     pub async fn next(&mut self) -> Result<Option<Page>, ClientError> {
-        let (until, mut failures) = (Instant::now() + self.owners.client.timeout * TIMEOUTS, 0);
+        let until = Instant::now() + self.owners.client.timeout * TIMEOUTS;
+        let mut failures = 0;
         while let Some(step) = self.progress.step(&self.owners.view) {
             let failed = match self.ask(step).await? {
                 Ok(page) if self.progress.advance(&page) => return Ok(Some(page)),

@@ -51,7 +51,8 @@ impl Progress {
             let part = |ids: &[u32]| Part { end, symbols: Some(ids.to_vec()) };
             parts.extend(ids.chunks(SCAN_SYMBOLS_MAX).map(part));
         }
-        let (rows_max, index) = (BLOCK_ROWS_MAX as u32, cut.index);
+        let rows_max = BLOCK_ROWS_MAX as u32;
+        let index = cut.index;
         Self { question, rows_max, index, parts, cursor: None, sorted_in: None }
     }
 

@@ -62,11 +62,14 @@ impl Scan {
     /// series share a split. A long one is divided by time, and its splits are in order. Only ticks
     /// of one symbol with the same time can make a split larger.
     pub async fn splits(&self, ticks_max: u64) -> Result<Vec<Split>, ClientError> {
-        let (ticks_max, times) = (ticks_max.max(1), self.selection.times);
+        let ticks_max = ticks_max.max(1);
+        let times = self.selection.times;
         let (names, summaries): (Vec<_>, Vec<_>) = self.summaries().await?.into_iter().unzip();
         let client = &self.start.owners.client;
         let ids = client.known_ids(&names).await?;
-        let (mut all, mut shared, mut ticks) = (Vec::new(), Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut shared = Vec::new();
+        let mut ticks = 0;
         for (symbol, summary) in ids.into_iter().zip(names).zip(summaries) {
             let more = selected(&summary, self.selection.kinds);
             if !shared.is_empty() && ticks + more > ticks_max {

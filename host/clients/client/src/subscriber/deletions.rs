@@ -131,7 +131,8 @@ impl Deletions {
         if let Symbols::Named(names) = &mut wanted.symbols {
             names.sort_unstable();
         }
-        let (mut earlier, mut known) = (VecDeque::new(), taken.max(start));
+        let mut earlier = VecDeque::new();
+        let mut known = taken.max(start);
         if taken < start {
             let listed = if_supported(between(&client, &wanted, taken, start).await)?;
             let remembered = if_supported(client.deletions().await)?;

@@ -120,7 +120,8 @@ impl Subscriber {
     /// Waits for the next event. `None` after the time, or after [`Waker::wake`].
     pub fn wait(&mut self, within: Duration) -> Option<Event> {
         let mut waiter = self.waiter.take().unwrap_or_else(waiter);
-        let (poller, until) = (Arc::clone(&self.poller), self.env.now().after(within));
+        let poller = Arc::clone(&self.poller);
+        let until = self.env.now().after(within);
         let mut call = Call { subscriber: self, until, event: None, is_over: false };
         waiter.restart();
         while !call.is_over {

@@ -62,9 +62,11 @@ pub(super) struct Opener {
 
 impl Opener {
     pub fn new(client: &Client, poller: Arc<Poller>, slots: u32) -> Self {
-        let (dialer, client) = (client.dialer(&poller), Arc::clone(&client.inner));
+        let dialer = client.dialer(&poller);
+        let client = Arc::clone(&client.inner);
         let answered = Arc::<Notify>::default();
-        let (woken, notified) = (Arc::clone(&poller), Arc::clone(&answered));
+        let woken = Arc::clone(&poller);
+        let notified = Arc::clone(&answered);
         let views = on_new_views(&client, move || {
             woken.wake();
             notified.notify_one();
@@ -121,11 +123,15 @@ impl Lanes for Opener {
         let WantedLane { number, from, incarnation, terms, follows_failure } = lane;
         let Some(member) = view.placement().member(from.node) else { return };
         let at = NodeAddress::from(member);
-        let (Destination { node, shard }, slots, nonce) = (from, self.slots, random_128());
+        let Destination { node, shard } = from;
+        let slots = self.slots;
+        let nonce = random_128();
         let request =
             SubscribeRequest { node, incarnation, shard, slots, nonce, is_shared: true, terms };
-        let (dialer, poller) = (Arc::clone(&self.dialer), Arc::clone(&self.poller));
-        let (answer, answered) = (self.answers.0.clone(), Arc::clone(&self.answered));
+        let dialer = Arc::clone(&self.dialer);
+        let poller = Arc::clone(&self.poller);
+        let answer = self.answers.0.clone();
+        let answered = Arc::clone(&self.answered);
         let peers = self.client.peers.clone();
         let task = spawn(&self.client.runtime, async move {
             if follows_failure {

@@ -50,7 +50,8 @@ impl Origin {
 
     /// Checks that a position belongs here.
     pub fn check(self, position: &Position) -> Result<(), ClientError> {
-        let (ours, theirs) = (self.cluster, position.origin.cluster);
+        let ours = self.cluster;
+        let theirs = position.origin.cluster;
         if ours != theirs {
             return Err(impossible(format!(
                 "the position is of cluster {theirs:032x}, not of {ours:032x}; connect to that \

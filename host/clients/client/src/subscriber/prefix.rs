@@ -32,8 +32,8 @@ pub(super) struct Prefix {
 
 impl Prefix {
     pub fn new(client: Client, text: String, known: u32) -> Self {
-        let (later, first_known) = (Vec::new(), known);
-        Self { client, text, known, later, first_known, unwanted: 0, asked: None }
+        let first_known = known;
+        Self { client, text, known, later: Vec::new(), first_known, unwanted: 0, asked: None }
     }
 
     /// Makes sure that the names up to that of a symbol are known; returns whether they are. If
@@ -55,11 +55,15 @@ impl Prefix {
         if highest < self.known {
             return true;
         }
-        let (client, text, from) = (self.client.clone(), self.text.clone(), self.known);
-        let ((sender, answer), poller) = (sync_channel(1), Arc::clone(poller));
+        let client = self.client.clone();
+        let text = self.text.clone();
+        let from = self.known;
+        let (sender, answer) = sync_channel(1);
+        let poller = Arc::clone(poller);
         let task = spawn(&self.client.inner.runtime, async move {
             let found = loop {
-                let (mut ids, range) = (Vec::new(), (from, Some(highest.saturating_add(1))));
+                let mut ids = Vec::new();
+                let range = (from, Some(highest.saturating_add(1)));
                 match client.each_symbol(&text, range, |id, _| ids.push(id)).await {
                     Ok(known) => break (ids, known),
                     Err(error) => tracing::warn!(%error, "a subscriber waits for new names"),

@@ -99,7 +99,8 @@ impl Client {
     /// The ticks of a series with the lowest sequences.
     #[doc(hidden)]
     pub async fn first_stored(&self, series: Series, limit: u32) -> Result<Vec<Tick>, ClientError> {
-        let (symbol, selection) = (series.symbol.clone(), Selection::new(self, series, ..));
+        let symbol = series.symbol.clone();
+        let selection = Selection::new(self, series, ..);
         Polled { selection, symbol, base_epoch: None, from: 1, limit, pause: Duration::ZERO }
             .poll()
             .await
@@ -122,9 +123,12 @@ impl Client {
         let series = series.into();
         self.intern(core::slice::from_ref(&series.symbol), self.timeout).await?;
         let mut pushed = Pushed::begin(self, &series).await;
-        let (symbol, selection) = (series.symbol.clone(), Selection::new(self, series, ..));
+        let symbol = series.symbol.clone();
+        let selection = Selection::new(self, series, ..);
         // A sequence above all others returns no ticks, only the current end.
-        let (from, limit, pause) = (u64::MAX, RANGE_ROWS_MAX as u32, Duration::ZERO);
+        let from = u64::MAX;
+        let limit = RANGE_ROWS_MAX as u32;
+        let pause = Duration::ZERO;
         let mut polled = Polled { selection, symbol, base_epoch: None, from, limit, pause };
         let waker = match &mut pushed {
             Some(pushed) => pushed.subscriber().waker(),

@@ -46,8 +46,15 @@ pub struct SubscriberOptions {
 impl SubscriberOptions {
     /// All new ticks of some symbols in table 0.
     pub fn of(symbols: impl Into<Symbols>) -> Self {
-        let (symbols, kinds, ticks_max) = (symbols.into(), KindSet::ALL, TICKS_MAX_DEFAULT);
-        Self { table: 0, symbols, kinds, from_ns: None, issues_symbols: false, ticks_max }
+        let symbols = symbols.into();
+        Self {
+            table: 0,
+            symbols,
+            kinds: KindSet::ALL,
+            from_ns: None,
+            issues_symbols: false,
+            ticks_max: TICKS_MAX_DEFAULT,
+        }
     }
 }
 
@@ -121,7 +128,8 @@ impl Client {
             None => named.keys().copied().collect(),
         };
         let cut = cut_after(&mut owners, &partitions, saved).await?;
-        let (has_past, mut lost) = (from_ns.is_some() || saved.is_some(), Vec::new());
+        let has_past = from_ns.is_some() || saved.is_some();
+        let mut lost = Vec::new();
         let cursors = cut.ends.into_iter().map(|end| {
             let symbols = named.remove(&end.partition).unwrap_or_default();
             let mut cursor = Cursor::first(end, has_past, symbols);

@@ -142,7 +142,8 @@ fn parts(words: &[String], literal: &[String]) -> Vec<Symbols> {
 /// Whether the whole name matches. After a mismatch, only the last `*` takes one more character, so
 /// the time is at most the product of the lengths.
 fn matches(pattern: &str, name: &str) -> bool {
-    let (mut pattern, mut name) = (pattern.chars(), name.chars());
+    let mut pattern = pattern.chars();
+    let mut name = name.chars();
     let mut star = None;
     loop {
         let wanted = pattern.next();

@@ -36,7 +36,8 @@ impl Best {
         withheld: &mut Withheld<Row>,
         out: &mut Vec<Row>,
     ) -> bool {
-        let (time_ns, mut is_exact) = (entry.row.event_time_ns, true);
+        let time_ns = entry.row.event_time_ns;
+        let mut is_exact = true;
         let has_trade = entry.has_event && entry.row.kind == Kind::TRADE;
         for (index, side) in self.sides.iter_mut().enumerate() {
             let Some(level) = entry.sides[index] else { continue };

@@ -131,7 +131,8 @@ impl Books {
         if self.all.len() <= entry.book as usize {
             self.all.resize_with(entry.book as usize + 1, Book::default);
         }
-        let (book, row) = (&mut self.all[entry.book as usize], &entry.row);
+        let book = &mut self.all[entry.book as usize];
+        let row = &entry.row;
         book.last_ns = book.last_ns.max(row.event_time_ns);
         let rows_before = out.len();
         let is_exact = if entry.is_snapshot {

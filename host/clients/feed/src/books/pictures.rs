@@ -55,10 +55,12 @@ impl Pictures {
         }
         self.offers.sort_unstable_by_key(|offer| (place(offer), !offer.2));
         self.offers.dedup_by_key(|offer| place(offer));
-        let (picture, row): (Arc<[Offer]>, _) = (self.offers.drain(..).collect(), entry.row);
+        let picture: Arc<[Offer]> = self.offers.drain(..).collect();
+        let row = entry.row;
         let room = WITHHELD_PARTS / usize::from(core::mem::take(&mut self.parts));
         let withheld = self.withheld.get_or_insert_with(|| Withheld::new(room));
-        let (time_ns, mut is_exact) = (row.event_time_ns, true);
+        let time_ns = row.event_time_ns;
+        let mut is_exact = true;
         let is_late = shown.latest.as_ref().is_some_and(|(_, last_ns)| time_ns < *last_ns);
         if is_late && time_ns >= shown.first_ns {
             let later;

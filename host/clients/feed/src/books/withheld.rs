@@ -47,7 +47,8 @@ impl<T: Clone> Withheld<T> {
     /// whether none of them was forgotten.
     #[cold]
     pub(super) fn take_after(&self, latest: &mut Link, time_ns: u64) -> (Vec<T>, bool) {
-        let (mut items, oldest) = (Vec::new(), self.count - self.ring.len() as u64 + 1);
+        let mut items = Vec::new();
+        let oldest = self.count - self.ring.len() as u64 + 1;
         while latest.time_ns > time_ns && latest.number >= oldest {
             let (before, item) = &self.ring[(latest.number - 1) as usize & self.mask];
             items.push(item.clone());
@@ -64,7 +65,8 @@ mod tests {
 
     #[test]
     fn series_gets_its_later_items_once_and_knows_what_is_forgotten() {
-        let (mut ring, mut links) = (Withheld::new(4), [Link::default(); 2]);
+        let mut ring = Withheld::new(4);
+        let mut links = [Link::default(); 2];
         (1..=6).for_each(|time| ring.push(&mut links[time as usize % 2], time, time));
         assert_eq!(ring.take_after(&mut links[0], 2), (vec![4, 6], true));
         assert_eq!(ring.take_after(&mut links[0], 2), (vec![], true));

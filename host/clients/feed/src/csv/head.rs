@@ -34,7 +34,8 @@ pub(super) fn find(
     source: &mut Source,
     options: &Options,
 ) -> Result<Head, FeedError> {
-    let (mut announced, mut titles) = (None, Vec::new());
+    let mut announced = None;
+    let mut titles = Vec::new();
     let mut best: Option<((usize, usize), String)> = None;
     let reason = loop {
         let separator = match records.peek() {
@@ -77,8 +78,10 @@ pub(super) fn find(
                 continue;
             }
         };
-        let (header, text) = (header_of(first), first.text().to_vec());
-        let (has_names, likeness) = (header.has_names(), (header.known(), header.len()));
+        let header = header_of(first);
+        let text = first.text().to_vec();
+        let has_names = header.has_names();
+        let likeness = (header.known(), header.len());
         let is_comment = is_comment(first);
         let reason = match Layout::of(header, options) {
             Ok(_) if is_comment && likeness.0 < 2 => "there are only comments".to_owned(),
@@ -87,7 +90,8 @@ pub(super) fn find(
                 if !has_names {
                     records.put_back();
                 }
-                let (line, titles) = (has_names.then_some(text), titles.len());
+                let line = has_names.then_some(text);
+                let titles = titles.len();
                 return Ok(Head { layout, separator, line, titles });
             }
             Err(reason) if !has_names => {

@@ -42,7 +42,8 @@ pub(super) fn read(text: &[u8]) -> Option<Line<'_>> {
     }
     let (price, rest) = units(rest, b',')?;
     let (size, rest) = units(rest, b'\n')?;
-    let (price, bytes) = (i64::try_from(price).ok()?, text.len() - rest.len());
+    let price = i64::try_from(price).ok()?;
+    let bytes = text.len() - rest.len();
     Some(Line { event_time_ns, symbol, kind, price, size, bytes })
 }
 
@@ -124,8 +125,11 @@ mod tests {
     #[test]
     fn written_line_is_read() {
         let text = b"1723161600000000000,AAPL  250C,trade,61700.5,0.25\n17";
-        let (price, size) = (61_700_500_000_000, 250_000_000);
-        let (symbol, kind, bytes) = (&b"AAPL  250C"[..], Kind::TRADE, text.len() - 2);
+        let price = 61_700_500_000_000;
+        let size = 250_000_000;
+        let symbol = &b"AAPL  250C"[..];
+        let kind = Kind::TRADE;
+        let bytes = text.len() - 2;
         let event_time_ns = 1_723_161_600_000_000_000;
         assert_eq!(read(text), Some(Line { event_time_ns, symbol, kind, price, size, bytes }));
         assert_eq!(read(&text[..text.len() - 3]), None, "the end is missing");

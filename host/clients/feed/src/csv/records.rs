@@ -149,7 +149,8 @@ impl Records {
         }
         let held = self.buffer.held();
         self.fields.clear();
-        let (mut from, mut end) = (0, None);
+        let mut from = 0;
+        let mut end = None;
         for at in memchr3_iter(self.separator, b'\n', b'"', held) {
             match held[at] {
                 b'\n' => end = Some(at),
@@ -179,7 +180,8 @@ impl Records {
             return Next::TooLong(self.lines, line);
         }
         self.fields.push((from, line.len() as u32));
-        let (fields, is_cut) = (&*self.fields, bytes == length);
+        let fields = &*self.fields;
+        let is_cut = bytes == length;
         let record = Record { text: line, fields, line: self.lines, is_cut };
         if is_blank(record) { Next::Blank } else { Next::Record(record) }
     }

@@ -222,7 +222,8 @@ impl Event {
         };
         let mut entry = Entry { row, ..Entry::default() };
         if let (Some(deal), Some(kind)) = (&self.deal, self.kind()) {
-            let ([action], [side]) = (deal.action, deal.side);
+            let [action] = deal.action;
+            let [side] = deal.side;
             let id = word::order_bits(deal.order_id.unwrap_or(self.publisher_id.into()));
             let is_priced = deal.price != UNDEF_PRICE;
             let is_sized = deal.size != UNDEF_ORDER_SIZE;

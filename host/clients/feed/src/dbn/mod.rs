@@ -292,14 +292,16 @@ impl Records {
     /// Begins a file with its names.
     fn begin(&mut self, metadata: &Metadata) -> Result<(), FeedError> {
         if let Some(schema) = metadata.schema.filter(|schema| !event::has_ticks(*schema)) {
-            let (file, schema) = (self.account.file.clone(), schema.to_string());
+            let file = self.account.file.clone();
+            let schema = schema.to_string();
             return Err(FeedError::DbnSchema { file, schema });
         }
         let has_names = metadata.stype_out == SType::InstrumentId
             || metadata.stype_in == Some(SType::InstrumentId);
-        self.symbols = match has_names {
-            true => TsSymbolMap::from_metadata(metadata).map_err(|error| self.malformed(&error))?,
-            false => TsSymbolMap::new(),
+        self.symbols = if has_names {
+            TsSymbolMap::from_metadata(metadata).map_err(|error| self.malformed(&error))?
+        } else {
+            TsSymbolMap::new()
         };
         // Another file may give the same number to another instrument.
         self.books = Books::new(&self.options);
@@ -322,7 +324,8 @@ impl Records {
         if !event.order_id_fits() {
             self.account.notes.count(LARGE_ORDER_ID);
         }
-        let (Self { books, options, account, .. }, mut levels) = (self, &[][..]);
+        let Self { books, options, account, .. } = self;
+        let mut levels = &[][..];
         let mut entry = event.entry(symbol, options.clock, books);
         if options.depth {
             levels = event::deeper_levels(record);

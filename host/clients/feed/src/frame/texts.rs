@@ -101,7 +101,9 @@ impl Dictionary {
     ) {
         let from = out.len();
         out.resize(from + rows.len(), 0);
-        let (mut last, mut last_ends, mut index) = (&b""[..], ends(b""), 0);
+        let mut last = &b""[..];
+        let mut last_ends = ends(b"");
+        let mut index = 0;
         for (out, text) in out[from..].iter_mut().zip(rows.map(str::as_bytes)) {
             let ends = ends(text);
             if text.len() != last.len() || ends != last_ends || text.len() > 16 && text != last {
@@ -134,7 +136,8 @@ mod tests {
         let pair = |length, at| ["a".repeat(length), format!("{:a<length$}", "a".repeat(at) + "b")];
         let all: Vec<_> =
             (1..40).flat_map(|length| (0..length).flat_map(move |at| pair(length, at))).collect();
-        let (mut texts, mut indexes) = (Texts::default(), Vec::new());
+        let mut texts = Texts::default();
+        let mut indexes = Vec::new();
         Dictionary::default().encode(&StringArray::from(all.clone()), &mut texts, &mut indexes);
         assert!(
             indexes.iter().map(|at| texts.get(*at as usize)).eq(all.iter().map(String::as_bytes))

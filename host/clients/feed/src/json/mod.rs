@@ -209,11 +209,13 @@ impl Record for Cells<'_> {
 impl Json {
     /// Finds the records of the next line. The line is taken when the last of them is.
     fn next_line(&mut self, rows: &mut Rows) -> Result<Step, FeedError> {
-        let (held, has_ended) = (self.buffer.held(), self.buffer.has_ended());
+        let held = self.buffer.held();
+        let has_ended = self.buffer.has_ended();
         let Some((line, bytes)) = line_of(held, has_ended) else {
             return Ok(if has_ended { Step::End } else { Step::More });
         };
-        let (number, is_cut) = (self.lines + 1, held[bytes - 1] != b'\n');
+        let number = self.lines + 1;
+        let is_cut = held[bytes - 1] != b'\n';
         let place = Place::Line(number);
         self.bytes = bytes;
         if bytes > JSON_LINE_BYTES_MAX {
@@ -249,7 +251,8 @@ impl Json {
             if let Some((_, at)) =
                 guessed.iter().find(|(name, _)| is_named(path, name) && !is_ignored)
             {
-                let (key, other) = (clip(path.as_bytes()), layout.header.shown(*at));
+                let key = clip(path.as_bytes());
+                let other = layout.header.shown(*at);
                 return Err(format!(
                     "the key `{key}` is not in the first lines, so `{other}` was read instead; \
                      write `{other}` if that is right, or else delete the rows so far, and remove \

@@ -84,7 +84,9 @@ impl Values {
 #[cold]
 fn strict(line: &str) -> String {
     let is_mark = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '+');
-    let (mut strict, mut is_string, mut is_escaped) = (String::new(), false, false);
+    let mut strict = String::new();
+    let mut is_string = false;
+    let mut is_escaped = false;
     for piece in line.split_inclusive(is_mark) {
         let (word, mark) = piece.split_at(piece.trim_end_matches(is_mark).len());
         let is =
@@ -173,7 +175,8 @@ impl<'de> Visitor<'de> for Walk<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<(), A::Error> {
-        let (mut has_parts, mut index) = (None, 0);
+        let mut has_parts = None;
+        let mut index = 0;
         while let Some(value) = list.next_element::<&RawValue>()? {
             let taken = if *has_parts.get_or_insert(is_container(value)) {
                 self.values.parents.push(self.part);

@@ -112,8 +112,9 @@ impl Binary {
         if self.numbers.is_some() || self.page.is_some() {
             return Err(ParquetError::General("a dictionary follows other pages".into()));
         }
-        let (encoding, def_level_encoding, rep_level_encoding) =
-            (Encoding::PLAIN, Encoding::RLE, Encoding::RLE);
+        let encoding = Encoding::PLAIN;
+        let def_level_encoding = Encoding::RLE;
+        let rep_level_encoding = Encoding::RLE;
         let as_data = Page::DataPage {
             buf,
             num_values,
@@ -123,7 +124,8 @@ impl Binary {
             statistics: None,
         };
         let mut reader = self.reader(self.column.self_type_ptr(), 0, vec![as_data]);
-        let (rows, mut indexes) = ((num_values as usize, &mut Vec::new()), Vec::new());
+        let rows = (num_values as usize, &mut Vec::new());
+        let mut indexes = Vec::new();
         self.entries = read_page(&mut reader, rows, (texts, &mut indexes), is_text)?;
         let buf = indexes.iter().flat_map(|index| index.to_le_bytes()).collect();
         self.numbers = Some(Page::DictionaryPage { buf, num_values, encoding, is_sorted: false });

@@ -93,9 +93,10 @@ fn constant(value: &str) -> Column {
 fn check_compression(file: &impl FileReader, column: usize) -> Result<(), String> {
     let mut chunks =
         file.metadata().row_groups().iter().filter_map(|group| group.columns().get(column));
-    match chunks.any(|chunk| chunk.compression() == Compression::LZO) {
-        true => Err("is compressed with LZO; write it with zstd, Snappy, LZ4 or gzip".into()),
-        false => Ok(()),
+    if chunks.any(|chunk| chunk.compression() == Compression::LZO) {
+        Err("is compressed with LZO; write it with zstd, Snappy, LZ4 or gzip".into())
+    } else {
+        Ok(())
     }
 }
 

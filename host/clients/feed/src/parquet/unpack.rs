@@ -99,7 +99,8 @@ mod tests {
             (Compression::LZ4, lz4.finish().unwrap()),
             (Compression::BROTLI(Default::default()), vec![0x0b, 0x01, 0x80, 0, 0, 0, 0x03]),
         ] {
-            let (buf, encoding) = (packed.into(), Encoding::PLAIN);
+            let buf = packed.into();
+            let encoding = Encoding::PLAIN;
             let page = Page::DictionaryPage { buf, num_values: 1, encoding, is_sorted: false };
             assert_eq!(**unpack(page.clone(), codec, 3).unwrap().buffer(), [0; 3]);
             assert!(unpack(page, codec, 2).unwrap_err().to_string().contains("larger than"));

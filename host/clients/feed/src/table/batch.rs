@@ -153,7 +153,8 @@ impl Batch {
         let mut at = self.row;
         if let Some(amounts) = event.map(|pair| Amounts::of(columns, pair)) {
             let words = exported.map(|[_, first, second]| [&columns[first], &columns[second]]);
-            let (end, keeps_word) = (at.saturating_add(room), rows.options.keeps_first_word);
+            let end = at.saturating_add(room);
+            let keeps_word = rows.options.keeps_first_word;
             while at < end
                 && let Some(mut row) = usual.get(at)
                 && let Some((price, size)) = amounts.get(at)
@@ -164,8 +165,8 @@ impl Batch {
                     (row.first_word, row.word) = (keeps_word.then_some(first), second);
                 }
                 if details.id.is_some() {
-                    let (record, notes) =
-                        (Cells { columns, row: at, before: self.before }, &mut rows.account.notes);
+                    let record = Cells { columns, row: at, before: self.before };
+                    let notes = &mut rows.account.notes;
                     row.word = details.with_id(&record, (row.kind, row.word), notes);
                 }
                 out.push(Row { price, size, ..row });
@@ -199,7 +200,8 @@ struct Usual<'a> {
 impl Usual<'_> {
     #[inline(always)]
     fn get(&self, row: usize) -> Option<Row> {
-        let (key, event_time_ns) = (*self.keys.get(row)?, self.times[row]);
+        let key = *self.keys.get(row)?;
+        let event_time_ns = self.times[row];
         let receive_time_ns = self.received.map_or(0, |times| times[row]);
         let known = &self.known[slot(key)];
         let Known { symbol, kind, flags, word, .. } = *known;

@@ -161,7 +161,8 @@ impl Written {
     pub(super) fn in_form(form: &str, text: &str) -> Option<Self> {
         let parts = strtime::parse(form, text).ok()?;
         if let Some(time) = parts.timestamp() {
-            let (time, offset) = (Offset::UTC.to_datetime(time), Some(Offset::UTC));
+            let time = Offset::UTC.to_datetime(time);
+            let offset = Some(Offset::UTC);
             return Some(Self { time, offset, zone: None });
         }
         let zone = parts.iana_time_zone().map(TimeZone::get).transpose().ok()?;

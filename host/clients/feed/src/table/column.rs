@@ -182,7 +182,8 @@ impl Column {
             return b"";
         }
         let shown = self.shown.get_or_init(|| {
-            let (mut texts, mut text) = (Texts::default(), String::new());
+            let mut texts = Texts::default();
+            let mut text = String::new();
             for row in 0..self.len() {
                 text.clear();
                 if !self.is_null(row) {
@@ -250,7 +251,8 @@ fn show_decimal<T: Display + Default + Ord>(
     scale: u32,
     text: &mut String,
 ) -> std::fmt::Result {
-    let (sign, scale) = (usize::from(number < T::default()), scale as usize);
+    let sign = usize::from(number < T::default());
+    let scale = scale as usize;
     write!(text, "{number:00$}", sign + 1 + scale)?;
     if scale > 0 {
         text.insert(text.len() - scale, '.');
@@ -295,7 +297,8 @@ fn units_of_double(value: f64) -> i64 {
 fn units_of_single(value: f64) -> i64 {
     let mut power = 1.0;
     for scale in (0..=DECIMALS).take_while(|_| value.abs() < 1e6) {
-        let (product, number) = (value * power, nearest(value * power));
+        let product = value * power;
+        let number = nearest(value * power);
         if (number / power) as f32 == value as f32 {
             // Halfway between two decimals, the text decides.
             return if (product - number).abs() < 0.5 {

@@ -71,7 +71,8 @@ impl Details {
         (has_events, has_quote): (bool, bool),
         wanted: Option<Vendor>,
     ) -> Self {
-        let (header, vendor) = (search.header, search.vendor);
+        let header = search.header;
+        let vendor = search.vendor;
         if vendor == Some(Vendor::Databento) {
             let [flags, publisher, instrument, id] =
                 ["flags", "publisherid", "instrumentid", "orderid"].map(|it| search.special(it));
@@ -91,11 +92,12 @@ impl Details {
             _ if search.is_denied(Role::Side) => None,
             (_, Some(Vendor::Coinbase)) => {
                 let is_sure = wanted.is_some() || vendors::is_surely_coinbase(header);
-                match search.is_said(Role::Side) {
-                    true => search.find(Role::Side).ok().flatten().map(|at| (at, Taker::Named)),
-                    false => search
+                if search.is_said(Role::Side) {
+                    search.find(Role::Side).ok().flatten().map(|at| (at, Taker::Named))
+                } else {
+                    search
                         .unused(Role::Side, "side", None)
-                        .map(|at| (at, if is_sure { Taker::Opposite } else { Taker::Named })),
+                        .map(|at| (at, if is_sure { Taker::Opposite } else { Taker::Named }))
                 }
             }
             _ => search

@@ -124,7 +124,8 @@ pub(super) fn has_zone_in_brackets(name: &str) -> bool {
 
 /// Whether a title speaks of times in another zone than UTC.
 pub(super) fn names_other_zone(title: &str) -> bool {
-    let (text, all) = (title.to_lowercase(), plain(title));
+    let text = title.to_lowercase();
+    let all = plain(title);
     let mut words = text.split(|c: char| !c.is_alphabetic());
     let has_offset = ["utc+", "utc-", "gmt+", "gmt-"].iter().any(|start| text.contains(start));
     let is_utc = !has_offset && (text.contains("utc") || text.contains("gmt"));

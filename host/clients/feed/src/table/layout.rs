@@ -110,7 +110,9 @@ impl Layout {
         // time of the quote is that of its receipt.
         let is_sampled = is_databento && quote.is_some() && !has_action;
         let time = time(&mut search, options, received, is_sampled)?;
-        let (mut symbol, mut prefix, mut suffix) = (None, None, None);
+        let mut symbol = None;
+        let mut prefix = None;
+        let mut suffix = None;
         if options.symbol.is_none() {
             (prefix, symbol) = (search.find(Role::Prefix)?, Some(search.need(Role::Symbol)?));
             suffix = search.find(Role::Suffix)?;
@@ -127,7 +129,8 @@ impl Layout {
         let side = if vendor == Some(Vendor::Coinbase) { None } else { search.find(Role::Side)? };
         let taker = side;
         let side = side.filter(|at| !(is_current && details::is_buyer_maker(&header, vendor, *at)));
-        let (kind, id) = (kind(&mut search, options, side)?, search.find(Role::Id)?);
+        let kind = kind(&mut search, options, side)?;
+        let id = search.find(Role::Id)?;
         let correction = search.find(Role::Correction)?;
         let event = if is_sampled { None } else { event(&mut search, quote.is_some())? };
         let path = event.filter(|_| header.has_names()).map(|pair| &*header.fields()[pair.price]);
@@ -155,7 +158,8 @@ impl Layout {
         };
         let has_sizes = quote.is_some_and(|[bid, _]| bid.size.is_some());
         let empty_side = if has_sizes { EmptySide::Gone } else { EmptySide::Unchanged };
-        let (left, used) = (search.left().collect(), search.used);
+        let left = search.left().collect();
+        let used = search.used;
         Ok(Self {
             header,
             vendor,
@@ -367,7 +371,8 @@ fn quote(search: &mut Search<'_>) -> Result<Option<[Pair; 2]>, String> {
 }
 
 fn event(search: &mut Search<'_>, has_quote: bool) -> Result<Option<Pair>, String> {
-    let (price, size) = (search.find(Role::Price)?, search.find(Role::Size)?);
+    let price = search.find(Role::Price)?;
+    let size = search.find(Role::Size)?;
     // An index has no sizes. Any other column could be one with an unusual name.
     let has_no_size = search.is_denied(Role::Size) || search.left().next().is_none();
     match (price, size) {
@@ -424,7 +429,8 @@ fn check_left(search: &Search<'_>, quote: Option<[Pair; 2]>) -> Result<(), Strin
     let lacks_sizes =
         quote.is_some_and(|[bid, _]| bid.size.is_none()) && !search.is_denied(Role::BidSize);
     for column in search.left() {
-        let (name, shown) = (search.header.plain(column), search.header.shown(column));
+        let name = search.header.plain(column);
+        let shown = search.header.shown(column);
         if let Some(danger) = header::danger_of(name) {
             return Err(format!(
                 "the column `{shown}` may {danger}, which zepto cannot read; if it changes \

@@ -81,7 +81,8 @@ impl Midnight {
     /// Whether midnight plainly lies between the last time and this one.
     fn passes(&mut self, [first, last, clock]: [Time; 3], symbol: u64) -> bool {
         let begins_symbol = self.begins_symbol(symbol);
-        let (ascends, fall) = (self.rises >= 0 && !self.is_backward, last.duration_since(clock));
+        let ascends = self.rises >= 0 && !self.is_backward;
+        let fall = last.duration_since(clock);
         let is_night = last >= EVENING && clock < MORNING;
         self.rises -= i64::from(fall.signum());
         if fall <= LATE {

@@ -192,9 +192,10 @@ impl<R: Reader> Table<R> {
 impl<R: Reader> Format for Table<R> {
     #[inline]
     fn step(&mut self, out: &mut Vec<Row>) -> Result<Step, FeedError> {
-        match self.rows.order.is_passing() && self.error.is_none() {
-            true => self.reader.step(&mut self.rows, out),
-            false => self.step_held(out),
+        if self.rows.order.is_passing() && self.error.is_none() {
+            self.reader.step(&mut self.rows, out)
+        } else {
+            self.step_held(out)
         }
     }
 

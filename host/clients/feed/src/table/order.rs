@@ -40,7 +40,8 @@ impl Steps {
         let Row { event_time_ns, receive_time_ns, kind, flags, word, .. } = entry.row;
         let user = [0, word];
         let tick = Tick { event_time_ns, receive_time_ns, kind, flags, user, ..Tick::default() };
-        let (symbol, time_ns) = (entry.row.symbol as usize, effective_ns(&tick));
+        let symbol = entry.row.symbol as usize;
+        let time_ns = effective_ns(&tick);
         self.last_ns.resize(self.last_ns.len().max(symbol + 1), None);
         let last_ns = self.last_ns[symbol].replace(time_ns);
         self.rises += u32::from(last_ns.is_some_and(|last_ns| last_ns < time_ns));
@@ -97,8 +98,13 @@ pub(crate) struct Order {
 
 impl Order {
     pub(super) fn new(wanted: Option<Direction>, is_pipe: bool) -> Self {
-        let (held, steps) = (VecDeque::new(), Steps::default());
-        Self { state: State::Sampling, wanted, is_pipe, held, steps }
+        Self {
+            state: State::Sampling,
+            wanted,
+            is_pipe,
+            held: VecDeque::new(),
+            steps: Steps::default(),
+        }
     }
 
     /// Whether entries pass without being looked at.

@@ -111,9 +111,10 @@ impl Rows {
             let notes = &mut self.account.notes;
             self.layout.details.read(record, &mut entry, (&mut self.books, notes))?;
         }
-        match self.options.depth {
-            true => self.pass_with_levels(record, entry, out)?,
-            false => self.pass(&entry, out)?,
+        if self.options.depth {
+            self.pass_with_levels(record, entry, out)?
+        } else {
+            self.pass(&entry, out)?
         }
         Ok(entry)
     }
@@ -130,9 +131,12 @@ impl Rows {
     }
 
     fn read_level(&mut self, record: &impl Record, pairs: [Pair; 2]) -> Result<(), Bad> {
-        let [bid, ask] = pairs.map(|pair| match is_missing(record, pair.price) {
-            true => Ok(None),
-            false => self.side(record, pair).map(Option::flatten),
+        let [bid, ask] = pairs.map(|pair| {
+            if is_missing(record, pair.price) {
+                Ok(None)
+            } else {
+                self.side(record, pair).map(Option::flatten)
+            }
         });
         self.levels.push([bid?, ask?]);
         Ok(())
@@ -162,9 +166,10 @@ impl Rows {
 
     #[inline(always)]
     fn pass(&mut self, entry: &Entry, out: &mut Vec<Row>) -> Result<(), FeedError> {
-        match self.order.is_passing() {
-            true => self.emit(entry, out),
-            false => self.order.hold(*entry).map_err(|error| self.no_room(error))?,
+        if self.order.is_passing() {
+            self.emit(entry, out)
+        } else {
+            self.order.hold(*entry).map_err(|error| self.no_room(error))?
         }
         Ok(())
     }
@@ -182,7 +187,8 @@ impl Rows {
             Bad::Value(fault, column) => (fault, column),
             Bad::End(error) => return Err(*error),
         };
-        let (place, field) = (record.place(), record.text(column));
+        let place = record.place();
+        let field = record.text(column);
         match (fault, &self.layout.zone) {
             (Fault::ZoneMissing, Zone::Unknown(because)) => Err(self.account.unclear(
                 place,

@@ -81,7 +81,8 @@ fn decode(words: [u64; WORDS]) -> Entry {
     let [small, book, parts, event_time_ns, receive_time_ns, rest @ ..] = words;
     let [price, size, word, first_word, levels @ ..] = rest;
     let [a, b, c, d, kind, flags, has, states] = small.to_le_bytes();
-    let (symbol, price) = (u32::from_le_bytes([a, b, c, d]), price.cast_signed());
+    let symbol = u32::from_le_bytes([a, b, c, d]);
+    let price = price.cast_signed();
     let first_word = (has & 2 != 0).then_some(first_word);
     let side = |side: usize| {
         let level = (levels[2 * side].cast_signed(), levels[2 * side + 1]);
@@ -125,7 +126,8 @@ mod tests {
             book: !(5 * n) as u32,
             sides: [n, n / 3].map(|k| [None, Some(None), Some(Some((-7, n)))][k as usize % 3]),
         };
-        let (mut spill, count) = (Spill::default(), 2 * CHUNK_ENTRIES as u64 + 5);
+        let mut spill = Spill::default();
+        let count = 2 * CHUNK_ENTRIES as u64 + 5;
         (0..count).for_each(|n| spill.push(entry(n)).unwrap());
         assert_eq!(spill.len(), count);
         (0..count).rev().for_each(|n| assert_eq!(spill.pop().unwrap(), Some(entry(n))));

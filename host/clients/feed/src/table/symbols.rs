@@ -177,7 +177,8 @@ impl Symbols {
         if exchange.is_empty() || is_code && !self.has_quotes {
             return Ok(());
         }
-        let (Account { exchanges, names, .. }, symbol) = (&mut *account, symbol as usize);
+        let Account { exchanges, names, .. } = &mut *account;
+        let symbol = symbol as usize;
         if exchanges.keep(symbol, exchange) {
             return Ok(());
         }

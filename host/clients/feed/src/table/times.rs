@@ -117,8 +117,8 @@ impl Times {
     /// if it is missing.
     pub(super) fn read_all(&self, columns: &[Column], times: &mut Vec<u64>) {
         let column = &columns[self.columns.time];
-        let (numbers, or_unknown) =
-            (column.numbers.iter(), |t: Option<u64>| t.unwrap_or(UNKNOWN_NS));
+        let numbers = column.numbers.iter();
+        let or_unknown = |t: Option<u64>| t.unwrap_or(UNKNOWN_NS);
         times.clear();
         match column.meaning {
             Meaning::Timestamp { unit_ns, is_utc } => times.extend(

@@ -115,7 +115,8 @@ pub(super) fn numbered(vendor: Vendor, first: &[String]) -> Result<Vec<(Role, us
     let is = |column: usize, words: [&str; 2]| {
         first.get(column).is_some_and(|field| words.iter().any(|w| field.eq_ignore_ascii_case(w)))
     };
-    let (is_flag, is_side) = (|at| is(at, ["true", "false"]), |at| is(at, ["buy", "sell"]));
+    let is_flag = |at| is(at, ["true", "false"]);
+    let is_side = |at| is(at, ["buy", "sell"]);
     let columns: &[(Role, usize)] = match (vendor, first.len()) {
         (Vendor::Kraken, 3) => &[(Time, 0), (Price, 1), (Size, 2)],
         // Bars have numbers where newer files of trades have the side.

@@ -217,7 +217,8 @@ fn mbp_1(action: u8, best: [(i64, u32); 2]) -> Vec<u8> {
 #[test]
 fn quotes_are_those_of_the_book() {
     const NONE: (i64, u32) = (i64::MAX, 0);
-    let (bid, ask) = ((10_000_000_000, 5), (11_000_000_000, 4));
+    let bid = (10_000_000_000, 5);
+    let ask = (11_000_000_000, 4);
     let records = [
         mbp_1(b'A', [bid, ask]),
         // The cancelled order has another price than the book.

@@ -189,7 +189,8 @@ impl<'a> Comparison<'a> {
             sides.stored.push(equality.key(tick, 0))
         })?;
         let mut missing = equality.missing(sides, || cluster.check())?;
-        let (mut held, mut delayed) = (held.finish()?, Superseding::default());
+        let mut held = held.finish()?;
+        let mut delayed = Superseding::default();
         while let Some(slot) = held.pop()? {
             cluster.check()?;
             let tick = tick_of(&slot);
@@ -267,8 +268,8 @@ mod tests {
 
     #[test]
     fn of_two_equal_trades_the_one_whose_number_is_not_stored_is_missing() {
-        let (mut sides, twin) =
-            (Sides::default(), |number| Tick { user: [number, 0], ..Tick::default() });
+        let mut sides = Sides::default();
+        let twin = |number| Tick { user: [number, 0], ..Tick::default() };
         (0..2).for_each(|row| sides.input.push(Equality::Market.key(&twin(row), row)).unwrap());
         sides.stored.push(Equality::Market.key(&twin(1), 0)).unwrap();
         let mut missing = Equality::Market.missing(sides, || Ok(())).unwrap();

@@ -287,8 +287,8 @@ impl<'a> Gate<'a> {
         if self.skips || replaced.is_some() || !self.quoted.is_empty() {
             self.counts.concurrent = added.saturating_sub(self.sent);
         }
-        let (quoted, before) =
-            (core::mem::take(&mut self.quoted), Before { client, cut, replaced });
+        let quoted = core::mem::take(&mut self.quoted);
+        let before = Before { client, cut, replaced };
         self.counts.mixed = Some(quoted.check(before, names).await?);
         Ok(())
     }

@@ -79,7 +79,8 @@ fn record_of(key: u64, tick: &Tick) -> [u64; 7] {
 }
 
 fn tick_of([_, event_time_ns, _, bytes, price, size, word]: [u64; 7]) -> Tick {
-    let ([kind, flags, ..], price) = (bytes.to_le_bytes(), price.cast_signed());
+    let [kind, flags, ..] = bytes.to_le_bytes();
+    let price = price.cast_signed();
     Tick { event_time_ns, kind, flags, price, size, user: [0, word], ..Tick::default() }
 }
 
@@ -125,13 +126,15 @@ impl Quoted {
         for (table, spans) in (0..).zip(self.spans) {
             let sent = spans.into_iter().enumerate().filter(|(_, span)| span.is_sent);
             let sent = sent.map(|(index, span)| {
-                let (name, kind) = (index / KINDS.len(), KINDS[index % KINDS.len()]);
+                let name = index / KINDS.len();
+                let kind = KINDS[index % KINDS.len()];
                 let series = Series { table, symbol: names[name].clone(), kinds: None };
                 InputBook { before, series, kind, key: key_of(table, index), span }
             });
             books.extend(before.having_quotes(table, sent.collect()).await?);
         }
-        let (mut compared, mut all) = (self.compared.finish()?, Vec::new());
+        let mut compared = self.compared.finish()?;
+        let mut all = Vec::new();
         for some in books.chunks(BOOKS_AT_ONCE) {
             let scans = try_join_all(some.iter().map(InputBook::scan)).await?;
             for (book, scan) in some.iter().zip(scans) {
@@ -199,7 +202,8 @@ impl InputBook<'_> {
             return Ok(None);
         }
         let from_ns = self.span.first_ns.min(self.span.shared_from_ns());
-        let (ticks, times) = ((&self.series, KindSet::NONE), (from_ns, TimeRange::NO_END));
+        let ticks = (&self.series, KindSet::NONE);
+        let times = (from_ns, TimeRange::NO_END);
         Ok(Some(self.before.client.scan_book(ticks, times, &mut Some(self.kind)).await?))
     }
 
@@ -234,7 +238,9 @@ impl InputBook<'_> {
     ) -> Result<Option<u64>, OverlapError> {
         let Self { kind, key, span, .. } = *self;
         while compared.pop_if(|record| record[0] < key)?.is_some() {}
-        let (mut books, mut now_ns, mut compared_ns) = (Overlay::new(kind, holes), 0, None);
+        let mut books = Overlay::new(kind, holes);
+        let mut now_ns = 0;
+        let mut compared_ns = None;
         let found = self.read(scan, |tick, is_old| {
             let time_ns = tick.event_time_ns;
             let is_due = books.is_due() || time_ns > span.last_ns;
@@ -269,7 +275,9 @@ impl InputBook<'_> {
         mut find: impl FnMut(&Tick, bool) -> Result<Option<T>, OverlapError>,
     ) -> Result<Option<T>, OverlapError> {
         let Before { client, cut, replaced } = self.before;
-        let (view, mut end_ns, mut others_after) = (client.view(), u64::MAX, 0);
+        let view = client.view();
+        let mut end_ns = u64::MAX;
+        let mut others_after = 0;
         while let Some(block) = scan.next_block().await? {
             for (_, tick) in block.ticks() {
                 if tick.event_time_ns > end_ns || others_after > TICKS_AFTER_MAX {

@@ -28,7 +28,9 @@ pub(super) async fn overlapping(
     let mut scan = client.uncounted_scan(None, Selection { columns, ..selection.clone() }).await?;
     let view = client.view();
     let mut kinds = BTreeMap::<u8, Tally>::new();
-    let (mut symbol, mut own_ns, mut count) = (None, None, 0);
+    let mut symbol = None;
+    let mut own_ns = None;
+    let mut count = 0;
     while let Some(block) = scan.next_block().await? {
         // They come by time, and within one time the old ones first.
         for (name, tick) in block.ticks() {

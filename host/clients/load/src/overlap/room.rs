@@ -66,10 +66,13 @@ impl<'a> Room<'a> {
     }
 
     fn choose(self, names: Names<'_>) -> Result<(Sorted<8>, u64), OverlapError> {
-        let (view, mut bytes) = (self.cluster.client.view(), self.bytes_left()?);
+        let view = self.cluster.client.view();
+        let mut bytes = self.bytes_left()?;
         let ticks_max = self.limits.iter().filter_map(|(it, _)| it.rows_per_series_max).min();
-        let (mut held, mut tables) = (self.held.finish()?, Vec::<Vec<_>>::new());
-        let (mut fitting, mut others) = (Sorter::default(), 0);
+        let mut held = self.held.finish()?;
+        let mut tables = Vec::<Vec<_>>::new();
+        let mut fitting = Sorter::default();
+        let mut others = 0;
         while let Some([_, _, slot @ ..]) = held.pop()? {
             self.cluster.check()?;
             let tick = tick_of(&slot);
@@ -78,8 +81,8 @@ impl<'a> Room<'a> {
                 let all = summaries_of(self.cluster, tick.table, names.texts)?;
                 stored.extend(all.map(|it| (it.first_time_ns, it.ticks, None)));
             }
-            let ((first_ns, ticks, front_ns), size) =
-                (&mut stored[tick.symbol as usize], bytes_of(&tick));
+            let (first_ns, ticks, front_ns) = &mut stored[tick.symbol as usize];
+            let size = bytes_of(&tick);
             let copies = view.placement().assignments[names.partition(&tick, &view).0 as usize];
             let is_full = ticks_max.is_some_and(|most| *ticks >= most)
                 || copies.in_sync().any(|node| bytes.get(&node).is_some_and(|left| *left < size));
@@ -103,7 +106,8 @@ impl<'a> Room<'a> {
     fn bytes_left(&self) -> Result<BTreeMap<NodeId, u64>, ClientError> {
         let client = self.cluster.client;
         self.cluster.persist(async || {
-            let (view, mut left) = (client.view(), BTreeMap::new());
+            let view = client.view();
+            let mut left = BTreeMap::new();
             for (limits, Member { id, .. }) in &self.limits {
                 let member = view.placement().member(*id).filter(|it| it.can_hold());
                 if let Some((most, member)) = limits.bytes_max.zip(member) {

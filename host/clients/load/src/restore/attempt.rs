@@ -24,7 +24,8 @@ pub(super) struct Attempt {
 impl Attempt {
     pub(super) fn new(choice: &Choice, selection: &Selection) -> Self {
         let id = |text: String| mix(digest(text.as_bytes()));
-        let (manifest, Selection { table, symbols, range }) = (&choice.manifest, selection);
+        let manifest = &choice.manifest;
+        let Selection { table, symbols, range } = selection;
         let selected = format!("{table:?} {symbols:?} {} {}", range.from_ns, range.to_ns);
         let ids =
             choice.names.iter().map(|name| id(format!("{} {name} {selected}", manifest.cluster)));
@@ -49,7 +50,8 @@ impl Attempt {
     /// Has the cluster keep this attempt in place of the last one. Call it before the first tick.
     pub(super) async fn keep(&self, client: &Client, within: Duration) -> Result<(), ClientError> {
         for id in &self.ids {
-            let (feed, checksum) = (ProducerId(*id), self.sources);
+            let feed = ProducerId(*id);
+            let checksum = self.sources;
             let position = FeedPosition { feed, checksum, ..client.new_feed(0, *id) };
             client.keep_feed_position(&position, within).await?;
         }

@@ -116,7 +116,8 @@ impl Import {
     /// Reads all files, and counts the selected ticks and their symbols.
     pub fn count(&self) -> Result<(u64, u64), SnapshotError> {
         let mut all = self.ticks()?;
-        let (mut batch, mut ticks) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut ticks = 0;
         while all.next_batch(&mut batch)? {
             ticks += batch.len() as u64;
             batch.clear();
@@ -145,7 +146,8 @@ impl Import {
             return Err(ImportError::Replacing);
         }
         let from = self.restore.earlier(&kept).filter(|_| !again);
-        let (twice, view) = (Vec::new(), client.view());
+        let twice = Vec::new();
+        let view = client.view();
         let mut begin = Begin { from, twice, overlap, recorded, repeats: None, risk: None, view };
         if overlap != Overlap::Append {
             return Ok(Begin { from: None, ..begin });
@@ -158,9 +160,10 @@ impl Import {
                 known => {
                     let has_deleted = !known?.list.is_empty();
                     misleads |= has_deleted && !add || !from.is_whole(begin.view.placement());
-                    begin.risk = match add {
-                        true => has_deleted.then_some(Risk::Complete),
-                        false => Some(Risk::Overtaken),
+                    begin.risk = if add {
+                        has_deleted.then_some(Risk::Complete)
+                    } else {
+                        Some(Risk::Overtaken)
                     };
                 }
             }

@@ -130,7 +130,8 @@ impl Restore {
     /// # Errors
     /// No member answers.
     pub async fn keep_feeds(&self, client: &Client, within: Duration) -> Result<(), ClientError> {
-        let (known, view) = (client.feed_positions(within).await?, client.view());
+        let known = client.feed_positions(within).await?;
+        let view = client.view();
         for feed in &self.feeds {
             // A feed that has gone on since has sent the lost rows again.
             if !known.iter().any(|kept| kept.feed == feed.feed && kept.is_whole(view.placement())) {
@@ -182,7 +183,8 @@ impl Restore {
         let options = ProducerOptions { feed, ..ProducerOptions::default() };
         let mut sending = Sending::new(client.producer(options), from, (0, 0), gauges);
         turn.iter().for_each(|turn| turn.bind(&mut sending.producer));
-        let (mut names, mut ticks) = (Vec::new(), 0);
+        let mut names = Vec::new();
+        let mut ticks = 0;
         if let Err(error) = gate.begin(&mut sending) {
             return Restored { account: Account::default(), ticks, end: Err(error.into()), names };
         }

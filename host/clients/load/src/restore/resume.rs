@@ -41,8 +41,12 @@ impl Import {
         let mut all = self.sum_stored(cluster)?;
         let mut unmatched = all.values().filter(|it| !it.is_none()).count();
         let mut ticks = self.ticks()?;
-        let (mut batch, mut ids, mut row, mut has_more) = (Vec::new(), Vec::new(), 0, true);
-        let (mut found, mut has_gap) = (vec![0; view.partitions()], vec![false; view.partitions()]);
+        let mut batch = Vec::new();
+        let mut ids = Vec::new();
+        let mut row = 0;
+        let mut has_more = true;
+        let mut found = vec![0; view.partitions()];
+        let mut has_gap = vec![false; view.partitions()];
         while has_more && (row < rows || unmatched > 0) {
             cluster.check()?;
             has_more = ticks.next_batch(&mut batch)?;
@@ -51,7 +55,8 @@ impl Import {
             }
             let names = Names { texts: ticks.names(), ids: &ids };
             for read in batch.drain(..) {
-                let (tick, is_further) = (names.resolve(&read), row >= rows);
+                let tick = names.resolve(&read);
+                let is_further = row >= rows;
                 let partition = names.partition(&read, view).0 as usize;
                 let Some(series) = all.get_mut(&(tick.table, tick.symbol)) else { return Ok(None) };
                 series.goes_on |= is_further;
@@ -78,7 +83,8 @@ impl Import {
     ) -> Result<BTreeMap<(u16, u32), Unmatched>, OverlapError> {
         let names = Vec::from_iter(self.totals.iter().map(|total| total.symbol.clone()));
         let ids = cluster.wait(cluster.client.intern(&names, INTERN_WITHIN))?;
-        let (mut all, mut extent) = (BTreeMap::new(), Extent::default());
+        let mut all = BTreeMap::new();
+        let mut extent = Extent::default();
         for (name, (total, id)) in self.totals.iter().zip(ids).enumerate() {
             let times = self.restore.selected_times(total);
             extent.add_series((total.table, name), KindSet::ALL, &times);

@@ -146,7 +146,8 @@ fn restarted_or_changed_strategy_is_asked_at_once() {
 #[test]
 fn empty_plan_moves_only_what_is_needed() {
     for version in [Version::JOBS, Version::PLUGINS] {
-        let (mut led, nothing) = (Led::of_version(version), says(Rest::Stays, &[]));
+        let mut led = Led::of_version(version);
+        let nothing = says(Rest::Stays, &[]);
         let before = led.assignments();
         led.log.join("d", 1);
         assert_eq!(led.settle(&nothing), [Reason::Changed(Trigger::Joined(D))]);

@@ -67,10 +67,13 @@ impl World {
 
     fn start(&mut self, place: usize) {
         self.nodes[place].incarnation += 1;
-        let ((node, incarnation), own) = (self.member(place), &mut self.nodes[place]);
+        let (node, incarnation) = self.member(place);
+        let own = &mut self.nodes[place];
         own.follower = (!own.is_closed).then(|| Follower::new(node, own.noted, own.probation));
         own.is_up = true;
-        let (name, address, zone) = (format!("n{place}"), format!("n{place}:1"), String::new());
+        let name = format!("n{place}");
+        let address = format!("n{place}:1");
+        let zone = String::new();
         assert!(self.apply(&Command::Join {
             name,
             incarnation,
@@ -90,7 +93,9 @@ impl World {
 
     /// Lets a node do one thing, and returns its proposal.
     fn act(&mut self, place: usize) -> Option<DeployChange> {
-        let (deploy, (id, _), node) = (self.deploy(), self.member(place), &mut self.nodes[place]);
+        let deploy = self.deploy();
+        let (id, _) = self.member(place);
+        let node = &mut self.nodes[place];
         let deploy = deploy.as_ref();
         let Some(follower) = &mut node.follower else {
             return decline(deploy.filter(|_| node.is_up)?, id, Answer::NotAllowed);
@@ -125,7 +130,8 @@ impl World {
     }
 
     fn fail_probation(&mut self, place: usize) {
-        let (deploy, node) = (self.deploy(), &mut self.nodes[place]);
+        let deploy = self.deploy();
+        let node = &mut self.nodes[place];
         if let Some(follower) = node.follower.as_mut().filter(|_| node.probation.is_some()) {
             follower.fell_back(deploy.as_ref(), "trap", self.now);
             (node.noted, node.probation) = (follower.runs(), None);
@@ -151,7 +157,8 @@ fn rolled_back(node: &str, why: &str) -> Stage {
 
 #[test]
 fn one_refusal_returns_all_to_the_previous_version() {
-    let (mut world, [a, b]) = (World::new(3), [1, 2].map(|number| Some(module(number))));
+    let mut world = World::new(3);
+    let [a, b] = [1, 2].map(|number| Some(module(number)));
     assert!(!world.begin(None), "nothing to undo");
     assert!(world.begin(a) && world.begin(a) && !world.begin(b));
     assert_eq!((world.settle(), world.stage()), (vec![a; 3], Stage::Done));
@@ -166,7 +173,8 @@ fn one_refusal_returns_all_to_the_previous_version() {
 
 #[test]
 fn only_members_that_had_their_turn_roll_back() {
-    let (mut world, a) = (World::new(3), Some(module(1)));
+    let mut world = World::new(3);
+    let a = Some(module(1));
     world.kill(2);
     world.nodes[2].refuses.extend(a);
     world.begin(a);
@@ -213,8 +221,10 @@ fn log_bounds_deploys_and_reasons() {
     assert!(!world.propose(&"n".repeat(33), begin.clone()));
     assert!((1..DEPLOYS_MAX).all(|number| world.propose(&number.to_string(), begin.clone())));
     assert!(world.begin(Some(module(1))) && !world.propose("more", begin.clone()));
-    let (id, why) = (world.deploy().unwrap().id, "€".repeat(DEPLOY_WHY_BYTES_MAX));
-    let (node, answer) = (NodeId(1), Answer::Refused);
+    let id = world.deploy().unwrap().id;
+    let why = "€".repeat(DEPLOY_WHY_BYTES_MAX);
+    let node = NodeId(1);
+    let answer = Answer::Refused;
     assert!(world.propose(PLUGIN, DeployChange::Answer { id, node, answer, why }));
     assert!(world.propose("more", begin), "a deploy that has left nothing makes room");
 }
@@ -229,9 +239,11 @@ fn members_agree_after_random_faults() {
             state = mix(state.wrapping_add(1));
             (state % limit as u64) as usize
         };
-        let (mut world, mut delayed) = (World::new(1 + below(5)), Vec::new());
+        let mut world = World::new(1 + below(5));
+        let mut delayed = Vec::new();
         for _ in 0..200 {
-            let (node, some) = (below(world.nodes.len()), module(below(4) as u8));
+            let node = below(world.nodes.len());
+            let some = module(below(4) as u8);
             world.now.0 += PAUSE_FIRST_NS / 4;
             match below(60) {
                 0..=2 => _ = world.begin(Some(some)),

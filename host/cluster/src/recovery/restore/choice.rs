@@ -283,9 +283,10 @@ impl<'a> Search<'a, '_> {
         let copies = allowed().filter(|saved| is_same(saved));
         let saved = copies.max_by_key(|saved| self.chosen.preference(saved))?;
         // A snapshot of the cluster may have this partition in the folder of another node.
-        let is_later = |other: &Saved| match is_same_stop(other, saved) {
-            true => other.end(partition) > saved.end(partition),
-            false => {
+        let is_later = |other: &Saved| {
+            if is_same_stop(other, saved) {
+                other.end(partition) > saved.end(partition)
+            } else {
                 (saved.offer.index + 1..awaited.to).contains(&other.offer.index)
                     && (!other.is_stop() || other.offer.partitions.contains(partition))
                     && other.ticks > 0

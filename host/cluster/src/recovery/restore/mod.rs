@@ -58,11 +58,13 @@ pub struct Inputs<'a> {
 /// What to propose next, if anything.
 pub fn next(input: &Inputs<'_>) -> Option<ReturnStep> {
     let returns = &input.placement.returns;
-    let (seen, at_ms) = (returns.changed, input.now_ms);
+    let seen = returns.changed;
+    let at_ms = input.now_ms;
     let mut chosen = Chosen::default();
-    let mut waits_for = match returns.parts.iter().any(|part| part.source.is_foreign) {
-        true => foreign::replace_failed(input, &mut chosen),
-        false => choose_own(input, &mut chosen),
+    let mut waits_for = if returns.parts.iter().any(|part| part.source.is_foreign) {
+        foreign::replace_failed(input, &mut chosen)
+    } else {
+        choose_own(input, &mut chosen)
     };
     if chosen.is_empty() && returns.parts.is_empty() && input.is_new {
         foreign::choose(input, &mut chosen);

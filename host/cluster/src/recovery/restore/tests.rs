@@ -57,14 +57,22 @@ impl World {
     /// The node starts. If it ran before, it comes back empty.
     fn start(&mut self) {
         let incarnation = Incarnation(self.placement().index);
-        let (name, address, zone) = ("a".into(), "h:1".into(), String::new());
-        self.apply(Command::Join { name, incarnation, address, shards: 1, weight: 100, zone });
+        let name = "a".into();
+        let address = "h:1".into();
+        self.apply(Command::Join {
+            name,
+            incarnation,
+            address,
+            shards: 1,
+            weight: 100,
+            zone: String::new(),
+        });
         self.apply(Command::Activate { node: NODE, incarnation });
     }
 
     fn writer(&self) -> Writer {
-        let (incarnation, generation) =
-            (self.placement().members[0].incarnation, self.placement().assignments[0].base_epoch.0);
+        let incarnation = self.placement().members[0].incarnation;
+        let generation = self.placement().assignments[0].base_epoch.0;
         Writer { node: NODE, incarnation, generation }
     }
 
@@ -135,7 +143,8 @@ impl World {
 
     /// The snapshots that the node deletes if it keeps one scheduled snapshot.
     fn deleted(&self) -> Vec<&str> {
-        let (placement, saved) = (self.placement(), &self.folder.saved);
+        let placement = self.placement();
+        let saved = &self.folder.saved;
         let all = replaced(placement, saved).into_iter().chain(rotated(placement, saved, 1));
         all.map(|saved| saved.offer.snapshot.as_str()).collect()
     }
@@ -168,7 +177,8 @@ fn return_begins_again_after_a_kill() {
     world.start();
     world.lead();
     world.report(Outcome::Checked);
-    let (part, begun) = (world.placement().returns.parts[0].producer, world.placement().index);
+    let part = world.placement().returns.parts[0].producer;
+    let begun = world.placement().index;
     world.start();
     let outcome = Outcome::Sent { ticks: 8, feeds: Vec::new(), numbers: Vec::new() };
     let late = Command::Return(Box::new(ReturnStep::Report { part, begun, outcome }));
@@ -181,7 +191,8 @@ fn return_that_ends_during_a_stop_is_repeated() {
     let mut world = World::new(Return::Stopped);
     world.save("stop1", 8);
     world.start();
-    let (index, writer) = (world.placement().index, world.writer());
+    let index = world.placement().index;
+    let writer = world.writer();
     world.folder.unsaved.push(Unsaved { index, writer, partitions: Partitions::all(4) });
     world.finish();
     assert_eq!(world.morning(), from("stop1", true));

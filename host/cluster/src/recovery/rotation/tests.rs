@@ -53,8 +53,16 @@ impl World {
         });
         let offer = journals::Offer { incarnations, copies: copies.collect() };
         let incarnation = Incarnation(self.incarnation.0 + 1);
-        let (name, address, zone) = ("a".into(), "h:1".into(), String::new());
-        self.apply(Command::Join { name, incarnation, address, shards: 1, weight: 100, zone });
+        let name = "a".into();
+        let address = "h:1".into();
+        self.apply(Command::Join {
+            name,
+            incarnation,
+            address,
+            shards: 1,
+            weight: 100,
+            zone: String::new(),
+        });
         if incarnation.0 > 1 {
             let step = JournalStep::Offer { node: NODE, incarnation, offer };
             self.apply(Command::Journal(Box::new(step)));

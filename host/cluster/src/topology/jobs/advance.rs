@@ -43,8 +43,8 @@ impl Topology {
         // Members of earlier versions let a job keep the reasons of its earlier plans.
         let renews_reason = self.version.keeps_plugins() && plan.purpose == Purpose::Balance;
         let is_again = renews_reason && plan.asked_by != Requester::Cluster && !jobs.is_due();
-        let (changed, trigger) =
-            (jobs.changed, if is_again { Trigger::Again } else { jobs.trigger });
+        let changed = jobs.changed;
+        let trigger = if is_again { Trigger::Again } else { jobs.trigger };
         let running = jobs.list.iter_mut().find(|job| job.is_balancing());
         let job = match running.filter(|_| plan.purpose == Purpose::Balance) {
             Some(job) => job,
@@ -251,7 +251,9 @@ impl Topology {
                 Outcome::Done => {
                     let planned = one.planned;
                     job.open.remove(&partition);
-                    let (from, to, role) = (planned.from, planned.to, planned.role);
+                    let from = planned.from;
+                    let to = planned.to;
+                    let role = planned.role;
                     job.done.push(Done { partition, from, to, role });
                     job.done_count += 1;
                 }

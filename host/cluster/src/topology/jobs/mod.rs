@@ -239,7 +239,8 @@ impl Job {
     /// How far the job is.
     pub fn progress(&self, placement: &Placement) -> Progress {
         if self.has_moves() {
-            let (done, failed) = (self.done_count as usize, self.failed.len());
+            let done = self.done_count as usize;
+            let failed = self.failed.len();
             let total = (done + failed + self.open.len()).max(self.partitions as usize);
             return Progress { total, done, failed };
         }

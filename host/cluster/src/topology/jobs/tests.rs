@@ -55,7 +55,8 @@ impl Log {
     /// A change by the owner of a partition.
     fn change(&mut self, partition: u32, what: ChangeKind) {
         let assignment = self.0.placement.assignments[partition as usize];
-        let (node, epoch) = (assignment.owner().unwrap(), assignment.epoch);
+        let node = assignment.owner().unwrap();
+        let epoch = assignment.epoch;
         let changes = vec![AssignmentChange { partition: PartitionId(partition), epoch, what }];
         self.ok(Command::Change { node, incarnation: Incarnation(1), changes });
     }
@@ -204,9 +205,10 @@ fn move_that_was_proposed_before_a_pause_or_a_cancel_does_not_begin() {
         let job = log.begin(&[(3, C, 0), (4, B, 0)]);
         let changes = log.0.jobs.to_begin(&log.0.placement, A, 100, 100);
         assert_eq!(changes.len(), 2);
-        log.ok(match is_cancelled {
-            true => Command::CancelJob { job, at_ms: 7 },
-            false => Command::Balance { balancing: Balancing::Paused },
+        log.ok(if is_cancelled {
+            Command::CancelJob { job, at_ms: 7 }
+        } else {
+            Command::Balance { balancing: Balancing::Paused }
         });
         log.refused(Command::Change { node: A, incarnation: Incarnation(1), changes });
     }

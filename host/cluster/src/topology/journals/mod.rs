@@ -293,9 +293,10 @@ impl Placement {
     /// owner's earlier ticks.
     pub fn catches_up_from(&self, node: NodeId, partition: PartitionId) -> Option<u64> {
         let copy = self.journals.offered(node, partition)?;
-        let shared = match copy.base_epoch == self.assignment(partition)?.base_epoch {
-            true => u64::MAX,
-            false => self.outlasts_below(node, copy)?,
+        let shared = if copy.base_epoch == self.assignment(partition)?.base_epoch {
+            u64::MAX
+        } else {
+            self.outlasts_below(node, copy)?
         };
         Some(copy.settled.min(shared).min(self.trusted_below(partition, node)))
     }
@@ -370,7 +371,8 @@ impl Placement {
             return;
         }
         let copies = &mut Arc::make_mut(&mut self.journals).offers.entry(node).or_default().copies;
-        let (base_epoch, Range { start: settled, end }) = (old.base_epoch, cut);
+        let base_epoch = old.base_epoch;
+        let Range { start: settled, end } = cut;
         let copy = OfferedCopy { partition, base_epoch, end, settled };
         match copies.binary_search_by_key(&partition, |it| it.partition) {
             Ok(place) if old.holds(node) => copies[place] = copy,

@@ -240,7 +240,8 @@ fn partition_without_any_journal_begins_empty() {
 fn feed_keeps_its_position_unless_synced_rows_may_be_lost() {
     for (condition, is_kept) in [(Short, true), (Damaged, false)] {
         let mut log = Log::new();
-        let (feed, since) = (ProducerId(1), Epoch(log.0.placement.index));
+        let feed = ProducerId(1);
+        let since = Epoch(log.0.placement.index);
         let position =
             FeedPosition { feed, table: 0, first_row: 0, bytes: 1, checksum: 0, rows: 1, since };
         log.ok(Command::KeepFeedPosition { position });
@@ -297,7 +298,8 @@ fn log_tells_which_deletions_it_has_forgotten() {
 
 #[test]
 fn sweep_replaces_those_that_it_covers_and_ends_with_its_retention() {
-    let (mut log, keep) = (Log::new(), Keep::default().with(None, Some(1)));
+    let mut log = Log::new();
+    let keep = Keep::default().with(None, Some(1));
     log.ok(HistoryStep::On.into());
     log.ok(HistoryStep::Keep(Keep::default(), keep.clone()).into());
     let seen = log.0.placement.index;

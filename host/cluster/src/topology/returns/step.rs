@@ -163,14 +163,18 @@ impl Topology {
                 None if Defect::LossReplacesFiles.planted() => history.origin,
                 None => base_epoch,
             };
-            history.source = source.map(|source| match source.index >= awaited.from {
-                true => awaited.from,
-                false => history.source.unwrap_or(u64::MAX).min(source.index),
+            history.source = source.map(|source| {
+                if source.index >= awaited.from {
+                    awaited.from
+                } else {
+                    history.source.unwrap_or(u64::MAX).min(source.index)
+                }
             });
             (history.returned, history.awaited) = (source.map(Returned::of), None);
         }
         let numbers = self.placement.kept_numbers(epoch);
-        let (changed, checked) = (epoch.0, before.checked.clone());
+        let changed = epoch.0;
+        let checked = before.checked.clone();
         self.placement.returns =
             Arc::new(Returns { histories, changed, numbers, checked, ..Returns::default() });
         let why = match cancelled_by {
@@ -187,7 +191,8 @@ impl Topology {
         }
         if let Some(first) = before.parts.first() {
             let at_ms = if before.begun_ms == 0 { at_ms } else { before.begun_ms };
-            let (id, is_foreign) = (JobId(epoch.0), first.source.is_foreign);
+            let id = JobId(epoch.0);
+            let is_foreign = first.source.is_foreign;
             let restores = &mut Arc::make_mut(&mut self.snapshots).restores;
             restores.push(Restore { id, at_ms, is_foreign, parts });
             events.push(Event::ReturnEnded);
@@ -200,7 +205,8 @@ impl Topology {
 impl Placement {
     fn assign(&mut self, epoch: Epoch, at_ms: u64, sources: &[Source]) -> Result {
         let Some(first) = sources.first() else { return invalid("nothing returns") };
-        let (is_foreign, returns) = (first.is_foreign, &self.returns);
+        let is_foreign = first.is_foreign;
+        let returns = &self.returns;
         let mut kinds = sources.iter().chain(returns.parts.iter().map(|part| &part.source));
         if kinds.any(|source| source.is_foreign != is_foreign) {
             return invalid("the ticks of two clusters cannot return together");
@@ -229,7 +235,8 @@ impl Placement {
         let returns = Arc::make_mut(&mut self.returns);
         returns.take_from_parts(&all);
         for (number, source) in sources.iter().enumerate() {
-            let (producer, stage) = (producer(epoch, number), PartStage::Open(String::new()));
+            let producer = producer(epoch, number);
+            let stage = PartStage::Open(String::new());
             returns.parts.push(Part { producer, source: source.clone(), is_checked: false, stage });
         }
         for history in returns.histories.iter_mut().filter(|_| is_foreign) {
@@ -257,7 +264,8 @@ impl Placement {
         }
         let returns = Arc::make_mut(&mut self.returns);
         let part = &mut returns.parts[place];
-        let (node, snapshot) = (part.source.node, part.source.snapshot.clone());
+        let node = part.source.node;
+        let snapshot = part.source.snapshot.clone();
         let events = match outcome {
             Outcome::Checked => {
                 returns.checked.extend((!part.is_checked).then_some(id));

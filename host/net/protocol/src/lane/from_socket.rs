@@ -49,7 +49,8 @@ pub(super) fn receiver(
         readers: BTreeMap::new(),
         has_ended: false,
     };
-    let (watcher, lot) = (AtomicU64::new(FIRST_LANE), random_128() as u64);
+    let watcher = AtomicU64::new(FIRST_LANE);
+    let lot = random_128() as u64;
     let shared = Shared { socket: Mutex::new(socket), watcher, lot, further };
     FromSocket::receiver(Arc::new(shared), FIRST_LANE, ring)
 }
@@ -153,7 +154,8 @@ impl FromSocket {
         if core::mem::take(is_new) {
             socket.connection.confirm(*lane);
         }
-        let (had_credit, mut joined) = (core::mem::take(has_credit), Vec::new());
+        let had_credit = core::mem::take(has_credit);
+        let mut joined = Vec::new();
         let join = |lane, open: &[u8]| {
             let (sink, lane) = shared.join(lane, open)?;
             joined.push(lane);

@@ -138,9 +138,12 @@ async fn open_shared(
     let spec = LaneSpec { nonce, slots: request.slots };
     let user = connection.peer().extra.first_chunk().copied().map(u32::from_le_bytes);
     let is_sparse = connection.version().has_lean_lanes();
-    let connected = tokio::task::spawn_blocking(move || match is_sparse {
-        true => connect_sparse((&socket, user), spec, &[], OPEN_WITHIN),
-        false => connect_shm(&socket, spec, &[], OPEN_WITHIN),
+    let connected = tokio::task::spawn_blocking(move || {
+        if is_sparse {
+            connect_sparse((&socket, user), spec, &[], OPEN_WITHIN)
+        } else {
+            connect_shm(&socket, spec, &[], OPEN_WITHIN)
+        }
     });
     let connected = connected.await.map_err(unknown)?.map_err(unknown)?;
     Ok(Some(opened(request, connected.into())))

@@ -22,7 +22,8 @@ pub(super) struct Ring {
 
 /// What a socket fills, and the ring in which that arrives.
 pub(super) fn sink(slots: u32) -> Result<(Box<dyn LaneSink>, Ring), LaneError> {
-    let ((sender, receiver), reader) = (super::ring(slots)?, Arc::<Reader>::default());
+    let (sender, receiver) = super::ring(slots)?;
+    let reader = Arc::<Reader>::default();
     let sink = RingSink(LaneSender::new(sender, ToThread(Arc::clone(&reader))));
     Ok((Box::new(sink), Ring { receiver, reader }))
 }

@@ -47,7 +47,8 @@ pub async fn open_subscriber_lane(
     let mut lane = match lane {
         Some(lane) => lane,
         None => {
-            let (open, slots) = ([MARK, &request.nonce.to_le_bytes()].concat(), request.slots);
+            let open = [MARK, &request.nonce.to_le_bytes()].concat();
+            let slots = request.slots;
             announce(peers, address, SubscribeRequest { is_shared: false, ..request }).await?;
             let (sink, ring) = super::sink::sink(slots).map_err(unknown)?;
             let lane = peers.open_return_lane(address, &open, sink, OPEN_WITHIN).await?;

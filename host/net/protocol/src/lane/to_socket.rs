@@ -165,10 +165,9 @@ impl Link for ToSocket {
     }
 
     fn receive(&mut self) {
-        self.run(|socket| match socket.connection.take_ready() {
-            true => socket.exchange(None),
-            false => Ok(()),
-        });
+        self.run(
+            |socket| if socket.connection.take_ready() { socket.exchange(None) } else { Ok(()) },
+        );
     }
 
     fn is_left(&self) -> bool {

@@ -273,7 +273,8 @@ fn of_jobs() -> (Vec<Request>, Vec<Response>) {
 
 /// Those about snapshots.
 fn of_snapshots() -> (Vec<Request>, Vec<Response>) {
-    let (id, name) = (300, "20261220T081500Z-l".to_owned());
+    let id = 300;
+    let name = "20261220T081500Z-l".to_owned();
     let partitions = Partitions::all(300);
     let requests = vec![
         SnapshotRequest::List,
@@ -398,7 +399,9 @@ fn of_journals() -> (Vec<Request>, Vec<Response>) {
     let symbols = vec!["a".into()];
     let delete = DeleteRequest { table: 1, all_symbols: false, symbols, range, is_dry: false };
     let selector = Selector::new(1, Some(vec![2]), 3..=300);
-    let (node, incarnation, purpose) = (NODE, INCARNATION, LanePurpose::SyncedProducer);
+    let node = NODE;
+    let incarnation = INCARNATION;
+    let purpose = LanePurpose::SyncedProducer;
     let requests = vec![
         Request::Journal,
         Request::Sync,
@@ -450,7 +453,8 @@ where
 }
 
 fn of_plugins() -> (Vec<Request>, Vec<Response>) {
-    let (plugin, module) = (|| "p".to_owned(), Module { sha256: [0xab; 32] });
+    let plugin = || "p".to_owned();
+    let module = Module { sha256: [0xab; 32] };
     let part = ModulePart { offset: 300, bytes: vec![1, 2], is_last: true };
     let deploys = [
         DeployRequest::Upload { plugin: plugin(), module, part: part.clone() },
@@ -470,7 +474,8 @@ fn of_plugins() -> (Vec<Request>, Vec<Response>) {
         is_deployed: false,
         deploy_error: Some("e".into()),
     };
-    let (state, answer) = (MemberState::Active, Some(deploys::Answer::Refused));
+    let state = MemberState::Active;
+    let answer = Some(deploys::Answer::Refused);
     let report = DeployReport {
         id: 300,
         index: 301,
@@ -492,7 +497,8 @@ fn of_plugins() -> (Vec<Request>, Vec<Response>) {
 }
 
 fn of_scans() -> (Vec<Request>, Vec<Response>) {
-    let (times, kinds) = (TimeRange { from_ns: 300, to_ns: 301 }, KindSet::TRADES);
+    let times = TimeRange { from_ns: 300, to_ns: 301 };
+    let kinds = KindSet::TRADES;
     let end = End { partition: PARTITION, life: Epoch(302), sequence: 303 };
     let within = Some((Position { time_ns: 304, sequence: 305 }, 306));
     let cursor = Some(Cursor { series: (2, 307), within });
@@ -502,7 +508,9 @@ fn of_scans() -> (Vec<Request>, Vec<Response>) {
         ReadRequest::Step(Step { question, index: 309, parts, cursor, rows_max: 310 })
     };
     let interest = Interest { table: 2, kinds, from_ns: 300, symbols_from: Some(301) };
-    let (base_epoch, past_end, symbols) = (end.life, Some(304), vec![305]);
+    let base_epoch = end.life;
+    let past_end = Some(304);
+    let symbols = vec![305];
     let cursors = vec![subscription::Cursor {
         partition: PARTITION,
         base_epoch,
@@ -510,8 +518,9 @@ fn of_scans() -> (Vec<Request>, Vec<Response>) {
         past_end,
         symbols,
     }];
-    let (node, incarnation, terms) =
-        (NodeId(1), Incarnation(2), ShardRequest { interest, cursors });
+    let node = NodeId(1);
+    let incarnation = Incarnation(2);
+    let terms = ShardRequest { interest, cursors };
     let subscribe = SubscribeRequest {
         node,
         incarnation,
@@ -664,7 +673,8 @@ fn of_history() -> (Vec<Request>, Vec<Response>) {
 }
 
 fn of_chunks() -> (Vec<Request>, Vec<Response>) {
-    let (times, wanted) = (TimeRange { from_ns: 1, to_ns: 2 }, Wanted::Chunks(ColumnSet::PRICE));
+    let times = TimeRange { from_ns: 1, to_ns: 2 };
+    let wanted = Wanted::Chunks(ColumnSet::PRICE);
     let question = Question { table: None, times, kinds: KindSet::TRADES, wanted };
     let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
     let answer = ReadAnswer::Chunks(Box::default(), vec![StoredChunk { after: 5, bytes: vec![6] }]);
@@ -672,7 +682,8 @@ fn of_chunks() -> (Vec<Request>, Vec<Response>) {
 }
 
 fn of_disks() -> (Vec<Request>, Vec<Response>) {
-    let (nodes, partitions) = ("a".into(), Partitions::all(2));
+    let nodes = "a".into();
+    let partitions = Partitions::all(2);
     let losses =
         vec![Loss { index: 3, is_shortened: true, nodes, partitions, at_ms: 4, ticks: Some(5) }];
     let disks =
@@ -770,7 +781,9 @@ fn of_roles() -> (Vec<Request>, Vec<Response>) {
     let question = Question { table: None, times, kinds: KindSet::NONE, wanted: Wanted::Last };
     let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
     let step = Request::RestrictedStep(Box::new((restriction.clone(), step)));
-    let (name, expires, problems) = ("b".into(), Some("c".into()), vec!["d".into()]);
+    let name = "b".into();
+    let expires = Some("c".into());
+    let problems = vec!["d".into()];
     let whoami = Whoami { name, role: Role::Node, restriction, expires, digest: None, problems };
     (vec![Request::Whoami(Role::Reader), step], vec![Response::Whoami(Box::new(whoami))])
 }
@@ -810,7 +823,8 @@ fn of_writers() -> (Vec<Request>, Vec<Response>) {
     let take = WriterStep::Take { scope: Scope::Turn(Some(2)), seen: Epoch(3) };
     let keep = WriterStep::Keep { position: 5, numbers: numbers() };
     let steps = [take, WriterStep::Renew, keep, WriterStep::End].map(|it| Request::Writer(7, it));
-    let (scope, producer) = (Scope::Name("a".into()), ProducerId(9));
+    let scope = Scope::Name("a".into());
+    let producer = ProducerId(9);
     let writer =
         Writer { scope, holder: 7, token: Epoch(3), renewed: Epoch(4), producer, position: 5 };
     (
@@ -843,7 +857,8 @@ fn requests_keep_their_access() {
         prefix.chars().chain(text.chars().take_while(char::is_ascii_alphabetic)).collect::<String>()
     };
     let mut all: Vec<Request> = examples().into_iter().flat_map(|(requests, _)| requests).collect();
-    let (node, incarnation) = (NodeId(1), Incarnation(1));
+    let node = NodeId(1);
+    let incarnation = Incarnation(1);
     let lane = |purpose| {
         Request::OpenLane(LaneRequest { node, incarnation, shard: 0, slots: 64, purpose })
     };

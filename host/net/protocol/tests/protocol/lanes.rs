@@ -58,7 +58,8 @@ impl Handler for Node {
 
     fn take_lane(&self, _: &PeerInfo, offered: OfferedLane) {
         self.connections.fetch_add(1, SeqCst);
-        let (request, node) = (message::decode::<LaneRequest>(offered.request()), self.clone());
+        let request = message::decode::<LaneRequest>(offered.request());
+        let node = self.clone();
         let further = Box::new(move |shard, lane| node.give(shard, lane));
         self.give(request.unwrap().shard, accept_lane(offered, SLOTS, Some(further)).unwrap());
     }
@@ -90,7 +91,8 @@ fn shard(poller: &Poller, new: &mpsc::Receiver<LaneReceiver<Shm>>, is_over: &Ato
                 return true;
             }
             lane.set_parked(true);
-            let (is_left, count) = (lane.is_left(), lane.poll().unwrap());
+            let is_left = lane.is_left();
+            let count = lane.poll().unwrap();
             for index in lane.consumed()..lane.tail() {
                 match lane.slot(index)[0] {
                     LEAVE => return false,
@@ -139,8 +141,10 @@ fn settle(poller: &Poller, lanes: &mut [Option<LaneSender<AnyTransport>>]) {
 fn lanes_share_one_connection_and_miss_no_wakeup() {
     let is_over = Arc::new(AtomicBool::new(false));
     let start = |_| {
-        let (poller, (lanes, new)) = (Poller::new().unwrap(), mpsc::channel());
-        let (own, is_over) = (Arc::clone(&poller), Arc::clone(&is_over));
+        let poller = Poller::new().unwrap();
+        let (lanes, new) = mpsc::channel();
+        let own = Arc::clone(&poller);
+        let is_over = Arc::clone(&is_over);
         ((poller, lanes), std::thread::spawn(move || shard(&own, &new, &is_over)))
     };
     let (shards, threads): (_, Vec<_>) = (0..SHARDS).map(start).unzip();
@@ -155,7 +159,8 @@ fn lanes_share_one_connection_and_miss_no_wakeup() {
         let poller = Poller::new().unwrap();
         let dialer = Dialer::new((peers, Vec::new()), poller.clone(), None, LaneList::default());
         let open = |shard| {
-            let (node, incarnation) = (NodeId(1), Incarnation(1));
+            let node = NodeId(1);
+            let incarnation = Incarnation(1);
             let purpose = LanePurpose::Producer { memory_only: false };
             let request = LaneRequest { node, incarnation, shard, slots: SLOTS, purpose };
             let mut lane = runtime.block_on(dialer.open_lane(&at, request)).unwrap().sender;
@@ -169,8 +174,8 @@ fn lanes_share_one_connection_and_miss_no_wakeup() {
             for (shard, lane) in (0..).zip(&mut lanes) {
                 let lane = lane.as_mut().unwrap();
                 assert!(!lane.is_left(), "seed {seed}, step {step}");
-                let (first, slots) =
-                    (lane.tail(), [0, 0, 1, 900][(random >> (2 * shard) & 3) as usize]);
+                let first = lane.tail();
+                let slots = [0, 0, 1, 900][(random >> (2 * shard) & 3) as usize];
                 for index in first..first + slots {
                     lane.push_and_tell(&[index; 8]).unwrap();
                 }

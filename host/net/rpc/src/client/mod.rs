@@ -86,7 +86,8 @@ pub(crate) async fn greet(
     let mut reader = FrameReader::new(config.payload_bytes_max);
     let until = until.min(Instant::now() + config.hello_timeout);
     let reply = send_hello(&mut wire, &mut reader, (address, hello), config.secret.as_ref());
-    let (reply, address) = (timeout_at(until, reply).await, address.to_owned());
+    let reply = timeout_at(until, reply).await;
+    let address = address.to_owned();
     let (reason, text) = match reply {
         Ok(Ok(HelloReply::Accepted { protocol, requests_max, welcome })) => {
             match crate::hello::admit(hello.identity.cluster, None, &welcome.identity) {

@@ -77,9 +77,10 @@ impl Peers {
         seed: u64,
         hello: impl Fn() -> Hello + Send + Sync + 'static,
     ) -> Peers {
-        let (config, hello) = (Arc::new(config), Box::new(hello));
-        let (draws, peers) = (AtomicU64::new(0), Mutex::default());
-        Peers { pool: Arc::new(Pool { config, hello, seed, draws, peers }) }
+        let config = Arc::new(config);
+        let hello = Box::new(hello);
+        let draws = AtomicU64::new(0);
+        Peers { pool: Arc::new(Pool { config, hello, seed, draws, peers: Mutex::default() }) }
     }
 
     /// Returns a usable connection to `address` ("host:port"), and connects if there is none.
@@ -105,7 +106,8 @@ impl Peers {
                 }
                 Next::Pause(due, last) => {
                     let wait = due.saturating_duration_since(Instant::now());
-                    let (address, last) = (address.to_owned(), last.to_string());
+                    let address = address.to_owned();
+                    let last = last.to_string();
                     return Err(ConnectError::Backoff { address, wait, last });
                 }
             }
@@ -265,7 +267,8 @@ impl Pool {
     async fn connect(self: Arc<Self>, peer: Arc<Peer>, done: watch::Sender<Attempt>) {
         let time = self.config.connect_timeout + self.config.hello_timeout;
         let hello = (self.hello)();
-        let (config, tally) = (Arc::clone(&self.config), Arc::clone(&peer.tally));
+        let config = Arc::clone(&self.config);
+        let tally = Arc::clone(&peer.tally);
         let result = Connection::connect_counted(&peer.address, &hello, config, time, tally).await;
         {
             let mut state = peer.state.locked();

@@ -20,7 +20,8 @@ pub(crate) struct ByteBudget {
 
 impl ByteBudget {
     pub(crate) fn new(bytes_max: usize, reserve_bytes: usize) -> Arc<ByteBudget> {
-        let (used_bytes, refused) = (AtomicUsize::new(0), AtomicU64::new(0));
+        let used_bytes = AtomicUsize::new(0);
+        let refused = AtomicU64::new(0);
         Arc::new(ByteBudget { used_bytes, bytes_max, reserve_bytes, refused })
     }
 

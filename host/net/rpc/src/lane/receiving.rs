@@ -68,7 +68,8 @@ impl Receiving {
             return Err(LaneEnd::Protocol(format!("received slot {first}, expected {expected}")));
         }
         let count = whole.len() as u64;
-        let (unsettled, window) = (self.received - self.reported.1 + count, self.window);
+        let unsettled = self.received - self.reported.1 + count;
+        let window = self.window;
         if unsettled > window {
             let text = format!("{unsettled} unsettled slots in a window of {window}");
             return Err(LaneEnd::Protocol(text));

@@ -90,7 +90,8 @@ impl Sending {
         let ([consumed, settled, ..], _) = payload.as_chunks::<8>() else {
             return invalid("malformed credit".to_owned());
         };
-        let (consumed, settled) = (u64::from_le_bytes(*consumed), u64::from_le_bytes(*settled));
+        let consumed = u64::from_le_bytes(*consumed);
+        let settled = u64::from_le_bytes(*settled);
         let ([_, ranges @ ..], []) = payload.as_chunks::<REFUSED_RANGE_BYTES>() else {
             return invalid("malformed credit".to_owned());
         };
@@ -109,7 +110,8 @@ impl Sending {
             let [first @ .., c0, c1, c2, c3, r0, r1, 0, 0] = *range else {
                 return invalid("malformed credit".to_owned());
             };
-            let (first, count) = (u64::from_le_bytes(first), u32::from_le_bytes([c0, c1, c2, c3]));
+            let first = u64::from_le_bytes(first);
+            let count = u32::from_le_bytes([c0, c1, c2, c3]);
             let is_sent = first.checked_add(count.into()).is_some_and(|end| end <= self.sent);
             if count == 0 || first < self.settled || !is_sent {
                 return invalid(format!("invalid refusal of {count} slots from {first}"));
@@ -146,7 +148,8 @@ mod tests {
     #[test]
     fn credit_round_trips_and_rejects_truncation() {
         let refusals = [range(3, 2), RefusedRange { reason: u16::MAX, ..range(9, 1) }];
-        let (mut sending, payload) = (ten_sent(), credit(9, 7, &refusals));
+        let mut sending = ten_sent();
+        let payload = credit(9, 7, &refusals);
         sending.credit(&payload).unwrap();
         assert_eq!((sending.consumed(), sending.settled()), (9, 7));
         assert_eq!(sending.refusals, refusals);

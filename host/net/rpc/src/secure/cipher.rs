@@ -101,7 +101,8 @@ impl Cipher {
     pub(super) fn seal(&mut self, plain: &[u8], sealed: &mut Vec<u8>) -> Result<(), SecureError> {
         match self {
             Self::Noise(state) => {
-                let (start, length) = (sealed.len() + LENGTH_BYTES, plain.len() + TAG_BYTES);
+                let start = sealed.len() + LENGTH_BYTES;
+                let length = plain.len() + TAG_BYTES;
                 sealed.extend_from_slice(&(length as u16).to_le_bytes());
                 sealed.resize(start + length, 0);
                 state.write_message(plain, &mut sealed[start..]).map(drop).map_err(internal)

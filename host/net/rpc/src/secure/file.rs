@@ -114,15 +114,19 @@ impl ClusterSecret {
     /// Why the file is not a valid secret.
     pub fn open(path: &Path) -> Result<ClusterSecret, SecretError> {
         let (bytes, metadata) = read_bytes(path)?;
-        let (mut keys, mut tls) = (Keys::default(), None);
+        let mut keys = Keys::default();
+        let mut tls = None;
         if bytes.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-----BEGIN ")) {
-            let (cert, key, ca) = (path.into(), path.into(), Some(path.into()));
+            let cert = path.into();
+            let key = path.into();
+            let ca = Some(path.into());
             let files = TlsFiles { cert, key, ca, address: None, connects: true };
             tls = Some(Arc::new((Certificates::open(files)?, TlsMode::Require)));
         } else {
             keys = parse(path, &bytes)?;
         }
-        let (own, mode) = (rustix::process::geteuid().as_raw(), metadata.mode());
+        let own = rustix::process::geteuid().as_raw();
+        let mode = metadata.mode();
         if is_too_open(metadata.uid() == own, mode) {
             tracing::warn!(
                 path = %path.display(),

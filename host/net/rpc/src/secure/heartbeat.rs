@@ -145,7 +145,8 @@ mod tests {
     async fn rotation_accepts_old_and_new_key() {
         let (file, secret) = secret(&[OLD]);
         let mut node = HeartbeatKeys::new(secret.clone(), 1);
-        let (mut by_old, mut by_new) = (packet(), packet());
+        let mut by_old = packet();
+        let mut by_new = packet();
         keys(&[OLD]).sign(&mut by_old);
         keys(&[NEW]).sign(&mut by_new);
         // The keys in the file, and whether the MACs of the old and the new key are accepted.

@@ -151,7 +151,8 @@ pub(super) mod tests {
 
     #[test]
     fn other_key_is_rejected_by_both_sides() {
-        let (ours, theirs) = (key("one"), key("two"));
+        let ours = key("one");
+        let theirs = key("two");
         let (initiator, first) = Initiator::begin(&ours).expect("works");
         assert!(respond(&theirs, &first).is_err_and(|e| e == SecureError::Proof));
         // An impostor answers with its own key, but under the id of ours.

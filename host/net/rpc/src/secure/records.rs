@@ -90,7 +90,8 @@ impl Records {
         parts: impl IntoIterator<Item = &'a [u8]>,
     ) -> Result<(), SecureError> {
         self.plain.clear();
-        let (full, mut done) = (self.cipher.plain_bytes(), 0);
+        let full = self.cipher.plain_bytes();
+        let mut done = 0;
         'parts: for mut part in parts {
             while !part.is_empty() {
                 let count = part.len().min(full - self.plain.len());
@@ -163,7 +164,8 @@ mod tests {
     }
 
     fn opened(by: &mut Records, mut input: &[u8]) -> Result<Vec<u8>, SecureError> {
-        let (mut all, mut plain) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut plain = Vec::new();
         while by.open(&mut input, &mut plain)? {
             all.extend_from_slice(&plain);
         }
@@ -215,7 +217,8 @@ mod tests {
         let fresh = || {
             let (mut here, mut there) = session();
             opened(&mut there, &sealed(&mut here, b"first")).expect("unchanged");
-            let (one, two) = (sealed(&mut here, b"one"), sealed(&mut here, b"two"));
+            let one = sealed(&mut here, b"one");
+            let two = sealed(&mut here, b"two");
             (there, one, two)
         };
         let (_, one, _) = fresh();

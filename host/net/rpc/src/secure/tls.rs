@@ -199,7 +199,8 @@ fn configure(
         Ok::<_, rustls::Error>(Arc::new(config))
     };
     let https = server(WebPkiClientVerifier::no_client_auth())?;
-    let (own, now) = (ParsedCertificate::try_from(&chain[0])?, UnixTime::now());
+    let own = ParsedCertificate::try_from(&chain[0])?;
+    let now = UnixTime::now();
     let algorithms = provider.signature_verification_algorithms.all;
     let as_server =
         verify_server_cert_signed_by_trust_anchor(&own, &roots, &chain[1..], now, algorithms);

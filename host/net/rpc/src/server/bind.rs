@@ -181,7 +181,8 @@ mod tests {
     #[test]
     fn all_addresses_include_ipv4() {
         let bound = bind("[::]:0").expect("free");
-        let (port, admin) = (bound.address.port(), bind_tcp("[::]:0").expect("free"));
+        let port = bound.address.port();
+        let admin = bind_tcp("[::]:0").expect("free");
         let admin = admin.local_addr().expect("bound").port();
         for port in [port, admin] {
             std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).expect("reachable");

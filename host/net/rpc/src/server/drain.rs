@@ -136,7 +136,8 @@ mod tests {
         let load = Load::default();
         let mut idle = pin!(load.idle());
         let mut is_idle = || idle.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
-        let (admitted, refused) = (load.arrival(), load.arrival());
+        let admitted = load.arrival();
+        let refused = load.arrival();
         assert!(!is_idle(), "nothing is decided");
         load.request_began();
         drop(admitted);

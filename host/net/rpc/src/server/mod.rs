@@ -370,7 +370,9 @@ impl NewConnection {
         &mut self,
         shared: &Shared<H>,
     ) -> Result<Admitted, Option<(HelloRefusal, String)>> {
-        let (config, tally, address) = (&shared.config, &shared.tally, self.address);
+        let config = &shared.config;
+        let tally = &shared.tally;
+        let address = self.address;
         let until = Instant::now() + config.hello_timeout;
         let keys = (config.secret.as_ref(), &*shared.handler);
         let received =

@@ -102,7 +102,8 @@ impl<H: Handler> ServerRole<H> {
             return Err(CloseReason::Protocol(format!("lane id {id} after id {}", self.last_lane)));
         }
         self.last_lane = id;
-        let (session, credit) = (Arc::clone(&self.session), Arc::default());
+        let session = Arc::clone(&self.session);
+        let credit = Arc::default();
         let _arrival = self.session.server.tally.load.arrival();
         let receiving = match self.admit_lane(open, &credit) {
             Ok(receiving) => receiving,

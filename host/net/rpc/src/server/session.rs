@@ -186,7 +186,8 @@ impl<H: Handler> CallSlot<H> {
 
     async fn respond(&mut self, payload: Vec<u8>, deadline: Instant) {
         let server = &self.session.server;
-        let (bytes, bytes_max) = (payload.len(), server.config.payload_bytes_max);
+        let bytes = payload.len();
+        let bytes_max = server.config.payload_bytes_max;
         if bytes > bytes_max as usize {
             let text = format!("executed, but the response of {bytes} bytes exceeds {bytes_max}");
             return self.unknown(&text);
@@ -229,9 +230,10 @@ impl<H: Handler> Drop for CallSlot<H> {
     fn drop(&mut self) {
         self.release();
         if !self.answered {
-            self.unknown(match std::thread::panicking() {
-                true => "the request handler panicked",
-                false => "the server aborted the request",
+            self.unknown(if std::thread::panicking() {
+                "the request handler panicked"
+            } else {
+                "the server aborted the request"
             });
         }
         self.session.in_flight.locked().remove(&self.id);

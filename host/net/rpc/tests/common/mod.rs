@@ -279,10 +279,12 @@ pub async fn black_holes(
     peers: &Peers,
     deadline: Duration,
 ) -> (Vec<TcpListener>, JoinSet<Result<Vec<u8>, CallError>>) {
-    let (mut holes, mut stuck) = (Vec::new(), JoinSet::new());
+    let mut holes = Vec::new();
+    let mut stuck = JoinSet::new();
     for _ in 0..3 {
         let hole = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (peers, address) = (peers.clone(), hole.local_addr().unwrap().to_string());
+        let peers = peers.clone();
+        let address = hole.local_addr().unwrap().to_string();
         stuck.spawn(async move { peers.call(&address, vec![ECHO], deadline).await });
         holes.push(hole);
     }

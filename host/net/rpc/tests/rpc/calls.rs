@@ -62,7 +62,8 @@ async fn payload_above_limit_is_not_sent() {
         let answer = connection.call(vec![0; bytes], LONG).await.expect("within the limit");
         assert_eq!(answer.len(), bytes);
     }
-    let (bytes, bytes_max) = ((1 << 20) + 1, 1 << 20);
+    let bytes = (1 << 20) + 1;
+    let bytes_max = 1 << 20;
     let error = connection.call(vec![0; bytes], LONG).await.expect_err("above the limit");
     assert_eq!(error, CallError::NotSent(NotSent::TooLong { bytes, bytes_max }));
     assert!(connection.is_usable());
@@ -244,7 +245,8 @@ async fn close_during_call_never_fakes_response() {
         effects
     });
     let peers = zepto_rpc::Peers::new(Config::default(), 1, hello);
-    let (mut answered, mut unknown) = (Vec::new(), 0);
+    let mut answered = Vec::new();
+    let mut unknown = 0;
     for number in 0..200u64 {
         let request = number.to_le_bytes().to_vec();
         // Do not wait: the server may close before, during or after sending.

@@ -23,7 +23,8 @@ impl Counted {
     async fn start(config: Config) -> Counted {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let (tally, handler) = (ServerTally::new(&config), Arc::new(TestHandler::default()));
+        let tally = ServerTally::new(&config);
+        let handler = Arc::new(TestHandler::default());
         let (stop, stopped) = oneshot::channel::<()>();
         let shutdown = async {
             drop(stopped.await);
@@ -117,7 +118,8 @@ async fn stop_under_load_counts_every_request() {
     for caller in 0..8u64 {
         let connection = connect(&server.address, Config::default()).await;
         callers.spawn(async move {
-            let (mut answered, mut unknown) = (0u64, 0u64);
+            let mut answered = 0u64;
+            let mut unknown = 0u64;
             for number in 0.. {
                 // Every tenth request takes longer than the drain.
                 let long = number % 10 == caller;

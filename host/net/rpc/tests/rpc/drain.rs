@@ -24,7 +24,8 @@ async fn drain_finishes_accepted_and_refuses_new() {
         tokio::spawn(async move { connection.call(sleep_request(400), LONG).await })
     };
     until("it runs", || node.handler.started.load(Ordering::SeqCst) == 1).await;
-    let (address, handler) = (node.address.clone(), Arc::clone(&node.handler));
+    let address = node.address.clone();
+    let handler = Arc::clone(&node.handler);
     let report = node.stop();
 
     let (kind, last_accepted, payload) = raw.next().await.unwrap();
@@ -84,7 +85,8 @@ async fn drain_under_load_loses_no_request() {
         for caller in 0..8u8 {
             let connection = node.connect().await;
             callers.spawn(async move {
-                let (mut answered, mut not_sent) = (0usize, 0usize);
+                let mut answered = 0usize;
+                let mut not_sent = 0usize;
                 for number in 0..100_000u32 {
                     let [a, b, c, d] = number.to_le_bytes();
                     match connection.call(vec![EFFECT, caller, a, b, c, d], LONG).await {

@@ -113,7 +113,8 @@ async fn lost_request_is_never_reported_delivered() {
         _ => Fault::None,
     };
     let (address, _proxy) = proxy(&node.address, faults).await;
-    let (mut answered, mut unknown) = (0u64, 0u64);
+    let mut answered = 0u64;
+    let mut unknown = 0u64;
     for number in 0..300 {
         // One pool per call, so that each call gets its own connection and fault.
         let peers = peers(Config::default());
@@ -144,7 +145,8 @@ async fn lost_response_is_not_retried() {
     let node = Node::start(Config::default()).await;
     let (address, _proxy) = proxy(&node.address, |_| Fault::ResetAfter).await;
     // A peer that never answers causes pauses; short ones here.
-    let (reconnect_min, reconnect_max) = (ms(1), ms(2));
+    let reconnect_min = ms(1);
+    let reconnect_max = ms(2);
     let peers = peers(Config { reconnect_min, reconnect_max, ..Config::default() });
     for number in 0..100 {
         let error = peers.call(&address, effect(number), LONG).await.expect_err("no answer");
@@ -227,11 +229,13 @@ async fn bulk_transfer_does_not_delay_requests() {
     const TRANSFERS: usize = 6;
     let node = Node::start(Config::default()).await;
     // Urgent requests have their own pool.
-    let (bulk, control) = (peers(Config::default()), peers(Config::default()));
+    let bulk = peers(Config::default());
+    let control = peers(Config::default());
     assert!(control.call(&node.address, vec![ECHO], LONG).await.is_ok());
     let answered = Arc::new(AtomicUsize::new(0));
     let beside = {
-        let (address, answered) = (node.address.clone(), Arc::clone(&answered));
+        let address = node.address.clone();
+        let answered = Arc::clone(&answered);
         tokio::spawn(async move {
             loop {
                 assert!(control.call(&address, vec![ECHO], LONG).await.is_ok());

@@ -63,7 +63,8 @@ async fn connection_above_limit_is_refused() {
 async fn nodes_connect_beyond_the_limit_of_clients() {
     let node = Node::start(Config { clients_max: 2, ..Config::default() }).await;
     let connect = async |role| {
-        let (mut hello, config) = (hello(), std::sync::Arc::new(Config::default()));
+        let mut hello = hello();
+        let config = std::sync::Arc::new(Config::default());
         hello.identity.role = role;
         zepto_rpc::Connection::connect(&node.address, &hello, config, LONG).await
     };
@@ -251,7 +252,8 @@ async fn requests_above_connection_limit_are_refused() {
     for id in 1..=300 {
         peer.send(Kind::Request, id, 30_000, &sleep_request(500)).await;
     }
-    let (mut answered, mut refused) = (0, 0);
+    let mut answered = 0;
+    let mut refused = 0;
     for _ in 0..300 {
         match peer.next().await.expect("an answer to each") {
             (Kind::Response, ..) => answered += 1,
@@ -273,7 +275,8 @@ async fn requests_above_connection_limit_are_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peer_that_never_reads_is_disconnected() {
     // Long ping times, so that only the unread responses close the connection.
-    let (ping_after, ping_dead) = (LONG * 2, LONG * 4);
+    let ping_after = LONG * 2;
+    let ping_dead = LONG * 4;
     let config = Config { body_timeout: ms(500), ping_after, ping_dead, ..Config::default() };
     let node = Node::start(config).await;
     let connection = node.connect().await;

@@ -169,7 +169,9 @@ async fn end_of(mut step: impl FnMut() -> Result<(), LaneEnd>) -> LaneEnd {
 async fn every_slot_arrives_once(config: Config, window: u64, total: u64) -> Log {
     let (sink, there) = Sink::new(window);
     let (mut outgoing, mut incoming) = lane(config, sink).await;
-    let (mut random, mut published, mut refusals) = (1, 0, Vec::new());
+    let mut random = 1;
+    let mut published = 0;
+    let mut refusals = Vec::new();
     let end = end_of(|| {
         random = mix(random);
         // Often none, sometimes one, sometimes more than a frame.
@@ -282,7 +284,8 @@ async fn lanes_of_a_connection_neither_wait_for_nor_end_each_other() {
                 incoming.answer()?;
                 outgoing.receive()?;
                 let is_done = lanes[1..].iter().all(|lane| {
-                    let (is_open, sending) = (outgoing.is_open(*lane), outgoing.sending(*lane));
+                    let is_open = outgoing.is_open(*lane);
+                    let sending = outgoing.sending(*lane);
                     sending.map(|it| (it.refusals.clear(), it.settled()).1) == Some(total)
                         || !is_open
                 });
@@ -375,7 +378,8 @@ async fn open_shared(node: &Node, peer: &mut Raw, id: u64, settle_max: u64) -> L
 
 #[tokio::test]
 async fn shared_lanes_get_credit_and_hold_up_a_drain() {
-    let (linger, drain) = (ms(50), ms(50));
+    let linger = ms(50);
+    let drain = ms(50);
     let config = Config { linger, drain, lanes_per_connection_max: 1, ..Config::default() };
     let node = Node::start(config).await;
     let mut peer = Raw::client(&node.address).await;

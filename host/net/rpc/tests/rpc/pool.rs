@@ -19,7 +19,8 @@ async fn concurrent_callers_share_one_attempt() {
     let peers = peers(Config::default());
     let mut callers = JoinSet::new();
     for _ in 0..100 {
-        let (peers, address) = (peers.clone(), node.address.clone());
+        let peers = peers.clone();
+        let address = node.address.clone();
         callers.spawn(async move { peers.call(&address, vec![ECHO], LONG).await.is_ok() });
     }
     assert_eq!(within(callers.join_all()).await, [true; 100]);

@@ -62,11 +62,13 @@ impl TamperingProxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let seen = Arc::new(Mutex::new(Vec::new()));
-        let (server, log) = (node.address.clone(), Arc::clone(&seen));
+        let server = node.address.clone();
+        let log = Arc::clone(&seen);
         tokio::spawn(async move {
             let (near, _) = listener.accept().await.unwrap();
             let far = TcpStream::connect(server).await.unwrap();
-            let ((mut near, mut back), (mut from, mut far)) = (near.into_split(), far.into_split());
+            let (mut near, mut back) = near.into_split();
+            let (mut from, mut far) = far.into_split();
             tokio::spawn(async move {
                 // When one side closes, close the other.
                 drop(tokio::io::copy(&mut from, &mut back).await);
@@ -420,7 +422,8 @@ async fn tampered_response_has_unknown_outcome() {
     tokio::spawn(async move {
         let (near, _) = listener.accept().await.unwrap();
         let far = TcpStream::connect(server).await.unwrap();
-        let ((mut near, mut back), (mut from, mut far)) = (near.into_split(), far.into_split());
+        let (mut near, mut back) = near.into_split();
+        let (mut from, mut far) = far.into_split();
         tokio::spawn(async move { drop(tokio::io::copy(&mut near, &mut far).await) });
         // The proof, the reply to the HELLO, and the response.
         for number in 0..3 {

@@ -73,7 +73,8 @@ fn error_of_poll<T: Transport>(pair: &mut Pair<T>, rx: &mut Receiver<T>) -> Lane
 pub fn wrong_header_is_detected<T: Transport>(pair: &mut Pair<T>) {
     let agreed = spec(8);
     let other_nonce = LaneSpec { nonce: agreed.nonce ^ 1 << 100, ..agreed };
-    let (slots, credit) = (layout::MAGIC_SLOTS, layout::MAGIC_CREDIT);
+    let slots = layout::MAGIC_SLOTS;
+    let credit = layout::MAGIC_CREDIT;
 
     let mut fake = FakeSender::new(pair, credit, &agreed);
     assert!(matches!(error_of_poll(pair, &mut fake.rx), LaneError::Magic { .. }));

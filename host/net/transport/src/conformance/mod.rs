@@ -83,7 +83,8 @@ impl<T: Transport> Pair<T> {
         let (mut tx, mut rx) = lane(&self.sender, &self.receiver, spec(slots)).expect("a lane");
         self.wait_until("both ends are open", || {
             // Call both, because each end may have work to do for the other.
-            let (sender, receiver) = (tx.open(), rx.open());
+            let sender = tx.open();
+            let receiver = rx.open();
             sender.expect("our own credit") && receiver.expect("our own slots")
         });
         (tx, rx)

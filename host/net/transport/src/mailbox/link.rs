@@ -106,14 +106,16 @@ mod tests {
             let (tx, rx) = lane(&Shm, &Shm, LaneSpec { nonce: 1, slots: 8 }).unwrap();
             let mut tx = LaneSender::new(tx, Silent::default());
             let mut rx = LaneReceiver::new(rx, Silent::default());
-            match is_sender {
-                true => tx = tx.supervised_by(Box::new(Ended)),
-                false => rx = rx.supervised_by(Box::new(Ended)),
+            if is_sender {
+                tx = tx.supervised_by(Box::new(Ended));
+            } else {
+                rx = rx.supervised_by(Box::new(Ended));
             }
             for _ in 0..3 {
                 tx.push(&[0; 8]).unwrap();
                 tx.publish();
-                let (count, end) = (rx.poll().unwrap(), rx.tail());
+                let count = rx.poll().unwrap();
+                let end = rx.tail();
                 rx.consume(count);
                 rx.settle(end);
                 rx.publish();

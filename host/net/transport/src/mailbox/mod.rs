@@ -156,7 +156,8 @@ fn refusal_to_words(range: RefusedRange) -> (u64, u64) {
 }
 
 fn refusal_from_words(first: u64, rest: u64) -> Option<RefusedRange> {
-    let (count, reason) = (rest as u32, u16::try_from(rest >> 32).ok()?);
+    let count = rest as u32;
+    let reason = u16::try_from(rest >> 32).ok()?;
     (count > 0).then_some(RefusedRange { first, count, reason })
 }
 

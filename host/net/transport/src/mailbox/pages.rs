@@ -26,7 +26,8 @@ pub(super) struct Pages {
 
 impl Pages {
     pub fn new(slots: u32, has_table: bool) -> Self {
-        let (mask, end) = (u64::from(slots) - 1, if has_table { 0 } else { u64::MAX });
+        let mask = u64::from(slots) - 1;
+        let end = if has_table { 0 } else { u64::MAX };
         let shift = slots.ilog2().saturating_sub(PAGES.ilog2());
         Self { flips: [0; _], shift, mask, end }
     }
@@ -51,7 +52,8 @@ impl Pages {
     #[inline]
     pub fn assign(&mut self, released: u64, end: u64, region: &mut impl Region) {
         while self.end < end {
-            let (first, next) = (released >> self.shift, self.end >> self.shift);
+            let first = released >> self.shift;
+            let next = self.end >> self.shift;
             // Otherwise the next page follows the slots of the last lap in the same place.
             if next - first < PAGES {
                 let place = |page| (self.line(page << self.shift) - SLOTS) >> self.shift;

@@ -140,7 +140,8 @@ impl<T: Transport> Receiver<T> {
     #[inline(always)]
     pub fn slots(&self, Range { start, end }: Range<u64>) -> impl Iterator<Item = Line> {
         debug_assert!(self.settled <= start && end <= self.tail);
-        let (first, count) = (self.pages.line(start), end.min(self.pages.run_end(start)) - start);
+        let first = self.pages.line(start);
+        let count = end.min(self.pages.run_end(start)) - start;
         (first..first + count as usize).map(|line| self.slots.get(line))
     }
 
@@ -336,7 +337,8 @@ impl<T: Transport> Receiver<T> {
         }
         let refusals_read = self.slots.load(CURSORS, layout::REFUSAL_HEAD);
         if refusals_read < self.refusals_read || refusals_read > self.published.refusals {
-            let (found, seen) = (refusals_read, self.refusals_read);
+            let found = refusals_read;
+            let seen = self.refusals_read;
             return Err(LaneError::RefusalCursor { found, seen });
         }
         self.tail = tail;

@@ -242,7 +242,8 @@ impl<T: Transport> Sender<T> {
         let (line, word) = layout::refusal(self.refusals_read);
         let first = self.credit.load(line, word);
         let rest = self.credit.load(line, word + 1);
-        let (released, tail) = (self.released(), self.tail);
+        let released = self.released();
+        let tail = self.tail;
         let refused = refusal_from_words(first, rest)
             .filter(|range| (released..tail).contains(&range.first))
             .filter(|range| u64::from(range.count) <= tail - range.first)
@@ -336,7 +337,8 @@ impl<T: Transport> Sender<T> {
     #[inline(never)]
     fn publish_tail(&mut self) {
         while self.tail < self.head {
-            let (first, end) = (self.line(self.tail), self.pages.run_end(self.tail).min(self.head));
+            let first = self.line(self.tail);
+            let end = self.pages.run_end(self.tail).min(self.head);
             self.region.put(first..first + (end - self.tail) as usize);
             self.tail = end;
         }

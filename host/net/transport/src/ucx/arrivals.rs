@@ -280,7 +280,8 @@ impl Arrivals {
         }
         let number = tables.fresh_number();
         tables.plain += usize::from(matches!(**lines, Lines::Plain(_)));
-        let (lines, is_broken) = (Arc::clone(lines), Arc::clone(is_broken));
+        let lines = Arc::clone(lines);
+        let is_broken = Arc::clone(is_broken);
         tables.regions.insert(number, Incoming { lines, sequence: 0, is_broken });
         Ok(number)
     }
@@ -388,7 +389,8 @@ mod tests {
 
     impl Inbox {
         fn send(&self, sequence: u64, first: usize, data: &[Line], store: Option<Word>) -> bool {
-            let (number, count) = (self.number, data.len());
+            let number = self.number;
+            let count = data.len();
             let head = Head::Lines { number, sequence, first, count, store }.to_line();
             let data: Vec<u8> = data.iter().flatten().flat_map(|word| word.to_ne_bytes()).collect();
             self.take(&head, &data);
@@ -436,7 +438,8 @@ mod tests {
 
     #[test]
     fn reply_is_delivered_only_once() {
-        let (arrivals, is_gone) = (Arrivals::default(), Arc::default());
+        let arrivals = Arrivals::default();
+        let is_gone = Arc::default();
         let number = arrivals.expect_reply(&is_gone).unwrap();
         assert_eq!(arrivals.take_reply(number), None);
         arrivals.take(&Head::Reply { number }.to_line(), b"reply");
@@ -453,7 +456,8 @@ mod tests {
 
     #[test]
     fn dropped_ends_are_noticed() {
-        let (arrivals, is_gone) = (Arrivals::default(), Arc::default());
+        let arrivals = Arrivals::default();
+        let is_gone = Arc::default();
         let number = arrivals.expect_reply(&is_gone).unwrap();
         arrivals.take(&Head::Gone { number: number + 1 }.to_line(), b"");
         assert!(!is_gone.load(Ordering::Acquire));
@@ -486,7 +490,8 @@ mod tests {
             let next = || inbox.arrivals.expect_reply(&Arc::default()).unwrap();
             [inbox.number, next(), next()]
         };
-        let (ours, theirs) = (numbers(&Inbox::new(1)), numbers(&Inbox::new(1)));
+        let ours = numbers(&Inbox::new(1));
+        let theirs = numbers(&Inbox::new(1));
         assert!(ours.iter().all(|number| !theirs.contains(number)));
         assert_ne!(ours[1].wrapping_sub(ours[0]), ours[2].wrapping_sub(ours[1]));
     }

@@ -194,7 +194,8 @@ impl Channel {
             (Next::Tell(store), _) => self.message_with(0..0, store),
             (Next::Lines(lines, store), None) => self.message_with(lines, store),
             (Next::Lines(lines, None), Some(key)) => {
-                let (offset, lines) = (lines.start * size_of::<Line>(), &self.staging[lines]);
+                let offset = lines.start * size_of::<Line>();
+                let lines = &self.staging[lines];
                 self.put(key, offset, lines.as_ptr().cast(), size_of_val(lines))
             }
             (Next::Lines(_, Some(Word { line, word, value })), Some(key)) => {
@@ -217,7 +218,8 @@ impl Channel {
         bytes: usize,
     ) -> Outcome {
         self.sent.puts += 1;
-        let (put, params) = (self.context.ucp.functions.ucp_put_nbx, sys::RequestParams::default());
+        let put = self.context.ucp.functions.ucp_put_nbx;
+        let params = sys::RequestParams::default();
         let to = start.wrapping_add(offset as u64);
         // SAFETY: the endpoint is open, and the channel keeps key and data until the request is
         // done. The peer's device checks the target.
@@ -225,7 +227,8 @@ impl Channel {
     }
 
     fn message_with(&mut self, lines: Range<usize>, store: Option<Word>) -> Outcome {
-        let (number, sequence) = (self.number, self.sequence);
+        let number = self.number;
+        let sequence = self.sequence;
         self.sequence += 1;
         let head = Head::Lines { number, sequence, first: lines.start, count: lines.len(), store };
         let lines = &self.staging[lines];
@@ -236,10 +239,12 @@ impl Channel {
         self.sent.messages += 1;
         *self.head = head.to_line();
         let head = core::ptr::from_ref(&*self.head).cast();
-        let (mask, flags) = (sys::REQUEST_FLAGS, sys::MESSAGE_EAGER);
+        let mask = sys::REQUEST_FLAGS;
+        let flags = sys::MESSAGE_EAGER;
         let params = sys::RequestParams { mask, flags, ..Default::default() };
         let send = self.context.ucp.functions.ucp_am_send_nbx;
-        let (endpoint, head_bytes) = (self.peer.endpoint, size_of::<Line>());
+        let endpoint = self.peer.endpoint;
+        let head_bytes = size_of::<Line>();
         // SAFETY: the endpoint is open. Head and data do not change until the request is done: no
         // other message is started before that, and the channel keeps both.
         Outcome::of(unsafe {
@@ -271,7 +276,8 @@ fn unpack(
     peer: &Peer,
     key: &Key,
 ) -> Result<(u64, sys::RemoteKey), TransportError> {
-    let (unpack, mut unpacked) = (context.ucp.functions.ucp_ep_rkey_unpack, null_mut());
+    let unpack = context.ucp.functions.ucp_ep_rkey_unpack;
+    let mut unpacked = null_mut();
     // SAFETY: the endpoint is open. The key is as UCX has packed it: the checksum of its grant was
     // correct, and peers that may open lanes are trusted not to forge one.
     let status = unsafe { unpack(peer.endpoint, key.packed.as_ptr().cast(), &raw mut unpacked) };

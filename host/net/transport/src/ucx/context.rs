@@ -88,7 +88,8 @@ impl UcxOptions {
 impl fmt::Display for UcxOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let devices = self.devices.as_deref().unwrap_or("all");
-        let (library, timeout) = (&self.library, self.close_timeout);
+        let library = &self.library;
+        let timeout = self.close_timeout;
         write!(f, "library {library}, network devices {devices}, close timeout {timeout:?}")
     }
 }
@@ -140,7 +141,8 @@ impl Context {
         if status != OK {
             return Err(failed("ucp_init_version", status));
         }
-        let (options, process) = (options.clone(), std::process::id());
+        let options = options.clone();
+        let process = std::process::id();
         // SAFETY: the context and the stream are open.
         let info =
             printed::text(|to| unsafe { (ucp.functions.ucp_context_print_info)(handle, to) });

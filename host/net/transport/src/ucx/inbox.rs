@@ -22,7 +22,8 @@ impl Inbox {
     pub fn new(lines: usize) -> Self {
         let arrivals = Arrivals::default();
         let plain = core::iter::repeat_with(SharedLine::default).take(lines).collect();
-        let (lines, is_broken) = (Arc::new(Lines::Plain(plain)), Arc::default());
+        let lines = Arc::new(Lines::Plain(plain));
+        let is_broken = Arc::default();
         let number = arrivals.expect_lines(&lines, &is_broken).unwrap_or(0);
         Self { arrivals, lines, is_broken, number }
     }

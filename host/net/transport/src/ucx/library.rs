@@ -98,7 +98,8 @@ const START_BYTES: usize = 16;
 impl Ucp {
     /// Loads the library. It is never closed.
     pub fn load(name: &str) -> Result<Self, UcxError> {
-        let (signals, mmap) = (Signals::save(), mmap_start());
+        let signals = Signals::save();
+        let mmap = mmap_start();
         // SAFETY: the constructors do only what the top of this file describes, and nothing else
         // unloads the library.
         let opened = unsafe { Library::open(Some(name), RTLD_NOW | RTLD_LOCAL) };
@@ -153,7 +154,9 @@ fn version_of(library: &Library, name: &str) -> Result<(c_uint, c_uint, String),
         found: "of unknown version".into(),
         function: "ucp_get_version",
     })?;
-    let (mut major, mut minor, mut release) = (0, 0, 0);
+    let mut major = 0;
+    let mut minor = 0;
+    let mut release = 0;
     // SAFETY: all three variables are writable.
     unsafe { get(&raw mut major, &raw mut minor, &raw mut release) };
     Ok((major, minor, format!("{major}.{minor}.{release}")))

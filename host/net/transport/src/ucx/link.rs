@@ -35,7 +35,8 @@ pub struct Path {
 impl Path {
     /// The path of an end; `None` unless its region has opened with the peer's grant.
     pub fn new((region, remote): (&UcxRegion, &UcxRemote)) -> Option<Self> {
-        let (out, mirror) = (Arc::clone(region.channel()?), Arc::clone(&remote.mirror));
+        let out = Arc::clone(region.channel()?);
+        let mirror = Arc::clone(&remote.mirror);
         Some(Self { out, line: region.lines(), mirror })
     }
 
@@ -90,7 +91,8 @@ impl Path {
     /// The link of this end, once the lane is open. If the peer's thread may be away, and so may
     /// not see a request, this end looks once more after each one.
     pub fn link(&self, may_peer_be_away: bool) -> impl Link + use<> {
-        let (path, way_in) = (self.clone(), self.way_in());
+        let path = self.clone();
+        let way_in = self.way_in();
         let is_local = (way_in, self.way_out()) == (Way::Mapped, Way::Mapped);
         let (asked, answered, owes, looks_again) = Default::default();
         UcxLink { path, way_in, is_local, may_peer_be_away, asked, answered, owes, looks_again }
@@ -158,7 +160,8 @@ impl Link for UcxLink {
         if !is_parked || self.way_in == Way::Messages {
             return;
         }
-        let (path, asks) = (&self.path, self.path.load(WOKEN) == self.asked);
+        let path = &self.path;
+        let asks = self.path.load(WOKEN) == self.asked;
         if asks {
             self.asked += 1;
             path.out.store(path.word(ASKED, self.asked));

@@ -19,10 +19,12 @@ pub struct Locked(u64);
 
 impl Locked {
     pub fn reserve(bytes: u64) -> Result<Self, UcxError> {
-        let (all, locked) = (RESERVED.fetch_add(bytes, Relaxed) + bytes, Self(bytes));
+        let all = RESERVED.fetch_add(bytes, Relaxed) + bytes;
+        let locked = Self(bytes);
         match limit() {
             Some(limit) if all > limit && !ignores(limit) => {
-                let (needed_mib, allowed_kib) = (all.div_ceil(1 << 20), limit >> 10);
+                let needed_mib = all.div_ceil(1 << 20);
+                let allowed_kib = limit >> 10;
                 Err(UcxError::LockedMemory { needed_mib, allowed_kib })
             }
             _ => Ok(locked),

@@ -66,7 +66,9 @@ impl Memory {
 
     fn key(&self) -> Result<Key, TransportError> {
         let _pass = gate::enter().ok_or_else(|| gate::too_late("ucp_rkey_pack"))?;
-        let (context, (mut start, mut bytes)) = (self.context, (null_mut(), 0));
+        let context = self.context;
+        let mut start = null_mut();
+        let mut bytes = 0;
         let pack = context.ucp.functions.ucp_rkey_pack;
         // SAFETY: the handle belongs to this context.
         let status = unsafe { pack(context.handle, self.handle, &raw mut start, &raw mut bytes) };

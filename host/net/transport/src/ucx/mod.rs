@@ -269,7 +269,8 @@ mod tests {
     fn reader_notices_failed_attach() {
         const ROUNDS: usize = 1_000_000;
         let open = || Ucx::open(&UcxOptions::default()).expect("UCX, for these tests");
-        let (here, there) = (open(), open());
+        let here = open();
+        let there = open();
         let (mut region, region_address) = here.register(1).expect("a region");
         let remote = there.connect(region_address, 1).expect("its reader");
         assert!(matches!(*remote.mirror.lines, Lines::Mapped(_)), "memory may be shared here");

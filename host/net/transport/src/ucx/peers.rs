@@ -88,8 +88,7 @@ pub struct Peers {
 
 impl Peers {
     pub fn new(mode: ErrorMode) -> Self {
-        let (by_address, failed, closing) = (BTreeMap::new(), Vec::new(), Vec::new());
-        Self { mode, by_address, failed, closing }
+        Self { mode, by_address: BTreeMap::new(), failed: Vec::new(), closing: Vec::new() }
     }
 
     /// Returns the peer at an address. Creates an endpoint if there is none that works.
@@ -118,7 +117,8 @@ impl Peers {
     /// Closes endpoints without a lane if they have failed or exceed the limit.
     pub fn sweep(&mut self, context: &Context) {
         let is_unused = |peer: &Arc<Peer>| Arc::strong_count(peer) == 1;
-        let (mut kept, mut over) = (0, Vec::new());
+        let mut kept = 0;
+        let mut over = Vec::new();
         self.by_address.retain(|_, peer| {
             let is_kept = !peer.has_failed() && kept < UCX_IDLE_PEERS_MAX;
             if is_unused(peer) && !is_kept && !peer.is_connecting(context) {
@@ -258,14 +258,16 @@ impl ErrorMode {
 
 /// Waits until an endpoint of a worker to itself has connected.
 fn connect(context: &Context, peer: &Peer) -> Result<(), TransportError> {
-    let (functions, params) = (&context.ucp.functions, sys::RequestParams::default());
+    let functions = &context.ucp.functions;
+    let params = sys::RequestParams::default();
     // SAFETY: the endpoint is open.
     let flushed = unsafe { (functions.ucp_ep_flush_nbx)(peer.endpoint, &raw const params) };
     let status = match Outcome::of(flushed) {
         Outcome::Done => OK,
         Outcome::Failed(status) => status,
         Outcome::Request(request) => {
-            let (until, mut status) = (now() + CONNECT_WITHIN, IN_PROGRESS);
+            let until = now() + CONNECT_WITHIN;
+            let mut status = IN_PROGRESS;
             while status == IN_PROGRESS && now() < until {
                 std::thread::yield_now();
                 // SAFETY: the worker is open, and no other thread knows it yet.

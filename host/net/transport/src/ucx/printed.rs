@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 /// Returns what a function prints to a stream; nothing if there is no memory for it.
 pub fn text(print: impl FnOnce(*mut libc::FILE)) -> String {
-    let (mut start, mut bytes) = (null_mut(), 0);
+    let mut start = null_mut();
+    let mut bytes = 0;
     // SAFETY: both variables are writable and live until the stream is closed.
     let stream = unsafe { libc::open_memstream(&raw mut start, &raw mut bytes) };
     if stream.is_null() {

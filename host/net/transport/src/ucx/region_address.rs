@@ -38,7 +38,8 @@ impl RegionAddress {
     /// The worker's address is too long, because there are too many devices.
     pub fn encode(&self) -> Result<Vec<u8>, TransportError> {
         let segment = self.segment.map_or(u64::MAX, |segment| u64::from(segment.cast_unsigned()));
-        let (place, length) = (self.place, self.worker.len() as u64);
+        let place = self.place;
+        let length = self.worker.len() as u64;
         let head: [u64; WORDS] =
             [MAGIC, 0, self.number, place[0], place[1], self.lines, segment, length];
         let mut bytes: Vec<u8> = head.into_iter().flat_map(u64::to_le_bytes).collect();

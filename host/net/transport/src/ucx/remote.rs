@@ -61,7 +61,8 @@ impl UcxRemote {
         let back = worker.open_channel(&writer, None, channel::staging(0))?;
         let (lines, key) = allocate(worker, &writer, grants.is_some() && back.has_puts())?;
         let segment = if let Lines::Mapped(memory) = &lines { memory.segment } else { None };
-        let (lines, is_broken) = (Arc::new(lines), Arc::default());
+        let lines = Arc::new(lines);
+        let is_broken = Arc::default();
         let number = worker.arrivals.expect_lines(&lines, &is_broken)?;
         let mirror = Arc::new(Mirror { worker: Arc::clone(worker), lines, number });
         mirror.status().store(REGION_NUMBER, number);
@@ -86,7 +87,8 @@ fn allocate(
     writer: &RegionAddress,
     has_puts: bool,
 ) -> Result<(Lines, Option<Key>), TransportError> {
-    let (context, count) = (worker.context, writer.lines as usize + 1);
+    let context = worker.context;
+    let count = writer.lines as usize + 1;
     if context.can_share_with(writer.place) {
         let memory = Memory::allocate(context, count)?;
         if memory.segment.is_some() {

@@ -134,7 +134,8 @@ impl Worker {
 
     fn query_address(&self, handle: sys::WorkerHandle) -> Result<Vec<u8>, TransportError> {
         let functions = &self.context.ucp.functions;
-        let (mut address, mut bytes) = (null_mut(), 0);
+        let mut address = null_mut();
+        let mut bytes = 0;
         let query = functions.ucp_worker_get_address;
         // SAFETY: the worker is open.
         let status = unsafe { query(handle, &raw mut address, &raw mut bytes) };
@@ -207,7 +208,8 @@ impl Worker {
 
     /// The address of a region at this worker.
     pub fn region_address(&self, number: u64, lines: usize, segment: Option<i32>) -> RegionAddress {
-        let (place, worker) = (self.context.place(), self.address.clone());
+        let place = self.context.place();
+        let worker = self.address.clone();
         RegionAddress { number, place, lines: lines as u64, segment, worker }
     }
 
@@ -226,7 +228,8 @@ impl Worker {
         let handle = inner.handle;
         let peer = inner.peers.get(self.context, handle, &region_address.worker)?;
         let channel = Channel::open(self.context, Arc::clone(&peer), region_address, key, staging)?;
-        let (direct, way) = (channel.direct(), channel.way().unwrap_or(Way::Messages));
+        let direct = channel.direct();
+        let way = channel.way().unwrap_or(Way::Messages);
         let index = inner.channels.add(channel);
         Ok(ChannelHandle {
             worker: Arc::clone(self),
@@ -303,7 +306,8 @@ impl Inner {
 
     /// Sends the queued messages of every channel. Removes closing channels once they are empty.
     fn pump(&mut self, context: &Context) -> usize {
-        let (mut work, mut overdue) = (0, Vec::new());
+        let mut work = 0;
+        let mut overdue = Vec::new();
         let Self { channels, busy, needs_sweep, .. } = self;
         busy.retain(|&index| {
             let Some(channel) = channels.get(index) else { return false };

@@ -213,7 +213,8 @@ mod isolated {
     #[test]
     #[ignore = "needs its own process"]
     fn thousand_lanes() {
-        let (here, there) = (ucx(), ucx());
+        let here = ucx();
+        let there = ucx();
         (0..100).for_each(|_| carry(&here, &there));
         let before = footprint();
         (0..1_000).for_each(|_| carry(&here, &there));
@@ -234,13 +235,15 @@ mod isolated {
     #[test]
     #[ignore = "needs its own process"]
     fn ends_are_dropped() {
-        let (here, there) = (ucx(), ucx());
+        let here = ucx();
+        let there = ucx();
         let open = || {
             let (mut tx, mut rx) = lane(&here, &there, spec(64)).expect("a lane");
             until("both ends are open", || {
                 here.progress();
                 there.progress();
-                let (sender, receiver) = (tx.open(), rx.open());
+                let sender = tx.open();
+                let receiver = rx.open();
                 sender.expect("our credit") && receiver.expect("our slots")
             });
             assert!(!tx.is_left() && !rx.is_left());
@@ -274,7 +277,8 @@ mod isolated {
             let mut tx = offer.complete(&here, credit).expect("a sender");
             until("both ends are open", || {
                 progress();
-                let (sender, receiver) = (tx.open(), rx.open());
+                let sender = tx.open();
+                let receiver = rx.open();
                 sender.expect("our credit") && receiver.expect("our slots")
             });
             assert_eq!((ways(&here), ways(&there)), ((1, 0), (1, 0)));
@@ -313,7 +317,8 @@ mod isolated {
                 before = Some(footprint()[0]);
             }
         }
-        let (before, after) = (before.expect("rounds"), footprint()[0]);
+        let before = before.expect("rounds");
+        let after = footprint()[0];
         // UCX 1.13 leaves a descriptor behind for a peer that was killed while it connected.
         assert!(after <= before + KILLS / 3, "descriptors: {before} to {after}");
         // Other writers are still served.
@@ -384,7 +389,8 @@ mod isolated {
         /// Opens a lane between two new workers, uses it, and drops it.
         fn round() -> Result<(), Box<dyn std::error::Error>> {
             let options = UcxOptions::default();
-            let (here, there) = (Ucx::open(&options)?, Ucx::open(&options)?);
+            let here = Ucx::open(&options)?;
+            let there = Ucx::open(&options)?;
             let (mut tx, mut rx) = lane(&here, &there, spec(64))?;
             for index in 0..50 {
                 if tx.push(&pattern(index)).is_ok() && tx.publish() {
@@ -496,7 +502,8 @@ mod isolated {
 
 /// Builds a library that reports a version of UCX and has no other function.
 fn library(dir: &Path, name: &str, major: u32, minor: u32) -> PathBuf {
-    let (source, path) = (dir.join(format!("{name}.c")), dir.join(format!("{name}.so")));
+    let source = dir.join(format!("{name}.c"));
+    let path = dir.join(format!("{name}.so"));
     let text = format!(
         "void ucp_get_version(unsigned *a, unsigned *b, unsigned *c) {{ *a = {major}; \
          *b = {minor}; *c = 0; }}\n"
@@ -575,7 +582,8 @@ impl Writer {
 
     /// Stops the process, so that it takes no more messages.
     fn stop(&self) {
-        let (child, mut status) = (self.child.id().cast_signed(), 0);
+        let child = self.child.id().cast_signed();
+        let mut status = 0;
         // SAFETY: a system call for a child that was not waited for.
         assert_eq!(unsafe { libc::kill(child, libc::SIGSTOP) }, 0);
         // SAFETY: as above; the status is writable.

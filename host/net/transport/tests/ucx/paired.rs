@@ -75,7 +75,8 @@ impl Lane {
     /// Checks and settles the slots that have arrived.
     fn take(&mut self) {
         self.rx.poll().expect("a valid tail");
-        let (first, end) = (self.rx.consumed(), self.rx.tail());
+        let first = self.rx.consumed();
+        let end = self.rx.tail();
         (first..end).for_each(|index| assert_eq!(self.rx.slot(index), pattern(index)));
         self.rx.consume(end - first);
         self.rx.settle(end);
@@ -118,7 +119,8 @@ fn batch_takes_two_operations_and_no_wakeup() {
         lane.send(slots);
         lane.settle();
         let after = lane.paths[0].sent();
-        let (puts, messages) = (after.puts - before.puts, after.messages - before.messages);
+        let puts = after.puts - before.puts;
+        let messages = after.messages - before.messages;
         match lane.paths[0].way_out() {
             Way::Puts => assert_eq!((puts, messages), (expected, 0)),
             Way::Messages => assert!(puts == 0 && messages <= expected),

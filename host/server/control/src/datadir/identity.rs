@@ -77,7 +77,8 @@ impl Identity {
             let error = IdentityError::Cluster { line: line_of(text, Some(cluster.span())) };
             parse_cluster(cluster.get_ref()).ok_or(error)
         });
-        let (node, incarnation) = (found.node, found.incarnation);
+        let node = found.node;
+        let incarnation = found.incarnation;
         Ok(Self { node, cluster: cluster.transpose()?, incarnation })
     }
 

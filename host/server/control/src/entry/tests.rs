@@ -37,7 +37,8 @@ fn plan() -> Plan {
 }
 
 fn every_command() -> Vec<(Command, &'static str)> {
-    let (node, incarnation) = (NodeId(7), Incarnation(300));
+    let node = NodeId(7);
+    let incarnation = Incarnation(300);
     vec![
         (
             Command::Bootstrap { cluster: 0x0123_4567_89ab_cdef, bits: 12, copies: 2 },
@@ -142,7 +143,8 @@ fn deploy(what: DeployChange) -> Command {
 
 /// The other entries about plugins.
 fn of_plugins() -> Vec<(Command, &'static str)> {
-    let (node, module) = (NodeId(7), Some(Module { sha256: [0xab; 32] }));
+    let node = NodeId(7);
+    let module = Some(Module { sha256: [0xab; 32] });
     let answer = |answer| deploy(DeployChange::Answer { id: 300, node, answer, why: "w".into() });
     let call = Call { node, incarnation: Incarnation(300), sha256: "s".into() };
     let choice = Choice { changed: 9, named: [(PartitionId(3), Role::Copy)].into() };
@@ -171,11 +173,13 @@ fn deletion() -> Deletion {
 
 /// The other entries about journals.
 fn of_journals() -> Vec<(Command, &'static str)> {
-    let (node, incarnation) = (NodeId(7), Incarnation(300));
+    let node = NodeId(7);
+    let incarnation = Incarnation(300);
     let conditions = [Condition::Damaged, Condition::Short, Condition::Whole];
     let incarnations =
         conditions.map(|condition| IncarnationRecord { incarnation, condition }).into();
-    let (partition, base_epoch) = (PartitionId(3), Epoch(4));
+    let partition = PartitionId(3);
+    let base_epoch = Epoch(4);
     let copies = vec![OfferedCopy { partition, base_epoch, end: 6, settled: 5 }];
     let offer = JournalStep::Offer { node, incarnation, offer: Offer { incarnations, copies } };
     let create = JournalStep::Create { cluster: 300, bits: 12, copies: 2 };
@@ -220,7 +224,8 @@ fn of_journals() -> Vec<(Command, &'static str)> {
 
 /// The other entries about disks and losses.
 fn of_disks() -> Vec<(Command, &'static str)> {
-    let (node, incarnation) = (NodeId(7), Incarnation(300));
+    let node = NodeId(7);
+    let incarnation = Incarnation(300);
     let step = |step| Command::Recovery(Box::new(step));
     let disk =
         |state| step(RecoveryStep::Disk(node, incarnation, DiskReport::of("d".into(), state, 5)));
@@ -247,7 +252,8 @@ fn of_disks() -> Vec<(Command, &'static str)> {
 
 /// The other steps of a snapshot.
 fn snapshot_steps() -> Vec<(SnapshotStep, &'static str)> {
-    let (id, node) = (JobId(300), NodeId(7));
+    let id = JobId(300);
+    let node = NodeId(7);
     let end = |end| SnapshotStep::Restore(RestoreStep::End { id, node, end });
     let part = RestorePart {
         node,

@@ -134,7 +134,8 @@ impl Disk {
         let rows = read.open_table(ENTRIES).map_err(LogError::disk)?;
         for row in rows.iter().map_err(LogError::disk)? {
             let (index, row) = row.map_err(LogError::disk)?;
-            let (index, expected) = (index.value(), last.map_or(0, |last| last.index + 1));
+            let index = index.value();
+            let expected = last.map_or(0, |last| last.index + 1);
             if index != expected {
                 return Err(LogError::Damaged(format!(
                     "expected entry {expected}, found entry {index}"
@@ -156,7 +157,8 @@ impl Disk {
     pub fn read(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, LogError> {
         let read = self.database.begin_read().map_err(LogError::disk)?;
         let rows = read.open_table(ENTRIES).map_err(LogError::disk)?;
-        let (mut entries, mut bytes_left) = (Vec::new(), bytes_max);
+        let mut entries = Vec::new();
+        let mut bytes_left = bytes_max;
         for row in rows.range(range).map_err(LogError::disk)? {
             let (index, row) = row.map_err(LogError::disk)?;
             let row = row.value();
@@ -247,7 +249,8 @@ fn apply(transaction: &WriteTransaction, change: &Change) -> Result<(), WriteErr
             let mut rows = transaction.open_table(ENTRIES)?;
             for entry in entries {
                 let (kind, bytes) = encode(&entry.payload)?;
-                let (term, index) = (term_of(&entry.log_id), entry.log_id.index);
+                let term = term_of(&entry.log_id);
+                let index = entry.log_id.index;
                 let sum = sum(term, index, kind, &bytes);
                 rows.insert(index, (term, kind, sum, bytes.as_ref()))?;
             }

@@ -146,7 +146,8 @@ impl Raft {
             return Ok(ChunkAnswer::Done(SnapshotResponse::new(known)));
         }
         self.note_leader();
-        let (vote, meta) = (chunk.vote, chunk.meta.clone());
+        let vote = chunk.vote;
+        let meta = chunk.meta.clone();
         let bytes = {
             let mut incoming = self.incoming.locked();
             match Incoming::take(&mut incoming, &chunk) {
@@ -163,7 +164,8 @@ impl Raft {
         drop(topology);
         // A late snapshot may end before entries that this leader has sent since, which openraft
         // does not expect. If the log has its last entry, committing that makes it needless.
-        let (now, last) = (self.metrics(), meta.last_log_id);
+        let now = self.metrics();
+        let last = meta.last_log_id;
         if vote == now.vote && vote.committed && now.last_log_index > last.map(|last| last.index) {
             let entries = Vec::new();
             let commit =
@@ -186,7 +188,9 @@ impl Incoming {
                 == (chunk.vote, chunk.digest, chunk.total)
         });
         if !same {
-            let (vote, digest, total) = (chunk.vote, chunk.digest, chunk.total);
+            let vote = chunk.vote;
+            let digest = chunk.digest;
+            let total = chunk.total;
             *slot = Some(Self { vote, digest, total, bytes: Vec::new() });
         }
         let incoming = slot.as_mut()?;

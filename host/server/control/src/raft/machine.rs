@@ -53,7 +53,8 @@ impl Machine {
         replaying: Arc<AtomicBool>,
     ) -> Self {
         let membership = StoredMembership::default();
-        let (state, applier) = (Arc::clone(applier.state()), Mutex::new(applier));
+        let state = Arc::clone(applier.state());
+        let applier = Mutex::new(applier);
         Self { applier, state, store, applied: None, membership, snapshot, replaying }
     }
 
@@ -96,7 +97,8 @@ impl Machine {
     }
 
     fn builder(&self) -> Builder {
-        let (last_log_id, last_membership) = (self.applied, self.membership.clone());
+        let last_log_id = self.applied;
+        let last_membership = self.membership.clone();
         Builder {
             store: self.store.clone(),
             state: Arc::clone(&self.state),
@@ -140,7 +142,8 @@ impl RaftStateMachine<Types> for Machine {
     where
         Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
-        let (mut answers, mut steps) = (Vec::new(), 0);
+        let mut answers = Vec::new();
+        let mut steps = 0;
         while let Some(entry) = entries.next().await {
             let (entry, responder) = entry?;
             let answer = match self.step(&entry) {
@@ -177,7 +180,8 @@ impl RaftStateMachine<Types> for Machine {
         data: Bytes,
     ) -> Result<(), io::Error> {
         let topology = snapshot::decode(&data.0).map_err(io::Error::other)?;
-        let (index, last) = (topology.placement.index, meta.last_log_id.map_or(0, |id| id.index));
+        let index = topology.placement.index;
+        let last = meta.last_log_id.map_or(0, |id| id.index);
         if index != last {
             return Err(io::Error::other(format!(
                 "a snapshot of entry {last} has the topology of entry {index}"

@@ -51,7 +51,8 @@ impl Raft {
         if let Err(why) = self.may_admit(&metrics, &peer, &namesakes, replace) {
             return Outcome::refused(Reason::Invalid(why));
         }
-        let (id, contact) = (peer.id, peer.contact());
+        let id = peer.id;
+        let contact = peer.contact();
         let nodes = BTreeMap::from([(id, contact.clone())]);
         let mut outcome = match membership.get_node(&id) {
             Some(known) if *known == contact => {
@@ -65,9 +66,10 @@ impl Raft {
         for old in namesakes {
             let Outcome::Committed { .. } = outcome else { break };
             let old_set = BTreeSet::from([old]);
-            outcome = match voters.contains(&old) {
-                true => self.change(Change::RemoveVoters(old_set), false, end).await,
-                false => self.change(Change::RemoveNodes(old_set), false, end).await,
+            outcome = if voters.contains(&old) {
+                self.change(Change::RemoveVoters(old_set), false, end).await
+            } else {
+                self.change(Change::RemoveNodes(old_set), false, end).await
             };
         }
         outcome

@@ -128,9 +128,11 @@ impl Channel {
         snapshot: &Snapshot,
     ) -> Result<SnapshotResponse<Types>> {
         let data = &snapshot.snapshot.0;
-        let (digest, total) = (digest(data), data.len() as u64);
+        let digest = digest(data);
+        let total = data.len() as u64;
         // The first piece is empty: it asks where an earlier attempt ended.
-        let (mut offset, mut end) = (0, 0);
+        let mut offset = 0;
+        let mut end = 0;
         loop {
             let chunk = Chunk {
                 vote,
@@ -173,10 +175,7 @@ impl RaftNetworkV2<Types> for Channel {
         append: AppendEntriesRequest<Types>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>> {
-        let deadline = match append.entries.is_empty() {
-            true => self.short(),
-            false => self.long(&append),
-        };
+        let deadline = if append.entries.is_empty() { self.short() } else { self.long(&append) };
         let from_start = append.prev_log_id.is_none();
         match self.ask(Request::Append(append), deadline).await? {
             // Nothing can conflict with the beginning of the log.

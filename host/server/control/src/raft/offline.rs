@@ -20,7 +20,8 @@ pub fn read_topology(path: &Path) -> Result<Topology, LogError> {
         None => Topology::empty(),
     };
     for entry in disk.read(topology.placement.index + 1..u64::MAX, usize::MAX)? {
-        let (index, placement) = (entry.log_id.index, &topology.placement);
+        let index = entry.log_id.index;
+        let placement = &topology.placement;
         // No other leader can have replaced the entries of an only member.
         if index != placement.index + 1 || index > committed && placement.members.len() > 1 {
             break;

@@ -79,7 +79,8 @@ impl Raft {
         let times = times.checked().map_err(|error| LogError::Consensus(error.to_string()))?;
         let notes: Notes = disk.load()?;
         let fresh = notes.vote.is_none() && notes.last.is_none() && notes.snapshot.is_none();
-        let (id, transactions) = (disk.id(), Arc::new(AtomicU64::new(0)));
+        let id = disk.id();
+        let transactions = Arc::new(AtomicU64::new(0));
         let shared = Arc::new(Shared::new(disk, &notes));
         let (queue, worker) = DiskWorker::new(Arc::clone(&shared), Arc::clone(&transactions));
         let (_state, applier) = State::new(events);

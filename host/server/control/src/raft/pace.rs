@@ -12,7 +12,8 @@ use zepto_core::lock::Lock;
 
 /// Runs until consensus has ended.
 pub(super) fn run(raft: &Arc<Raft>) -> impl Future<Output = ()> + use<> {
-    let (mut roles, raft) = (raft.core.server_metrics(), Arc::downgrade(raft));
+    let mut roles = raft.core.server_metrics();
+    let raft = Arc::downgrade(raft);
     async move {
         loop {
             let is_leader = roles.borrow_watched().state.is_leader();

@@ -85,7 +85,9 @@ impl DiskWorker {
 
     /// Writes this change and all others that are queued. Returns whether to continue.
     fn write_queued(&mut self, first: Write) -> Result<bool, LogError> {
-        let (mut batch, mut bytes, mut next) = (Vec::new(), 0, Some(first));
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        let mut next = Some(first);
         let mut stopped = false;
         while let Some(write) = next {
             match write {

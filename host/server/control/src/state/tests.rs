@@ -107,7 +107,8 @@ fn refused_entry_changes_index_and_hash() {
 #[test]
 fn events_arrive_in_order_without_locks() {
     let sent = Arc::new(Mutex::new(Vec::new()));
-    let (later, sink_sent) = (Arc::new(Mutex::new(None::<Arc<State>>)), Arc::clone(&sent));
+    let later = Arc::new(Mutex::new(None::<Arc<State>>));
+    let sink_sent = Arc::clone(&sent);
     let sink_state = Arc::clone(&later);
     let (state, mut applier) = State::new(Box::new(move |index, events, _| {
         let state = sink_state.lock().unwrap().clone().unwrap();
@@ -176,7 +177,8 @@ fn waiting_for_ended_log_yields() {
 fn internal_entry_changes_only_position() {
     let (state, mut applier) = State::new(no_events());
     apply_all(&mut applier, &first_entries());
-    let (view, hash) = (state.view(), state.hash());
+    let view = state.view();
+    let hash = state.hash();
     assert_eq!(applier.pass(5), Err(ApplyError::Gap { expected: 4, index: 5 }));
     applier.pass(4).unwrap();
     applier.publish();

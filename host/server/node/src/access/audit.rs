@@ -56,7 +56,8 @@ impl Audit {
     pub(super) fn new(config: &Config) -> Self {
         let path = config.audit_file.clone().unwrap_or_else(|| config.data_dir.join("audit.log"));
         let (lines, waiting) = mpsc::channel(WAITING_LINES);
-        let (node, (denials, visits, problem)) = (config.node_id.clone(), Default::default());
+        let node = config.node_id.clone();
+        let (denials, visits, problem) = Default::default();
         Self { path, node, lines, waiting: waiting.into(), denials, visits, problem }
     }
 
@@ -73,7 +74,8 @@ impl Audit {
     /// Writes the lines. Never returns.
     pub(super) async fn run(&self) {
         let writing = async {
-            let (mut waiting, mut lines) = (self.waiting.lock().await, Vec::new());
+            let mut waiting = self.waiting.lock().await;
+            let mut lines = Vec::new();
             while waiting.recv_many(&mut lines, WAITING_LINES).await > 0 {
                 self.write(core::mem::take(&mut lines)).await;
             }
@@ -97,7 +99,8 @@ impl Audit {
 
     async fn write(&self, lines: Vec<Line>) {
         let text = String::from_iter(lines.iter().flat_map(|(line, _)| [line, "\n"]));
-        let (path, syncs) = (self.path.clone(), lines.iter().any(|(_, it)| it.is_some()));
+        let path = self.path.clone();
+        let syncs = lines.iter().any(|(_, it)| it.is_some());
         let written = tokio::task::spawn_blocking(move || append(&path, &text, syncs)).await;
         let problem = written.unwrap_or_else(|it| Err(it.into())).err().map(|it| self.explain(&it));
         self.problem.locked().clone_from(&problem);
@@ -214,7 +217,8 @@ impl Caller {
         let Some((name, arguments)) = self.command(request) else { return Ok(None) };
         let audit = &self.access.audit;
         let line = self.line(json!({ "id": format!("{:016x}", random()), "request": name }));
-        let (mut first, begun) = (line.clone(), Begun(audit, Some(line)));
+        let mut first = line.clone();
+        let begun = Begun(audit, Some(line));
         let mut text = arguments.to_string();
         let is_long = text.len() > ARGUMENT_BYTES;
         text.truncate(text.floor_char_boundary(ARGUMENT_BYTES));

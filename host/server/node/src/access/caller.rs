@@ -60,7 +60,8 @@ impl Access {
         let denied = |(_, why)| (HelloRefusal::Secret, why);
         let caller =
             self.caller(peer).inspect_err(|(_, why)| self.note_stranger(peer.address, why));
-        let (caller, theirs) = (caller.map_err(denied)?, &peer.hello.identity);
+        let caller = caller.map_err(denied)?;
+        let theirs = &peer.hello.identity;
         match theirs.role {
             zepto_rpc::Role::Node => caller.need(Role::Node, || "join".into()).map_err(denied)?,
             zepto_rpc::Role::Client => caller.note_once("login"),
@@ -96,7 +97,8 @@ impl Caller {
     }
 
     pub fn whoami(&self) -> Whoami {
-        let (Identity { name, role, restriction, .. }, access) = (self.identity(), &self.access);
+        let Identity { name, role, restriction, .. } = self.identity();
+        let access = &self.access;
         let directory = access.directory.load();
         Whoami {
             name: name.clone(),
@@ -139,7 +141,8 @@ impl Caller {
 
     /// Notes an event, unless the identity has had it from the same machine lately.
     pub(super) fn note_once(&self, event: &'static str) {
-        let (audit, name) = (&self.access.audit, &self.identity().name);
+        let audit = &self.access.audit;
+        let name = &self.identity().name;
         if audit.is_new((event, name.clone(), self.address.ip())) {
             audit.note(event, self.line(json!({})));
         }

@@ -43,7 +43,8 @@ impl Caller {
             self.claim(&mut request, deadline).await?;
             _turn = self.login.shares.turn(&request).await;
         }
-        let (hides, begun) = (self.hides(&request), self.note_command(&request).await?);
+        let hides = self.hides(&request);
+        let begun = self.note_command(&request).await?;
         let answer = answer(request).await;
         if let Some(begun) = begun {
             begun.end(&answer).await;

@@ -38,7 +38,8 @@ impl Caller {
         }
         let joined = self.access.joined.get();
         let log = &joined.ok_or_else(|| refused(Refusal::NotReady, "the node is starting"))?.log;
-        let (index, state) = (catch_up(log, left(until)).await?, log.state());
+        let index = catch_up(log, left(until)).await?;
+        let state = log.state();
         if !state.version().knows_roles() {
             return Ok(());
         }

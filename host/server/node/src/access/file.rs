@@ -111,9 +111,10 @@ impl AccessFile {
         let mut proofs = BTreeSet::new();
         for (name, entry) in &self.identities {
             let mut own = entry.keys.iter().chain(&entry.certificate);
-            let checked = match own.all(|proof| proofs.insert(proof.to_ascii_lowercase())) {
-                true => check_name(name).and_then(|()| entry.check()),
-                false => Err("another identity has the same key or certificate".into()),
+            let checked = if own.all(|proof| proofs.insert(proof.to_ascii_lowercase())) {
+                check_name(name).and_then(|()| entry.check())
+            } else {
+                Err("another identity has the same key or certificate".into())
             };
             checked.map_err(|why| format!("identity {name:?}: {why}"))?;
         }

@@ -29,7 +29,8 @@ pub(super) struct Directory {
 impl Directory {
     pub fn parse(text: String) -> Result<Self, String> {
         let file = AccessFile::parse(&text)?;
-        let (mut keys, mut certificates) = (BTreeMap::new(), BTreeMap::new());
+        let mut keys = BTreeMap::new();
+        let mut certificates = BTreeMap::new();
         for (name, entry) in &file.identities {
             keys.extend(entry.valid_keys().map(|key| (key.id(), (Arc::new(key), name.clone()))));
             certificates
@@ -70,7 +71,8 @@ impl Access {
         if let Some(login) = self.logins.locked().get(proved) {
             return Ok(Arc::clone(login));
         }
-        let (identity, mut all) = (self.identity(proved)?, self.logins.locked());
+        let identity = self.identity(proved)?;
+        let mut all = self.logins.locked();
         let other = all.values().find(|other| other.identity.name == identity.name);
         let shares = other.map(|other| Arc::clone(&other.shares)).unwrap_or_default();
         let login = Login { identity, shares, verdicts: OnceLock::new(), ended: SetOnce::new() };
@@ -80,7 +82,8 @@ impl Access {
     /// Ends the logins that would be other ones now; returns whether there were any.
     pub(super) fn end_logins(&self) -> bool {
         self.logins.locked().retain(|_, login| Arc::strong_count(login) > 1);
-        let (all, mut has_ended) = (self.logins.locked().clone(), false);
+        let all = self.logins.locked().clone();
+        let mut has_ended = false;
         for (proved, login) in all {
             let why = match self.identity(&proved) {
                 Ok(now) if now == login.identity => continue,
@@ -124,7 +127,8 @@ impl Access {
         if let Some(end) = entry.expires.as_ref().filter(|_| entry.has_expired(Timestamp::now())) {
             return Err(format!("the identity {name:?} has expired at {end}; ask for a new one"));
         }
-        let (restriction, unix_users) = (entry.restriction(), entry.unix_users.clone());
+        let restriction = entry.restriction();
+        let unix_users = entry.unix_users.clone();
         Ok(Identity { name: name.clone(), role: entry.role, restriction, unix_users })
     }
 

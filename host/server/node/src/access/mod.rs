@@ -114,14 +114,13 @@ fn read(path: &Path, known: &Directory) -> Result<Option<Directory>, String> {
 
 /// What every client is at a node that checks no roles.
 pub(crate) fn unchecked() -> Whoami {
-    let (restriction, problems) = (Restriction::default(), Vec::new());
     Whoami {
         name: file::NODE.into(),
         role: Role::Node,
-        restriction,
+        restriction: Restriction::default(),
         expires: None,
         digest: None,
-        problems,
+        problems: Vec::new(),
     }
 }
 
@@ -176,7 +175,8 @@ impl Access {
     }
 
     async fn reload(self: &Arc<Self>) {
-        let (asked, this) = (Instant::now(), Arc::clone(self));
+        let asked = Instant::now();
+        let this = Arc::clone(self);
         let mut read_at = self.read_at.lock().await;
         if *read_at <= asked {
             sleep_until(*read_at + READ_PAUSE).await;
@@ -218,7 +218,8 @@ impl Access {
     }
 
     fn note_changes(&self, old: &Directory, Directory { file, digest, .. }: &Directory) {
-        let (old, new) = (&old.file.identities, &file.identities);
+        let old = &old.file.identities;
+        let new = &file.identities;
         let added = Vec::from_iter(new.keys().filter(|name| !old.contains_key(*name)));
         let (changed, removed): (Vec<_>, Vec<_>) = old
             .keys()

@@ -107,7 +107,8 @@ impl Balancer {
     /// The note for a call; `None` unless the strategy is native.
     fn native_call(&self) -> Option<Call> {
         let report = self.strategy.as_ref()?.handle.report.borrow();
-        let (node, incarnation) = (self.node, self.incarnation);
+        let node = self.node;
+        let incarnation = self.incarnation;
         (report.target == Target::Native.text()).then(|| Call {
             node,
             incarnation,

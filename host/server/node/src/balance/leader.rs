@@ -26,7 +26,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs until the node ends.
 pub(super) async fn run(balancer: Arc<Balancer>) {
-    let (log, state) = (&balancer.log, balancer.log.state());
+    let log = &balancer.log;
+    let state = balancer.log.state();
     let mut leader = Leader::new(&balancer);
     loop {
         let index = state.index();
@@ -151,9 +152,10 @@ impl<'a> Leader<'a> {
                 // A member that is missing during an upgrade is no reason to undo the strategy.
                 let is_missing = matches!(error, NoPlan::Withheld(Withheld::Missing(_)));
                 let stays = is_missing || strategy.stays_on_failure();
-                let meanwhile = match stays {
-                    true => "nothing moves that it has not asked for",
-                    false => "the built-in policy decides about changes that it has not answered",
+                let meanwhile = if stays {
+                    "nothing moves that it has not asked for"
+                } else {
+                    "the built-in policy decides about changes that it has not answered"
                 };
                 let plugin = &strategy.name;
                 tracing::warn!(plugin, %error, "the migration strategy gave no plan; {meanwhile}");

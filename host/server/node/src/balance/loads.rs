@@ -67,7 +67,8 @@ impl Balancer {
             let seconds = begun.elapsed().as_secs_f64().max(0.001);
             let rate = |ticks: u64| (ticks as f64 / seconds).round() as u64;
             let load = |((partition, port), before): ((PartitionId, ShardPort), Option<u64>)| {
-                let (before, now) = (before?, port.reader().watermark(partition)?);
+                let before = before?;
+                let now = port.reader().watermark(partition)?;
                 let load = port.reader().load(partition, before, symbols)?;
                 let busiest = load.busiest.into_iter();
                 Some(PartitionLoad {

@@ -72,7 +72,8 @@ pub(crate) fn check_leave(
         return Ok(());
     }
     let names = leave.iter().filter_map(|id| Some(placement.member(*id)?.name.as_str()));
-    let (names, copies) = (names.collect::<Vec<_>>().join(", "), placement.copies);
+    let names = names.collect::<Vec<_>>().join(", ");
+    let copies = placement.copies;
     let text = format!(
         "draining {names} would leave too few nodes for all copies ({rest} of {copies}); add a \
          node first, lower the number with `zepto-host copies`, or stop {names} without draining"

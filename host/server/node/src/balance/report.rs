@@ -39,7 +39,8 @@ impl Balancer {
     /// What moves now; with `history`, also the jobs that have ended.
     pub(crate) async fn jobs_report(&self, history: bool) -> JobsReport {
         let (view, (balancing, jobs)) = self.log.state().view_with_jobs();
-        let (placement, jobs) = (view.placement(), jobs.unwrap_or_default());
+        let placement = view.placement();
+        let jobs = jobs.unwrap_or_default();
         let now_ms = self.env.wall_ms();
         let is_paused = balancing == Balancing::Paused;
         let shown = jobs.iter().filter(|job| history || job.end.is_none());

@@ -117,9 +117,10 @@ impl Strategy {
         let fits = |message: &[u8]| message.len() as u64 <= self.handle.message_bytes_max;
         let whole = Some(request.write_with(details)).filter(|message| fits(message));
         let message = whole.unwrap_or_else(|| request.write());
-        match fits(&message) {
-            true => Ok(message),
-            false => Err(NoPlan::TooLarge { mib: message.len() >> 20, name: self.name.clone() }),
+        if fits(&message) {
+            Ok(message)
+        } else {
+            Err(NoPlan::TooLarge { mib: message.len() >> 20, name: self.name.clone() })
         }
     }
 
@@ -170,7 +171,8 @@ impl Strategy {
                 Err(None) => (PluginStatus::Canceled, "cancelled".into()),
                 Err(Some(obstacle)) => (PluginStatus::Canceled, obstacle.to_string()),
             };
-            let (token, body) = (partition.0.into(), why.into_bytes());
+            let token = partition.0.into();
+            let body = why.into_bytes();
             let event = Delivery::notice(EV_MIG_RESULT, token, status.code(), body);
             self.handle.notify(event).await;
         }

@@ -30,7 +30,8 @@ impl Config {
     pub(crate) fn tls_files(&self) -> Option<TlsFiles> {
         let TlsConfig { cert, key, ca, mode } = self.tls.clone();
         let address = if self.advertise.is_empty() { &self.listen } else { &self.advertise };
-        let (address, connects) = (Some(address.clone()), mode >= Some(TlsMode::Connect));
+        let address = Some(address.clone());
+        let connects = mode >= Some(TlsMode::Connect);
         Some(TlsFiles { cert: cert?, key: key?, ca, address, connects })
     }
 

@@ -6,7 +6,8 @@ use std::path::Path;
 
 /// Checks each device and port. `root` has the folders `sys` and `dev`.
 pub(super) fn check(root: &Path) -> Vec<Finding> {
-    let (devices, mut findings) = (root.join("sys/class/infiniband"), Vec::new());
+    let devices = root.join("sys/class/infiniband");
+    let mut findings = Vec::new();
     for device in names(&devices) {
         if let Err(why) = open(root, &device) {
             findings.push(Level::Warning.of("rdma", format!("{device} cannot be opened: {why}")));

@@ -57,9 +57,10 @@ pub struct Finding {
 impl Finding {
     /// Makes this a warning with a remedy, if the condition holds.
     fn warn_if(self, is_bad: bool, remedy: impl Display) -> Self {
-        match is_bad {
-            true => Level::Warning.of(&self.check, format!("{}; {remedy}", self.text)),
-            false => self,
+        if is_bad {
+            Level::Warning.of(&self.check, format!("{}; {remedy}", self.text))
+        } else {
+            self
         }
     }
 }

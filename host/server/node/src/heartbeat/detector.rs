@@ -144,7 +144,8 @@ impl FailureDetector {
 
     /// The time until the next heartbeat or change of opinion is due.
     fn pause(&self) -> Duration {
-        let (now, interval) = (self.setup.env.now(), self.setup.profile.interval);
+        let now = self.setup.env.now();
+        let interval = self.setup.profile.interval;
         let heartbeat = match self.sent {
             Some(sent) if self.skipped == 0 && self.undelivered.is_empty() => sent.after(interval),
             _ => now.after(RETRY_AFTER),
@@ -275,7 +276,8 @@ impl FailureDetector {
     /// node goes on if ticks would be lost, or if it hears no other.
     fn skip(&mut self) {
         self.skipped += 1;
-        let (interval, dead_after) = (self.setup.profile.interval, self.setup.profile.dead_after);
+        let interval = self.setup.profile.interval;
+        let dead_after = self.setup.profile.dead_after;
         let silence = interval * self.skipped;
         if silence < dead_after {
             return;

@@ -29,7 +29,8 @@ pub(crate) fn start(
     tasks: &mut Tasks,
 ) -> Result<mpsc::Receiver<Transition>, StartError> {
     let (transitions, changes) = mpsc::channel(MEMBERS_MAX * 2);
-    let (addresses, wakeup) = (Addresses::default(), tasks.wakeup()?);
+    let addresses = Addresses::default();
+    let wakeup = tasks.wakeup()?;
     let is_v4 = socket.local_addr().is_ok_and(|address| address.is_ipv4());
     let detector = FailureDetector::new(Setup {
         socket,

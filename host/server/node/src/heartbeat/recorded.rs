@@ -44,7 +44,8 @@ impl Recordings {
 
     /// Whether a heartbeat with this time shows that a member is alive.
     pub fn is_live(&mut self, member: &Member, sent_ns: u64) -> bool {
-        let (now, incarnation) = (self.env.now(), member.incarnation);
+        let now = self.env.now();
+        let incarnation = member.incarnation;
         let earlier = self.untimely.remove(&member.id).filter(|it| it.incarnation == incarnation);
         if Duration::from_nanos(self.env.wall_ns().abs_diff(sent_ns)) < TIMELY_WITHIN {
             return true;
@@ -53,7 +54,8 @@ impl Recordings {
         let one = self.untimely.entry(member.id).or_insert(earlier.unwrap_or_else(new));
         if one.asked.is_none_or(|asked| now.since(asked) >= PING_EVERY) {
             one.asked = Some(now);
-            let (peers, address) = (self.peers.clone(), member.address.clone());
+            let peers = self.peers.clone();
+            let address = member.address.clone();
             let trusted = Arc::clone(&one.trusted);
             self.runtime.spawn(async move {
                 let answer = ask(&peers, &address, &Request::Ping, ANSWER_WITHIN).await;

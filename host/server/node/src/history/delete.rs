@@ -41,7 +41,8 @@ pub(crate) async fn delete(
     request: DeleteRequest,
     until: Instant,
 ) -> Result<Response, HandlerError> {
-    let (log, state) = (&joined.log, joined.log.state());
+    let log = &joined.log;
+    let state = joined.log.state();
     catch_up(log, left(until)).await?;
     if !state.version().can_delete() {
         return Ok(Response::Version { cluster: state.version(), program: Version::NEWEST });
@@ -93,7 +94,8 @@ pub(crate) async fn below(
     deletion: Deletion,
     until: Instant,
 ) -> Result<Response, HandlerError> {
-    let (state, begun) = (joined.log.state(), Instant::now());
+    let state = joined.log.state();
+    let begun = Instant::now();
     catch_up(&joined.log, left(until)).await?;
     if !state.version().can_correct() {
         return Ok(Response::Version { cluster: state.version(), program: Version::NEWEST });
@@ -173,7 +175,8 @@ fn selector(joined: &Joined, request: &DeleteRequest) -> Result<Option<Selector>
     };
     let ids: BTreeSet<u32> = request.symbols.iter().map(id).collect::<Result<_, _>>()?;
     let symbols = (!request.all_symbols).then(|| ids.into_iter().collect());
-    let (table, first_ns) = (request.table, request.range.from_ns);
+    let table = request.table;
+    let first_ns = request.range.from_ns;
     Ok(request.range.last_ns().map(|last_ns| Selector::new(table, symbols, first_ns..=last_ns)))
 }
 
@@ -184,13 +187,15 @@ async fn collect_cuts(
     selector: &Selector,
     until: Instant,
 ) -> Result<Vec<PartitionCut>, HandlerError> {
-    let (state, begun) = (joined.log.state(), Instant::now());
+    let state = joined.log.state();
+    let begun = Instant::now();
     let view = state.view();
     let mut missing: Partitions = match &selector.symbols {
         Some(ids) => ids.iter().map(|symbol| view.partition(selector.table, *symbol)).collect(),
         None => Partitions::all(view.partitions() as u32),
     };
-    let (mut cuts, mut grown) = (BTreeMap::new(), begun);
+    let mut cuts = BTreeMap::new();
+    let mut grown = begun;
     loop {
         let view = state.view();
         let placement = view.placement();
@@ -200,7 +205,8 @@ async fn collect_cuts(
         }
         let owners = missing.iter().filter_map(|partition| Some(view.owner(partition)?.id));
         let owners: BTreeSet<NodeId> = owners.filter(|_| why.is_none()).collect();
-        let (selector, partitions) = (selector.clone(), missing.clone());
+        let selector = selector.clone();
+        let partitions = missing.clone();
         let request = Request::Cut(CutRequest { index, selector, partitions });
         let ask = async |owner: &Member| {
             let answer = ask_living(peers, &owner.address, &request, left(until)).await;
@@ -242,7 +248,8 @@ pub(crate) async fn cut(
     CutRequest { index, selector, partitions }: CutRequest,
     until: Instant,
 ) -> Result<Response, HandlerError> {
-    let (state, shards) = (joined.log.state(), joined.shards.clone());
+    let state = joined.log.state();
+    let shards = joined.shards.clone();
     let known = state.wait_for(index, left(until)).await;
     known.map_err(|error| refused(Refusal::NotReady, &error.to_string()))?;
     let view = state.view();

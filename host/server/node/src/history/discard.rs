@@ -21,15 +21,15 @@ impl History {
         is_dry: bool,
         until: Instant,
     ) -> Result<HistoryAnswer, HandlerError> {
-        let (joined, holes) = (&self.joined, || {
-            self.journal.get().map(|it| it.findings().cold_holes).unwrap_or_default()
-        });
+        let joined = &self.joined;
+        let holes = || self.journal.get().map(|it| it.findings().cold_holes).unwrap_or_default();
         let begun = Instant::now();
         let lost = loop {
             catch_up(&joined.log, left(until)).await?;
             // Damage that a query has just met becomes a hole with the next checkpoint.
             let is_searching = self.journal.get().is_some_and(Journal::is_rewriting);
-            let (view, all) = (joined.log.state().view(), holes());
+            let view = joined.log.state().view();
+            let all = holes();
             if let Some(Member { name, .. }) =
                 view.placement().members.iter().find(|it| !it.takes_part() && !all.is_empty())
             {

@@ -66,7 +66,8 @@ impl History {
     }
 
     async fn sweep_if_due(&self) -> Result<()> {
-        let (seen, until) = (self.retention(), Instant::now() + SWEEP_WITHIN);
+        let seen = self.retention();
+        let until = Instant::now() + SWEEP_WITHIN;
         let next = Keep { swept_ns: self.now(until).await?, ..seen.clone() };
         if self.is_sweep_due(&seen, next.swept_ns) {
             self.sweep(&next, false, until).await?;
@@ -111,16 +112,16 @@ impl History {
     /// Counts or deletes the ticks that are too old at the time of a retention.
     async fn sweep(&self, keep: &Keep, is_dry: bool, until: Instant) -> Result<Vec<OldTicks>> {
         let last_ns = |age_ns: Option<u64>| keep.swept_ns.checked_sub(age_ns?)?.checked_sub(1);
-        let (mut tables, mut swept) = (BTreeSet::new(), Vec::new());
+        let mut tables = BTreeSet::new();
+        let mut swept = Vec::new();
         let Some(latest_ns) = last_ns(keep.shortest_ns()) else { return Ok(swept) };
         for answer in self.ask_all(HistoryRequest::Tables(latest_ns), until).await? {
             if let HistoryAnswer::Tables(some) = answer {
                 tables.extend(some);
             }
         }
-        let (members, entry) = ((&self.joined, &self.local.peers), |deletion| {
-            HistoryStep::Sweep(keep.clone(), deletion).into()
-        });
+        let members = (&self.joined, &self.local.peers);
+        let entry = |deletion| HistoryStep::Sweep(keep.clone(), deletion).into();
         for (table, last_ns) in
             tables.into_iter().filter_map(|it| Some((it, last_ns(keep.of(it))?)))
         {
@@ -160,7 +161,8 @@ impl History {
 
     /// The answers of the running members, if these have all partitions.
     async fn ask_all(&self, request: HistoryRequest, until: Instant) -> Result<Vec<HistoryAnswer>> {
-        let (view, request) = (self.joined.log.state().view(), Request::History(request));
+        let view = self.joined.log.state().view();
+        let request = Request::History(request);
         if let Some(why) =
             view.placement().offline().find_map(|it| view.placement().hinders_deletion(it))
         {

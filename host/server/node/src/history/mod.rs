@@ -90,8 +90,8 @@ impl History {
         first: T,
         next: impl Fn(T, Extent) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, HandlerError> {
-        let (shards, count) =
-            (self.joined.shards.clone(), self.joined.log.state().view().partitions() as u32);
+        let shards = self.joined.shards.clone();
+        let count = self.joined.log.state().view().partitions() as u32;
         let all = (0..count).map(PartitionId);
         let folded = tokio::task::spawn_blocking(move || {
             all.filter_map(|id| port_of(&shards, id).reader().extent(id, u64::MAX))

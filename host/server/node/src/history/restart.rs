@@ -36,9 +36,11 @@ impl History {
 
     /// Ends the wait for members that stay away. Never returns.
     pub(super) async fn end_long_restarts(self: Arc<Self>) {
-        let (state, mut seen) = (self.joined.log.state(), BTreeMap::new());
+        let state = self.joined.log.state();
+        let mut seen = BTreeMap::new();
         loop {
-            let (index, journals) = (state.index(), Arc::clone(&state.view().placement().journals));
+            let index = state.index();
+            let journals = Arc::clone(&state.view().placement().journals);
             let all = journals.history.restarting.iter().map(|(node, it)| (*node, it.0));
             seen = all
                 .map(|one| (one, seen.get(&one).copied().unwrap_or_else(Instant::now)))

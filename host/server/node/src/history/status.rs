@@ -14,8 +14,10 @@ const RECENT_NS: u64 = 7 * DAY_NS;
 impl History {
     /// The status without times, which needs only counters.
     pub fn status(&self) -> HistoryStatus {
-        let (view, journal) = (self.joined.log.state().view(), self.journal.get());
-        let (placement, space) = (view.placement(), journal.map(Journal::space));
+        let view = self.joined.log.state().view();
+        let journal = self.journal.get();
+        let placement = view.placement();
+        let space = journal.map(Journal::space);
         let restarting = placement.members.iter().filter(|it| placement.is_restarting(it.id));
         let holes = journal.map(|it| it.findings().cold_holes).unwrap_or_default();
         let mut status = HistoryStatus {
@@ -32,7 +34,8 @@ impl History {
             ..HistoryStatus::default()
         };
         for reader in self.joined.shards.iter().map(|port| port.reader()) {
-            let (counters, cold) = (reader.counters(), reader.cold_ticks());
+            let counters = reader.counters();
+            let cold = reader.cold_ticks();
             status.memory_ticks += counters.rows.saturating_sub(cold);
             status.memory_bytes += counters.bytes;
             status.disk_ticks += cold;
@@ -69,10 +72,8 @@ impl History {
             it.checkpoint_bytes as f64 / it.checkpoint_ticks as f64
         });
         let bytes_per_ns = ticks * tick_bytes / (to - from) as f64;
-        let (daily, room) = (
-            (bytes_per_ns * DAY_NS as f64) as u64,
-            status.disk_bytes.saturating_add(status.free_bytes),
-        );
+        let daily = (bytes_per_ns * DAY_NS as f64) as u64;
+        let room = status.disk_bytes.saturating_add(status.free_bytes);
         let fills =
             status.keep.longest_ns().is_none_or(|age| bytes_per_ns * age as f64 > room as f64);
         status.bytes_per_day = Some(daily);

@@ -51,7 +51,8 @@ impl NodeJournal {
     /// files, once lost ones are written again.
     pub async fn secure_files(self: &Arc<Self>, joined: &Joined, patience: Duration) -> bool {
         let Some(journal) = self.journal.get() else { return false };
-        let (this, symbols) = (Arc::clone(self), joined.log.state().symbols_len());
+        let this = Arc::clone(self);
+        let symbols = joined.log.state().symbols_len();
         let check = spawn_blocking(move || this.check_files(symbols));
         let is_checked = matches!(timeout(CHECK_WITHIN.min(patience), check).await, Ok(Ok(true)));
         let failed = journal.counters().checkpoints_failed;
@@ -69,8 +70,8 @@ impl NodeJournal {
     /// Puts the ticks of the logs into checkpoints, which other copies can mend.
     pub async fn write_last_checkpoint(&self, patience: Duration) {
         let Some(journal) = self.journal.get() else { return };
-        let (is_coming, until) =
-            (journal.empty_logs(), Instant::now() + CHECKPOINT_WITHIN.min(patience));
+        let is_coming = journal.empty_logs();
+        let until = Instant::now() + CHECKPOINT_WITHIN.min(patience);
         while Instant::now() < until && is_coming() {
             sleep(POLL_EVERY).await;
         }

@@ -52,7 +52,8 @@ pub(crate) fn in_memory_warning(dir: &Path) -> String {
 
 impl Location {
     pub fn new(config: &Config) -> Self {
-        let (dir, data_dir) = (config.journal_dir(), config.data_dir.clone());
+        let dir = config.journal_dir();
+        let data_dir = config.data_dir.clone();
         let folder = Arc::new(Folder::new(&dir));
         Self { dir, data_dir, is_configured: config.journal.dir.is_some(), folder }
     }
@@ -101,7 +102,8 @@ impl Location {
     pub fn find(&self, node: &str) -> Result<Found, String> {
         // Without a boot id, every start counts as one after a loss of power.
         let boot = fs::read_to_string(BOOT_ID).unwrap_or_default();
-        let (dir, note) = (self.dir.display(), self.data_dir.join(NOTE));
+        let dir = self.dir.display();
+        let note = self.data_dir.join(NOTE);
         self.lock()?;
         let found = Found::read(self.folder.clone(), node, boot.trim());
         let found = found.map_err(|error| self.refusal(&error))?;

@@ -132,7 +132,8 @@ impl NodeJournal {
 
     /// The status, without the losses. `is_on` says whether the cluster keeps journals.
     pub fn status(&self, is_on: bool) -> JournalStatus {
-        let (journal, dir) = (self.journal.get(), self.location.dir.display().to_string());
+        let journal = self.journal.get();
+        let dir = self.location.dir.display().to_string();
         let (state, problem) = match self.failure() {
             Some(why) => (JournalState::Failed, Some(why)),
             None if journal.is_some_and(|it| it.is_full() && it.is_at_limit()) => {

@@ -101,7 +101,8 @@ impl OfflineJournal {
         let control_log =
             if within.is_some() { path.into() } else { path.join("..") }.join(LOG_FILE);
         let dir = within.unwrap_or_else(|| path.into());
-        let (folder, shown) = (Arc::new(Folder::read_only(&dir)), dir.display());
+        let folder = Arc::new(Folder::read_only(&dir));
+        let shown = dir.display();
         lock(&folder).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => {
                 format!("a node runs on {shown}; stop it, or ask it with `zepto-host export`")
@@ -132,7 +133,8 @@ impl OfflineJournal {
         let generation = generation.or(self.salvage.current()).unwrap_or_default();
         let mut others = self.salvage.generations();
         let shards = others.remove(&generation);
-        let (other_generations, dir) = (Vec::from_iter(others.into_keys()), self.dir.display());
+        let other_generations = Vec::from_iter(others.into_keys());
+        let dir = self.dir.display();
         let shards = shards.ok_or_else(|| {
             format!("{dir} has no generation {generation}, only {other_generations:?}")
         })?;

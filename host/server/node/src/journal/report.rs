@@ -14,7 +14,8 @@ use zepto_journal::Journal;
 
 /// Proposes what the log does not have yet.
 pub(super) async fn update(own: &NodeJournal, joined: &Joined, full: &mut FullDisk) {
-    let (log, view) = (&joined.log, joined.log.state().view());
+    let log = &joined.log;
+    let view = joined.log.state().view();
     let me = view.placement().member(joined.node).filter(|me| me.incarnation == own.incarnation);
     let Some(me) = me.filter(|_| log.state().version().weighs_disks()) else { return };
     let space = own.journal.get().map(Journal::space);

@@ -17,7 +17,8 @@ impl OfflineJournal {
         mut merge: Merge<'_>,
         (has_current, is_own): (bool, bool),
     ) -> Result<(Merged, OfflineReport), String> {
-        let (mut report, mut done) = (OfflineReport::default(), Vec::new());
+        let mut report = OfflineReport::default();
+        let mut done = Vec::new();
         for file in AsideFile::all(&*self.folder).map_err(text)? {
             merge.begin_source(Some(file.deleted).filter(|index| is_own && *index > 0));
             let mut sent = Ok(());

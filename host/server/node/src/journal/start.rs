@@ -116,7 +116,8 @@ impl NodeJournal {
         let wall_ns = local.env.wall_ns();
         let stores = open_stores(config, bits, take(&mut starting.memory))?;
         let replays = (0..).zip(stores).map(|(shard, mut store)| {
-            let (this, found) = (Arc::clone(self), Arc::clone(&found));
+            let this = Arc::clone(self);
+            let found = Arc::clone(&found);
             store.0.set_clock_jump(|age| local.started.margin_ns(local.env.now(), wall_ns, age));
             if log.state().view().placement().journals.has_history {
                 // The manifest may be from before, and retention must not run in the replay.
@@ -151,7 +152,8 @@ impl NodeJournal {
         failure: &NodeFailure,
     ) -> Result<Vec<((Store, StoreReader), Parts)>, StartError> {
         let (stores, recovered): (Vec<_>, Vec<_>) = shards.into_iter().unzip();
-        let (this, found) = (Arc::clone(self), Arc::clone(found));
+        let this = Arc::clone(self);
+        let found = Arc::clone(found);
         let parts = on_own_thread(failure, move || this.begin(&found, &setup, recovered)).await?;
         let completed = stores.into_iter().zip(parts).map(|(mut store, mut parts)| {
             let this = Arc::clone(self);
@@ -195,7 +197,8 @@ impl NodeJournal {
         failure: &NodeFailure,
     ) -> Result<(Vec<ShardStart>, Unstarted), StartError> {
         let view = log.state().view();
-        let (cluster, bits) = (view.placement().cluster, view.placement().bits);
+        let cluster = view.placement().cluster;
+        let bits = view.placement().bits;
         starting.check_cluster(self, cluster)?;
         if starting.opened.is_empty() {
             let stores = open_stores(config, bits, take(&mut starting.memory))?.into_iter();
@@ -210,7 +213,8 @@ impl NodeJournal {
             let copies = starting.opened.iter();
             let copies = copies.flat_map(|((store, _), parts)| parts.recorder.offer(store));
             let incarnations = self.journal.get().map(Journal::incarnations).unwrap_or_default();
-            let (mut offer, incarnation) = (Offer::new(incarnations, copies), self.incarnation);
+            let mut offer = Offer::new(incarnations, copies);
+            let incarnation = self.incarnation;
             let mut holed = Vec::from_iter(
                 starting
                     .opened
@@ -263,7 +267,8 @@ impl NodeJournal {
 
 /// Shows how far a replay is.
 async fn report(found: &Found, shards: u16, condition: &Condition) -> core::convert::Infallible {
-    let (bytes, mut logged) = (found.bytes(shards), None);
+    let bytes = found.bytes(shards);
+    let mut logged = None;
     loop {
         let percent = (found.done() * 100 / bytes.max(1)).min(100);
         let progress = format!("{percent} % of {} MiB", bytes.div_ceil(1 << 20));

@@ -74,7 +74,8 @@ pub(crate) async fn members(
     index: u64,
     until: Instant,
 ) -> Result<(), HandlerError> {
-    let (state, request) = (joined.log.state(), Request::SyncNode { index });
+    let state = joined.log.state();
+    let request = Request::SyncNode { index };
     loop {
         let view = state.view();
         let running = view.placement().members.iter().filter(|member| member.takes_part());

@@ -79,7 +79,8 @@ impl NodeJournal {
         }
         // In this order, because damage shows in one after the other.
         let pace = journal.findings().pace;
-        let (is_rewriting, has_room) = (journal.is_rewriting(), !journal.lacks_room());
+        let is_rewriting = journal.is_rewriting();
+        let has_room = !journal.lacks_room();
         let Findings {
             done_bytes,
             bytes,

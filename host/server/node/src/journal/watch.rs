@@ -35,7 +35,8 @@ pub(crate) async fn run(
     env: Arc<dyn Env>,
     failure: NodeFailure,
 ) {
-    let (own, state) = (Arc::clone(&observer.journal), joined.log.state());
+    let own = Arc::clone(&observer.journal);
+    let state = joined.log.state();
     while own.journal.get().is_none() {
         let index = state.index();
         if !state.view().placement().journals.is_on() {
@@ -45,9 +46,12 @@ pub(crate) async fn run(
             break;
         }
     }
-    let (mut calls, mut reported) = (Calls::default(), JournalState::On);
-    let (mut looking, mut next_check) = (tokio::task::JoinSet::new(), 0);
-    let (mut full, mut stuck_looks) = (FullDisk::default(), 0);
+    let mut calls = Calls::default();
+    let mut reported = JournalState::On;
+    let mut looking = tokio::task::JoinSet::new();
+    let mut next_check = 0;
+    let mut full = FullDisk::default();
+    let mut stuck_looks = 0;
     let mut schedule = Schedule::default();
     for look in 0u64.. {
         let format = Format::of(state.version());
@@ -65,7 +69,8 @@ pub(crate) async fn run(
             if looking.is_empty() {
                 let is_due = look >= next_check;
                 next_check = if is_due { look + LOOKS_PER_CHECK } else { next_check };
-                let (own, symbols) = (Arc::clone(&own), state.symbols_len());
+                let own = Arc::clone(&own);
+                let symbols = state.symbols_len();
                 looking.spawn_blocking(move || {
                     journal.look_at_space();
                     journal.convert(format);
@@ -113,7 +118,8 @@ async fn switch_on(
     failure: &NodeFailure,
 ) -> Result<(), String> {
     let bits = joined.log.state().view().placement().bits;
-    let (this, setup) = (Arc::clone(own), own.setup(&joined.log, (joined.cluster, bits)));
+    let this = Arc::clone(own);
+    let setup = own.setup(&joined.log, (joined.cluster, bits));
     let opened = tokio::task::spawn_blocking(move || {
         let empty = (0..this.shards).map(|_| Recovered::default()).collect();
         this.begin(&this.location.find(&this.name)?, &setup, empty)

@@ -37,7 +37,8 @@ impl WorkerThreads {
     ) -> io::Result<()> {
         for (shard, (workers, port)) in by_shard.into_iter().zip(shards).enumerate() {
             let (mut writer, mut syncer, mut checkpointer) = workers;
-            let (poller, of) = (Arc::clone(port.poller()), (journal, shard, failure));
+            let poller = Arc::clone(port.poller());
+            let of = (journal, shard, failure);
             journal.on_wake(shard, Worker::Shard, move || poller.ask_for_round());
             self.spawn(of, ("write", Worker::Writer), move || writer.step())?;
             let clock = Arc::clone(env);

@@ -17,7 +17,8 @@ pub(crate) struct TooSmall {
 
 impl fmt::Display for TooSmall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (limit, ticks) = (Size(self.limit), Size(self.ticks));
+        let limit = Size(self.limit);
+        let ticks = Size(self.ticks);
         let needed = Size(self.ticks.saturating_add(BESIDE_TICKS_BYTES));
         write!(
             f,

@@ -33,9 +33,10 @@ pub(crate) async fn handle_join(
 ) -> Result<Response, HandlerError> {
     let cluster = log.state().view().placement().cluster;
     if !log.is_leader() {
-        let address = match request.cluster == Some(cluster) {
-            true => log.hear(request.voter, &request.address),
-            false => log.leader().map(|leader| leader.address),
+        let address = if request.cluster == Some(cluster) {
+            log.hear(request.voter, &request.address)
+        } else {
+            log.leader().map(|leader| leader.address)
         };
         return Ok(Response::Leader { address });
     }
@@ -59,7 +60,8 @@ pub(crate) async fn handle_join(
     }
     // Each step takes time, in which another node may take the name.
     let earlier = before.map(|member| member.incarnation);
-    let (name, address) = (request.name.clone(), request.address.clone());
+    let name = request.name.clone();
+    let address = request.address.clone();
     let peer = Peer { id: request.voter, name: name.clone(), address };
     check_name(log, &request, earlier)?;
     committed(log.admit(peer.clone(), true, PROPOSE_WITHIN).await)?;

@@ -38,7 +38,8 @@ async fn differs(log: &Log, local: &Local, voter: &str) -> Option<bool> {
     let ask = async |request| ask(&local.peers, voter, &request, ANSWER_WITHIN).await.ok();
     let Response::Status(other) = ask(Request::Status).await? else { return None };
     // The view is at least as new as the position.
-    let (state, own) = (log.state(), log.state().position());
+    let state = log.state();
+    let own = log.state().position();
     let view = state.view();
     if !other.log.has_leader || other.cluster != format!("{:032x}", view.placement().cluster) {
         return None;
@@ -62,7 +63,8 @@ pub(super) fn has_caused(error: &StartError) -> bool {
 /// one.
 pub(super) async fn report(log: &Log, local: &Local, data_dir: &Path) {
     let dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.into());
-    let (node, dir) = (local.name.clone(), dir.display().to_string());
+    let node = local.name.clone();
+    let dir = dir.display().to_string();
     let request = Request::Operate(Operation::NoteFork { node, dir });
     for voter in other_voters(log, local) {
         match ask(&local.peers, &voter, &request, Duration::from_millis(PROPOSE_MS)).await {

@@ -124,7 +124,8 @@ impl<'a> Round<'a> {
         seeds: &'a Seeds,
         (request, settings): (&'a JoinRequest, &'a OwnSettings),
     ) -> Self {
-        let (seeded, nodes) = (seeds.addresses(), Vec::new());
+        let seeded = seeds.addresses();
+        let nodes = Vec::new();
         let all = seeded.clone().into_iter().chain(log.places()).chain(seeds.under_own_id());
         let mut round = Self { log, peers, seeds, seeded, request, settings, nodes, asked: 0 };
         all.for_each(|address| round.add(address));
@@ -161,7 +162,8 @@ impl<'a> Round<'a> {
     }
 
     async fn ask_all(&mut self) -> Result<Membership, JoinFailure> {
-        let (peers, mut last) = (self.peers, String::from("there is no node to ask"));
+        let peers = self.peers;
+        let mut last = String::from("there is no node to ask");
         // Call all at once, because an old address may keep a caller waiting. Ask them in order: a
         // seed of another cluster must refuse this node even if other nodes can be reached.
         let mut reaching = FuturesOrdered::new();

@@ -155,17 +155,21 @@ impl Leaver<'_> {
     /// Declares this node dead, so that the others need not wait for its silence. Returns whether
     /// the log has committed that.
     pub async fn end(&self) -> bool {
-        let (node, incarnation) = (self.joined.node, self.local.incarnation);
+        let node = self.joined.node;
+        let incarnation = self.local.incarnation;
         self.is_committed(Command::DeclareDead { node, incarnation }).await
     }
 
     /// Returns `None` once the node may end, or the reason why waiting longer is useless.
     async fn wait(&self, within: Duration) -> Option<Cause> {
-        let (state, begun) = (self.joined.log.state(), Instant::now());
-        let (mut logged, mut at_first) = (None, None);
+        let state = self.joined.log.state();
+        let begun = Instant::now();
+        let mut logged = None;
+        let mut at_first = None;
         let mut controller = Leave::new(self.joined.node, self.local.incarnation);
         if self.ends_drain && state.view().placement().drained.contains(&self.joined.node) {
-            let (node, incarnation) = (self.joined.node, self.local.incarnation);
+            let node = self.joined.node;
+            let incarnation = self.local.incarnation;
             self.is_committed(Command::KeepDrain { node, incarnation, lasts: false }).await;
         }
         self.hand_over_lead().await;
@@ -173,7 +177,8 @@ impl Leaver<'_> {
             let index = state.index();
             let held = match self.step(&mut controller) {
                 Effect::Leave => {
-                    let (node, incarnation) = (self.joined.node, self.local.incarnation);
+                    let node = self.joined.node;
+                    let incarnation = self.local.incarnation;
                     self.is_committed(Command::Leave { node, incarnation }).await;
                     continue;
                 }
@@ -193,8 +198,8 @@ impl Leaver<'_> {
     }
 
     fn step(&self, controller: &mut Leave) -> Effect {
-        let (view, has_leader) =
-            (self.joined.log.state().view(), self.joined.log.status().leader.is_some());
+        let view = self.joined.log.state().view();
+        let has_leader = self.joined.log.status().leader.is_some();
         let is_silent = |node| self.is_silent(node);
         let copies: Vec<_> =
             self.joined.shards.iter().flat_map(|port| port.copies().to_vec()).collect();
@@ -213,9 +218,10 @@ impl Leaver<'_> {
         let is_over = view.placement().member(self.joined.node).is_none_or(|member| {
             member.incarnation != self.local.incarnation || member.state == MemberState::Dead
         });
-        match is_over {
-            true => Departure::Free,
-            false => departure(view.placement(), self.joined.node, |node| self.is_silent(node)),
+        if is_over {
+            Departure::Free
+        } else {
+            departure(view.placement(), self.joined.node, |node| self.is_silent(node))
         }
     }
 

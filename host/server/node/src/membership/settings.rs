@@ -93,8 +93,8 @@ impl OwnSettings {
             return true;
         }
         tracing::info!(zone, "discovery has found the zone of this node");
-        let (within, command) =
-            (Duration::from_millis(PROPOSE_MS), Command::Zone { node: me, zone });
+        let within = Duration::from_millis(PROPOSE_MS);
+        let command = Command::Zone { node: me, zone };
         matches!(propose_fixed(log, within, command).await, Outcome::Committed { .. })
     }
 }

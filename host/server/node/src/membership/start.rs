@@ -69,7 +69,8 @@ pub(crate) async fn enter(
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
     let seeds = Seeds::new(config, local);
     let path = data_dir.log_path();
-    let (name, address) = (local.name.clone(), local.address.clone());
+    let name = local.name.clone();
+    let address = local.address.clone();
     let times = config.heartbeat.profile.times();
     let events = log_events(Arc::clone(&observer.emptied));
     let link = ConsensusLink::new(consensus, Arc::clone(&joining.checked));
@@ -126,7 +127,8 @@ async fn enter_with(
     fork::check(&log, local).await?;
     joining.log.get_or_init(|| log.clone());
     joining.checked.set(()).map_err(|_| StartError::Log("it was opened twice".into()))?;
-    let (journal, failure) = (&observer.journal, tasks.failure());
+    let journal = &observer.journal;
+    let failure = tasks.failure();
     let node = StartingNode {
         config,
         local,
@@ -140,9 +142,10 @@ async fn enter_with(
     // A node that has a log, or has belonged to a cluster, must not found another one.
     let is_new = fresh && known.is_none();
     let may_found = may_found(local, &joining.founding, &observer.condition, seeds, config.expect);
-    let older = match is_new && seeds.is_discovering() {
-        true => may_found.await,
-        false => (is_new && seeds.configured().is_empty()).then(Vec::new),
+    let older = if is_new && seeds.is_discovering() {
+        may_found.await
+    } else {
+        (is_new && seeds.configured().is_empty()).then(Vec::new)
     };
     let founds = older.is_some();
     if founds {
@@ -241,7 +244,8 @@ async fn bootstrap(
     has_older: bool,
 ) -> Result<(), StartError> {
     log.bootstrap().await.map_err(|why| StartError::Log(why.to_string()))?;
-    let (bits, copies) = (config.cluster.partition_bits, config.cluster.copies.unwrap_or(0));
+    let bits = config.cluster.partition_bits;
+    let copies = config.cluster.copies.unwrap_or(0);
     if config.founds_with_history() && has_older {
         tracing::warn!(
             "some nodes run an older program; upgrade them, then run `zepto-host history on`"

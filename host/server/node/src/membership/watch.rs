@@ -34,10 +34,13 @@ pub(crate) fn start(
     joined: &Joined,
     tasks: &mut Tasks,
 ) {
-    let (me, log, peers) = (joined.node, joined.log.clone(), local.peers.clone());
+    let me = joined.node;
+    let log = joined.log.clone();
+    let peers = local.peers.clone();
     tasks.spawn(watch_self(log.clone(), me, local.incarnation, tasks.failure()));
     tasks.spawn(upgrade::run(me, log.clone(), peers.clone()));
-    let (opinions, starting) = (joined.opinions.clone(), BTreeMap::new());
+    let opinions = joined.opinions.clone();
+    let starting = BTreeMap::new();
     let membership = Membership { me, log: log.clone(), peers, profile, opinions, starting };
     tasks.spawn(membership.run(transitions));
     tasks.spawn(async move { log.tend_voters().await });
@@ -154,7 +157,8 @@ impl Membership {
     }
 
     fn decide<R>(&self, decide: impl FnOnce(&Inputs<'_>) -> R) -> R {
-        let (view, opinions) = (self.log.state().view(), self.opinions.0.load_full());
+        let view = self.log.state().view();
+        let opinions = self.opinions.0.load_full();
         let leads = self.log.is_leader() && self.log.status().leader.is_some();
         decide(&Inputs { me: self.me, placement: view.placement(), opinions: &opinions, leads })
     }

@@ -24,7 +24,8 @@ pub(crate) fn run_worker(
     data_dir: &DataDir,
     tasks: &mut Tasks,
 ) -> Result<(), StartError> {
-    let (failure, directory) = (tasks.failure(), data_dir.path().to_owned());
+    let failure = tasks.failure();
+    let directory = data_dir.path().to_owned();
     // The worker runs as long as the log has an owner, and the observer is one.
     let observer = Arc::downgrade(observer);
     tasks.thread("zepto-log", move |_| {
@@ -41,7 +42,8 @@ pub(crate) fn watch(
     data_dir: &DataDir,
     tasks: &mut Tasks,
 ) -> Result<(), StartError> {
-    let (held, directory) = (data_dir.held()?, data_dir.path().to_owned());
+    let held = data_dir.held()?;
+    let directory = data_dir.path().to_owned();
     tasks.spawn(watch_directory(log.clone(), observer.local.name.clone(), held, tasks.failure()));
     tasks.spawn(watch_log(log, Arc::clone(observer), directory, tasks.failure()));
     Ok(())
@@ -64,9 +66,10 @@ fn lose_log(observer: &Observer, failure: &NodeFailure, why: String) {
     if reaction(Broken::Log { has_ticks }, view.placement(), joined.node) == Reaction::End {
         return failure.end_node(why);
     }
-    let keeps = match snapshots.is_configured {
-        true => "a stop with SIGTERM writes them to the folder of snapshots",
-        false => "save them with `zepto-host query range` before the stop",
+    let keeps = if snapshots.is_configured {
+        "a stop with SIGTERM writes them to the folder of snapshots"
+    } else {
+        "save them with `zepto-host query range` before the stop"
     };
     let text = format!("{why}; the only node goes on, since its ticks would be lost; {keeps}");
     if observer.condition.log_failure.set(text.clone()).is_ok() {

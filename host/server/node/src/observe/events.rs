@@ -88,7 +88,8 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
 /// Logs one line each time that partitions or copies have moved and every member has its share
 /// again. Never returns.
 pub(crate) async fn log_balance(log: Log) {
-    let (state, mut progress) = (log.state(), Progress::default());
+    let state = log.state();
+    let mut progress = Progress::default();
     loop {
         // Not the view's index, which symbols do not change. Read first, so that no view is missed.
         let index = state.index();

@@ -197,7 +197,8 @@ fn by<N, const LENGTH: usize>(
 
 impl Numbers {
     fn process(&self, page: &mut Page<'_>) -> fmt::Result {
-        let (observer, local) = (&self.observer, &self.observer.local);
+        let observer = &self.observer;
+        let local = &self.observer.local;
         let flag = |is_set: bool| plain(f64::from(u8::from(is_set)));
         let build = vec![
             ("version", env!("CARGO_PKG_VERSION").to_owned()),
@@ -227,7 +228,8 @@ impl Numbers {
     }
 
     fn topology(&self, page: &mut Page<'_>) -> fmt::Result {
-        let (member, emptied) = (self.observer.member.get(), self.observer.emptied.totals());
+        let member = self.observer.member.get();
+        let emptied = self.observer.emptied.totals();
         let view = member.map(|(joined, _)| (joined.log.state().view(), joined.node));
         let of_view = |number: fn(&View, NodeId) -> u64| {
             view.iter().map(move |(view, node)| (Labels::new(), number(view, *node) as f64))

@@ -18,9 +18,10 @@ impl Observer {
         let mut rounds: Vec<u64> = joined.shards.iter().map(|port| port.rounds()).collect();
         rounds.push(self.heartbeats.rounds());
         let (agent, time) = self.condition.stuck(&rounds, self.local.env.now())?;
-        let name = match agent < joined.shards.len() {
-            true => format!("shard {agent}"),
-            false => "the failure detector".to_owned(),
+        let name = if agent < joined.shards.len() {
+            format!("shard {agent}")
+        } else {
+            "the failure detector".to_owned()
         };
         Some(format!("{name} has made no progress for {} ms", time.as_millis()))
     }

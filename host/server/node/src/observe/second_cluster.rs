@@ -66,7 +66,8 @@ async fn visit(
     let found = identify(address, secret, ANSWER_WITHIN).await?;
     // A node with another id has only been given a free address.
     let second = found.cluster.filter(|it| *it != first && found.name.as_ref() == Some(name))?;
-    let (node, seed) = (name.clone(), own.address.clone());
+    let node = name.clone();
+    let seed = own.address.clone();
     let second = SecondCluster { node, address: address.clone(), first, second, seed };
     let request = Request::NoteSecondCluster(Box::new(second.clone()));
     if let Err(error) = ask_once(address, secret, &request, ANSWER_WITHIN).await {

@@ -21,8 +21,10 @@ impl Observer {
     /// The status with its diagnosis, or what the node waits for to become a member.
     pub(super) async fn report(&self) -> Result<admin::Report, String> {
         let (joined, snapshots) = self.membership()?;
-        let (status, emptied) = (self.status(joined), self.emptied.last());
-        let (gaps, restores) = (snapshots.gaps(None), snapshots.list_restores());
+        let status = self.status(joined);
+        let emptied = self.emptied.last();
+        let gaps = snapshots.gaps(None);
+        let restores = snapshots.list_restores();
         let journal = Some(self.journal_status());
         let mut report = admin::Report::with_journal(status, emptied, gaps, &restores, journal);
         report.commit.clone_from(&self.commit);
@@ -43,7 +45,8 @@ impl Observer {
         let position = state.position();
         let view = state.view();
         let placement = view.placement();
-        let (shares, consensus) = (shares(placement), joined.log.status());
+        let shares = shares(placement);
+        let consensus = joined.log.status();
         let members = placement.members.iter();
         let voters: Vec<String> = joined
             .log

@@ -68,12 +68,14 @@ pub(crate) async fn may_found(
     founding.set_free();
     let mut candidate =
         Candidate { local, founding, seeds, expect, has_other_ids: false, ready_since: None };
-    let (mut logged, mut seen): (Option<Instant>, Option<(Vec<_>, Instant)>) = (None, None);
+    let mut logged: Option<Instant> = None;
+    let mut seen: Option<(Vec<_>, Instant)> = None;
     loop {
         // In this order, since the list is published before the report is.
         let report = local.plugins.get().and_then(|all| report_of(all));
         let has_answer = report.as_ref().is_some_and(|report| report.answered.is_some());
-        let (listed, now) = (seeds.listed(), Instant::now());
+        let listed = seeds.listed();
+        let now = Instant::now();
         let addresses: Vec<String> = listed.iter().map(Discovered::address).collect();
         let since = match &seen {
             Some((before, since)) if *before == addresses => *since,
@@ -103,7 +105,8 @@ impl Candidate<'_> {
     /// Succeeds if no cluster exists, and all other nodes wait for this one to found it. Returns
     /// those with older programs.
     async fn round(&mut self, listed: Option<&[Discovered]>) -> Result<Vec<String>, Stop> {
-        let (local, ready_since) = (self.local, self.ready_since.take());
+        let local = self.local;
+        let ready_since = self.ready_since.take();
         let silent_seed = self.ask_seeds().await?;
         let listed = listed.ok_or_else(|| Stop::Wait("the first answer of discovery".into()))?;
         let others = self.survey(listed).await?;
@@ -127,7 +130,9 @@ impl Candidate<'_> {
 
     /// Asks the configured seeds for a cluster. Returns one that does not answer.
     async fn ask_seeds(&self) -> Result<Option<String>, Stop> {
-        let (local, configured, mut silent) = (self.local, self.seeds.configured(), None);
+        let local = self.local;
+        let configured = self.seeds.configured();
+        let mut silent = None;
         for address in &configured {
             let state = match self.seeds.this.who_is_at(&local.peers, address).await {
                 Who::This => continue,
@@ -152,9 +157,12 @@ impl Candidate<'_> {
         &mut self,
         listed: &[Discovered],
     ) -> Result<BTreeMap<String, Connection>, Stop> {
-        let (local, seeds) = (self.local, self.seeds);
-        let (mut others, mut silent) = (BTreeMap::<String, Connection>::new(), Vec::new());
-        let (mut is_listed, mut obstacle) = (false, Ok(()));
+        let local = self.local;
+        let seeds = self.seeds;
+        let mut others = BTreeMap::<String, Connection>::new();
+        let mut silent = Vec::new();
+        let mut is_listed = false;
+        let mut obstacle = Ok(());
         let mut answers = seeds.this.identify(&local.peers, listed);
         while let Some((entry, who)) = answers.next().await {
             match who {
@@ -186,7 +194,8 @@ impl Candidate<'_> {
         // This node may not reach itself at the address that others use.
         silent.retain(|(entry, _)| is_listed || entry.id != local.name);
         obstacle?;
-        let (known, wanted) = (others.len() + silent.len() + 1, self.expect.unwrap_or(1));
+        let known = others.len() + silent.len() + 1;
+        let wanted = self.expect.unwrap_or(1);
         if known < usize::from(wanted) {
             return Err(Stop::Wait(format!("{wanted} nodes (--expect), {known} are known")));
         }

@@ -38,7 +38,8 @@ pub(super) struct ThisNode {
 
 impl ThisNode {
     pub fn of(local: &Local) -> Self {
-        let (name, address) = (local.name.clone(), local.address.clone());
+        let name = local.name.clone();
+        let address = local.address.clone();
         Self { name, address, incarnation: local.incarnation, host: local.host.clone() }
     }
 

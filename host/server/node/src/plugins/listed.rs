@@ -56,7 +56,8 @@ async fn check(log: &Log, listed: &[Discovered], before: &[(String, u32)]) -> Ve
     };
     let missing: Vec<&str> = members.iter().filter(is_missing).map(|m| m.name.as_str()).collect();
     let Some(leader) = log.leader().filter(|_| !missing.is_empty()) else { return Vec::new() };
-    let (mut known, mut entries) = (Vec::new(), Vec::new());
+    let mut known = Vec::new();
+    let mut entries = Vec::new();
     for member in &members {
         known.push(Endpoint::resolve(&member.name, &member.address).await);
     }

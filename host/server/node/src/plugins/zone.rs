@@ -24,7 +24,8 @@ impl FoundZone {
     /// `None` without a discovery plugin.
     pub fn new(local: &Local) -> Option<Self> {
         let listed = local.plugins.get()?.nodes()?;
-        let (this, secret) = (ThisNode::of(local), local.secret.clone());
+        let this = ThisNode::of(local);
+        let secret = local.secret.clone();
         Some(Self { this, secret, listed, is_current: false, zone: None })
     }
 

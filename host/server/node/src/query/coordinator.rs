@@ -66,7 +66,8 @@ impl<L: ControlLog> Coordinator<L> {
         match &query.ask {
             QueryKind::Summary => self.summary(query.partial, until, local).await,
             QueryKind::Series { table, symbol, range, of } => {
-                let (table, id) = (*table, symbol_id(&self.log, symbol, until).await?);
+                let table = *table;
+                let id = symbol_id(&self.log, symbol, until).await?;
                 let of = match *of {
                     SeriesQuery::UnconfirmedLast(kinds)
                         if !self.log.state().version().has_direct_last() =>
@@ -78,7 +79,8 @@ impl<L: ControlLog> Coordinator<L> {
                 let target = |view: &View| {
                     let partition = view.route(table, id).partition;
                     let epoch = view.epoch(partition);
-                    let (range, of) = (*range, of.clone());
+                    let range = *range;
+                    let of = of.clone();
                     let part = SubQuery::Series { table, symbol: id, epoch, range, of };
                     Ok(Target { owner: owner_of(view, partition)?.id, ownership: epoch.0, part })
                 };
@@ -113,9 +115,10 @@ impl<L: ControlLog> Coordinator<L> {
                 let target = move |view: &View| {
                     let owner = running_owner(view, owner)?.id;
                     let ownership = view.ownership(owner);
-                    let part = match may_ask_log {
-                        true => SubQuery::PartialSummary { ownership },
-                        false => SubQuery::Summary { ownership },
+                    let part = if may_ask_log {
+                        SubQuery::PartialSummary { ownership }
+                    } else {
+                        SubQuery::Summary { ownership }
                     };
                     Ok(Target { owner, ownership, part })
                 };
@@ -331,15 +334,15 @@ mod tests {
         let log = StubLog::new(0);
         log.apply(&Command::Bootstrap { cluster: 1, bits: 2, copies: 2 });
         for name in ["a", "b"] {
-            let (name, address, zone) = (name.into(), "127.0.0.1:1".into(), String::new());
-            let (shards, weight) = (1, 100);
+            let name = name.into();
+            let address = "127.0.0.1:1".into();
             log.apply(&Command::Join {
                 name,
                 incarnation: INCARNATION,
                 address,
-                shards,
-                weight,
-                zone,
+                shards: 1,
+                weight: 100,
+                zone: String::new(),
             });
         }
         log.apply(&Command::Activate { node: B, incarnation: INCARNATION });
@@ -390,7 +393,8 @@ mod tests {
         let local = |part| async move {
             let SubQuery::Summary { .. } = part else { panic!("{part:?}") };
             let view = log.state().view();
-            let (partition, what) = (PartitionId(0), ChangeKind::Renew);
+            let partition = PartitionId(0);
+            let what = ChangeKind::Renew;
             let changes = vec![AssignmentChange { partition, epoch: view.epoch(partition), what }];
             log.apply(&Command::Change { node: B, incarnation: INCARNATION, changes });
             assert_ne!(log.state().view().ownership(B), view.ownership(B));

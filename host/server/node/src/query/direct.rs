@@ -85,8 +85,9 @@ impl DirectQueries {
             park: IDLE_MAX,
         };
         tasks.thread("zepto-last", move |stop| {
-            let (_stopped, poller, mut waiter) =
-                (stopped, Arc::clone(&server.poller), Waiter::new(idle));
+            let _stopped = stopped;
+            let poller = Arc::clone(&server.poller);
+            let mut waiter = Waiter::new(idle);
             while !stop.load(Ordering::Acquire) {
                 if let Err(error) = waiter.step(&mut server, &poller) {
                     return tracing::error!(%error, "direct queries have ended");
@@ -164,7 +165,8 @@ fn begin(
     if restriction.is_some_and(|it| !it.has_table(table) || !it.has_symbol(&symbol)) {
         return None;
     }
-    let (id, view) = (owner.state.symbol_id(&symbol)?, owner.state.view());
+    let id = owner.state.symbol_id(&symbol)?;
+    let view = owner.state.view();
     let partition = view.partition(table, id);
     let is_own = view.owner(partition)?.id == owner.me && view.destination(partition) != OFFLINE;
     if !is_own || !matches!(of, SeriesQuery::Last(_) | SeriesQuery::UnconfirmedLast(_)) {
@@ -175,7 +177,8 @@ fn begin(
         return Some((scan, Arc::new(true.into())));
     }
     let confirmed = Arc::<OnceLock<bool>>::default();
-    let (answer, poller) = (Arc::clone(&confirmed), Arc::clone(poller));
+    let answer = Arc::clone(&confirmed);
+    let poller = Arc::clone(poller);
     let reply = Box::new(move |is_owner| {
         answer.get_or_init(|| is_owner);
         poller.ask_for_round();

@@ -63,13 +63,13 @@ mod tests {
         let assignments = owners.map(|(owner, epoch)| {
             let mut copies = [NodeId(0); IN_SYNC_MAX];
             copies[0] = owner;
-            let (epoch, target) = (Epoch(epoch), NodeId(0));
+            let epoch = Epoch(epoch);
             Assignment {
                 epoch,
                 base_epoch: epoch,
                 copies,
                 filling: [NodeId(0); COPIES_MAX],
-                target,
+                target: NodeId(0),
             }
         });
         let placement = Topology::empty().placement;

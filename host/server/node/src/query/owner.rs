@@ -183,7 +183,8 @@ impl Owner {
     /// # Errors
     /// `NotOwner` if a partition has changed since the check.
     pub fn summaries(&self, view: &View) -> Result<PartialResult, (Refusal, String)> {
-        let (owned, mut rows) = (view.placement().owned_by(self.me), Vec::new());
+        let owned = view.placement().owned_by(self.me);
+        let mut rows = Vec::new();
         for (port, owned) in self.shards.iter().zip(by_shard(owned, self.shards.len())) {
             let held: Vec<_> = owned.into_iter().map(|id| (id, view.epoch(id))).collect();
             // A shard installs a view between two batches: it may not have this one yet, or already
@@ -289,7 +290,8 @@ mod tests {
         let config =
             StoreConfig { partition_bits: 1, bytes_max: 1 << 20, retention: Retention::default() };
         let (mut store, reader) = zepto_store::open(config).unwrap();
-        let (partition, epoch) = (PartitionId(0), Epoch(3));
+        let partition = PartitionId(0);
+        let epoch = Epoch(3);
         store.open_partition(partition, epoch, 1).unwrap();
         let of = SeriesQuery::Range { after: None, limit: 9 };
         let page = || read(&reader, (0, 0), TimeRange::ALL, &of, Epoch(1));

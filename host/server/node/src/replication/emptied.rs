@@ -119,7 +119,8 @@ fn now_ms() -> u64 {
 
 /// A loss as a status has it.
 pub(crate) fn report(loss: &Loss) -> Emptied {
-    let (node, partitions) = (loss.nodes.clone(), loss.partitions.len() as u32);
+    let node = loss.nodes.clone();
+    let partitions = loss.partitions.len() as u32;
     Emptied { at_ms: loss.at_ms, node, partitions, ticks: loss.ticks }
 }
 

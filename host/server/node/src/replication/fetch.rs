@@ -57,7 +57,8 @@ pub(crate) fn start(joined: &Joined, peers: &Peers, bytes_per_s: Option<Size>, t
         };
         port.send(ShardCommand::Errands(Box::new(take), PageSize::default()));
     }
-    let (joined, peers) = (Arc::new(joined.clone()), peers.clone());
+    let joined = Arc::new(joined.clone());
+    let peers = peers.clone();
     tasks.spawn(async move {
         let mut running = JoinSet::new();
         while let Some(errand) = errands.recv().await {
@@ -73,7 +74,8 @@ async fn run(errand: Errand, joined: Arc<Joined>, peers: Peers, limit: Arc<Limit
     match errand {
         Errand::Propose(command) => propose_note(&joined.log, command).await,
         Errand::Read(read) => {
-            let (partition, port) = (read.partition, port_of(&joined.shards, read.partition));
+            let partition = read.partition;
+            let port = port_of(&joined.shards, read.partition);
             if let Some((Err(error), _awaited)) = port.copier().run(|| (read.run(), read)).await {
                 tracing::error!(%partition, %error, "a lane or a fill waits for cold ticks");
                 port.send(ShardCommand::Wake);
@@ -96,8 +98,8 @@ async fn request(
     fetch: Fetch,
 ) -> Result<Fetched, NoPage> {
     let view = joined.log.state().view();
-    let (member, bits) =
-        (view.placement().member(node).ok_or(NoPage::Later)?, view.placement().bits);
+    let member = view.placement().member(node).ok_or(NoPage::Later)?;
+    let bits = view.placement().bits;
     let page =
         match ask(peers, &member.address, &Request::Fetch(fetch), Duration::from_millis(FETCH_MS))
             .await

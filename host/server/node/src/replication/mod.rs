@@ -139,7 +139,8 @@ impl Replication {
     ) {
         let Joined { node: me, log, shards, .. } = joined.clone();
         let lanes = shards.iter().map(|port| OutgoingLanes::new(local, port)).collect();
-        let (incarnation, env) = (local.incarnation, Arc::clone(&local.env));
+        let incarnation = local.incarnation;
+        let env = Arc::clone(&local.env);
         let task =
             Self { me, incarnation, log, shards, lanes, peers: local.peers.clone(), env, switches };
         tasks.spawn(async move {
@@ -150,7 +151,8 @@ impl Replication {
     /// Opens lanes as soon as the shards need them. Never returns.
     async fn keep_lanes(&self) {
         let mut needs = Needs::of(&self.shards);
-        let (mut opening, mut lanes) = (Opening::default(), JoinSet::new());
+        let mut opening = Opening::default();
+        let mut lanes = JoinSet::new();
         loop {
             self.open_lanes(&needs.newest(), &mut opening, &mut lanes);
             tokio::select! {
@@ -162,13 +164,17 @@ impl Replication {
 
     /// Reacts to every change of the placement and to the requests of the shards. Never returns.
     async fn control(&self) {
-        let (state, mut needs) = (self.log.state(), Needs::of(&self.shards));
+        let state = self.log.state();
+        let mut needs = Needs::of(&self.shards);
         let at_once = switches_max(state.view().partitions());
         let mut controller = Controller::new(self.me, DROP_AGAIN_AFTER, at_once);
-        let (mut comparisons, mut comparing) = (Comparisons::default(), JoinSet::new());
-        let (mut limit, mut pending) = (0, FEATURES.to_vec());
+        let mut comparisons = Comparisons::default();
+        let mut comparing = JoinSet::new();
+        let mut limit = 0;
+        let mut pending = FEATURES.to_vec();
         loop {
-            let (index, requests) = (state.index(), needs.newest());
+            let index = state.index();
+            let requests = needs.newest();
             pending.retain(|(is_known, command)| {
                 !(is_known(state.version()) && self.shards.iter().all(|port| port.send(command())))
             });
@@ -213,7 +219,8 @@ impl Replication {
                     slots: LANE_SLOTS as u32,
                     purpose: LanePurpose::Replica { owner: self.me, incarnation: self.incarnation },
                 };
-                let (outgoing, at) = (self.lanes[shard].clone(), member.into());
+                let outgoing = self.lanes[shard].clone();
+                let at = member.into();
                 let port = self.shards[shard].clone();
                 lanes.spawn(async move {
                     match outgoing.open(&at, request).await {
@@ -249,7 +256,8 @@ impl Replication {
         let view = self.log.state().view();
         for question in comparisons.begin(view.placement(), self.me) {
             let Some(next_owner) = view.placement().member(question.next_owner) else { continue };
-            let (own, peers) = ((self.log.clone(), self.shards.clone()), self.peers.clone());
+            let own = (self.log.clone(), self.shards.clone());
+            let peers = self.peers.clone();
             comparing.spawn(compare(own, peers, next_owner.address.clone(), question));
         }
     }
@@ -265,10 +273,13 @@ impl Replication {
         let found: Vec<AssignmentChange> = found.chain(comparisons.changes()).collect();
         // Read before the jobs: a move must not begin under the epoch of the pause that forbids it.
         let view = self.log.state().view();
-        let (state, now_ms) = (self.log.state(), self.env.wall_ms());
-        let (balancing, jobs) = (state.balancing(), state.jobs());
+        let state = self.log.state();
+        let now_ms = self.env.wall_ms();
+        let balancing = state.balancing();
+        let jobs = state.jobs();
         let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms };
-        let (compared, version) = (comparisons.equal(), state.version());
+        let compared = comparisons.equal();
+        let version = state.version();
         let look = Look { found: &found, guide, compared, version };
         let mut effect = controller.step(Event::Look(&look), self.env.now(), view.placement());
         let mut step = |event: Event<'_>| {
@@ -304,7 +315,8 @@ impl Replication {
 
     async fn propose(&self, changes: Vec<AssignmentChange>) -> Decision {
         let count = changes.len();
-        let (node, incarnation) = (self.me, self.incarnation);
+        let node = self.me;
+        let incarnation = self.incarnation;
         let command = LogCommand::Change { node, incarnation, changes };
         match self.log.propose(command, PROPOSE_WITHIN).await {
             Outcome::Committed { .. } => Decision::Committed,

@@ -36,7 +36,8 @@ pub(crate) async fn keep(
         let why = "partitions have lost ticks since the feed began, so its earlier position stays";
         return Err(refused(Refusal::Malformed, why));
     }
-    let (log, within) = (&joined.log, until.saturating_duration_since(Instant::now()));
+    let log = &joined.log;
+    let within = until.saturating_duration_since(Instant::now());
     // This node may learn of an upgrade later than the client.
     if !log.state().version().keeps_feed_positions()
         && let Some(older) = older_cluster(log, within, Version::keeps_feed_positions).await?
@@ -69,7 +70,8 @@ pub(crate) async fn step(
     step: WriterStep,
     until: Instant,
 ) -> Result<Response, HandlerError> {
-    let (log, state) = (&joined.log, joined.log.state());
+    let log = &joined.log;
+    let state = joined.log.state();
     if !state.version().keeps_writers()
         && let Some(older) = older_cluster(log, sync::left(until), Version::keeps_writers).await?
     {
@@ -104,6 +106,6 @@ async fn older_cluster(
     is_enough: fn(Version) -> bool,
 ) -> Result<Option<Response>, HandlerError> {
     catch_up(log, within).await?;
-    let (cluster, program) = (log.state().version(), Version::NEWEST);
-    Ok((!is_enough(cluster)).then_some(Response::Version { cluster, program }))
+    let cluster = log.state().version();
+    Ok((!is_enough(cluster)).then_some(Response::Version { cluster, program: Version::NEWEST }))
 }

@@ -112,7 +112,8 @@ impl Service {
         caller: Option<&Caller>,
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
-        let (local, member) = (&self.local, self.parts.get().map(|parts| &parts.joined));
+        let local = &self.local;
+        let member = self.parts.get().map(|parts| &parts.joined);
         let joined = || self.parts().map(|parts| &parts.joined);
         let log = || joined().map(|joined| &joined.log);
         let members = || joined().map(|joined| (joined, &local.peers));
@@ -184,7 +185,8 @@ impl Service {
             }
             Request::Outlook => Response::Outlook(Box::new(self.parts()?.balancer.outlook())),
             Request::Plugins => {
-                let (deployer, all) = (self.deployer()?, self.observer.plugin_status());
+                let deployer = self.deployer()?;
+                let all = self.observer.plugin_status();
                 let plugins = all.into_iter().map(|status| deployer.list(status)).collect();
                 Response::Plugins(PluginList { node: local.name.clone(), plugins })
             }
@@ -360,8 +362,8 @@ impl Handler for Service {
         request: Vec<u8>,
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
-        let (request, caller) =
-            (message::decode(&request).map_err(malformed)?, self.caller(&peer)?);
+        let request = message::decode(&request).map_err(malformed)?;
+        let caller = self.caller(&peer)?;
         let answer = |request| self.answer(request, caller.as_ref(), deadline);
         match &caller {
             Some(caller) => caller.call(request, deadline, answer).await,

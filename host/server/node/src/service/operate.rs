@@ -190,7 +190,8 @@ fn command_of(
 /// A member without weight gets no copy back after a restart, and ticks wait for all their copies.
 fn check_weight(placement: &Placement, member: &Member, weight: u16) -> Result<(), HandlerError> {
     let others = placement.members.iter().filter(|other| other.id != member.id);
-    let (rest, copies) = (others.filter(|other| other.can_hold()).count(), placement.copies);
+    let rest = others.filter(|other| other.can_hold()).count();
+    let copies = placement.copies;
     if weight > 0 || member.weight == 0 || rest >= usize::from(copies) {
         return Ok(());
     }
@@ -239,7 +240,8 @@ fn begin_snapshot(
     while snapshots.named(&name).is_some() {
         name += "-again";
     }
-    let (directory, asked_by) = (directory.to_owned(), asked_by.to_owned());
+    let directory = directory.to_owned();
+    let asked_by = asked_by.to_owned();
     let has_history = log.state().view().placement().journals.has_history;
     let deadline_ms = stall::deadline_ms(now_ms, within_ms, has_history);
     let begin = SnapshotStep::Begin { name, directory, asked_by, at_ms: now_ms, deadline_ms };

@@ -17,7 +17,8 @@ pub(crate) struct PlacementAnswers(Mutex<(Option<Key>, Vec<u8>)>);
 impl PlacementAnswers {
     /// The encoded placement.
     pub fn whole(&self, state: &State) -> Vec<u8> {
-        let (view, symbols) = (state.view(), state.symbols_len());
+        let view = state.view();
+        let symbols = state.symbols_len();
         let key = Some((view.index(), symbols));
         let mut last = self.0.locked();
         if last.0 != key {
@@ -33,7 +34,8 @@ impl PlacementAnswers {
         if view.index() > after {
             return self.whole(state);
         }
-        let (cluster, symbols) = (view.placement().cluster, state.symbols_len());
+        let cluster = view.placement().cluster;
+        let symbols = state.symbols_len();
         Response::SamePlacement { cluster, symbols }.encode()
     }
 

@@ -19,7 +19,8 @@ pub(crate) async fn answer(
     caller: Option<&Caller>,
     deadline: Instant,
 ) -> Result<Vec<u8>, HandlerError> {
-    let (log, left) = (&joined.log, deadline.saturating_duration_since(Instant::now()));
+    let log = &joined.log;
+    let left = deadline.saturating_duration_since(Instant::now());
     let answer = match request {
         ReadRequest::Ends(partitions) => queries.ends(&partitions, deadline).await?,
         ReadRequest::PartialEnds(partitions) => queries.partial_ends(&partitions, deadline).await?,

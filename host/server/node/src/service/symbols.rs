@@ -125,8 +125,10 @@ pub(crate) async fn list(
         None => drop(catch_up(log, within / 2).await),
     }
     Ok(log.state().with_topology(|topology| {
-        let (all, mut symbols) = (&topology.symbols, Vec::new());
-        let (mut next, end) = (from, all.len().min(from.saturating_add(LOOKED_AT_MAX)));
+        let all = &topology.symbols;
+        let mut symbols = Vec::new();
+        let mut next = from;
+        let end = all.len().min(from.saturating_add(LOOKED_AT_MAX));
         while next < end && symbols.len() < SCAN_SYMBOLS_MAX {
             let name = all.name(next).filter(|name| name.starts_with(prefix));
             symbols.extend(name.map(|name| (next, name.to_owned())));

@@ -44,7 +44,8 @@ pub(super) fn start(
 
 /// Touches the memory of all shards, each on its core if it has one. Takes seconds.
 pub(crate) fn prefault(config: &Config) -> Result<Vec<Prefaulted>, StartError> {
-    let (shards, memory) = (config.shard_count(), config.memory);
+    let shards = config.shard_count();
+    let memory = config.memory;
     let refused = || io::Error::other(format!("the system refuses {memory}; lower --memory"));
     let touch = |shard: usize| {
         if let Some(core) = config.cores.as_ref().and_then(|cores| cores.numbers().get(shard)) {

@@ -69,7 +69,9 @@ pub(crate) fn start(
     let cores = config.cores.as_ref().map_or(&[][..], CoreList::numbers);
     let idle = if cores.is_empty() { config.idle.clone() } else { IdleConfig::only_spinning() };
     let stop = Arc::new(AtomicBool::new(false));
-    let (mut ports, mut threads, mut rounds) = (Vec::new(), Vec::new(), Vec::<Round>::new());
+    let mut ports = Vec::new();
+    let mut threads = Vec::new();
+    let mut rounds = Vec::<Round>::new();
     for ((shard, transport), start) in (0..).zip(transports).zip(starts) {
         let identity = Identity { node, incarnation, shard };
         let core = cores.get(usize::from(shard)).copied();

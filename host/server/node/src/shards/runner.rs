@@ -106,7 +106,8 @@ impl Runner {
 
     /// Does rounds on this thread until the node stops.
     pub fn run(mut self) {
-        let (poller, mut waiter) = (Arc::clone(&self.port.poller), Waiter::new(self.policy));
+        let poller = Arc::clone(&self.port.poller);
+        let mut waiter = Waiter::new(self.policy);
         while !self.stop.load(Ordering::Acquire) {
             if let Err(error) = waiter.step(&mut self, &poller) {
                 // Without rounds there are no heartbeats either, so the other nodes notice.
@@ -172,7 +173,8 @@ impl waiting::Agent for Runner {
 
     /// Counts work that was handed over without a wakeup. One that is only late does not count.
     fn overslept(&mut self) -> usize {
-        let (before, is_polling) = (self.agent.handed_over(), self.agent.needs_polling());
+        let before = self.agent.handed_over();
+        let is_polling = self.agent.needs_polling();
         let work = self.work(self.now());
         let has_found = !is_polling && self.agent.handed_over() != before;
         if has_found && matches!(self.port.poller.wait(Duration::ZERO), Ok(false)) {

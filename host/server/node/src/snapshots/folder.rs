@@ -125,7 +125,9 @@ impl Snapshots {
     /// What this node tells the leader about its folder. Only a cluster of an older version needs
     /// the positions of feeds.
     pub(super) async fn folder(&self, with_feeds: bool) -> Folder {
-        let (base, cluster, node) = (self.base.clone(), self.cluster, self.node);
+        let base = self.base.clone();
+        let cluster = self.cluster;
+        let node = self.node;
         let surveyed = blocking(move || {
             let published = publish_stops(&base, cluster, node);
             Ok((directory::survey(&base)?.unwrap_or_default(), published.err()))

@@ -22,7 +22,8 @@ const ATTEMPTS: u32 = 3;
 /// Runs until the node ends.
 pub(super) async fn run(snapshots: Arc<Snapshots>) {
     let state = snapshots.log.state();
-    let (mut cleaned_up, mut returned) = (CleanUp::default(), 0);
+    let mut cleaned_up = CleanUp::default();
+    let mut returned = 0;
     loop {
         let index = state.index();
         if let Some(known) = state.snapshots() {
@@ -47,7 +48,8 @@ pub(super) async fn run(snapshots: Arc<Snapshots>) {
 /// Ends what earlier incarnations of this node have left; the first time also what the log does not
 /// know any more. Returns false if it has to try again.
 async fn clean_up(snapshots: &Snapshots, known: &Known, is_first: bool) -> bool {
-    let (mut left, mut is_done) = (Vec::new(), true);
+    let mut left = Vec::new();
+    let mut is_done = true;
     for base in snapshots.bases(known) {
         let from = base.clone();
         match blocking(move || directory::unfinished(&from)).await {
@@ -80,7 +82,8 @@ async fn clean_up(snapshots: &Snapshots, known: &Known, is_first: bool) -> bool 
 /// Returns false if the system has refused it.
 async fn end(cluster: u128, base: &Path, name: &str, snapshot: Option<&Snapshot>) -> bool {
     let is_complete = snapshot.map(|known| matches!(known.stage, Stage::Complete { .. }));
-    let (base, name) = (base.to_owned(), name.to_owned());
+    let base = base.to_owned();
+    let name = name.to_owned();
     let end = move || {
         let is_useless = match is_complete {
             // A node that has written nothing has no manifest.

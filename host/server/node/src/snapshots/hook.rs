@@ -33,7 +33,8 @@ fn uri_of(base: &Path, name: &str) -> String {
 
 /// A snapshot, as far as the log knows it.
 fn describe<'a>(snapshot: &'a Snapshot, uri: &'a str) -> (Snap<'a>, SnapDetails<'a>) {
-    let (snapshot_id, asked_by) = (snapshot.id.0, snapshot.asked_by.as_str());
+    let snapshot_id = snapshot.id.0;
+    let asked_by = snapshot.asked_by.as_str();
     let label = label_of(&snapshot.name);
     let snap = Snap { snapshot_id, index: snapshot_id, uri, label, ..Snap::default() };
     let cut_ns = snapshot.begun_ms * 1_000_000;
@@ -54,7 +55,8 @@ fn describe<'a>(snapshot: &'a Snapshot, uri: &'a str) -> (Snap<'a>, SnapDetails<
 
 /// The message about a snapshot of which this node has written files into a directory.
 fn with_files(snapshot: &Snapshot, base: &Path, directory: &Path, files: &[FileEntry]) -> Vec<u8> {
-    let (uri, directory) = (uri_of(base, &snapshot.name), directory.display().to_string());
+    let uri = uri_of(base, &snapshot.name);
+    let directory = directory.display().to_string();
     let (snap, details) = describe(snapshot, &uri);
     if files.is_empty() {
         return snap.write_with(&details);
@@ -226,11 +228,13 @@ impl Hooks {
 
     /// Tells that this node has written the snapshot of its stop, and whether it is visible.
     pub(super) async fn tell_stop(&self, manifest: &Manifest, base: &Path, is_visible: bool) {
-        let (event, directory) = match is_visible {
-            true => (EV_SNAP_COMMIT, base.join(&manifest.name)),
-            false => (EV_SNAP_PREPARED, directory::partial(base, &manifest.name)),
+        let (event, directory) = if is_visible {
+            (EV_SNAP_COMMIT, base.join(&manifest.name))
+        } else {
+            (EV_SNAP_PREPARED, directory::partial(base, &manifest.name))
         };
-        let (uri, directory) = (uri_of(base, &manifest.name), directory.display().to_string());
+        let uri = uri_of(base, &manifest.name);
+        let directory = directory.display().to_string();
         let (snap, details) = of_manifest(manifest, &uri);
         let files = listed(&directory, manifest.parts.iter().flat_map(|p| &p.files), FILES_MAX);
         self.has_told_stop.store(true, Ordering::Release);

@@ -113,7 +113,8 @@ impl Hook {
 
 /// Runs until the node ends.
 pub(super) async fn run(snapshots: Arc<Snapshots>, hook: Arc<Hook>) {
-    let (kept, mut report) = (&hook.kept, hook.handle.report.clone());
+    let kept = &hook.kept;
+    let mut report = hook.handle.report.clone();
     let mut listing = interval(LIST_EVERY);
     listing.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut version = report.borrow().sha256.clone();
@@ -156,7 +157,9 @@ async fn ask(snapshots: &Snapshots, hook: &Hook) -> (Round, bool) {
         *shown =
             waiting.iter().map(|(one, _)| (one.clone(), shown.remove(one).flatten())).collect();
     }
-    let (mut round, mut has_released, mut at) = (None, false, 0);
+    let mut round = None;
+    let mut has_released = false;
+    let mut at = 0;
     while let Some((directory, question)) = waiting.get(at) {
         let question = Delivery::question(EV_SNAP_KEPT, question.clone());
         let answer = handle.ask(question).await;
@@ -190,15 +193,21 @@ async fn ask(snapshots: &Snapshots, hook: &Hook) -> (Round, bool) {
 /// The snapshots in the folders that the hook has not released, the newest first. Notes those that
 /// cannot be read.
 async fn list(snapshots: &Snapshots, hook: &Hook) -> VecDeque<(PathBuf, Vec<u8>)> {
-    let (mut all, mut present, mut unreadable) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
-    let (released, most_bytes) =
-        (hook.kept.released.locked().clone(), hook.handle.message_bytes_max);
+    let mut all = Vec::new();
+    let mut present = BTreeSet::new();
+    let mut unreadable = BTreeMap::new();
+    let released = hook.kept.released.locked().clone();
+    let most_bytes = hook.handle.message_bytes_max;
     for base in snapshots.accepted_bases() {
-        let (node, released, folder) = (snapshots.name.clone(), released.clone(), base.clone());
+        let node = snapshots.name.clone();
+        let released = released.clone();
+        let folder = base.clone();
         // A directory that an operator has named may be that of other clusters, too.
         let cluster = (base != snapshots.base).then(|| format!("{:032x}", snapshots.cluster));
         let found = blocking(move || {
-            let (mut found, mut present, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+            let mut found = Vec::new();
+            let mut present = Vec::new();
+            let mut failed = Vec::new();
             let survey = directory::survey(&base)?.unwrap_or_default();
             for (name, error) in survey.unreadable.iter().filter(|_| cluster.is_none()) {
                 present.push(base.join(name));
@@ -239,7 +248,8 @@ impl Snapshots {
         };
         let mut shown = hook.unfinished();
         shown.retain(|directory, _| hook.may_need(directory));
-        let (waiting, failing) = (shown.len() as u64, shown.values().flatten().count() as u64);
+        let waiting = shown.len() as u64;
+        let failing = shown.values().flatten().count() as u64;
         let report = hook.handle.report.borrow();
         let has_recovered = *hook.kept.errors_overcome.locked() == Some(report.errors)
             && report.faults.values().sum::<u64>() + report.rollbacks == 0;
@@ -269,7 +279,8 @@ impl Snapshots {
 
     /// A hook that cannot tell whether it works is waited for while it makes requests.
     async fn wait_for(&self, hook: &Hook) {
-        let (plugin, mut is_logged) = (&hook.name, false);
+        let plugin = &hook.name;
+        let mut is_logged = false;
         loop {
             let (round, _) = ask(self, hook).await;
             let is_requesting = self.hooks.has_told_stop() && hook.handle.is_requesting().await;

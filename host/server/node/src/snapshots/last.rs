@@ -68,15 +68,18 @@ impl Snapshots {
         is_last: bool,
         interrupt: impl Future<Output = ()>,
     ) -> Result<Saved, String> {
-        let (state, notes) = (self.log.state(), &self.notes);
+        let state = self.log.state();
+        let notes = &self.notes;
         let is_unannounced = stop::is_unannounced(state.view().placement(), self.node);
-        let wanted: Partitions = match is_last || is_unannounced {
-            true => stop::held(state.view().placement(), self.node),
-            false => abandoned.iter().copied().collect(),
+        let wanted: Partitions = if is_last || is_unannounced {
+            stop::held(state.view().placement(), self.node)
+        } else {
+            abandoned.iter().copied().collect()
         };
         // Waits for copies that are being repaired.
         raise_watermarks(state, &self.shards, &wanted, |_| None).await;
-        let (feeds, view) = (state.with_topology(|topology| topology.feeds.clone()), state.view());
+        let feeds = state.with_topology(|topology| topology.feeds.clone());
+        let view = state.view();
         let last = ask_shards(&self.shards, &view, &wanted, stop::counted(&feeds), is_last).await;
         let plan = stop::plan(view.placement(), &feeds, (self.node, self.incarnation), last);
         let returning = plan.unsaved.as_ref().map_or(0, |unsaved| unsaved.partitions.len());
@@ -94,7 +97,8 @@ impl Snapshots {
             kept.receipts.add(saved(self.node, &manifest));
         };
         notes.change(note).await;
-        let (ticks, path) = (manifest.ticks, base.join(&manifest.name));
+        let ticks = manifest.ticks;
+        let path = base.join(&manifest.name);
         self.hooks.tell_stop(&manifest, &self.base, false).await;
         let name = manifest.name.clone();
         // It is complete. If it stays hidden, the next start makes it visible.
@@ -125,9 +129,11 @@ impl Snapshots {
         });
         let (held, sources, ticks, is_long) = held.await.map_err(|error| error.to_string())?;
         ends.retain(|(partition, _)| held.contains(*partition));
-        let (now_ms, base) = (self.env.wall_ms(), self.base.clone());
+        let now_ms = self.env.wall_ms();
+        let base = self.base.clone();
         let (name, folder) = {
-            let (base, node) = (base.clone(), self.node);
+            let base = base.clone();
+            let node = self.node;
             let own = name_for(self.cluster, self.env.random());
             blocking(move || {
                 let name = free_name(&base, now_ms, node)?;

@@ -175,7 +175,8 @@ async fn carry_out(
     snapshot: &Snapshot,
     effects: Vec<Effect>,
 ) {
-    let (id, now_ms) = (snapshot.id.0, snapshots.env.wall_ms());
+    let id = snapshot.id.0;
+    let now_ms = snapshots.env.wall_ms();
     let mut requests = Vec::new();
     for effect in effects {
         match effect {
@@ -200,7 +201,9 @@ async fn carry_out(
             }
             Effect::Commit(round) => {
                 if let Some(manifest) = gather(snapshots, placement, snapshot, round).await {
-                    let (id, ticks, bytes) = (snapshot.id, manifest.ticks, manifest.bytes());
+                    let id = snapshot.id;
+                    let ticks = manifest.ticks;
+                    let bytes = manifest.bytes();
                     let commit = SnapshotStep::Commit { id, at_ms: now_ms, ticks, bytes };
                     propose_step(snapshots, commit).await;
                 }
@@ -226,7 +229,8 @@ async fn carry_out(
 /// next check finds the rest.
 async fn cut(snapshots: &Snapshots, placement: &Placement, snapshot: &Snapshot) {
     let request = SnapshotRequest::Ends { id: snapshot.id.0 };
-    let (mut all, mut is_long) = (Vec::new(), false);
+    let mut all = Vec::new();
+    let mut is_long = false;
     for (_, answer) in snapshots.ask_all(&placement.members, &request, WORK_WITHIN).await {
         let Ok(SnapshotAnswer::Ends { ends: told, is_long: long }) = answer else { continue };
         is_long |= long;

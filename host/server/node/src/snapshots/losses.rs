@@ -68,8 +68,10 @@ impl Sight {
     }
 
     fn is_returning(&self, partition: PartitionId) -> bool {
-        let (placement, restores) = (self.view.placement(), &self.known.restores);
-        let (returns, emptying) = (&placement.returns, self.last_emptying(partition));
+        let placement = self.view.placement();
+        let restores = &self.known.restores;
+        let returns = &placement.returns;
+        let emptying = self.last_emptying(partition);
         let is_expected = self.expected.contains(partition);
         if self.has_returns {
             return returns.awaits(partition).is_some_and(|awaited| {
@@ -164,7 +166,8 @@ impl Snapshots {
 /// Logs each loss once, as soon as it is certain. The leader gives it a time in the record. Never
 /// returns.
 pub(super) async fn log(snapshots: Arc<Snapshots>) {
-    let (state, mut decided) = (snapshots.log.state(), BTreeSet::new());
+    let state = snapshots.log.state();
+    let mut decided = BTreeSet::new();
     loop {
         let index = state.index();
         let sight = Sight::of(&snapshots);

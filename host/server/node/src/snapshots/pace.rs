@@ -49,7 +49,8 @@ impl Pace {
         let takes_ticks = || shards.iter().any(ShardPort::takes_ticks);
         let current = Cell::new((env.now(), Turn::FREE));
         move || {
-            let ((begun, turn), now) = (current.get(), env.now());
+            let (begun, turn) = current.get();
+            let now = env.now();
             if now.since(begun) >= turn.length && takes_ticks() && self.gives_way(env.wall_ms()) {
                 std::thread::yield_now();
                 let (rest, next) = turn.end(env.now().since(now));

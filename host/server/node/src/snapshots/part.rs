@@ -111,11 +111,13 @@ impl Work {
         deadline_ms: u64,
     ) -> Arc<Self> {
         let part = PartReport { files: digest_of(&[]), ..PartReport::new(folder) };
-        let (files, ticks, before) = (Vec::new(), BTreeMap::new(), (0, 0, 0));
+        let files = Vec::new();
+        let ticks = BTreeMap::new();
+        let before = (0, 0, 0);
         let done = Done { part, files, ticks, before, writes: 0 };
-        let (is_stopped, done, thread) =
-            (AtomicBool::new(false), Mutex::new(done), Mutex::default());
-        Arc::new(Self { id, name, base, deadline_ms, is_stopped, done, thread })
+        let is_stopped = AtomicBool::new(false);
+        let done = Mutex::new(done);
+        Arc::new(Self { id, name, base, deadline_ms, is_stopped, done, thread: Mutex::default() })
     }
 
     /// How far the work is.
@@ -136,7 +138,8 @@ impl Work {
 
     /// The same for the leader.
     pub fn files(&self, node: &str) -> Result<SnapshotAnswer, HandlerError> {
-        let (part, done) = (self.part(node), self.done.locked());
+        let part = self.part(node);
+        let done = self.done.locked();
         let part =
             serde_json::to_vec(&part).map_err(|error| HandlerError::Unknown(error.to_string()))?;
         let ticks = done.ticks.iter().map(|(partition, ticks)| (*partition, *ticks)).collect();
@@ -215,7 +218,9 @@ impl Work {
         let directory = directory::partial(&self.base, &self.name);
         let prefix = format!("{node}-{incarnation}-{number}");
         let target = Target { directory: &directory, prefix: &prefix, numbers };
-        let (mut begun, mut paced_bytes, mut before) = (env.now(), 0, Progress::default());
+        let mut begun = env.now();
+        let mut paced_bytes = 0;
+        let mut before = Progress::default();
         let expired = |shards: &[ShardPort]| -> u64 {
             let counters = shards.iter().map(|port| port.reader().counters());
             counters.map(|c| c.expired_by_age + c.expired_by_bytes + c.expired_by_count).sum()
@@ -236,7 +241,8 @@ impl Work {
                     return Err("the time for the snapshot is over".into());
                 }
                 let is_short = |port: &ShardPort| {
-                    let (room, used) = (port.reader().room(), port.reader().counters().bytes);
+                    let room = port.reader().room();
+                    let used = port.reader().counters().bytes;
                     room < (room + used) / ROOM
                 };
                 if !matches!(pace, Pace::Full) {
@@ -340,10 +346,13 @@ impl Snapshots {
         // If there is an earlier part, the leader asks again.
         let has_earlier = self.parts.any().is_some();
         let snapshot = to_prepare(&*state.snapshots()?, id, has_earlier)?.clone();
-        let (base, name) = (self.base_of(&snapshot), snapshot.name.clone());
+        let base = self.base_of(&snapshot);
+        let name = snapshot.name.clone();
         let own = super::folder::name_for(self.cluster, self.env.random());
         let (folder, mut stage) = {
-            let (base, name, allowed) = (base.clone(), name.clone(), self.allowed.clone());
+            let base = base.clone();
+            let name = name.clone();
+            let allowed = self.allowed.clone();
             let begin =
                 move || allowed.check(&base).and_then(|()| directory::begin(&base, &name, &own));
             match blocking(begin).await {
@@ -369,7 +378,9 @@ impl Snapshots {
         if state.wait_for(id, APPLY_WITHIN).await.is_err() {
             return none;
         }
-        let (view, shards, node) = (state.view(), self.shards.clone(), self.node);
+        let view = state.view();
+        let shards = self.shards.clone();
+        let node = self.node;
         let all = (0..view.placement().assignments.len() as u32).map(PartitionId).collect();
         // Without the confirmation, the leader asks again.
         let Ok(ends) = confirmed_ends(&shards, (&view, node), &all).await else { return none };

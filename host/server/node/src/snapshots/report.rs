@@ -69,14 +69,16 @@ impl Snapshots {
 
     /// All snapshots that the log remembers, and those in the folders of the nodes.
     pub(super) async fn list_snapshots(&self) -> Vec<SnapshotReport> {
-        let (view, known) = (self.log.state().view(), self.known());
+        let view = self.log.state().view();
+        let known = self.known();
         let mut reports: BTreeMap<String, SnapshotReport> =
             known.iter().map(|snapshot| (snapshot.name.clone(), describe(snapshot))).collect();
         // Operators need the list most when a node is silent.
         let heard = || view.placement().members.iter().filter(|it| !self.opinions.suspects(it));
-        let stored = match self.log.state().version().tells_snapshot_parts() {
-            true => SnapshotRequest::Parts,
-            false => SnapshotRequest::Stored,
+        let stored = if self.log.state().version().tells_snapshot_parts() {
+            SnapshotRequest::Parts
+        } else {
+            SnapshotRequest::Stored
         };
         let mut lacked_by_all = BTreeMap::<String, Partitions>::new();
         let answers = self.ask_all(heard(), &stored, ANSWER_WITHIN);
@@ -124,7 +126,8 @@ impl Snapshots {
 
     /// What has returned by itself, or does so now.
     pub(crate) fn list_restores(&self) -> Vec<RestoreReport> {
-        let (view, known) = (self.log.state().view(), self.known());
+        let view = self.log.state().view();
+        let known = self.known();
         let returns = &view.placement().returns;
         let describe = |begun_ms: u64, part: &RestorePart| {
             let member = view.placement().member(part.node);
@@ -166,7 +169,8 @@ impl Snapshots {
         // A return is complete only when it has ended.
         let is_ending = !returns.parts.is_empty() && !returns.parts.iter().any(Part::is_open);
         if is_ending || !returns.waits_for.is_empty() || (partitions > 0 && self.may_return()) {
-            let (state, error) = ("RUNNING".to_owned(), waits(&returns.waits_for));
+            let state = "RUNNING".to_owned();
+            let error = waits(&returns.waits_for);
             let rest = RestoreReport { state, error, partitions, begun_ms, ..Default::default() };
             reports.push(RestoreReport { is_whole: true, ..rest });
         }

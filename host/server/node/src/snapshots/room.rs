@@ -20,7 +20,8 @@ pub(super) fn check(base: &Path, ticks: u64) -> Result<(), String> {
     if free >= needed {
         return Ok(());
     }
-    let (base, mib) = (base.display(), needed.div_ceil(1 << 20));
+    let base = base.display();
+    let mib = needed.div_ceil(1 << 20);
     let purpose =
         if ticks > 0 { format!(", too little for {ticks} more ticks") } else { String::new() };
     Err(format!("{base}: its disk has less than {mib} MiB left{purpose}; {FREE_SPACE}"))

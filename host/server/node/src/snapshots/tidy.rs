@@ -24,7 +24,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(60);
 
 /// Removes a snapshot from a folder. Returns whether it was there.
 async fn remove(snapshots: &Snapshots, base: PathBuf, name: &str) -> Result<bool, String> {
-    let (notes, owned) = (&snapshots.notes, name.to_owned());
+    let notes = &snapshots.notes;
+    let owned = name.to_owned();
     // A receipt without its snapshot would make the next return wait for it.
     let is_noted = notes.kept.locked().receipts.saved.iter().any(|one| one.offer.snapshot == name);
     if is_noted {

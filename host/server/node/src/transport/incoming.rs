@@ -75,12 +75,22 @@ impl IncomingLanes {
     pub fn start(local: &Local, joined: &Joined, tasks: &mut Tasks) -> Result<Self, StartError> {
         let Joined { node, log, shards, .. } = joined.clone();
         let expected = ExpectedLanes::start(shards.clone(), local, tasks)?;
-        let (incarnation, subscribers) = (local.incarnation, ExpectedSubscribers::default());
+        let incarnation = local.incarnation;
         // Only a node with UCX shows its lanes.
         let has_ucx = shards.iter().any(|port| port.poller().ucx().is_some());
         let list = if has_ucx { local.lanes.clone() } else { LaneList::default() };
-        let (shards, has_ucx_clients) = (shards.into(), local.has_ucx_clients);
-        Ok(Self { node, incarnation, log, shards, expected, subscribers, list, has_ucx_clients })
+        let shards = shards.into();
+        let has_ucx_clients = local.has_ucx_clients;
+        Ok(Self {
+            node,
+            incarnation,
+            log,
+            shards,
+            expected,
+            subscribers: ExpectedSubscribers::default(),
+            list,
+            has_ucx_clients,
+        })
     }
 
     /// Tells a process on this machine where to open a lane over shared memory.
@@ -135,8 +145,9 @@ impl IncomingLanes {
         if first.purpose.is_replica() {
             return None;
         }
-        let (shards, list, first) =
-            (Arc::downgrade(&self.shards), self.list.clone(), first.clone());
+        let shards = Arc::downgrade(&self.shards);
+        let list = self.list.clone();
+        let first = first.clone();
         Some(Box::new(move |shard, receiver| {
             if let Some(port) = shards.upgrade().as_ref().and_then(|it| it.get(usize::from(shard)))
             {

@@ -52,7 +52,8 @@ impl ExpectedLanes {
         let listener = Listener::bind(&socket).map_err(|error| {
             StartError::system("the listener for shared memory", std::io::Error::other(error))
         })?;
-        let (env, access) = (Arc::clone(&local.env), local.access.clone());
+        let env = Arc::clone(&local.env);
+        let access = local.access.clone();
         let is_listed = move |user| access.as_ref().is_some_and(|it| it.lists_user(user));
         let listener = listener.until(tasks.wakeup()?).for_users(is_listed);
         let lanes = Arc::new(Self { socket, shards, expected: Mutex::default(), env });

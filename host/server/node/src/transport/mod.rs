@@ -35,7 +35,8 @@ use zepto_transport::{AnyTransport, Shm, Ucx};
 /// # Errors
 /// The transport is not available, or must not be used at this address.
 pub fn open(config: &Config, address: SocketAddr) -> Result<Vec<AnyTransport>, StartError> {
-    let (shards, is_loopback) = (config.shard_count(), address.ip().is_loopback());
+    let shards = config.shard_count();
+    let is_loopback = address.ip().is_loopback();
     match config.transport.as_str() {
         AnyTransport::SHM => Ok(vec![AnyTransport::Shm(Shm); shards.into()]),
         // UCX authenticates nobody.
@@ -74,7 +75,8 @@ impl OutgoingLanes {
             Some(_) => (Vec::new(), UcxOptions::in_use()),
             None => (local.host.clone(), None),
         };
-        let (here, poller) = ((local.peers.clone(), host), Arc::clone(port.poller()));
+        let here = (local.peers.clone(), host);
+        let poller = Arc::clone(port.poller());
         let dialer = Dialer::new(here, poller, options, local.lanes.clone());
         Self { local: Arc::clone(local), dialer, ucx }
     }
@@ -150,12 +152,15 @@ mod tests {
     fn only_running_members_offer_lanes() {
         let mut topology = Topology::empty();
         topology.apply(1, 0, &Command::Bootstrap { cluster: 1, bits: 1, copies: 1 });
-        let (incarnation, zone) = (Incarnation(5), String::new());
-        let (name, address) = ("a".to_owned(), "h:1".to_owned());
+        let incarnation = Incarnation(5);
+        let zone = String::new();
+        let name = "a".to_owned();
+        let address = "h:1".to_owned();
         let join = Command::Join { name, incarnation, address, shards: 1, weight: 1, zone };
         topology.apply(2, 0, &join);
         let is_accepted = |topology: &Topology, owner, number| {
-            let (owner, incarnation) = (NodeId(owner), Incarnation(number));
+            let owner = NodeId(owner);
+            let incarnation = Incarnation(number);
             let purpose = LanePurpose::Replica { owner, incarnation };
             let request =
                 LaneRequest { node: NodeId(9), incarnation, shard: 0, slots: 64, purpose };

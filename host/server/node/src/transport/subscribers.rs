@@ -84,7 +84,8 @@ impl ExpectedSubscribers {
     ) -> Result<(), HandlerError> {
         let cursors = request.terms.cursors.iter();
         let symbols = cursors.map(|cursor| SYMBOLS_PER_CURSOR + cursor.symbols.len()).sum();
-        let (nonce, mut all) = (request.nonce, self.0.locked());
+        let nonce = request.nonce;
+        let mut all = self.0.locked();
         let held: usize = all.values().map(|expected| expected.symbols).sum();
         if all.len() >= SUBSCRIBERS_PER_SHARD_MAX
             || held > SYMBOLS_MAX as usize

@@ -124,7 +124,8 @@ struct Family {
 
 fn families(page: &str) -> BTreeMap<String, Family> {
     let mut families: BTreeMap<String, Family> = BTreeMap::new();
-    let (mut help, mut current) = (String::new(), String::new());
+    let mut help = String::new();
+    let mut current = String::new();
     for line in page.lines() {
         if let Some(described) = line.strip_prefix("# HELP ") {
             let (_, text) = described.split_once(' ').expect("a name and a description");
@@ -158,7 +159,9 @@ fn families(page: &str) -> BTreeMap<String, Family> {
 fn table(families: &BTreeMap<String, Family>) -> String {
     let row = |(name, family): (&String, &Family)| {
         let labels: Vec<String> = family.labels.iter().map(|label| format!("`{label}`")).collect();
-        let (kind, labels, help) = (&family.kind, labels.join(", "), &family.help);
+        let kind = &family.kind;
+        let labels = labels.join(", ");
+        let help = &family.help;
         format!("| `{name}` | {kind} | {labels} | {help} |\n").replace("|  |", "| |")
     };
     families.iter().map(row).collect()

@@ -25,7 +25,8 @@ async fn newest_feed_position_replaces_earlier_one() {
     let mut nodes = cluster(1, &dir).await;
     let client = client(&nodes, true).await;
     assert_eq!(positions(&client).await, []);
-    let (one, other) = (client.new_feed(0, 5), client.new_feed(1, 5));
+    let one = client.new_feed(0, 5);
+    let other = client.new_feed(1, 5);
     let later = FeedPosition { rows: 10, bytes: 400, checksum: 9, ..one };
     for position in [one, other, later] {
         client.keep_feed_position(&position, SOON).await.expect("kept");
@@ -78,7 +79,8 @@ async fn killed_feed_continues_after_moves() {
     let second = client(&nodes, false).await;
     let kept = positions(&second).await;
     assert_eq!((kept.len(), kept[0].rows, kept[0].feed), (1, ROWS / 2, start.feed));
-    let (client, position) = (second.clone(), kept[0]);
+    let client = second.clone();
+    let position = kept[0];
     let fed = tokio::task::spawn_blocking(move || feed(&client, position, 2 * ROWS).flush(SOON));
     let account = fed.await.expect("feeds");
     let sent = 2 * ROWS - ROWS / 2;

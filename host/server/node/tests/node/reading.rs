@@ -25,7 +25,8 @@ async fn write_to(client: &Client, names: Vec<String>, rows: Range<u64>) {
     let written = tokio::task::spawn_blocking(move || {
         let ids = producer.symbols(&names, SOON).expect("ids");
         for row in rows {
-            let (symbol, kind) = (ids[row as usize % ids.len()], [Kind::TRADE, Kind::BID]);
+            let symbol = ids[row as usize % ids.len()];
+            let kind = [Kind::TRADE, Kind::BID];
             let kind = kind[usize::from(row.is_multiple_of(3))];
             let tick = Tick { symbol, kind, ..tick(&[0; 100], row) };
             producer.ingest_wait(&tick, SOON).expect("room");
@@ -42,7 +43,8 @@ async fn write(client: &Client, rows: Range<u64>) {
 
 /// The rows of some ticks, sorted. Those of each symbol must have come in order.
 fn rows_of(ticks: impl IntoIterator<Item = Tick>) -> Vec<u64> {
-    let (mut last, mut rows) = (BTreeMap::new(), Vec::new());
+    let mut last = BTreeMap::new();
+    let mut rows = Vec::new();
     for tick in ticks {
         let before = last.insert(tick.symbol, (tick.sequence, tick.user[0]));
         assert!(before.is_none_or(|it| it.0 < tick.sequence && it.1 < tick.user[0]), "{tick:?}");
@@ -62,7 +64,8 @@ async fn read(scan: &mut Scan) -> Vec<Tick> {
 
 /// Takes this many ticks, and returns them with the other events.
 async fn take(subscriber: &mut Subscriber, count: usize) -> (Vec<Tick>, Vec<Event>) {
-    let (mut ticks, mut events) = (Vec::new(), Vec::new());
+    let mut ticks = Vec::new();
+    let mut events = Vec::new();
     while ticks.len() < count {
         match timeout(SOON, subscriber.next()).await {
             Ok(Event::Ticks) => ticks.extend(subscriber.ticks()),
@@ -145,7 +148,8 @@ async fn many_symbols_are_listed_counted_and_summed_in_pages() {
 async fn subscribers_get_past_and_live_ticks_once_while_nodes_leave() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = cluster(3, &dir).await;
-    let (near, far) = (client(&nodes, true).await, client(&nodes, false).await);
+    let near = client(&nodes, true).await;
+    let far = client(&nodes, false).await;
     write(&near, 0..60_000).await;
     let past = SubscriberOptions { from_ns: Some(1_000), ..SubscriberOptions::of(names()) };
     let bids =
@@ -179,7 +183,8 @@ async fn subscribers_get_past_and_live_ticks_once_while_nodes_leave() {
     // Each tick wakes a thread that sleeps without a deadline, and so does a waker.
     for (row, (mut past, _)) in (240_000..).zip(all) {
         while timeout(Duration::from_millis(50), past.next()).await.is_ok() {}
-        let (waker, (told, mut hear)) = (past.waker(), tokio::sync::mpsc::unbounded_channel());
+        let waker = past.waker();
+        let (told, mut hear) = tokio::sync::mpsc::unbounded_channel();
         let waiting = tokio::task::spawn_blocking(move || {
             while past.wait(Duration::MAX).is_some() {
                 past.ticks().iter().for_each(|tick| told.send(tick.user[0]).unwrap());
@@ -213,7 +218,8 @@ async fn prefix_covers_later_symbols_and_dropped_ticks_are_reported() {
         left += block.expect("an error at the end").len();
     }
     assert_eq!((left, late.missed()), (40_000, 40_005));
-    let (mut rows, mut gaps) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut gaps = Vec::new();
     while rows.last() != Some(&499_999) {
         match timeout(SOON, subscriber.next()).await.unwrap() {
             Event::Ticks => rows.extend(subscriber.ticks().iter().map(|tick| tick.user[0])),

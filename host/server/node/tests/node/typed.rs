@@ -17,7 +17,8 @@ async fn write(client: &Client, hours: core::ops::Range<u64>) {
     let written = tokio::task::spawn_blocking(move || {
         let symbol = producer.symbols(&["ES".into()], SOON).expect("an id")[0];
         for (hour, kind) in hours.flat_map(|hour| [(hour, Kind::TRADE), (hour, Kind::BID)]) {
-            let (event_time_ns, price) = (MIDNIGHT_NS + hour * HOUR_NS, hour as i64);
+            let event_time_ns = MIDNIGHT_NS + hour * HOUR_NS;
+            let price = hour as i64;
             let tick = Tick { event_time_ns, symbol, kind, price, size: 1, ..Tick::default() };
             producer.ingest_wait(&tick, SOON).expect("room");
         }
@@ -55,7 +56,8 @@ async fn queries_take_a_symbol_and_a_range() {
     assert_eq!(no_table.to_string(), "table 256 is not below 256");
 
     for (limit, count, has_more) in [(0, 0, true), (5, 5, true), (48, 48, false), (99, 48, false)] {
-        let (mut ticks, mut prices) = (client.ticks(bids(), ..).limit(limit), Vec::new());
+        let mut ticks = client.ticks(bids(), ..).limit(limit);
+        let mut prices = Vec::new();
         while let Some(page) = ticks.next_page().await.unwrap() {
             prices.extend(page.iter().map(|tick| tick.price));
         }

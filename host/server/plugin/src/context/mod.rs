@@ -273,7 +273,8 @@ impl Context {
         if self.setting.grants.caps() & capability == capability {
             return Ok(());
         }
-        let (plugin, name) = (&self.setting.name, capability_names(capability).concat());
+        let plugin = &self.setting.name;
+        let name = capability_names(capability).concat();
         let more = if capability & (CAP_HTTP | CAP_UDP | CAP_DNS) == 0 { "" } else { "=..." };
         let text = format!("{name} is not granted; add --grant {plugin}:{name}{more}");
         Err(self.refuse("not_granted", PluginStatus::Denied, &text))

@@ -37,7 +37,8 @@ impl Context {
             return Err(PluginStatus::Busy);
         }
         let dropped = self.log_lines.take_refused();
-        let (plugin, text) = (&self.setting.name, clip(bytes, PLUGIN_LOG_BYTES_MAX));
+        let plugin = &self.setting.name;
+        let text = clip(bytes, PLUGIN_LOG_BYTES_MAX);
         if dropped > 0 {
             tracing::warn!(plugin, dropped, "log lines above the limit were dropped");
         }

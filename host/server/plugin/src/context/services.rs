@@ -157,7 +157,8 @@ impl Context {
             return Err(self.refuse("not_granted", PluginStatus::Denied, &text));
         };
         self.check_room()?;
-        let (token, lookup) = (self.token(), Lookup { kind, name: name.to_owned(), grant });
+        let token = self.token();
+        let lookup = Lookup { kind, name: name.to_owned(), grant };
         self.push(Effect::Resolve { token, lookup: Box::new(lookup) })?;
         self.requests.insert(token);
         Ok(token)

@@ -38,8 +38,15 @@ impl Servers {
     /// One server. It is asked over TCP, since some servers leave records out of a datagram and do
     /// not mark it as truncated.
     pub fn one(address: SocketAddr) -> Self {
-        let (addresses, search) = (vec![address], Vec::new());
-        Self { addresses, search, dots: 0, attempts: 2, within: ANSWER_WITHIN, is_tcp_only: true }
+        let addresses = vec![address];
+        Self {
+            addresses,
+            search: Vec::new(),
+            dots: 0,
+            attempts: 2,
+            within: ANSWER_WITHIN,
+            is_tcp_only: true,
+        }
     }
 
     /// The servers that the system has now.
@@ -211,7 +218,9 @@ fn found(record: &ResourceRecord<'_>) -> Option<Found> {
         RData::AAAA(a) => Some(Found::address(IpAddr::V6(a.address.into()), ttl_s)),
         // The root as a target says that there is no such service.
         RData::SRV(srv) if !srv.target.get_labels().is_empty() => {
-            let (port, priority, weight) = (srv.port, srv.priority, srv.weight);
+            let port = srv.port;
+            let priority = srv.priority;
+            let weight = srv.weight;
             Some(Found { host: format!("{}.", srv.target), ttl_s, port, priority, weight })
         }
         _ => None,

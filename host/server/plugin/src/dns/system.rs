@@ -15,7 +15,8 @@ static THREADS: Semaphore = Semaphore::const_new(16);
 /// The addresses of one family. The resolver does not tell how long they are valid.
 pub(super) async fn addresses(name: &str, family: AddrFamily) -> Result<Vec<Found>, Failed> {
     let candidates = Servers::of_system().await?.candidates(name);
-    let (permit, name) = (THREADS.acquire().await.map_err(Failed::io)?, name.to_owned());
+    let permit = THREADS.acquire().await.map_err(Failed::io)?;
+    let name = name.to_owned();
     let asking = tokio::task::spawn_blocking(move || {
         let _permit = permit;
         if is_listed(&String::from_utf8_lossy(&read_setting(HOSTS)?), &name, family) {
@@ -53,7 +54,8 @@ pub(super) fn search(
 
 fn ask(name: &str, family: AddrFamily) -> Result<Vec<Found>, Failed> {
     // Without a type of socket, each address is returned once for every type.
-    let (address, socktype) = (family.into(), SockType::Stream.into());
+    let address = family.into();
+    let socktype = SockType::Stream.into();
     let hints = AddrInfoHints { address, socktype, ..AddrInfoHints::default() };
     let all = getaddrinfo(Some(name), None, Some(hints)).map_err(|error| match error.kind() {
         LookupErrorKind::NoName | LookupErrorKind::NoData => Failed::not_found(),

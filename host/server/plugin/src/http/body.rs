@@ -89,7 +89,8 @@ impl FileBody {
             })?;
         }
         if metadata.len() < self.range.end {
-            let (has, needs) = (metadata.len(), self.range.end);
+            let has = metadata.len();
+            let needs = self.range.end;
             return Err(io::Error::other(format!("it has {has} bytes, not {needs}")));
         }
         File::open(path)

@@ -82,7 +82,8 @@ pub async fn perform(
     };
     tracing::debug!(?request, status = %error.status, error.text, "request failed");
     let flags = if code == 0 { HTTP_FIRST | HTTP_LAST } else { HTTP_LAST };
-    let (headers, body) = (Vec::new(), error.text.into_bytes());
+    let headers = Vec::new();
+    let body = error.text.into_bytes();
     // The receiver may be gone.
     let _gone = parts.send(Part { code, flags, headers, body, status: error.status }).await;
 }
@@ -138,7 +139,8 @@ async fn message(
             _ => io(error),
         })?,
     };
-    let (own, mut headers) = (request.headers.clone(), HeaderMap::new());
+    let own = request.headers.clone();
+    let mut headers = HeaderMap::new();
     headers.insert(HOST, target.origin.authority().try_into().map_err(io)?);
     headers.extend(spawn_blocking(move || own.fill()).await.map_err(io)?.map_err(io)?);
     if let Some(grant) = &request.signing {
@@ -146,7 +148,8 @@ async fn message(
         if grant.service == "s3" && request.file.is_some() && !headers.contains_key(CONTENT_MD5) {
             headers.insert(CONTENT_MD5, BASE64_STANDARD.encode(md5).try_into().map_err(io)?);
         }
-        let (owned, denied) = (grant.clone(), |why| failure(PluginStatus::Denied, why));
+        let owned = grant.clone();
+        let denied = |why| failure(PluginStatus::Denied, why);
         let key = match spawn_blocking(move || owned.read()).await.map_err(io)?.map_err(denied)? {
             Identity::Key(key) => key,
             Identity::Token(role, token) => client.roles.key(role, &token, server).await?,

@@ -142,7 +142,8 @@ async fn tls(ca: Option<&Path>) -> Result<Arc<ClientConfig>, HttpError> {
 
 fn roots_of(path: &Path) -> Result<RootCertStore, String> {
     let failed = |text: String| format!("certificates {}: {text}", path.display());
-    let (mut roots, mut last) = (RootCertStore::empty(), "the file has none".to_owned());
+    let mut roots = RootCertStore::empty();
+    let mut last = "the file has none".to_owned();
     // One certificate that cannot be used does not spoil the others.
     for certificate in
         CertificateDer::pem_file_iter(path).map_err(|error| failed(error.to_string()))?

@@ -55,8 +55,10 @@ impl Pool {
 
     /// Keeps a connection whose answer was read to its end.
     pub fn keep(&self, server: Server, connection: Connection) {
-        let (pool, until) = (Arc::downgrade(&self.0), Instant::now() + IDLE_FOR);
-        let (mut all, mut timer) = (self.0.locked(), JoinSet::new());
+        let pool = Arc::downgrade(&self.0);
+        let until = Instant::now() + IDLE_FOR;
+        let mut all = self.0.locked();
+        let mut timer = JoinSet::new();
         timer.spawn(async move {
             sleep_until(until).await;
             if let Some(pool) = pool.upgrade() {

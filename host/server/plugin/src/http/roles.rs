@@ -66,7 +66,8 @@ impl Roles {
         token: &str,
         to: &Server,
     ) -> Result<Credentials, HttpError> {
-        let (mut all, now) = (self.0.lock().await, Timestamp::now());
+        let mut all = self.0.lock().await;
+        let now = Timestamp::now();
         if let Some(session) = all.get(&role).filter(|session| session.is_fresh(now)) {
             return Ok(session.key.clone());
         }
@@ -135,7 +136,8 @@ fn read(code: StatusCode, body: &str) -> Result<(Credentials, Timestamp), HttpEr
         return Err(failure(status, said.join(", ")));
     }
     let needed = |name| text(name).ok_or_else(|| io(format!("its answer has no {name}")));
-    let (id, secret) = (needed("AccessKeyId")?, needed("SecretAccessKey")?);
+    let id = needed("AccessKeyId")?;
+    let secret = needed("SecretAccessKey")?;
     let key = Credentials { id, secret, token: Some(needed("SessionToken")?) };
     Ok((key, needed("Expiration")?.parse().map_err(io)?))
 }

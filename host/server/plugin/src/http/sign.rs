@@ -40,10 +40,12 @@ pub(super) fn sign(
         value.set_sensitive(true);
         Ok::<_, String>(value)
     };
-    let (origin, body) = (&request.target.origin, hex(request.body.as_ref()));
+    let origin = &request.target.origin;
+    let body = hex(request.body.as_ref());
     let time = request.time.strftime("%Y%m%dT%H%M%SZ").to_string();
     // Proxies remove the default port, and the signature would not match any more.
-    let (authority, port) = (origin.authority(), if origin.is_tls { ":443" } else { ":80" });
+    let authority = origin.authority();
+    let port = if origin.is_tls { ":443" } else { ":80" };
     headers.insert(HOST, value(authority.strip_suffix(port).unwrap_or(&authority))?);
     headers.insert(DATE, value(&time)?);
     headers.insert(CONTENT_HASH, value(&body)?);
@@ -70,7 +72,8 @@ pub(super) fn sign(
     let signature = chain.fold(format!("AWS4{}", key.secret).into_bytes(), |key, part| {
         hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
     });
-    let (id, signature) = (&key.id, hex(&signature));
+    let id = &key.id;
+    let signature = hex(&signature);
     let authorization = format!(
         "{ALGORITHM} Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}"
     );
@@ -125,7 +128,8 @@ mod tests {
             if let Some(note) = note {
                 headers.insert("x-note", HeaderValue::from_static(note));
             }
-            let (target, time) = (url.parse().unwrap(), "2026-12-20T08:15:00Z".parse().unwrap());
+            let target = url.parse().unwrap();
+            let time = "2026-12-20T08:15:00Z".parse().unwrap();
             let body = digest(&SHA256, body.as_bytes());
             let request = Signed { method: &method, target: &target, body, time };
             sign(&mut headers, &request, &grant, &key).unwrap();

@@ -144,8 +144,9 @@ pub(super) fn answer_of(status: i32, own: &str, bytes: Vec<u8>) -> Result<Vec<u8
 pub(super) fn refused(status: i32, own: &str, bytes: Vec<u8>) -> NoReply {
     let text = PluginStatus::from_code(status).map_or("an unknown status", PluginStatus::text);
     let text = if own.is_empty() { text.to_owned() } else { own.to_owned() };
-    match status == PluginStatus::Unsupported.code() {
-        true => NoReply::Unsupported(text),
-        false => NoReply::Refused { status, why: text, bytes },
+    if status == PluginStatus::Unsupported.code() {
+        NoReply::Unsupported(text)
+    } else {
+        NoReply::Refused { status, why: text, bytes }
     }
 }

@@ -12,7 +12,8 @@ const RESYNC_AFTER_NS: u64 = 1_000_000_000;
 impl Manager {
     /// Applies and publishes an answer, or holds it back.
     pub(super) async fn offer(&mut self, answer: &Answer) {
-        let (name, now) = (self.parts.setting.name.clone(), self.env.now());
+        let name = self.parts.setting.name.clone();
+        let now = self.env.now();
         let Some(roster) = &mut self.roster else { return };
         let before = roster.held().cloned();
         match roster.offer(answer, now) {

@@ -83,7 +83,8 @@ impl Manager {
 
     /// Opens the version in service once more, with the configuration in force.
     pub(super) async fn open_again(&mut self) -> Result<(Live, Outcome), LoadError> {
-        let (loader, loaded) = (Arc::clone(&self.parts.loader), self.loaded.clone());
+        let loader = Arc::clone(&self.parts.loader);
+        let loaded = self.loaded.clone();
         let renewing = tokio::task::spawn_blocking(move || loader.renew(&loaded));
         self.loaded = renewing.await.map_err(|error| LoadError::System(error.to_string()))??;
         self.open_instance(&self.loaded.clone()).await

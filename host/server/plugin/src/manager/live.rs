@@ -112,7 +112,8 @@ impl Live {
         let wake = Arc::new(Notify::new());
         let waker = Arc::clone(&wake);
         setting.waker = Arc::new(move || waker.notify_one());
-        let (of, with) = (loaded.clone(), setting.clone());
+        let of = loaded.clone();
+        let with = setting.clone();
         // Instantiating runs the start function, which may take until its deadline.
         let made = tokio::task::spawn_blocking(move || Runner::new(&of, with, generation, kv));
         let runner = made.await.map_err(|error| LoadError::System(error.to_string()))??;
@@ -308,7 +309,8 @@ impl Live {
     }
 
     fn request(&mut self, token: u64, request: Box<Prepared>) {
-        let (client, queue) = (Arc::clone(&self.client), self.parts.0.clone());
+        let client = Arc::clone(&self.client);
+        let queue = self.parts.0.clone();
         self.spawn(token, async move { perform(&client, &request, token, &queue).await });
     }
 
@@ -347,7 +349,8 @@ impl Live {
         if timeout(WRITABLE_WITHIN, socket.writable()).await.is_err() {
             tracing::debug!(plugin = self.setting.name, %address, "not writable yet");
         }
-        let (receiver, queue) = (Arc::clone(&socket), self.datagrams.0.clone());
+        let receiver = Arc::clone(&socket);
+        let queue = self.datagrams.0.clone();
         let dropped = Arc::clone(&self.dropped);
         let task = tokio::spawn(async move {
             let mut buffer = [0; PLUGIN_UDP_BYTES_MAX + 1];

@@ -132,7 +132,8 @@ impl Manager {
     /// # Errors
     /// The reason why it does not open. Nothing is left behind.
     pub async fn open(parts: Parts, file: PluginFile) -> Result<(Self, Handle), LoadError> {
-        let (loader, setting) = (Arc::clone(&parts.loader), parts.setting.clone());
+        let loader = Arc::clone(&parts.loader);
+        let setting = parts.setting.clone();
         let loading = tokio::task::spawn_blocking(move || loader.load(&file, &setting));
         let loaded = loading.await.map_err(|error| LoadError::System(error.to_string()))??;
         let env = Arc::clone(&parts.setting.env);
@@ -141,8 +142,8 @@ impl Manager {
             is_discovery.then(|| Roster::new(&parts.setting.node_id).at(&parts.opening.address));
         let mut first = Report { name: parts.setting.name.clone(), ..Report::default() };
         first.set_loaded(&loaded);
-        let ((commands, waiting), (report, told)) =
-            (mpsc::channel(COMMANDS_MAX), watch::channel(first));
+        let (commands, waiting) = mpsc::channel(COMMANDS_MAX);
+        let (report, told) = watch::channel(first);
         let (nodes, known) = watch::channel(Arc::default());
         let mut manager = Self {
             restarts: Restarts::new(parts.config.on_failure),

@@ -56,9 +56,10 @@ impl Manager {
             self.replace(file).await.map_err(|error| error.to_string())?;
         }
         self.end_probation().await;
-        match self.loaded.sha256 == sha256 {
-            true => Ok(self.version()),
-            false => Err(format!("it failed at once: {}", self.report.borrow().last_error)),
+        if self.loaded.sha256 == sha256 {
+            Ok(self.version())
+        } else {
+            Err(format!("it failed at once: {}", self.report.borrow().last_error))
         }
     }
 
@@ -76,7 +77,8 @@ impl Manager {
         let from = self.generation();
         let live = self.live.as_mut().ok_or_else(|| NoReply::Down.to_string())?;
         let within = Nanos(self.env.now().0 + PLUGIN_REPLY_MS * MS);
-        let (mut outcomes, config) = (Vec::new(), Delivery::config(&json));
+        let mut outcomes = Vec::new();
+        let config = Delivery::config(&json);
         let taken = ask_and_wait(live, &self.env, config, within, &mut outcomes).await;
         // Before the outcomes, since one of them may cause a rollback.
         if taken.is_ok() {
@@ -121,7 +123,8 @@ impl Manager {
 
     /// Opens another version beside the one in service.
     async fn open_other(&mut self, file: PluginFile) -> Result<Live, LoadError> {
-        let (loader, setting) = (Arc::clone(&self.parts.loader), self.parts.setting.clone());
+        let loader = Arc::clone(&self.parts.loader);
+        let setting = self.parts.setting.clone();
         let loading = tokio::task::spawn_blocking(move || loader.load(&file, &setting));
         let loaded = loading.await.map_err(|error| LoadError::System(error.to_string()))??;
         if loaded.info.kinds != self.loaded.info.kinds {
@@ -167,7 +170,8 @@ impl Manager {
         if self.loaded.info.state_version < oldest {
             return Ok(None);
         }
-        let (mut outcomes, export) = (Vec::new(), Delivery::export_state());
+        let mut outcomes = Vec::new();
+        let export = Delivery::export_state();
         let exported = ask_and_wait(old, &self.env, export, within, &mut outcomes).await;
         for outcome in outcomes {
             self.handle_outcome(outcome).await;
@@ -218,7 +222,8 @@ impl Manager {
     /// Returns to the previous version after the new one failed, if the previous one is still open.
     pub(super) async fn roll_back(&mut self, why: &str) {
         let Some((old, _)) = self.previous.take() else { return };
-        let (plugin, sha256) = (&self.parts.setting.name, self.loaded.sha256);
+        let plugin = &self.parts.setting.name;
+        let sha256 = self.loaded.sha256;
         tracing::error!(plugin, %sha256, why, "new version failed; rolled back");
         self.quarantine.put(sha256, why, self.env.now());
         if let Some(live) = self.live.take() {

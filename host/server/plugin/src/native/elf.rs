@@ -24,7 +24,8 @@ pub fn descriptor(bytes: &[u8]) -> Result<Info, LoadError> {
     let not = |text: String| LoadError::NotAPlugin(text);
     let file = ElfFile64::<Endianness>::parse(bytes);
     let file = file.map_err(|error| not(format!("not a 64-bit ELF file: {error}")))?;
-    let (header, endian) = (file.elf_header(), file.endian());
+    let header = file.elf_header();
+    let endian = file.endian();
     if header.e_type(endian) != ET_DYN {
         return Err(not("an ELF file, but not a shared library".into()));
     }

@@ -37,7 +37,8 @@ impl NativeInstance {
 
     /// Calls `open`. Returns the plugin's handle, or a negative status.
     pub fn open(&mut self, message: &[u8]) -> i64 {
-        let (open, handle) = (self.library.open, self.handle);
+        let open = self.library.open;
+        let handle = self.handle;
         self.plugin = self.call(Phase::Working, message, |at, len| {
             // SAFETY: the function has the type in the header, the library is never closed, and the
             // message is readable during the call.
@@ -48,7 +49,8 @@ impl NativeInstance {
 
     /// Calls `event` and returns its status.
     pub fn event(&mut self, message: &[u8]) -> i32 {
-        let (event, plugin) = (self.library.event, self.plugin);
+        let event = self.library.event;
+        let plugin = self.plugin;
         self.call(Phase::Working, message, |at, len| {
             // SAFETY: as for `open`.
             unsafe { event(plugin, at, len) }
@@ -57,7 +59,8 @@ impl NativeInstance {
 
     /// Calls `close` and returns its status.
     pub fn close(&mut self) -> i32 {
-        let (close, plugin) = (self.library.close, self.plugin);
+        let close = self.library.close;
+        let plugin = self.plugin;
         self.call(Phase::Closing, &[], |_, _| {
             // SAFETY: as for `open`; it gets no message.
             unsafe { close(plugin) }

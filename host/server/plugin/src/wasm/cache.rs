@@ -156,7 +156,8 @@ mod tests {
 
     #[test]
     fn many_versions_do_not_fill_the_disk() {
-        let (scratch, engine) = (tempfile::tempdir().unwrap(), Engine::default());
+        let scratch = tempfile::tempdir().unwrap();
+        let engine = Engine::default();
         let module = Module::new(&engine, b"\0asm\x01\0\0\0").unwrap();
         let cache = Cache::open(scratch.path(), &engine).unwrap();
         for version in 0..FILES_MAX + 2 {
@@ -187,10 +188,11 @@ mod tests {
 
     #[test]
     fn directory_is_taken_back_from_the_group() {
-        let (scratch, engine) = (tempfile::tempdir().unwrap(), Engine::default());
+        let scratch = tempfile::tempdir().unwrap();
+        let engine = Engine::default();
         let directory = scratch.path().join("plugins");
-        let (module, sha256) =
-            (Module::new(&engine, b"\0asm\x01\0\0\0").unwrap(), Sha256::of(b"a"));
+        let module = Module::new(&engine, b"\0asm\x01\0\0\0").unwrap();
+        let sha256 = Sha256::of(b"a");
         let cache = Cache::open(&directory, &engine).unwrap();
         cache.put(sha256, &module);
         assert!(cache.get(&engine, sha256).is_some());

@@ -15,7 +15,8 @@ const NAME_BYTES: usize = 80;
 #[cold]
 pub(super) fn fault_of(error: &Error, state: &State, complaint: Option<String>) -> Fault {
     let setting = state.context.setting();
-    let (name, ms) = (&setting.name, state.deadline.within.as_millis());
+    let name = &setting.name;
+    let ms = state.deadline.within.as_millis();
     let (kind, mut text) = match (error.downcast_ref::<Trap>(), error.downcast_ref::<Quit>()) {
         (Some(Trap::Interrupt), _) => (
             FaultKind::Deadline,

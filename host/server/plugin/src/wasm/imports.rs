@@ -93,15 +93,17 @@ pub(super) fn add_refusing(
     scan: &Scan,
 ) -> Result<(), LoadError> {
     for import in module.imports() {
-        let (is_wasi, name) = (import.module() == wasi::MODULE, import.name().to_owned());
+        let is_wasi = import.module() == wasi::MODULE;
+        let name = import.name().to_owned();
         let refuses = if is_wasi { wasi::is_closed(&name) } else { scan.unknown.contains(&name) };
         let Some(ty) = import.ty().func().filter(|_| refuses).cloned() else { continue };
         let ty = FuncType::new(module.engine(), ty.params(), [ValType::I32]);
         let refuse = move |mut caller: Caller<'_, State>, _: &[Val], results: &mut [Val]| {
             let (_, state) = enter(&mut caller)?;
-            results.fill(Val::I32(match is_wasi {
-                true => wasi::refuse(state, &name),
-                false => state.context.end_call(&name, Err(PluginStatus::Unsupported)),
+            results.fill(Val::I32(if is_wasi {
+                wasi::refuse(state, &name)
+            } else {
+                state.context.end_call(&name, Err(PluginStatus::Unsupported))
             }));
             Ok(())
         };

@@ -95,7 +95,8 @@ impl WasmInstance {
         let mut machine = Machine { store, is_dead: false };
         let made = machine.run(limits.open(), Phase::Idle, |store| module.pre.instantiate(store));
         let instance = made.map_err(|fault| LoadError::Link(fault.text))?;
-        let (store, link) = (&mut machine.store, |error| LoadError::Link(format!("{error:#}")));
+        let store = &mut machine.store;
+        let link = |error| LoadError::Link(format!("{error:#}"));
         let functions = Functions::of(&instance, store).map_err(link)?;
         let memory = instance.get_memory(&mut *store, "memory");
         let memory = memory.ok_or_else(|| LoadError::NotAPlugin("it has no memory".into()))?;
@@ -183,7 +184,8 @@ impl WasmInstance {
     #[cold]
     fn without_inbox(&mut self) -> Fault {
         self.machine.is_dead = true;
-        let ((at, capacity), name) = (self.inbox, &self.context().setting().name);
+        let (at, capacity) = self.inbox;
+        let name = &self.context().setting().name;
         let text = format!(
             "zp_alloc_v1 returned {at:#x} for {capacity} bytes; if the plugin is out of memory, \
              raise --limit {name}:mem=..."

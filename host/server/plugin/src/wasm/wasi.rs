@@ -230,7 +230,8 @@ impl Call<'_> {
     fn due_in(&self, subscription: &[u8]) -> Result<u64, Errno> {
         const CLOCK: u8 = 0;
         const WRITABLE: u8 = 2;
-        let (id, is_absolute) = (number(&subscription[16..20]) as u32, subscription[40] & 1 != 0);
+        let id = number(&subscription[16..20]) as u32;
+        let is_absolute = subscription[40] & 1 != 0;
         let now = match subscription[8] {
             CLOCK => self.now(id)?,
             WRITABLE if stream_of(id).is_some() => return Ok(0),

@@ -20,7 +20,8 @@ const ONCE: [i32; 3] = [111, 112, 113];
 /// Builds `constructed.cpp`. Returns the results
 /// of three events in an instance and in the one after a restart, and the log.
 fn run(name: &str, compiler: &str, flags: &[&str]) -> ([[i32; 3]; 2], Vec<String>) {
-    let (top, output) = (Path::new(env!("CARGO_MANIFEST_DIR")), test_directory().join(name));
+    let top = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let output = test_directory().join(name);
     let mut command = Command::new(compiler);
     command.args(["-std=c++17", "-O2", "-fno-exceptions", "-fno-rtti"]).args(flags);
     command.arg("-I").arg(top.join("../../../include")).arg("-o").arg(&output);

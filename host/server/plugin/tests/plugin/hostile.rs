@@ -127,7 +127,8 @@ fn large_memory_grows_within_deadline() {
     if !targets().contains(&Target::Wasm) {
         return;
     }
-    let (memory, event) = (Size(64 << 20), Duration::from_millis(250));
+    let memory = Size(64 << 20);
+    let event = Duration::from_millis(250);
     let mut puppet = Puppet::with(Target::Wasm, &[], Limits { memory, event, ..Limits::default() });
     assert_eq!(puppet.misbehave(0xA0A, [0; 3]).unwrap(), PluginStatus::NoMemory.code());
     assert!(puppet.tally().memory_bytes.unwrap() > 60 << 20);
@@ -309,7 +310,8 @@ fn expired_timer_delivers_no_event() {
 /// The module of this test traps in every event that reaches it.
 #[test]
 fn event_newer_than_the_plugin_does_not_reach_it() {
-    let (good, traps) = ("(result i32) (i32.const 0))", "(result i32) unreachable)");
+    let good = "(result i32) (i32.const 0))";
+    let traps = "(result i32) unreachable)";
     let text = GOOD.replacen(good, traps, 1);
     let env = Arc::new(ManualEnv::default());
     let setting = setting(&[], Limits::default(), &env);

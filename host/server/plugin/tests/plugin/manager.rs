@@ -152,7 +152,8 @@ impl Case {
     }
 
     async fn go_back(&self, defines: &[&str]) {
-        let ((reply, answer), file) = (oneshot::channel(), variant(self.target, defines));
+        let (reply, answer) = oneshot::channel();
+        let file = variant(self.target, defines);
         let sha256 = file.sha256.to_string();
         self.handle.commands.send(Command::GoBack(Box::new(file), reply)).await.ok().unwrap();
         timeout(DEADLINE, answer).await.unwrap().unwrap().unwrap();
@@ -237,8 +238,10 @@ async fn panicked_plugin_restarts() {
 #[tokio::test(flavor = "multi_thread")]
 async fn wakeup_reaches_only_its_instance() {
     for target in targets() {
-        let (one, other) = (Case::new(target, QUICK).await, Case::new(target, QUICK).await);
-        let (before, others) = (one.report().events, other.report().events);
+        let one = Case::new(target, QUICK).await;
+        let other = Case::new(target, QUICK).await;
+        let before = one.report().events;
+        let others = other.report().events;
         // From another thread where that is possible.
         match target {
             Target::Native => one.send_event(0xA0E).await,
@@ -465,8 +468,8 @@ async fn stored_values_survive_a_rollback() {
 async fn timers_do_not_starve_other_events() {
     for target in targets() {
         let port = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let (address, grant) =
-            (format!("127.0.0.1:{port}"), format!("udp=bind 127.0.0.1:{port} peers 127.0.0.1/32"));
+        let address = format!("127.0.0.1:{port}");
+        let grant = format!("udp=bind 127.0.0.1:{port} peers 127.0.0.1/32");
         let case = Case::with(target, QUICK, &[&grant], tempfile::tempdir().unwrap()).await;
         case.call(call::UDP_BIND, [0; 3], address.as_bytes(), b"").await;
         case.ask(EV_HEALTH).await.unwrap();

@@ -43,7 +43,8 @@ fn question() -> Vec<u8> {
         ..NodeLoad::default()
     };
     let partition = |id| Partition { id, bytes: 100, owner: 0, ..Partition::default() };
-    let (nodes, partitions) = (vec![node("a", 400), node("b", 0)], (0..4).map(partition).collect());
+    let nodes = vec![node("a", 400), node("b", 0)];
+    let partitions = (0..4).map(partition).collect();
     PlanRequest { index: 1, reason: 1, max_moves: 4, nodes, partitions }.write()
 }
 

@@ -110,7 +110,8 @@ impl Mend {
 
     /// The next request; `None` if there is no hole, or its source does not offer the copy.
     pub fn next(&self, placement: &Placement) -> Option<(NodeId, Fetch)> {
-        let (hole, partition) = (self.open.last()?, self.report.partition);
+        let hole = self.open.last()?;
+        let partition = self.report.partition;
         let &Source { node, base_epoch, .. } = self.sources.get(self.search.source)?;
         placement.journals.offered(node, partition)?;
         let purpose = Purpose::Mend { base_epoch, to: hole.range().end, series: hole.series };
@@ -119,7 +120,8 @@ impl Mend {
 
     /// Takes the answer to that request. Returns whether the source has nothing more of the hole.
     pub fn take(&mut self, Fetched { ticks, page }: &Fetched, placement: &Placement) -> bool {
-        let (search, deletions) = (&mut self.search, &placement.deletions);
+        let search = &mut self.search;
+        let deletions = &placement.deletions;
         let (Some(hole), Some(source)) = (self.open.last(), self.sources.get(search.source)) else {
             return true;
         };
@@ -144,7 +146,8 @@ impl Mend {
     /// Goes on with the next source, or else stores what was found and goes on with the next hole.
     /// Returns the number of the checkpoint that will have these ticks, or zero.
     pub fn end_source(&mut self, ledger: &mut Ledger) -> u64 {
-        let (search, partition) = (&mut self.search, self.report.partition);
+        let search = &mut self.search;
+        let partition = self.report.partition;
         let Some(hole) = self.open.last().copied() else { return 0 };
         let Some(own) = Own::of(ledger, partition, &hole) else {
             (self.open, self.report.left) = (Vec::new(), Some((1, u64::MAX)));
@@ -194,7 +197,8 @@ impl Mend {
 
     /// Logs the result.
     pub fn log(&self, placement: &Placement) {
-        let (Mended { partition, left, .. }, (ticks, nodes)) = (self.report, &self.gained);
+        let Mended { partition, left, .. } = self.report;
+        let (ticks, nodes) = &self.gained;
         let names = nodes.iter().filter_map(|node| Some(&*placement.member(*node)?.name));
         let from = Vec::from_iter(names).join(", ");
         match left {

@@ -171,7 +171,8 @@ impl Fetcher {
             self.transfers.entry(partition).or_insert(Transfer::Ready);
         }
         self.storing.take_if(|it| !matches!(self.transfers.get(it), Some(Transfer::Answered(..))));
-        let (mut transfers, mut work) = (core::mem::take(&mut self.transfers), 0);
+        let mut transfers = core::mem::take(&mut self.transfers);
+        let mut work = 0;
         transfers.retain(|partition, transfer| {
             let stepped = self.step((*partition, transfer), (ledger, view.placement()), now);
             work += usize::from(stepped != Some(false));

@@ -66,10 +66,12 @@ impl Draft {
     /// A page for a hole passes over damaged ticks, and says so. One for a new copy fails.
     pub fn encode(self) -> Result<Page, DraftError> {
         let Self { fetch, image, mut size, mut page, .. } = self;
-        let (from, kept_from, forgotten) = (fetch.from, image.kept_from, image.forgotten);
+        let from = fetch.from;
+        let kept_from = image.kept_from;
+        let forgotten = image.forgotten;
         let cold = image.cold.clone();
-        let (mut all, mut encoder) =
-            (image.into_rows(|key| fetch.wants(key)), Encoder::new(size.chunk));
+        let mut all = image.into_rows(|key| fetch.wants(key));
+        let mut encoder = Encoder::new(size.chunk);
         page.to = cold.first_of(&(from..page.to), size.ticks).end;
         let series = match fetch.purpose {
             Purpose::Mend { series, .. } => series,
@@ -128,8 +130,9 @@ impl Fetched {
     /// # Errors
     /// A chunk is damaged, or the page has what was not asked for.
     pub fn decode(fetch: &Fetch, mut page: Page, bits: u8) -> Result<Self, ChunkError> {
-        let (bytes, mut chunk, mut ticks) =
-            (core::mem::take(&mut page.chunks), Chunk::default(), Vec::new());
+        let bytes = core::mem::take(&mut page.chunks);
+        let mut chunk = Chunk::default();
+        let mut ticks = Vec::new();
         let mut rest = &bytes[..];
         while !rest.is_empty() {
             chunk.decode(&mut rest)?;

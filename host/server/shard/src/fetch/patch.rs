@@ -100,7 +100,8 @@ impl Patching {
 
     /// The next request of the round.
     fn next(&self, partition: PartitionId) -> Option<(NodeId, Fetch)> {
-        let (hole, source) = (self.holes.get(self.hole)?, self.sources.get(self.source)?);
+        let hole = self.holes.get(self.hole)?;
+        let source = self.sources.get(self.source)?;
         let purpose = Purpose::Mend {
             base_epoch: source.base_epoch,
             to: hole.range().end,

@@ -113,7 +113,8 @@ impl Supply {
         if self.is_over {
             return Err(NoPage::End);
         }
-        let (left, behind) = (self.frontier - from, image.end.saturating_sub(self.reached));
+        let left = self.frontier - from;
+        let behind = image.end.saturating_sub(self.reached);
         self.behind_min = self.behind_min.min(behind);
         self.is_too_slow = behind - self.behind_min > FALLS_BEHIND_MAX;
         let is_optional = pace.is_some();

@@ -71,7 +71,6 @@ impl<X: Transport> IngestLane<X> {
         terms: IngestLaneTerms,
         guard: Option<Guard>,
     ) -> Self {
-        let (bound, settling) = (Vec::new(), Settling::default());
         Self {
             number,
             taken_before: 0,
@@ -79,8 +78,8 @@ impl<X: Transport> IngestLane<X> {
             terms,
             guard,
             denial: None,
-            bound,
-            settling,
+            bound: Vec::new(),
+            settling: Settling::default(),
             recheck: None,
             hidden: BTreeSet::new(),
             token: None,
@@ -181,7 +180,8 @@ impl<X: Transport> IngestLane<X> {
             return Ok(0);
         }
         let taken = |ledger: &Ledger| ledger.counters.appended + ledger.counters.duplicates;
-        let (first, taken_before) = (self.lane.consumed(), taken(ledger));
+        let first = self.lane.consumed();
+        let taken_before = taken(ledger);
         let end = first + available.min(LANE_BATCH as u64);
         let mut at = first;
         while at < end {
@@ -222,7 +222,8 @@ impl<X: Transport> IngestLane<X> {
         send_lanes: &mut SendLanes<T>,
         now: Nanos,
     ) -> Result<usize, LaneEnd> {
-        let (len, mut done) = (run.len(), 0);
+        let len = run.len();
+        let mut done = 0;
         let has_room = !ledger.disk_refuses() && send_lanes.has_room_for_all(len);
         let is_early = ledger.awaits_symbols();
         while done < len {
@@ -268,13 +269,15 @@ impl<X: Transport> IngestLane<X> {
         ledger: &mut Ledger,
         send_lanes: &mut SendLanes<T>,
     ) -> Result<Step, Refusal> {
-        let (slot, place) = (&tick.slots[0], &mut tick.places[0]);
+        let slot = &tick.slots[0];
+        let place = &mut tick.places[0];
         (place.series, place.partition) = match ledger.find(slot) {
             // The tick may be stored all the same, and its series evicted.
             Err(Refusal::Overloaded) => (None, ledger.partition_of(slot)),
             found => found.map(|(series, partition)| (Some(series), partition))?,
         };
-        let (partition, producer) = (place.partition, self.producer_of(slot));
+        let partition = place.partition;
+        let producer = self.producer_of(slot);
         let has_replicas = ledger.role(partition) == PartitionRole::Owner;
         let lacks_room = ledger.is_full()
             || has_replicas && send_lanes.lacks_room(partition, self.terms.memory_only);
@@ -534,9 +537,10 @@ impl<X: Transport> IngestLane<X> {
                 false => {
                     let partition = ledger.partition_of(&slot);
                     let is_uncommitted = recheck.uncommitted.contains(&partition);
-                    match ledger.owns(partition) {
-                        false => Some(Refusal::NotOwner),
-                        true => is_uncommitted.then_some(Refusal::NotEnoughCopies),
+                    if ledger.owns(partition) {
+                        is_uncommitted.then_some(Refusal::NotEnoughCopies)
+                    } else {
+                        Some(Refusal::NotOwner)
                     }
                 }
             };

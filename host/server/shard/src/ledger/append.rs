@@ -36,7 +36,8 @@ impl Ledger {
         bound: Bound,
         admits: impl Fn(PartitionId, bool) -> bool,
     ) -> Appended {
-        let (mut count, mut stored) = (0, Ok(()));
+        let mut count = 0;
+        let mut stored = Ok(());
         let sequences = current(&mut self.producers, bound).filter(|_| !self.draining);
         let Some(sequences) = sequences else { return (count, stored) };
         let (index, _) = slot::producer_of(&run.slots[0]);
@@ -83,11 +84,14 @@ impl Ledger {
         let Some(sequences) = self.producers.get_mut(producer) else {
             return (0, Err(Refusal::UnknownProducer));
         };
-        let ((index, _), mut count, mut stored) = (slot::producer_of(&run.slots[0]), 0, Ok(()));
+        let (index, _) = slot::producer_of(&run.slots[0]);
+        let mut count = 0;
+        let mut stored = Ok(());
         for (slot, place) in run.slots.iter_mut().zip(&*run.places) {
             let (Some(series), partition) = (place.series, place.partition) else { break };
             let Some(Ok(binding)) = bindings.get_mut(partition.0 as usize) else { break };
-            let (one, (sender, low)) = (&mut self.partitions[partition], slot::producer_of(slot));
+            let one = &mut self.partitions[partition];
+            let (sender, low) = slot::producer_of(slot);
             if sender != index
                 || one.is_incoming()
                 || binding.check(one.epoch).is_err()

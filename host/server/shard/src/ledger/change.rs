@@ -134,7 +134,8 @@ impl Ledger {
                 debug_assert_eq!(self.role(partition), PartitionRole::of(view, me, partition));
                 continue;
             }
-            let (next, epoch) = (PartitionRole::of(view, me, partition), view.epoch(partition));
+            let next = PartitionRole::of(view, me, partition);
+            let epoch = view.epoch(partition);
             let base_epoch = placement.assignment(partition).map_or(Epoch(0), |one| one.base_epoch);
             let before = core::mem::replace(&mut self.partitions[partition].base_epoch, base_epoch);
             self.partitions[partition].began = placement.began(partition);
@@ -174,7 +175,8 @@ impl Ledger {
 
     fn change(&mut self, partition: PartitionId, next: PartitionRole, epoch: Epoch) {
         use PartitionRole::{Fenced, Filling, Frozen, Outside, Owner, Replica, SoleOwner};
-        let (was, old_epoch) = (self.partitions[partition].role, self.partitions[partition].epoch);
+        let was = self.partitions[partition].role;
+        let old_epoch = self.partitions[partition].epoch;
         self.partitions[partition].epoch = epoch;
         match (was, next) {
             (Outside, Outside) => return,
@@ -232,9 +234,10 @@ impl Ledger {
         self.partitions.end_fill(partition);
         self.apply_deletions(partition);
         let end = self.store.next_sequence(partition).unwrap_or(1);
-        let commit_watermark = match Defect::AcknowledgedIsSettled.planted() {
-            true => end,
-            false => self.watermark_if_promoted(partition, end),
+        let commit_watermark = if Defect::AcknowledgedIsSettled.planted() {
+            end
+        } else {
+            self.watermark_if_promoted(partition, end)
         };
         self.set_commit_watermark(partition, Some(commit_watermark));
         self.partitions[partition].received_watermark = None;

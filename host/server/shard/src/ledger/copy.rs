@@ -25,8 +25,8 @@ impl Ledger {
             return Err(Refusal::Malformed);
         }
         self.is_latest(partition, lane)?;
-        let (fetched, deleted) =
-            (self.partitions[partition].fetched.min(unsettled), self.deleted(partition));
+        let fetched = self.partitions[partition].fetched.min(unsettled);
+        let deleted = self.deleted(partition);
         let tail = if let Some(index) = fetches
             && fetched >= from.max(2)
             && self.deletions.has_all_after(deleted)

@@ -73,7 +73,8 @@ impl Ledger {
 
     /// Carries out those up to an index of the log. Returns whether the system had the memory.
     pub(super) fn delete_up_to(&mut self, partition: PartitionId, last: u64) -> bool {
-        let (deletions, mut is_done) = (Arc::clone(&self.deletions), true);
+        let deletions = Arc::clone(&self.deletions);
+        let mut is_done = true;
         let before = self.partitions[partition].deleted;
         for (index, deletion) in deletions.after(before).take_while(|(index, _)| *index <= last) {
             if let Err(error) = self.delete(partition, deletion) {
@@ -96,10 +97,8 @@ impl Ledger {
         let selector = &deletion.selector;
         let Selector { table, first_ns, last_ns, kinds, .. } = *selector;
         let rows = RowFilter { times: first_ns..=last_ns, sequences, kinds };
-        let (bits, whole_table) = (
-            self.partitions.count().trailing_zeros() as u8,
-            selector.symbols.is_none().then_some(table),
-        );
+        let bits = self.partitions.count().trailing_zeros() as u8;
+        let whole_table = selector.symbols.is_none().then_some(table);
         let here = selector
             .symbols
             .iter()

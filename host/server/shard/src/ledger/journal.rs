@@ -46,8 +46,8 @@ impl Ledger {
     }
 
     pub(super) fn record_open(&mut self, partition: PartitionId) {
-        let (base_epoch, began) =
-            (self.partitions[partition].base_epoch, self.partitions[partition].began);
+        let base_epoch = self.partitions[partition].base_epoch;
+        let began = self.partitions[partition].began;
         self.record(Record::Open { partition, base_epoch, began });
         self.record(Record::Deleted { partition, index: self.partitions[partition].deleted });
     }
@@ -221,7 +221,8 @@ impl Ledger {
     ) -> Result<(), Refusal> {
         let epoch = self.epoch(partition);
         let copy = self.journal.as_ref().and_then(|journal| journal.copy(partition)).copied();
-        let (base_epoch, aside) = (self.base_epoch(partition), self.partitions[partition].aside);
+        let base_epoch = self.base_epoch(partition);
+        let aside = self.partitions[partition].aside;
         let shares = |earlier| {
             self.view.as_ref().and_then(|view| view.placement().shared_below(partition, earlier))
                 >= Some(from)

@@ -340,7 +340,8 @@ impl Ledger {
     fn assert_invariants(&self) {
         assert!(self.partitions.counts_waiting());
         for id in self.partitions.ids() {
-            let (one, is_open) = (&self.partitions[id], self.store.is_open(id));
+            let one = &self.partitions[id];
+            let is_open = self.store.is_open(id);
             assert_eq!(one.commit_watermark.is_some(), self.uncommitted.contains(&id), "{one:?}");
             assert!(one.is_current() || is_open && !one.role.settles(), "{id}: {one:?}");
             assert!(one.is_kept() || one.aside.is_none(), "{id}: {one:?}");

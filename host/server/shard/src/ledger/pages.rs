@@ -37,7 +37,8 @@ impl Ledger {
     ) -> bool {
         let has_same_history = || {
             let before = self.view.as_ref()?.placement();
-            let (old, new) = (before.assignment(partition)?, next.assignment(partition)?);
+            let old = before.assignment(partition)?;
+            let new = next.assignment(partition)?;
             let owner = next.member(new.owner()?)?;
             let is_same = before.member(owner.id)?.incarnation == owner.incarnation;
             Some(is_same && old.holds(owner.id) && old.base_epoch == new.base_epoch)

@@ -171,7 +171,8 @@ impl Partitions {
     /// Raises the sequence from which the rows of a fill wait, and drops the earlier ones.
     pub fn raise_frontier(&mut self, id: PartitionId, frontier: u64) {
         let Some(fill) = self.fill_mut(id) else { return };
-        let (lane, before) = (fill.lane, fill.waiting.len());
+        let lane = fill.lane;
+        let before = fill.waiting.len();
         fill.unsettled = frontier;
         fill.waiting.retain(|row| row[0] >= frontier);
         fill.expired.retain(|_, below| *below > frontier);
@@ -208,7 +209,8 @@ mod tests {
 
     #[test]
     fn waiting_ticks_of_lane_are_limited() {
-        let (mut partitions, p) = (Partitions::new(1), PartitionId(0));
+        let mut partitions = Partitions::new(1);
+        let p = PartitionId(0);
         partitions.begin_fill(p, IncomingCopy::new(1, 1, 0, 1));
         for _ in 0..FILL_WAITING_MAX {
             assert!(partitions.hold(p, [0; 8]));

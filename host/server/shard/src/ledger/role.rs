@@ -29,7 +29,8 @@ impl PartitionRole {
     /// The role that a view gives to a shard.
     pub fn of(view: &View, me: Identity, partition: PartitionId) -> Self {
         let placement = view.placement();
-        let (member, assignment) = (placement.member(me.node), placement.assignment(partition));
+        let member = placement.member(me.node);
+        let assignment = placement.assignment(partition);
         let (Some(member), Some(assignment)) = (member, assignment) else { return Self::Outside };
         let mine = shard_of(partition, member.shards) == me.shard;
         // The partitions of a joining member begin empty when it is activated.

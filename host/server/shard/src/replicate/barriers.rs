@@ -80,7 +80,10 @@ impl Barriers {
             }
         };
         let full = self.pending.len() >= BARRIERS_MAX;
-        let (sharing, waits, until, is_announced) = (Vec::new(), Vec::new(), None, false);
+        let sharing = Vec::new();
+        let waits = Vec::new();
+        let until = None;
+        let is_announced = false;
         let block = ledger.last_block();
         let pending = Pending { barrier, sharing, remaining, waits, until, is_announced, block };
         if full { pending.fail(ledger) } else { self.pending.push_back(pending) }
@@ -129,7 +132,8 @@ impl Pending {
         ledger: &Ledger,
         send_lanes: &mut SendLanes<T>,
     ) -> bool {
-        let (waits, mut has_asked) = (&mut self.waits, false);
+        let waits = &mut self.waits;
+        let mut has_asked = false;
         if matches!(self.barrier, Barrier::Confirm(..)) && Defect::AnswersUnconfirmed.planted() {
             self.remaining.clear();
         }
@@ -166,10 +170,8 @@ impl Pending {
         }
         // Readers do not wait for disks.
         let is_read = matches!(self.barrier, Barrier::Confirm(..)) && ledger.journal.is_some();
-        let reached = |lane| match is_read {
-            true => send_lanes.consumed(lane),
-            false => send_lanes.acknowledged(lane),
-        };
+        let reached =
+            |lane| if is_read { send_lanes.consumed(lane) } else { send_lanes.acknowledged(lane) };
         // A journal that has failed never writes the block. Then the partition is handed over as
         // after a crash: the next owner settles the ticks that this one could not.
         let is_recorded = is_read || ledger.is_written(self.block) || ledger.disk_refuses();

@@ -55,7 +55,6 @@ pub(crate) struct Pages {
 impl IncomingCopy {
     /// A copy that a lane fills, with new ticks from `next` on.
     pub fn new(lane: u32, next: u64, kept: u64, unsettled: u64) -> Self {
-        let (waiting, accepted, expired) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         Self {
             lane,
             start: next,
@@ -63,9 +62,9 @@ impl IncomingCopy {
             unsettled,
             next,
             rows: 0,
-            waiting,
-            accepted,
-            expired,
+            waiting: Vec::new(),
+            accepted: BTreeMap::new(),
+            expired: BTreeMap::new(),
             pages: None,
             tail: None,
             is_offered: false,
@@ -156,7 +155,8 @@ mod tests {
 
     #[test]
     fn ticks_before_previous_lap_are_settled() {
-        let (mut laps, [mut p, mut q]) = (Laps::default(), [LapStart::default(); 2]);
+        let mut laps = Laps::default();
+        let [mut p, mut q] = [LapStart::default(); 2];
         assert_eq!(p.unsettled(&laps, 9), 9, "no tick arrived");
         laps.begin(1, 0);
         p.note(1, 0, 1);

@@ -92,17 +92,15 @@ enum Step {
 
 impl<X: Transport> ReceiveLane<X> {
     pub fn new(from: LaneOrigin, lane: LaneReceiver<X>) -> Self {
-        let (partitions, producers) = (Vec::new(), Vec::new());
-        let (since, is_owner_gone, rows, lap) = (None, false, None, 0);
         Self {
             from,
             lane,
-            since,
-            is_owner_gone,
-            partitions,
-            producers,
-            rows,
-            lap,
+            since: None,
+            is_owner_gone: false,
+            partitions: Vec::new(),
+            producers: Vec::new(),
+            rows: None,
+            lap: 0,
             asks_for_room: false,
             syncing: None,
             asked: Asked::default(),
@@ -125,7 +123,8 @@ impl<X: Transport> ReceiveLane<X> {
     }
 
     pub fn debug_state(&self) -> String {
-        let (from, lane) = (&self.from, &self.lane);
+        let from = &self.from;
+        let lane = &self.lane;
         format!("{from:?}: tail {}, taken {}", lane.tail(), lane.consumed())
     }
 
@@ -218,7 +217,8 @@ impl<X: Transport> ReceiveLane<X> {
         ledger: &mut Ledger,
         now: Nanos,
     ) -> Result<usize, LaneEnd> {
-        let (len, mut done) = (run.len(), 0);
+        let len = run.len();
+        let mut done = 0;
         while done < len {
             let step = if self.rows.is_some() {
                 self.take_row(&run.slots[done], ledger)
@@ -372,8 +372,8 @@ impl<X: Transport> ReceiveLane<X> {
                 let known = bound.and_then(|_| ledger.is_filled_by(partition, self.from.number));
                 let void = known.is_err();
                 if count > 0 {
-                    let (left, sum) = (count, 0);
-                    self.rows = Some(AnnouncedRows { partition, left, digest, sum, void });
+                    let left = count;
+                    self.rows = Some(AnnouncedRows { partition, left, digest, sum: 0, void });
                 }
                 known.map_or_else(|reason| self.refuse(partition, reason, ledger), |()| Step::Done)
             }
@@ -545,7 +545,8 @@ impl<X: Transport> ReceiveLane<X> {
 
     /// Checks the first tick of a run, and appends it with those after it that need no decision.
     fn append(&mut self, mut run: Run<'_>, ledger: &mut Ledger) -> Result<Appended, Refusal> {
-        let (slot, lane) = (&run.slots[0], self.from.number);
+        let slot = &run.slots[0];
+        let lane = self.from.number;
         let partition = ledger.partition_of(slot);
         let bound = self.binding_of(partition, ledger)?;
         if ledger.next_of(partition, lane) != Some(bound.next) {

@@ -104,9 +104,12 @@ mod tests {
 
     /// Asks for a cursor. If its read begins, it runs, and the lane takes the window.
     fn read(windows: &mut Windows, at: u32, is_sound: bool) -> Option<ColdRead> {
-        windows.ask((at, PartitionId(0)), (Epoch(1), 0), move || match is_sound {
-            true => Ok(NewTicks { ticks: Vec::new(), next: 2 }),
-            false => Err(ReadError::Unreadable("a bad sector".into())),
+        windows.ask((at, PartitionId(0)), (Epoch(1), 0), move || {
+            if is_sound {
+                Ok(NewTicks { ticks: Vec::new(), next: 2 })
+            } else {
+                Err(ReadError::Unreadable("a bad sector".into()))
+            }
         });
         let read = windows.errand.take()?;
         assert_eq!((read.run().is_ok(), windows.next_cursor()), (is_sound, Some(at)));

@@ -56,7 +56,8 @@ pub(super) struct SubscriberLane<X: Transport> {
 impl<X: Transport> SubscriberLane<X> {
     pub fn new(sender: LaneSender<X>, request: ShardRequest, guard: Option<Guard>) -> Self {
         let cursors = request.cursors.len();
-        let (behind, is_behind) = ((0..cursors as u32).collect(), vec![true; cursors]);
+        let behind = (0..cursors as u32).collect();
+        let is_behind = vec![true; cursors];
         let noted = BTreeMap::new();
         Self {
             sender,
@@ -100,7 +101,8 @@ impl<X: Transport> SubscriberLane<X> {
     /// Sends a tick that has just settled, if it is wanted and due.
     #[inline]
     pub fn send_live(&mut self, at: usize, base_epoch: Epoch, slot: &Slot) {
-        let (cursor, sequence) = (&self.request.cursors[at], slot[0]);
+        let cursor = &self.request.cursors[at];
+        let sequence = slot[0];
         let was_sent = sequence < cursor.next && !Defect::PastAndLiveOverlap.planted();
         if self.is_behind[at] || cursor.base_epoch != base_epoch || was_sent {
             return;
@@ -196,7 +198,8 @@ impl<X: Transport> SubscriberLane<X> {
         };
         let window = cold.current.take_if(|window| window.at == at as u32);
         let cursor = &mut cursors[at];
-        let (partition, base_epoch) = (cursor.partition, ends.ledger.base_epoch(cursor.partition));
+        let partition = cursor.partition;
+        let base_epoch = ends.ledger.base_epoch(cursor.partition);
         // Otherwise the view of the shard or that of the subscriber is about to change.
         let Some((end, watermark)) = ends.of(partition).filter(|_| base_epoch >= cursor.base_epoch)
         else {
@@ -219,7 +222,8 @@ impl<X: Transport> SubscriberLane<X> {
         }
         // All copies had the ticks of a cut.
         let end = end.max(cursor.past_end.unwrap_or(0).min(watermark));
-        let (validity, mut work) = ((base_epoch, ends.ledger.deleted(partition)), 1);
+        let validity = (base_epoch, ends.ledger.deleted(partition));
+        let mut work = 1;
         if let Some(mut window) = window.filter(|window| window.validity == validity) {
             let Window { ticks, next: Some(next), .. } = &mut window else {
                 if cold.keeps_failing(window.at)

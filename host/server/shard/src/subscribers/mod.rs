@@ -143,7 +143,8 @@ impl<X: Transport> Subscribers<X> {
         errands: &mut Option<Errands>,
     ) -> usize {
         let mut recent = core::mem::take(&mut ledger.recent);
-        let (ends, mut work) = (Ends { ledger, send_lanes }, 0);
+        let ends = Ends { ledger, send_lanes };
+        let mut work = 0;
         while let Some((partition, slot)) = recent.ticks.front() {
             let partition = *partition;
             let is_anyone_live = match ends.of(partition) {
@@ -166,7 +167,9 @@ impl<X: Transport> Subscribers<X> {
                 self.each_watcher(partition, |lane, at| lane.note_watermark(at, watermark));
             }
         }
-        let (len, mut has_read, mut ended) = (self.lanes.len(), false, Vec::new());
+        let len = self.lanes.len();
+        let mut has_read = false;
+        let mut ended = Vec::new();
         for index in (self.turn + 1..=self.turn + len).map(|index| index % len) {
             let Some(lane) = &mut self.lanes[index] else { continue };
             let mut wait = lane.look();

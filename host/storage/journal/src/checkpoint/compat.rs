@@ -37,7 +37,8 @@ fn changed(draft: &Draft<'_>, partition: PartitionId) -> u64 {
 
 /// The layers without the ticks that have changed; none if it is time to write all again.
 fn kept_layers(draft: &Draft<'_>, old: &[Layer], ticks: u64) -> Result<Option<Vec<Layer>>> {
-    let (Draft { shared, log, .. }, mut layers) = (draft, old.to_vec());
+    let Draft { shared, log, .. } = draft;
+    let mut layers = old.to_vec();
     for layer in &mut layers {
         layer.ranges.retain(|partition, (from, to)| {
             *to = changed(draft, *partition).min(*to);
@@ -49,8 +50,8 @@ fn kept_layers(draft: &Draft<'_>, old: &[Layer], ticks: u64) -> Result<Option<Ve
     if files().any(|file| log.inventory.is_lost(Kind::Rows(file.number, Format::One))) {
         return Ok(None);
     }
-    let (rows, bytes): (u64, u64) =
-        (files().map(|file| file.rows).sum(), files().map(|file| file.bytes).sum());
+    let rows: u64 = files().map(|file| file.rows).sum();
+    let bytes: u64 = files().map(|file| file.bytes).sum();
     let is_worth = rows > 2 * ticks
         || layers.len() as u64 > SMALL_LAYERS_MAX + 4 * ticks * SLOT_BYTES / shared.interval;
     let needed = u128::from(bytes) * u128::from(ticks) / u128::from(rows.max(1));
@@ -69,9 +70,11 @@ pub(crate) fn write(
     let all = series.into_iter().flat_map(|(id, all)| all.into_iter().map(move |one| (id, one)));
     let mut all = Vec::from_iter(all);
     all.sort_unstable_by_key(|(_, series)| series.key());
-    let (mut files, mut filling) = (Files::default(), Filling::new());
+    let mut files = Files::default();
+    let mut filling = Filling::new();
     for (partition, series) in all {
-        let (state, end) = (draft.copies[&partition].state, draft.copies[&partition].end);
+        let state = draft.copies[&partition].state;
+        let end = draft.copies[&partition].end;
         let changed = if kept.is_none() { 0 } else { changed(draft, partition) };
         let filled = was_filling.get(&partition).and_then(|ends| ends.get(&series.key()));
         let saved_end = draft.saved_end(partition);
@@ -120,7 +123,8 @@ impl Files {
 
     fn finish(&mut self, draft: &mut Draft<'_>) -> Result<()> {
         let Some(writer) = self.open.take() else { return Ok(()) };
-        let (rows, bytes) = (writer.rows, writer.finish().map_err(JournalError::unwritable)?);
+        let rows = writer.rows;
+        let bytes = writer.finish().map_err(JournalError::unwritable)?;
         self.layer.files.push(draft.write(Format::One, &bytes, rows)?);
         Ok(())
     }

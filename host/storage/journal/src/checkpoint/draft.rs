@@ -44,7 +44,8 @@ impl Draft<'_> {
     /// smaller one after a deletion, which frees no room before its checkpoint.
     pub fn write(&mut self, format: Format, bytes: &[u8], rows: u64) -> Result<SavedFile> {
         let Self { shared, log, next_file: number, .. } = *self;
-        let (kind, length) = (Kind::Rows(number, format), bytes.len() as u64);
+        let kind = Kind::Rows(number, format);
+        let length = bytes.len() as u64;
         let name = log.stream.name(kind);
         let left = shared.reserve / if self.changes.has_deletions() { 128 } else { 4 };
         if shared.free()? < length + left {

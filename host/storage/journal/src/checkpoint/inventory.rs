@@ -119,8 +119,10 @@ impl Inventory {
         stream: Stream,
         has_history: bool,
     ) -> Result<Vec<(Kind, Stamp)>> {
-        let (samples, mut missing) = (self.samples.locked().all.clone(), Vec::new());
-        let (mut files, check) = (self.files(), self.checks.fetch_add(1, Relaxed));
+        let samples = self.samples.locked().all.clone();
+        let mut missing = Vec::new();
+        let mut files = self.files();
+        let check = self.checks.fetch_add(1, Relaxed);
         let turns = if has_history { files.len() / CHECKED_MAX + 1 } else { 1 };
         let waits = |number: u64| number as usize % turns != check % turns;
         files.retain(|kind, _| !matches!(kind, Kind::Rows(number, _) if waits(*number)));

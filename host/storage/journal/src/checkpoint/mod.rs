@@ -151,7 +151,8 @@ impl Checkpointer {
             shared.cold_files(self.shard, || ColdFiles::new(shared.disk.clone(), bytes, None))
         });
         let mut news = Vec::new();
-        let (number, written) = (image.number, self.write(log, *image, &mut news));
+        let number = image.number;
+        let written = self.write(log, *image, &mut news);
         if cold.is_some() {
             if self.news.try_send(news).is_err() {
                 tracing::debug!("the shard of a journal has ended");
@@ -175,7 +176,8 @@ impl Checkpointer {
 
     /// Asks for a checkpoint while work is left that may fit, and frees what lies idle.
     fn look_ahead(&mut self, now: Nanos) -> Result<()> {
-        let (shared, log) = (&self.shared, &self.shared.logs[self.shard]);
+        let shared = &self.shared;
+        let log = &self.shared.logs[self.shard];
         if let Some(cold) = log.cold.get().filter(|_| shared.failure.get().is_none()) {
             core::mem::take(&mut *cold.damaged.locked())
                 .iter()
@@ -225,7 +227,8 @@ impl Checkpointer {
     fn write(&mut self, log: &Log, mut image: Image, news: &mut Vec<News>) -> Result<()> {
         self.changes.extend(core::mem::take(&mut image.changes));
         log.findings.locked().note_holes(&image.holes, &image.given_up);
-        let (name, shared) = (log.stream.manifest(), Arc::clone(&self.shared));
+        let name = log.stream.manifest();
+        let shared = Arc::clone(&self.shared);
         let built = self.build(log, image).and_then(|(manifest, filling, cold)| {
             let bytes = manifest.seal(&name)?;
             Ok((shared.disk.prepare(&name, &bytes)?, bytes, manifest, filling, cold))
@@ -257,8 +260,10 @@ impl Checkpointer {
 
     /// What the next manifest changes for the readers of a copy, if anything.
     fn news_of(&self, next: &Manifest, partition: PartitionId, cold: &ColdCopy) -> Option<News> {
-        let (log, catalog) = (&self.shared.logs[self.shard], next.catalog()?);
-        let (slices, masks) = (catalog.slices_of(partition), catalog.masks_of(partition));
+        let log = &self.shared.logs[self.shard];
+        let catalog = next.catalog()?;
+        let slices = catalog.slices_of(partition);
+        let masks = catalog.masks_of(partition);
         // The holes of a start are mended in memory.
         let end = before_holes(&catalog.holes, partition, next.copies[&partition].end);
         let is_known = cold.image.0.as_ref().map_or(slices.is_empty(), |known| {
@@ -294,9 +299,11 @@ impl Checkpointer {
         log: &Log,
         mut image: Image,
     ) -> Result<(Manifest, Filling, BTreeMap<PartitionId, ColdCopy>)> {
-        let (has_history, patches, mut cold) =
-            (image.cache_bytes.is_some(), &mut image.patches, BTreeMap::new());
-        let (mut copies, mut series) = (BTreeMap::new(), AllSeries::new());
+        let has_history = image.cache_bytes.is_some();
+        let patches = &mut image.patches;
+        let mut cold = BTreeMap::new();
+        let mut copies = BTreeMap::new();
+        let mut series = AllSeries::new();
         for (partition, state, image) in image.copies {
             if has_history {
                 let patches = patches.remove(&partition).unwrap_or_default();
@@ -309,7 +316,9 @@ impl Checkpointer {
                 .or_insert(image.into_series())
                 .sort_unstable_by_key(SeriesImage::key);
         }
-        let (shared, old, changes) = (&*self.shared, &self.manifest, &self.changes);
+        let shared = &*self.shared;
+        let old = &self.manifest;
+        let changes = &self.changes;
         let mut draft = Draft { shared, log, old, changes, copies, next_file: old.next_file, cold };
         let (ticks, filling) = match &old.ticks {
             Ticks::Layers(layers) if image.format == Format::One || !self.has_more_room()? => {
@@ -351,7 +360,8 @@ impl Checkpointer {
 /// The files of a shard in which a checkpoint has met damage. Those of an earlier generation are
 /// noted in the root.
 fn retire_damaged(shared: &Shared, log: &Log) -> Vec<u64> {
-    let (names, mut own) = (log.cold.get().map(|cold| cold.damaged.locked().clone()), Vec::new());
+    let names = log.cold.get().map(|cold| cold.damaged.locked().clone());
+    let mut own = Vec::new();
     for file in names.iter().flatten().filter_map(|name| Stream::of(name)) {
         match file {
             (stream, Kind::Rows(number, _)) if stream == log.stream => own.push(number),

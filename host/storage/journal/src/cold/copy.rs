@@ -65,7 +65,8 @@ impl ColdCopy {
             if (hole.series, hole.times) != (series, times) {
                 return true;
             }
-            let (range, times) = (hole.range(), hole.times.0..=hole.times.1);
+            let range = hole.range();
+            let times = hole.times.0..=hole.times.1;
             for tick in ticks.iter().filter(|tick| {
                 range.contains(&tick.sequence) && times.contains(&tick.event_time_ns)
             }) {

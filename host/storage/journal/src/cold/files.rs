@@ -122,7 +122,8 @@ impl Drop for File {
 impl File {
     /// As much of a part as the file has.
     fn bytes(&self, slice: &Slice, part: Part) -> Result<Vec<u8>, ReadError> {
-        let (offset, mut bytes) = (slice.offset.saturating_add(part.offset.into()), Vec::new());
+        let offset = slice.offset.saturating_add(part.offset.into());
+        let mut bytes = Vec::new();
         self.all
             .disk
             .read_part(&self.name, (offset, part.length.into()), &mut bytes)
@@ -150,15 +151,14 @@ impl File {
         if let intact @ Some(_) = entries(part)? {
             return Ok(intact);
         }
-        let (pages, place) = match part == slice.index {
-            true => (vec![slice.bounds], Some(0)),
-            false => {
-                let root = entries(slice.index)?.unwrap_or_default();
-                (
-                    root.iter().map(|it| it.outline.bounds).collect(),
-                    root.iter().position(|it| it.address == part.address()),
-                )
-            }
+        let (pages, place) = if part == slice.index {
+            (vec![slice.bounds], Some(0))
+        } else {
+            let root = entries(slice.index)?.unwrap_or_default();
+            (
+                root.iter().map(|it| it.outline.bounds).collect(),
+                root.iter().position(|it| it.address == part.address()),
+            )
         };
         let unindexed = Unindexed::find(slice, &self.bytes(slice, slice.chunks)?);
         let found = place
@@ -211,9 +211,10 @@ impl Slices for CopySlices {
         if let Some(opened) = cache.and_then(|cache| cache.locked().get(&part.address()).cloned()) {
             return Ok(opened);
         }
-        let opened = match is_chunk {
-            true => file.chunk(slice, part),
-            false => file.page(slice, part).map(|entries| Some(Opened::Page(entries?.into()))),
+        let opened = if is_chunk {
+            file.chunk(slice, part)
+        } else {
+            file.page(slice, part).map(|entries| Some(Opened::Page(entries?.into())))
         };
         let opened = match opened {
             Ok(None) | Err(_) if file.all.salvaged.is_some() => return Ok(Opened::Page([].into())),

@@ -48,7 +48,8 @@ pub(crate) fn encode<'a>(
     buffer: &'a mut Vec<u8>,
 ) -> &'a [u8] {
     buffer.resize(buffer.len().max(header_bytes(format) + records.len() * RECORD_BYTES_MAX), 0);
-    let ((header, body), seed) = (buffer.split_at_mut(header_bytes(format)), stream.seed(position));
+    let (header, body) = buffer.split_at_mut(header_bytes(format));
+    let seed = stream.seed(position);
     let length = match format {
         Format::One => put(records.as_flattened(), body),
         Format::Two => dense::encode(records, body),
@@ -104,15 +105,26 @@ impl<'a> Blocks<'a> {
         file: &'a dyn DiskFile,
         start: u64,
     ) -> io::Result<Self> {
-        let (size, buffer) = (retry(|| file.size())?, Vec::new());
-        Ok(Self { stream, format, file, size, start, position: start, buffer, buffered: 0 })
+        let size = retry(|| file.size())?;
+        Ok(Self {
+            stream,
+            format,
+            file,
+            size,
+            start,
+            position: start,
+            buffer: Vec::new(),
+            buffered: 0,
+        })
     }
 
     /// The body of the next block; `None` if there is none, or it is not intact.
     pub fn next(&mut self) -> io::Result<Option<&[u8]>> {
-        let (position, format, seed) =
-            (self.position, self.format, self.stream.seed(self.position));
-        let (offset, before) = (position - self.start, header_bytes(format) as u64);
+        let position = self.position;
+        let format = self.format;
+        let seed = self.stream.seed(self.position);
+        let offset = position - self.start;
+        let before = header_bytes(format) as u64;
         let Some(header) = self.bytes(offset, before)? else { return Ok(None) };
         let (is_here, length, sum) = match format {
             Format::One => {

@@ -23,12 +23,16 @@ pub(crate) fn encode(records: &[Slot], bytes: &mut [u8]) -> usize {
 #[inline(always)]
 fn encode_each(records: &[Slot], bytes: &mut [u8]) -> usize {
     let Some(&first) = records.first() else { return 0 };
-    let (mut next, mut used) = (first, 0);
+    let mut next = first;
+    let mut used = 0;
     for (at, record) in records.iter().enumerate() {
         // Many machines let no load pass a store whose address is still unknown, so loads go first.
-        let (changes, after) = (next, records.get(at + 1).unwrap_or(record));
+        let changes = next;
+        let after = records.get(at + 1).unwrap_or(record);
         next = core::array::from_fn(|word| record[word] ^ after[word]);
-        let (window, mut end, mut lengths) = (&mut bytes[used..][..RECORD_BYTES_MAX], 4, 0);
+        let window = &mut bytes[used..][..RECORD_BYTES_MAX];
+        let mut end = 4;
+        let mut lengths = 0;
         for (word, change) in changes.into_iter().enumerate() {
             let length = (u64::BITS + 7 - change.leading_zeros()) / 8;
             window[end..end + 8].copy_from_slice(&change.to_le_bytes());
@@ -43,13 +47,15 @@ fn encode_each(records: &[Slot], bytes: &mut [u8]) -> usize {
 
 /// Adds the records in some bytes to a list; `None` if they are malformed.
 pub(crate) fn decode(mut bytes: &[u8], records: &mut Vec<Slot>) -> Option<()> {
-    let (mut record, mut padded): (Slot, Window) = ([0; _], [0; _]);
+    let mut record: Slot = [0; _];
+    let mut padded: Window = [0; _];
     while !bytes.is_empty() {
         let window = bytes.first_chunk().unwrap_or_else(|| {
             padded[..bytes.len()].copy_from_slice(bytes);
             &padded
         });
-        let (mut lengths, mut end) = (u32::from_le_bytes(*window.first_chunk()?), 4);
+        let mut lengths = u32::from_le_bytes(*window.first_chunk()?);
+        let mut end = 4;
         for word in &mut record {
             let mask = u64::MAX.unbounded_shr(u64::BITS.checked_sub(lengths % 16 * 8)?);
             *word ^= u64::from_le_bytes(*window[end..].first_chunk()?) & mask;

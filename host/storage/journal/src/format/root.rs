@@ -50,16 +50,18 @@ impl Root {
     }
 
     pub fn check_node(&self, node: &str) -> Result<()> {
-        match self.node == node {
-            true => Ok(()),
-            false => Err(JournalError::Foreign(format!("node {:?}", self.node))),
+        if self.node == node {
+            Ok(())
+        } else {
+            Err(JournalError::Foreign(format!("node {:?}", self.node)))
         }
     }
 
     pub fn check_cluster(&self, cluster: u128) -> Result<()> {
-        match self.cluster == cluster {
-            true => Ok(()),
-            false => Err(JournalError::Foreign(format!("cluster {:032x}", self.cluster))),
+        if self.cluster == cluster {
+            Ok(())
+        } else {
+            Err(JournalError::Foreign(format!("cluster {:032x}", self.cluster)))
         }
     }
 

@@ -94,7 +94,8 @@ impl RowsWriter {
         describe: impl FnOnce() -> (String, Epoch),
     ) -> Result<bool> {
         let Columns { small, large } = &mut self.columns;
-        let (table, symbol) = (i32::from(tick.table), tick.symbol as i32);
+        let table = i32::from(tick.table);
+        let symbol = tick.symbol as i32;
         let is_first = (small[0].last(), small[1].last()) != (Some(&table), Some(&symbol));
         if is_first {
             let (name, began) = describe();
@@ -179,11 +180,11 @@ impl RowsReader {
 
     /// The names of the series in the row group that was read last.
     pub fn names(&self) -> Result<Vec<String>> {
-        let (group, Columns { small, large }) =
-            (self.file.get_row_group(self.next - 1)?, &self.columns);
+        let group = self.file.get_row_group(self.next - 1)?;
+        let Columns { small, large } = &self.columns;
         let column = group.get_column_reader(small.len() + large.len())?;
-        let (mut column, mut names) =
-            (get_typed_column_reader::<ByteArrayType>(column), Vec::new());
+        let mut column = get_typed_column_reader::<ByteArrayType>(column);
+        let mut names = Vec::new();
         column.read_records(small[0].len(), Some(&mut Vec::new()), None, &mut names)?;
         names.iter().map(|name| name.as_utf8().map(Into::into)).collect()
     }

@@ -30,7 +30,8 @@ impl SymbolFiles {
     ) -> Result<()> {
         self.0.resize(count.div_ceil(FILE_NAMES) as usize, None);
         for (number, saved) in (0..).zip(&mut self.0) {
-            let (name, first) = (file_name(number), number * FILE_NAMES);
+            let name = file_name(number);
+            let first = number * FILE_NAMES;
             let end = count.min(first + FILE_NAMES);
             if let Some((_, stamp)) = saved.filter(|(saved, _)| *saved == end)
                 && disk.find(&name, stamp)?.is_some()

@@ -122,13 +122,15 @@ impl Reading<'_> {
         let ticks = self.load_copy(catalog, of, &mut border, slices)?;
         let within = |range| Vec::from_iter(holes.iter().filter_map(|hole| hole.within(&range)));
         self.replay.copies.add_holes(partition, within(border..u64::MAX));
-        let (all, end) = (catalog.slices_of(partition), self.before_holes(partition, copy.end));
+        let all = catalog.slices_of(partition);
+        let end = self.before_holes(partition, copy.end);
         let mut holes = within(1..border);
         if self.found.salvaged.is_some() {
             holes.extend(self.find_holes(all, border, slices)?);
             self.replay.copies.add_holes(partition, core::mem::take(&mut holes));
         }
-        let (slices, masks) = (files.slices(self.stream, all), catalog.masks_of(partition).into());
+        let slices = files.slices(self.stream, all);
+        let masks = catalog.masks_of(partition).into();
         self.replay.store.set_saved(partition, Saved { slices, masks, holes, end }, border, ticks);
         Ok(())
     }
@@ -150,7 +152,8 @@ impl Reading<'_> {
             .copies
             .add_holes(partition, catalog.holes.get(&partition).cloned().unwrap_or_default());
         *border = self.before_holes(partition, *border);
-        let (has_history, mut cold) = (self.replay.copies.history_bits.is_some(), 0u64);
+        let has_history = self.replay.copies.history_bits.is_some();
+        let mut cold = 0u64;
         for (file, slice) in catalog.slices_of(partition) {
             if slice.sequences().end <= *border {
                 cold = cold.saturating_add(slice.bounds.ticks);
@@ -164,7 +167,8 @@ impl Reading<'_> {
             *border = self.before_holes(partition, *border);
             let masks = catalog.masks_of(partition).iter();
             let masks = Vec::from_iter(masks.filter(|mask| mask.touches(&slice.bounds)));
-            let (mut unsorted, of_masks) = (Vec::new(), (&masks[..], *border));
+            let mut unsorted = Vec::new();
+            let of_masks = (&masks[..], *border);
             for mut chunks in intact {
                 while !chunks.is_empty() {
                     chunk

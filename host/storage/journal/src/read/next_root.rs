@@ -59,10 +59,8 @@ pub(crate) fn next_root(found: &Found, setup: &Setup, shards: &[Recovered], goes
         .push(IncarnationRecord { incarnation: setup.incarnation, condition: Condition::Whole });
     incarnations.drain(..incarnations.len().saturating_sub(JOURNAL_INCARNATIONS_MAX));
     let newest = streams(found).map(|stream| stream.generation).fold(old.generation, u64::max);
-    let generation = match goes_on {
-        true => old.generation,
-        false => newest.saturating_add(1).max(setup.incarnation.0),
-    };
+    let generation =
+        if goes_on { old.generation } else { newest.saturating_add(1).max(setup.incarnation.0) };
     let damaged = set_aside(found, &old, shards).into_iter().filter(|it| it.0 != generation);
     Root {
         cluster: setup.cluster,

@@ -174,7 +174,8 @@ impl<'a> Reading<'a> {
             Kind::Log(start, format) => Some((start, format)),
             _ => None,
         });
-        let (mut starts, mut records) = (Vec::from_iter(starts), Vec::new());
+        let mut starts = Vec::from_iter(starts);
+        let mut records = Vec::new();
         starts.sort_unstable();
         for (start, format) in starts {
             if start != end.0 {

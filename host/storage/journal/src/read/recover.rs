@@ -85,7 +85,8 @@ impl Found {
             Some(Err(error @ JournalError::Damaged { .. })) => (None, Some(error.to_string())),
             Some(Err(error)) => return Err(error),
         };
-        let (damage, boot) = (Vec::from_iter(damage), boot.to_owned());
+        let damage = Vec::from_iter(damage);
+        let boot = boot.to_owned();
         Ok(Self { disk, names, root, damage, boot, done: AtomicU64::new(0), salvaged: None })
     }
 

@@ -74,7 +74,8 @@ impl<'a> Replay<'a> {
             }
         }
         for saved in &manifest.producers {
-            let (index, producer) = (saved.index, saved.producer);
+            let index = saved.index;
+            let producer = saved.producer;
             self.record(Record::Producer { index, producer })?;
             for &(partition, last) in &saved.numbers {
                 self.record(Record::Accepted { index, partition, last })?;
@@ -90,7 +91,8 @@ impl<'a> Replay<'a> {
         (masks, border): (&[&Mask], u64),
         ticks: impl Iterator<Item = Tick>,
     ) -> Result {
-        let (mut series, mut first) = (None, 0);
+        let mut series = None;
+        let mut first = 0;
         for tick in ticks {
             let key = (tick.table, tick.symbol);
             if series.replace(key) != Some(key) {
@@ -118,7 +120,8 @@ impl<'a> Replay<'a> {
         (manifest, layer): (&Manifest, &Layer),
         ticks: impl Iterator<Item = Tick>,
     ) -> Result {
-        let (mut known, mut forgotten) = ((None, 0..0), 0);
+        let mut known = (None, 0..0);
+        let mut forgotten = 0;
         for tick in ticks {
             let key = (tick.table, tick.symbol);
             if known.0 != Some(key) {
@@ -193,13 +196,15 @@ impl<'a> Replay<'a> {
     fn tick(&mut self, slot: &Slot) -> Result {
         let tick = slot::tick_of(slot);
         if slot[0] & ROW != 0 {
-            let (sequence, partition) = (slot[0] & !ROW, self.partition(slot::series_of(slot)));
+            let sequence = slot[0] & !ROW;
+            let partition = self.partition(slot::series_of(slot));
             let highest = self.highest_rows.entry(partition).or_default();
             *highest = sequence.max(*highest);
             return self.store.backfill(&Tick { sequence, ..tick });
         }
         let series = self.store.create_series(tick.table, tick.symbol)?;
-        let (partition, (index, low)) = (self.store.partition_of(series), slot::producer_of(slot));
+        let partition = self.store.partition_of(series);
+        let (index, low) = slot::producer_of(slot);
         // A new tick would come before a row of a fill.
         if let Some(highest) = self.highest_rows.remove(&partition)
             && Some(highest) >= self.store.next_sequence(partition)

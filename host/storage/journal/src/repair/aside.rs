@@ -46,7 +46,8 @@ impl Surplus {
         began: Epoch,
         deleted: u64,
     ) -> impl Iterator<Item = Self> {
-        let (cold, hot) = (image.cold.clone(), Arc::<[_]>::from(image.into_series()));
+        let cold = image.cold.clone();
+        let hot = Arc::<[_]>::from(image.into_series());
         cold.periods(PERIOD_TICKS).into_iter().enumerate().map(move |period| Self {
             key: (0, 0),
             ticks: Ticks::Unlisted(cold.clone(), hot.clone()),
@@ -83,12 +84,16 @@ impl Surplus {
     }
 
     fn write(&self, shared: &Shared, writer: &mut RowsWriter) -> Result<()> {
-        let (key, sequences) = (self.key, self.from..u64::MAX);
+        let key = self.key;
+        let sequences = self.from..u64::MAX;
         let describe = || ((shared.names)(key.1), self.began);
         let (_, (first_ns, last_ns)) = self.period;
-        let mut push = |tick: Tick| match (first_ns..=last_ns).contains(&tick.event_time_ns) {
-            true => writer.push(&tick, describe).map(drop).map_err(JournalError::unwritable),
-            false => Ok(()),
+        let mut push = |tick: Tick| {
+            if (first_ns..=last_ns).contains(&tick.event_time_ns) {
+                writer.push(&tick, describe).map(drop).map_err(JournalError::unwritable)
+            } else {
+                Ok(())
+            }
         };
         match &self.ticks {
             Ticks::Unlisted(..) => Ok(()),
@@ -144,7 +149,8 @@ impl AsideFile {
         mut take: impl FnMut(&str, Tick) -> bool,
     ) -> Result<()> {
         let name = self.name();
-        let (bytes, damaged) = (disk.read(&name)?, |error| JournalError::damaged(&name, error));
+        let bytes = disk.read(&name)?;
+        let damaged = |error| JournalError::damaged(&name, error);
         if xxh3_64(&bytes) != self.checksum {
             return Err(JournalError::damaged(&name, "its checksum is wrong"));
         }
@@ -176,17 +182,20 @@ pub(crate) fn write(shared: &Shared, log: &Log, all: &mut Vec<Surplus>) -> Resul
         all.retain(|one| group_of(one) != group || !matches!(one.ticks, Ticks::Unlisted(..)));
         all.extend(listed.into_iter().flatten());
         all.sort_by_key(|one| (group_of(one), one.key, matches!(one.ticks, Ticks::Hot(_))));
-        let (mut writer, mut done) = (RowsWriter::new().map_err(JournalError::unwritable)?, 0);
+        let mut writer = RowsWriter::new().map_err(JournalError::unwritable)?;
+        let mut done = 0;
         while let Some(one) = all.get(done).filter(|one| group_of(one) == group)
             && (writer.bytes() < FILE_BYTES || all[done - 1].key == one.key)
         {
             one.write(shared, &mut writer)?;
             done += 1;
         }
-        let (ticks, bytes) = (writer.rows, writer.finish().map_err(JournalError::unwritable)?);
+        let ticks = writer.rows;
+        let bytes = writer.finish().map_err(JournalError::unwritable)?;
         if ticks > 0 {
             let name = AsideFile { ticks, deleted, checksum: xxh3_64(&bytes) }.name();
-            let (disk, new) = (&*shared.disk, format!("aside-{}.new", log.stream.shard));
+            let disk = &*shared.disk;
+            let new = format!("aside-{}.new", log.stream.shard);
             log.calling(Worker::Writer, || {
                 // The room of half a file may be what the control log needs.
                 disk.write(&new, &bytes).or_else(|error| disk.delete(&new).and(Err(error)))?;

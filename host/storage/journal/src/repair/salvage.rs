@@ -85,7 +85,8 @@ impl Salvage {
         bits: u8,
         store: &mut Store,
     ) -> Result<(Vec<String>, BTreeMap<PartitionId, u64>)> {
-        let (root, stream) = (Root { bits, ..Root::default() }, Stream { generation, shard });
+        let root = Root { bits, ..Root::default() };
+        let stream = Stream { generation, shard };
         let mut reading = Reading::new(&self.found, &root, stream, store, (0, 1), 0);
         let mut recovered = Recovered::default();
         match loose {
@@ -108,7 +109,9 @@ impl Salvage {
     /// The files with slices that are set aside, or whose manifest is lost. Each is a source of its
     /// own: two of them may have one tick under two sequences, if it was restored in between.
     pub fn loose(&self) -> Vec<Source> {
-        let (found, mut has_manifest, mut all) = (&self.found, BTreeMap::new(), Vec::new());
+        let found = &self.found;
+        let mut has_manifest = BTreeMap::new();
+        let mut all = Vec::new();
         for name in BTreeSet::from_iter(&found.names) {
             let Some((stream, Kind::Rows(number, Format::Two))) = Stream::of(name) else {
                 continue;
@@ -132,10 +135,12 @@ impl Salvage {
         reading: &mut Reading<'_>,
         recovered: &mut Recovered,
     ) -> Result<()> {
-        let (Reading { found, stream, limit, .. }, kind) =
-            (&*reading, Kind::Rows(number, Format::Two));
-        let (name, limit) = (found.stored(stream.name(kind)), *limit);
-        let (bytes, named) = (found.disk.read(&name)?, self.named(*stream));
+        let Reading { found, stream, limit, .. } = &*reading;
+        let kind = Kind::Rows(number, Format::Two);
+        let name = found.stored(stream.name(kind));
+        let limit = *limit;
+        let bytes = found.disk.read(&name)?;
+        let named = self.named(*stream);
         if named.is_some_and(|all| all.get(&kind).is_some_and(|file| file.matches(&bytes))) {
             return Ok(());
         }
@@ -143,7 +148,8 @@ impl Salvage {
         if self.cluster().is_some_and(|(own, _)| own != cluster) {
             return Err(JournalError::damaged(&name, format!("it is of cluster {cluster:032x}")));
         }
-        let (mut manifest, mut catalog) = (Manifest::empty(Format::Two), Catalog::default());
+        let mut manifest = Manifest::empty(Format::Two);
+        let mut catalog = Catalog::default();
         for (partition, state, slice) in slices {
             catalog.slices.entry(partition).or_default().push((number, slice));
             let copy = SavedCopy { state, end: slice.sequences().end, retained: None };

@@ -166,7 +166,8 @@ fn check(
 ) -> Result<()> {
     // A checkpoint may have replaced it meanwhile.
     let Some(stamp) = log.inventory.stamp(kind) else { return Ok(()) };
-    let (name, disk) = (log.stream.name(kind), &*shared.disk);
+    let name = log.stream.name(kind);
+    let disk = &*shared.disk;
     let is_sound = match kind {
         Kind::Log(start, format) => disk.passes(&name, |file| {
             let mut blocks = Blocks::new((log.stream, format), file, start)?;
@@ -188,7 +189,8 @@ fn check(
 
 /// Checks and replaces the files that need no checkpoint. The first shard takes those of the node.
 fn check_small_files(shared: &Shared, log: &Log, damaged: &mut Vec<String>) -> Result<()> {
-    let (disk, root) = (&*shared.disk, shared.root.locked());
+    let disk = &*shared.disk;
+    let root = shared.root.locked();
     // The check of the folder deals with a root that is not this one.
     if !shared.is_complete() || shared.is_stopping.load(Relaxed) || !shared.has_root(&root)? {
         return Ok(());

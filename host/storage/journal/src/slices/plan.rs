@@ -89,11 +89,13 @@ fn candidates(
     let end = draft.saved_end(partition).min(change.from);
     let kept_from = draft.copies[&partition].retained.as_ref().map_or(0, |it| it.kept_from);
     let cold = draft.cold.get(&partition);
-    let (evicted, begins_history) =
-        (cold.and_then(|it| it.image.0.as_deref()), cold.is_some() && draft.old.history.is_none());
-    let (mut rows, mut all) = (None, Vec::new());
+    let evicted = cold.and_then(|it| it.image.0.as_deref());
+    let begins_history = cold.is_some() && draft.old.history.is_none();
+    let mut rows = None;
+    let mut all = Vec::new();
     for &(file, slice) in slices {
-        let (sequences, mut live) = (slice.sequences(), slice.bounds.ticks);
+        let sequences = slice.sequences();
+        let mut live = slice.bounds.ticks;
         let mut touching = change.masks.iter().filter(|mask| mask.touches(&slice.bounds));
         match evicted.filter(|cold| sequences.start < cold.border) {
             Some(Cold { saved, .. }) => {
@@ -105,8 +107,8 @@ fn candidates(
                 }
             }
             None => {
-                let (is_touched, may_be_expired) =
-                    (touching.next().is_some(), sequences.start < kept_from);
+                let is_touched = touching.next().is_some();
+                let may_be_expired = sequences.start < kept_from;
                 if is_touched || may_be_expired || catalog.masked.contains(&file) {
                     let rows = rows
                         .get_or_insert_with(|| Vec::from_iter(series.iter().map(|it| it.rows())));
@@ -149,7 +151,8 @@ fn masked_files(all: &[Candidate], catalog: &Catalog, _: Grain) -> Vec<Job> {
 /// A tick is written again only if its slice grows by a factor, or can get no further neighbours.
 fn small_slices(all: &[Candidate], _: &Catalog, grain: Grain) -> Vec<Job> {
     let span = |one: &Candidate| (one.partition, one.slice.sequences().start / grain.span);
-    let (mut jobs, mut end) = (Vec::new(), 0);
+    let mut jobs = Vec::new();
+    let mut end = 0;
     for run in all.chunk_by(|a, b| span(a) == span(b) && a.live.max(b.live) < grain.ripe()) {
         end += run.len();
         let is_closed = all.get(end).is_some_and(|next| next.partition == run[0].partition);
@@ -165,7 +168,9 @@ fn small_slices(all: &[Candidate], _: &Catalog, grain: Grain) -> Vec<Job> {
 }
 
 fn worn_files(all: &[Candidate], catalog: &Catalog, grain: Grain) -> Vec<Job> {
-    let (mut files, mut jobs, mut small) = (by_file(all), Vec::new(), Vec::new());
+    let mut files = by_file(all);
+    let mut jobs = Vec::new();
+    let mut small = Vec::new();
     for file in &catalog.files {
         let Some(job) = files.remove(&file.number) else { continue };
         if 2 * job.iter().map(|at| all[*at].live).sum::<u64>() <= file.rows {

@@ -43,7 +43,8 @@ enum Page {
 impl Part {
     /// The bytes of a slice from an offset on.
     pub fn rest_of(slice: &[u8], offset: usize) -> Self {
-        let (length, checksum) = (slice.len() - offset, xxh3_64(&slice[offset..]).to_le_bytes());
+        let length = slice.len() - offset;
+        let checksum = xxh3_64(&slice[offset..]).to_le_bytes();
         Self { offset: offset as u32, length: length as u32, checksum }
     }
 
@@ -96,7 +97,8 @@ impl Slice {
         series: &[SeriesRows],
         sequences: Range<u64>,
     ) -> Result<Self> {
-        let (start, mut entries) = (file.len(), Vec::new());
+        let start = file.len();
+        let mut entries = Vec::new();
         let encoded = encoder.encode(series, sequences, &mut |chunk, bytes| {
             let offset = file.len() - start;
             file.extend_from_slice(bytes);
@@ -149,8 +151,9 @@ impl Slice {
             _ => vec![(self.index, self.bounds)],
         };
         let (pages, bounds): (Vec<_>, Vec<_>) = pages.into_iter().unzip();
-        let (mut intact, mut holes, unindexed) =
-            (Vec::new(), Vec::new(), LazyCell::new(|| Unindexed::find(self, bytes)));
+        let mut intact = Vec::new();
+        let mut holes = Vec::new();
+        let unindexed = LazyCell::new(|| Unindexed::find(self, bytes));
         for (place, page) in pages.into_iter().enumerate() {
             let Some(Page::Chunks(entries)) = page.page(bytes) else {
                 let (chunks, hole) = unindexed.of_page(&bounds, place);

@@ -15,7 +15,9 @@ impl Unindexed {
     /// those of another file, and none counts.
     pub fn find(slice: &Slice, bytes: &[u8]) -> Self {
         let bytes = &bytes[..bytes.len().min(slice.chunks.length as usize)];
-        let (mut offset, mut chunk, mut chunks) = (0, Chunk::default(), Vec::new());
+        let mut offset = 0;
+        let mut chunk = Chunk::default();
+        let mut chunks = Vec::new();
         while let Some(mut rest) = bytes.get(offset..) {
             let Some(outline) = chunk.decode(&mut rest).ok().and_then(|()| chunk.outline()) else {
                 offset += 1;
@@ -34,16 +36,16 @@ impl Unindexed {
 
     /// Those that one of all pages has listed, and its other ticks.
     pub fn of_page(&self, pages: &[Bounds], place: usize) -> (Vec<Entry>, Option<Bounds>) {
-        let (page, before) =
-            (pages[place], pages[..place].iter().map(|it| it.ticks).fold(0, u64::saturating_add));
-        let (mut chunks, mut sum) = (self.chunks.clone(), 0);
+        let page = pages[place];
+        let before = pages[..place].iter().map(|it| it.ticks).fold(0, u64::saturating_add);
+        let mut chunks = self.chunks.clone();
+        let mut sum = 0;
         chunks.retain(|chunk| {
             sum += chunk.outline.bounds.ticks;
-            match self.has_all {
-                true => before < sum && sum - before <= page.ticks,
-                false => {
-                    pages.iter().enumerate().all(|(at, it)| is_within(chunk, it) == (at == place))
-                }
+            if self.has_all {
+                before < sum && sum - before <= page.ticks
+            } else {
+                pages.iter().enumerate().all(|(at, it)| is_within(chunk, it) == (at == place))
             }
         });
         let hole = rest(page, &chunks);

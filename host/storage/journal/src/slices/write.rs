@@ -40,7 +40,8 @@ impl SliceWriter {
         self.encoder.cuts_by_time = !draft.cold.is_empty();
         for (partition, series) in all {
             let kept = catalog.slices.get(&partition).into_iter().flatten();
-            let (mut gaps, mut from) = (Vec::new(), 1);
+            let mut gaps = Vec::new();
+            let mut from = 1;
             for taken in kept.map(|(_, slice)| slice.sequences()) {
                 gaps.push(core::mem::replace(&mut from, taken.end)..taken.start);
             }
@@ -54,8 +55,8 @@ impl SliceWriter {
                 while !gap.is_empty() {
                     draft.go_on()?;
                     // Retention cannot free these rows, so they are held for one slice only.
-                    let (mut rows, mut part) =
-                        (Vec::from_iter(series.iter().map(SeriesImage::rows)), gap.clone());
+                    let mut rows = Vec::from_iter(series.iter().map(SeriesImage::rows));
+                    let mut part = gap.clone();
                     if let Some(cold) = cold.as_mut().filter(|_| !Defect::EvictedIsDead.planted()) {
                         part = cold.image.first_of(&gap, 2 * draft.shared.grain.ripe());
                         cold.load(&part, &mut rows)?;

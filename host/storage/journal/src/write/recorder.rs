@@ -216,7 +216,8 @@ impl Recorder {
     /// The copies as a starting node offers them.
     pub fn offer<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = OfferedCopy> + 'a {
         self.copies().filter_map(|(partition, copy)| {
-            let (end, base_epoch) = (store.next_sequence(partition)?, copy.base_epoch);
+            let end = store.next_sequence(partition)?;
+            let base_epoch = copy.base_epoch;
             let settled = before_holes(&self.copies.holes, partition, copy.settled).clamp(1, end);
             Some(OfferedCopy { partition, base_epoch, end, settled })
         })
@@ -351,7 +352,8 @@ impl Recorder {
         let has_news = self.evictor.tell(store, &self.copies);
         self.wants_checkpoint |= self.evictor.wants_checkpoint(store);
         // An image holds evicted rows until its checkpoint ends.
-        let (is_tight, is_busy) = (store.is_tight(), self.evictor.is_busy());
+        let is_tight = store.is_tight();
+        let is_busy = self.evictor.is_busy();
         let has_evicted = self.has_files() && store.evict_surplus(is_tight && !is_busy);
         self.is_pressed = is_tight
             && (is_busy || has_evicted || self.wants_checkpoint)

@@ -23,7 +23,8 @@ impl Syncer {
     /// Syncs if that is due. Returns the time until the next step; `None` until the syncer is
     /// woken.
     pub fn step(&mut self, now: Nanos) -> Option<Duration> {
-        let (shared, log) = (&self.shared, &self.shared.logs[self.shard]);
+        let shared = &self.shared;
+        let log = &self.shared.logs[self.shard];
         let (is_written, is_wanted) = {
             let unsynced = log.unsynced.locked();
             (!unsynced.files.is_empty(), unsynced.is_wanted)

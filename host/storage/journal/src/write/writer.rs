@@ -77,8 +77,10 @@ impl Writer {
     /// Returns the position after the block, and the next file if one begins there. After an error,
     /// the call can be repeated.
     fn write(&mut self, log: &Log, block: &Block) -> Result<(u64, Option<LogFile>)> {
-        let (position, kind) = (log.written.load(Relaxed), self.file.kind());
-        let (LogFile { start, format, file }, mut end) = (&self.file, position);
+        let position = log.written.load(Relaxed);
+        let kind = self.file.kind();
+        let LogFile { start, format, file } = &self.file;
+        let mut end = position;
         if !block.records.is_empty() {
             let bytes =
                 block::encode((log.stream, *format), position, &block.records, &mut self.bytes);
@@ -95,7 +97,8 @@ impl Writer {
         let next = Kind::Log(end, format);
         let image = block.image.as_ref().filter(|_| next != kind || log.inventory.is_lost(kind));
         let Some(image) = image else { return Ok((end, None)) };
-        let (name, disk) = (log.stream.name(next), &self.shared.disk);
+        let name = log.stream.name(next);
+        let disk = &self.shared.disk;
         // Deleted ticks would stay in the end of a used file.
         let spare = log.spare.locked().take().filter(|_| !image.changes.has_deletions());
         let file =

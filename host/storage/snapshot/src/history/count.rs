@@ -54,8 +54,10 @@ pub(super) fn count(
     history: &History<'_>,
     writer: &mut Writer<'_>,
 ) -> Result<(Vec<Day>, ParquetFile), SnapshotError> {
-    let (mut file, mut waiting) = (totals::create(writer.target)?, Vec::new());
-    let (mut days, mut lacks_a_price) = (BTreeMap::new(), false);
+    let mut file = totals::create(writer.target)?;
+    let mut waiting = Vec::new();
+    let mut days = BTreeMap::new();
+    let mut lacks_a_price = false;
     for (&partition, held) in &history.held {
         lacks_a_price = lacks_a_price || held.lacks_a_price()?;
         for (step, series) in held.tallies(DAY_NS).enumerate() {

@@ -57,13 +57,15 @@ fn write_together(
     days: &[Day],
     writer: &mut Writer<'_>,
 ) -> Result<(), SnapshotError> {
-    let (first, last) = (days[0].number, days[days.len() - 1].number);
+    let first = days[0].number;
+    let last = days[days.len() - 1].number;
     let times = first * DAY_NS..=(last * DAY_NS).saturating_add(DAY_NS - 1);
     let needed = history.held.iter().filter(|(id, _)| days.iter().any(|day| day.has(**id)));
     let steps = needed.flat_map(|(_, held)| {
         held.gather(times.clone(), first < last).map(move |series| (held, series))
     });
-    let (mut waiting, mut bytes) = (Vec::new(), 0);
+    let mut waiting = Vec::new();
+    let mut bytes = 0;
     for (step, (partition, series)) in steps.enumerate() {
         rest(writer, step)?;
         let Some((key, ticks)) = series? else { continue };
@@ -105,7 +107,9 @@ fn write_sorted(
 /// bytes in all snapshots, which tells an uploader what it has sent before.
 fn complete(day: &Day, writer: &mut Writer<'_>) -> Result<(), SnapshotError> {
     writer.end_day(day.number)?;
-    let (top, directory, mut rows) = (writer.target.directory, directory_of(day.number), 0);
+    let top = writer.target.directory;
+    let directory = directory_of(day.number);
+    let mut rows = 0;
     for file in writer.written.files.iter_mut().rev().take_while(|it| it.day_digest.is_none()) {
         let from = top.join(&file.path);
         file.path = format!("{directory}/{}.parquet", file.checksum);

@@ -23,7 +23,8 @@ impl Earlier {
     /// # Errors
     /// The directory cannot be read.
     pub fn find(base: &Path, cluster: u128) -> Result<Self, SnapshotError> {
-        let (mut days, cluster) = (BTreeMap::new(), format!("{cluster:032x}"));
+        let mut days = BTreeMap::new();
+        let cluster = format!("{cluster:032x}");
         for manifest in directory::list(base)?.iter().filter(|it| it.cluster == cluster) {
             let all = manifest
                 .here()
@@ -65,7 +66,8 @@ impl Earlier {
 
 /// Links a file of the snapshot in `from`, and checks all its bytes.
 fn link(from: &Path, file: &FileEntry, writer: &mut Writer<'_>) -> Result<(), SnapshotError> {
-    let (old, to) = (from.join(&file.path), writer.target.directory);
+    let old = from.join(&file.path);
+    let to = writer.target.directory;
     let checked = match fs::hard_link(&old, to.join(&file.path)) {
         Ok(()) => from,
         // A writer that has died has left it.

@@ -44,7 +44,8 @@ impl Decoded {
                 .any(|tick| of(tick) != T::default())
                 .then(|| ticks.iter().map(of).collect())
         }
-        let (base, mut end) = (ticks.iter().map(|tick| tick.sequence).min().unwrap_or(0), 0);
+        let base = ticks.iter().map(|tick| tick.sequence).min().unwrap_or(0);
+        let mut end = 0;
         let series = ticks.chunk_by(|a, b| (a.table, a.symbol) == (b.table, b.symbol)).map(|run| {
             end += run.len();
             ((run[0].table, run[0].symbol), end - run.len()..end)
@@ -116,7 +117,8 @@ impl ColdRows {
 
     pub(crate) fn rows(&self) -> Rows<'_> {
         let Decoded { base, offsets, times, prices, sizes, kinds, .. } = &*self.chunk;
-        let (origin, ordered) = (Origin::Chunk(self), self.ordered);
+        let origin = Origin::Chunk(self);
+        let ordered = self.ordered;
         let all =
             Rows { origin, base: *base, from: 0, ordered, times, prices, sizes, offsets, kinds };
         all.slice(self.rows.start, self.rows.end)

@@ -50,8 +50,8 @@ impl Bounds {
 
     /// The part within some sequences, if there is one. Number and digest stay those of the whole.
     pub fn within(self, sequences: &Range<u64>) -> Option<Self> {
-        let (first, end) =
-            (self.sequences.0.max(sequences.start), self.range().end.min(sequences.end));
+        let first = self.sequences.0.max(sequences.start);
+        let end = self.range().end.min(sequences.end);
         (first < end).then(|| Self { sequences: (first, end - 1), ..self })
     }
 

@@ -17,13 +17,15 @@ impl ColdView {
         keys: &mut BTreeSet<SeriesKey>,
         limit: usize,
     ) -> Result<(), ReadError> {
-        let (mut walk, wanted) = (self.walk(ALL_TIMES, BY_SERIES), self.series.0..=self.series.1);
+        let mut walk = self.walk(ALL_TIMES, BY_SERIES);
+        let wanted = self.series.0..=self.series.1;
         while let Some(node) = walk.pop() {
             let (low, high) = node.bounds().series;
             if self.is_whole(&node) {
                 keys.extend([low, high].into_iter().filter(|key| wanted.contains(key)));
             }
-            let (low, high) = (low.max(self.series.0), high.min(self.series.1));
+            let low = low.max(self.series.0);
+            let high = high.min(self.series.1);
             if low < high || !keys.contains(&low) {
                 keys.extend(walk.open(&node)?.iter().map(|rows| rows.key));
             }
@@ -41,7 +43,8 @@ impl ColdView {
     /// The earliest and the latest event time of a view of one series.
     pub(crate) fn time_bounds(&self) -> Result<Option<(u64, u64)>, ReadError> {
         let lowest = |rank: Rank, of: fn((u64, u64)) -> u64| {
-            let (mut walk, mut best) = (self.walk(ALL_TIMES, rank), None);
+            let mut walk = self.walk(ALL_TIMES, rank);
+            let mut best = None;
             while let Some(node) = walk.pop()
                 && best.is_none_or(|best| of(node.bounds().times) < best)
             {
@@ -52,7 +55,8 @@ impl ColdView {
             }
             Ok::<_, ReadError>(best)
         };
-        let (first, last) = (lowest(BY_TIME, |it| it.0)?, lowest(LATEST_FIRST, |it| !it.1)?);
+        let first = lowest(BY_TIME, |it| it.0)?;
+        let last = lowest(LATEST_FIRST, |it| !it.1)?;
         Ok(first.zip(last.map(|last| !last)))
     }
 
@@ -75,7 +79,8 @@ impl ColdView {
 
     /// The number and the digest of the ticks in a view of all series.
     pub(crate) fn digest(&self) -> Result<(u64, u64), ReadError> {
-        let (mut walk, mut sum) = (self.walk(ALL_TIMES, AS_STORED), (0, 0u64));
+        let mut walk = self.walk(ALL_TIMES, AS_STORED);
+        let mut sum = (0, 0u64);
         let mut add = |ticks, digest| sum = (sum.0 + ticks, sum.1.wrapping_add(digest));
         while let Some(node) = walk.pop() {
             if self.is_whole(&node) {

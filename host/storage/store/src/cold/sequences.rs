@@ -21,7 +21,8 @@ impl ColdView {
         may_have: impl Fn(&Node<'_>) -> bool,
         is_wanted: impl Fn(&Tick) -> bool,
     ) -> Result<NewTicks, ReadError> {
-        let (mut walk, mut opened) = (self.walk(ALL_TIMES, BY_SEQUENCE), 0);
+        let mut walk = self.walk(ALL_TIMES, BY_SEQUENCE);
+        let mut opened = 0;
         let mut new = NewTicks { ticks: Vec::new(), next: self.sequences.end };
         let trim = |new: &mut NewTicks| {
             new.ticks.sort_by_key(|tick| tick.sequence);
@@ -36,7 +37,8 @@ impl ColdView {
             if is_far && (new.ticks.len() >= limit || opened >= OPENED_MAX) {
                 new.next = first;
             } else if may_have(&node) {
-                let (all, next) = (walk.open(&node)?, new.next);
+                let all = walk.open(&node)?;
+                let next = new.next;
                 let ticks = all.iter().flat_map(ColdRows::ticks);
                 new.ticks.extend(ticks.filter(|tick| tick.sequence < next && is_wanted(tick)));
                 opened += 1;
@@ -55,7 +57,8 @@ impl ColdView {
         times: (u64, u64),
         holes: &mut Vec<Bounds>,
     ) -> Result<BTreeMap<SeriesKey, Vec<ColdRows>>, ReadError> {
-        let (mut walk, mut all) = (self.walk(times, AS_STORED), BTreeMap::<_, Vec<_>>::new());
+        let mut walk = self.walk(times, AS_STORED);
+        let mut all = BTreeMap::<_, Vec<_>>::new();
         while let Some(node) = walk.pop() {
             match walk.open(&node) {
                 Err(ReadError::Damaged(hole)) => holes.push(hole),

@@ -241,13 +241,15 @@ impl<'a> Walk<'a> {
             }
         };
         let masks = Vec::from_iter(view.masks().filter(|mask| mask.touches(node.bounds())));
-        let visible = |rows: ColdRows| match masks.is_empty()
-            && view.has_sequences(rows.sequences())
-        {
-            true => Some(rows),
-            false => rows.filter(|tick| {
-                view.sequences.contains(&tick.sequence) && !masks.iter().any(|it| it.hides(tick))
-            }),
+        let visible = |rows: ColdRows| {
+            if masks.is_empty() && view.has_sequences(rows.sequences()) {
+                Some(rows)
+            } else {
+                rows.filter(|tick| {
+                    view.sequences.contains(&tick.sequence)
+                        && !masks.iter().any(|it| it.hides(tick))
+                })
+            }
         };
         let places = chunk.series.partition_point(|(key, _)| *key < view.series.0)
             ..chunk.series.partition_point(|(key, _)| *key <= view.series.1);

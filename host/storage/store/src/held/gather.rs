@@ -41,7 +41,8 @@ impl HeldPartition {
         times: RangeInclusive<u64>,
         copies_all: bool,
     ) -> impl Iterator<Item = Swept<Gathered>> {
-        let (first, last) = (*times.start(), *times.end());
+        let first = *times.start();
+        let last = *times.end();
         let slices = self.saved.iter().flat_map(|view| view.cold.saved.slices.bounds());
         let slices = slices.filter(|it| it.times.0 <= last && first <= it.times.1).count();
         let most = if copies_all { usize::MAX } else { FEW_MAX.min(FEW_PER_SLICE * slices) };

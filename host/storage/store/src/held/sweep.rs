@@ -36,7 +36,8 @@ impl HeldPartition {
         collector: C,
     ) -> impl Iterator<Item = Swept<C::Series>> {
         let mut walk = self.saved.as_ref().map(|saved| saved.walk(times, BY_SERIES));
-        let (mut hot, mut begun) = (self.hot.iter().peekable(), BTreeMap::new());
+        let mut hot = self.hot.iter().peekable();
+        let mut begun = BTreeMap::new();
         core::iter::from_fn(move || {
             let next_hot = hot.peek().copied().map(HeldSeries::key);
             let lowest = begun.keys().next().copied().into_iter().chain(next_hot).min();

@@ -22,7 +22,8 @@ impl Store {
     /// `NotOpen`; `OutOfBounds` unless these rows are saved; `Full` if the system has no memory.
     /// Nothing has changed.
     pub fn evict(&mut self, id: PartitionId, border: u64) -> Result<(), StoreError> {
-        let (held, before) = (self.held(), self.shared.budget.set_overdraft(true));
+        let held = self.held();
+        let before = self.shared.budget.set_overdraft(true);
         let evicted = self.try_evict(id, border);
         self.shared.budget.set_overdraft(before);
         let freed = held.saturating_sub(self.held());
@@ -35,8 +36,10 @@ impl Store {
         let partition = local.and_then(|local| local.shared.clone()).ok_or(StoreError::NotOpen)?;
         let cold = partition.cold().filter(|it| (it.border..=it.saved.end).contains(&border));
         let cold = cold.ok_or(StoreError::OutOfBounds)?;
-        let (mut kept, mut replaced, mut emptied, mut rows) =
-            (Vec::new(), Vec::new(), Vec::new(), 0);
+        let mut kept = Vec::new();
+        let mut replaced = Vec::new();
+        let mut emptied = Vec::new();
+        let mut rows = 0;
         for old in partition.all_series() {
             let index = old.index as usize;
             let all = self.tails[index].rows + u64::from(self.unmoved(index));
@@ -66,7 +69,8 @@ impl Store {
 
     /// A series with the rows of another one from a sequence on.
     fn above(&self, old: &Series, border: u64) -> Result<Replacement, StoreError> {
-        let (before, view) = (&self.tails[old.index as usize], old.view(u64::MAX));
+        let before = &self.tails[old.index as usize];
+        let view = old.view(u64::MAX);
         let (gone, staged) =
             view.staged().split_at(view.staged().partition_point(|it| it.sequence < border));
         let series = old.successor(staged)?;
@@ -78,7 +82,8 @@ impl Store {
 
         series.staging.moved(gone.last().map_or(old.staging.end(), |last| last.sequence + 1));
 
-        let (mut tail, mut keeps_writer) = (Tail::default(), false);
+        let mut tail = Tail::default();
+        let mut keeps_writer = false;
         if let Some(all) = old.directory()
             && let Some(edge) = all.since(border).next()
         {
@@ -90,7 +95,8 @@ impl Store {
                     full_bytes -= segment.bytes() as u64;
                 })
                 .count();
-            let (mut directory, mut writer) = (all.without_oldest(count), None::<SegmentWriter>);
+            let mut directory = all.without_oldest(count);
+            let mut writer = None::<SegmentWriter>;
             if edge.first_sequence < border {
                 let copy = self.copy(edge, &RowFilter::new(0..=u64::MAX, 0..border))?;
                 rows -= (edge.len() - copy.segment().len()) as u64;
@@ -104,7 +110,8 @@ impl Store {
             keeps_writer = writer.is_none();
             tail = Tail { writer, rows, full_bytes, latest_ns, ..tail };
         }
-        let (removed, staged) = (before.rows - tail.rows + gone.len() as u64, staged.len() as u32);
+        let removed = before.rows - tail.rows + gone.len() as u64;
+        let staged = staged.len() as u32;
         Ok(Replacement { series, tail, keeps_writer, staged, removed, from: 0 })
     }
 }

@@ -90,15 +90,17 @@ pub struct Left {
 impl Store {
     /// The image of an open partition. One that `is_filling` has rows beyond its next sequence.
     pub fn image(&self, id: PartitionId, is_filling: bool) -> Option<PartitionImage> {
-        let (end, local) = (self.next_sequence(id)?, &self.partitions[id.0 as usize]);
+        let end = self.next_sequence(id)?;
+        let local = &self.partitions[id.0 as usize];
         let partition = local.shared.as_ref()?;
         let with_end = |series: Arc<Series>| {
             let end = series.end(self.cursors[series.index as usize].staged);
             SeriesImage { series, end }
         };
-        let series = match is_filling {
-            true => Listed::Filling(partition.all_series().into_iter().map(with_end).collect()),
-            false => Listed::Whole(partition.series_list()),
+        let series = if is_filling {
+            Listed::Filling(partition.all_series().into_iter().map(with_end).collect())
+        } else {
+            Listed::Whole(partition.series_list())
         };
         Some(PartitionImage {
             end,
@@ -150,7 +152,9 @@ impl ColdImage {
     pub fn periods(&self, ticks: u64) -> Vec<(u64, u64)> {
         let mut slices = self.0.as_ref().map_or(Vec::new(), |it| it.saved.slices.bounds().to_vec());
         slices.sort_unstable_by_key(|slice| slice.times.1);
-        let (mut periods, mut first, mut sum) = (Vec::new(), 0, 0);
+        let mut periods = Vec::new();
+        let mut first = 0;
+        let mut sum = 0;
         for Bounds { times: (_, last), ticks: more, .. } in slices {
             sum += more;
             if sum >= ticks && (first..u64::MAX).contains(&last) {
@@ -275,7 +279,8 @@ impl SeriesRows {
     }
 
     fn runs(&self, sequences: &Range<u64>) -> impl Iterator<Item = Rows<'_>> {
-        let (from, end) = (sequences.start, sequences.end.max(sequences.start));
+        let from = sequences.start;
+        let end = sequences.end.max(sequences.start);
         let cold = self.cold.iter().map(ColdRows::rows);
         let cold = cold.map(move |rows| rows.slice(first_from(rows, from), first_from(rows, end)));
         cold.chain(self.view.segments_in(sequences))

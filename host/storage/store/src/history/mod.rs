@@ -190,8 +190,8 @@ impl Store {
 
     /// The latest event time of the next ticks to evict, and the border after them.
     fn next_step(&self, id: PartitionId) -> Option<(u64, u64)> {
-        let (cold, settled) =
-            (self.cold(id)?, self.history.as_ref()?.copies[id.0 as usize].settled);
+        let cold = self.cold(id)?;
+        let settled = self.history.as_ref()?.copies[id.0 as usize].settled;
         let end = settled.min(cold.saved.end);
         let slice = cold.saved.since(cold.border).first()?.within(&(cold.border..end))?;
         let series = u64::from(self.partitions[id.0 as usize].series);

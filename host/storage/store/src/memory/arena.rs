@@ -149,7 +149,8 @@ impl Arena {
     /// Returns a block to the arena.
     pub(crate) fn give_back(&self, block: Block) {
         let mut free = self.free.locked();
-        let (mut address, mut order) = (block.start.as_ptr().addr(), usize::from(block.order));
+        let mut address = block.start.as_ptr().addr();
+        let mut order = usize::from(block.order);
         while order < ORDERS - 1
             && free.blocks[order].remove(&(address ^ (BLOCK_BYTES_MIN << order)))
         {
@@ -203,7 +204,8 @@ impl Arena {
 
     /// Takes over the ready regions of another arena.
     pub(crate) fn adopt(&self, other: &Self) {
-        let (mut free, ready) = (self.free.locked(), &mut other.free.locked().blocks[ORDERS - 1]);
+        let mut free = self.free.locked();
+        let ready = &mut other.free.locked().blocks[ORDERS - 1];
         free.regions += ready.len();
         free.blocks[ORDERS - 1].append(ready);
     }
@@ -238,7 +240,8 @@ impl Arena {
 
 /// Maps whole regions, each aligned to its size, and returns their addresses.
 fn map(bytes: usize) -> Option<Range<usize>> {
-    let (access, padded) = (ProtFlags::READ | ProtFlags::WRITE, bytes + REGION_BYTES);
+    let access = ProtFlags::READ | ProtFlags::WRITE;
+    let padded = bytes + REGION_BYTES;
     // SAFETY: the system chooses addresses that nothing uses.
     let mapped = unsafe { mmap_anonymous(ptr::null_mut(), padded, access, MapFlags::PRIVATE) };
     let first = mapped.ok()?.expose_provenance();

@@ -27,7 +27,8 @@ pub(crate) struct Budget {
 
 impl Budget {
     pub(crate) fn new(max: u64) -> Self {
-        let (used, overdraft) = (AtomicU64::new(0), AtomicBool::new(false));
+        let used = AtomicU64::new(0);
+        let overdraft = AtomicBool::new(false);
         Self {
             used,
             max,

@@ -31,8 +31,8 @@ pub(crate) fn bars(
     if let Some(cold) = &view.cold {
         let mut walk = cold.walk((range.from_ns, last_ns), BY_TIME);
         while let Some(node) = walk.pop().filter(|node| !first.is_beyond(node.bounds().times.0)) {
-            let (start, latest) =
-                (start_of(node.bounds().times.0, interval_ns), node.bounds().times.1);
+            let start = start_of(node.bounds().times.0, interval_ns);
+            let latest = node.bounds().times.1;
             let is_one_bar = *kinds == KindSet::TRADES && latest - start < interval_ns.get();
             match walk.summary(&node).filter(|_| is_one_bar) {
                 _ if !node.may_have(kinds) => {}
@@ -85,7 +85,8 @@ impl FirstBars {
     }
 
     fn add_run(&mut self, run: Rows<'_>, interval_ns: NonZeroU64, kinds: &KindSet) {
-        let (mut from, (earliest, latest)) = (0, run.time_bounds());
+        let mut from = 0;
+        let (earliest, latest) = run.time_bounds();
         while let Some(time) = run.times.get(from) {
             let start = start_of(*time, interval_ns);
             // Compares lengths, because the end of the last interval does not fit 64 bits.

@@ -182,7 +182,8 @@ impl Block {
 
     /// Whether a block that has arrived has these columns, each with the right length.
     pub fn has_columns(&self, columns: ColumnSet) -> bool {
-        let (rows, columns) = (self.len(), columns.sent());
+        let rows = self.len();
+        let columns = columns.sent();
         let required = [
             (ColumnSet::SEQUENCE, self.sequences.len()),
             (ColumnSet::TIME, self.event_times_ns.len()),
@@ -243,7 +244,8 @@ impl BlockBuilder {
 
     /// Adds the rows that `picked` names, or all.
     pub(crate) fn add_rows(&mut self, symbol: u32, rows: Rows<'_>, picked: Option<&[u16]>) {
-        let (Self { block, columns: set, rows: before, .. }, from) = (&mut *self, rows.columns());
+        let Self { block, columns: set, rows: before, .. } = &mut *self;
+        let from = rows.columns();
         let adding = Adding { set: *set, before: *before, picked };
         let first = rows.base;
         let sequence = |offset| first + u64::from(offset);
@@ -263,8 +265,8 @@ impl BlockBuilder {
         fn unless_zero<T: Default + PartialEq>(value: &T) -> Option<&[T]> {
             (*value != T::default()).then(|| core::slice::from_ref(value))
         }
-        let (block, adding) =
-            (&mut self.block, Adding { set: self.columns, before: self.rows, picked: None });
+        let block = &mut self.block;
+        let adding = Adding { set: self.columns, before: self.rows, picked: None };
         adding.add(ColumnSet::SEQUENCE, &mut block.sequences, Some(&[tick.sequence]));
         adding.add(ColumnSet::TIME, &mut block.event_times_ns, Some(&[tick.event_time_ns]));
         adding.add(ColumnSet::KIND, &mut block.kinds, Some(&[tick.kind]));

@@ -54,13 +54,10 @@ impl Extent {
         };
         let is_inside = |(first, last)| times.0 <= first && last <= times.1;
         let inside = |all: &[u64]| all.iter().filter(|it| is_inside((**it, **it))).count() as u64;
-        let hot = match low == high {
-            true => Vec::from_iter(self.series.find(low)),
-            false => self
-                .series
-                .iter()
-                .filter(|it| (low..=high).contains(&(it.table, it.symbol)))
-                .collect(),
+        let hot = if low == high {
+            Vec::from_iter(self.series.find(low))
+        } else {
+            self.series.iter().filter(|it| (low..=high).contains(&(it.table, it.symbol))).collect()
         };
         for view in hot.into_iter().map(|series| series.view(self.end)) {
             let moved = view.segments(times.0, times.1).map(|rows| inside(rows.times));
@@ -74,7 +71,8 @@ impl Extent {
         };
         let mut walk = view.walk(times, AS_STORED);
         while let Some(node) = walk.pop() {
-            let (bounds, (first, last)) = (node.bounds(), node.bounds().series);
+            let bounds = node.bounds();
+            let (first, last) = node.bounds().series;
             let has_all = low <= first && last <= high && is_inside(bounds.times);
             if has_all && group(first) == group(last) && view.is_whole(&node) {
                 add(first, bounds.ticks);
@@ -94,11 +92,10 @@ impl Extent {
         let Some(view) = &self.cold else { return Ok(oldest_ns) };
         let mut walk = view.walk(ALL_TIMES, BY_TIME);
         while let Some(node) = walk.pop().filter(|it| it.bounds().times.0 < oldest_ns) {
-            oldest_ns = match view.is_whole(&node) {
-                true => node.bounds().times.0,
-                false => {
-                    intact(&mut walk, &node)?.iter().map(|it| it.times.0).fold(oldest_ns, u64::min)
-                }
+            oldest_ns = if view.is_whole(&node) {
+                node.bounds().times.0
+            } else {
+                intact(&mut walk, &node)?.iter().map(|it| it.times.0).fold(oldest_ns, u64::min)
             };
         }
         Ok(oldest_ns)

@@ -150,7 +150,8 @@ fn merge<'a, B>(
             |first_ns: u64, top: Option<Position>| top.is_none_or(|it| first_ns <= it.time_ns);
         while let Some((group, _)) = groups.next_if(|(_, first_ns)| is_due(*first_ns, top(&heap))) {
             for rows in group {
-                let (time_ns, sequence) = (rows.time_bounds().0, rows.base);
+                let time_ns = rows.time_bounds().0;
+                let sequence = rows.base;
                 heap.push(Reverse((Position { time_ns, sequence }, segments.len())));
                 segments.push((rows, None));
             }

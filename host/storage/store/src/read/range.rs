@@ -23,7 +23,8 @@ pub(crate) fn page(
     after: Option<Position>,
     limit: usize,
 ) -> Result<RangePage, ReadError> {
-    let (limit, mut ticks) = (limit.clamp(1, RANGE_ROWS_MAX), Vec::new());
+    let limit = limit.clamp(1, RANGE_ROWS_MAX);
+    let mut ticks = Vec::new();
     // One tick more, to know whether another page follows.
     let read = merge::in_order(view, (range, KindSet::ALL), after, &mut |piece: Piece<'_>| {
         match piece {
@@ -94,10 +95,8 @@ impl Last<'_> {
         each_run_of(rows, self.times.0, self.times.1, |run| {
             let counted = |row: &usize| self.counts(run.kinds[*row], run.sizes[*row]);
             let mut kept = (0..run.len()).rev().filter(counted);
-            let row = match run.ordered {
-                true => kept.next(),
-                false => kept.max_by_key(|row| run.position(*row)),
-            };
+            let row =
+                if run.ordered { kept.next() } else { kept.max_by_key(|row| run.position(*row)) };
             let Some(row) = row else { return };
             found = true;
             if self.is_later(run.position(row)) {

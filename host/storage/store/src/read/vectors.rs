@@ -108,7 +108,8 @@ fn in_halves(numbers: Numbers<'_>, (first, last): (u8, u8)) -> Option<Sums> {
     for ((kind, price), size) in kinds.iter().zip(prices).zip(sizes) {
         let size = select_unpredictable(keep(*kind), *size, 0);
         sums.add_without_notional::<true>(*price, size);
-        let ([a, b], [c, d]) = (halves(price.wrapping_add(OFFSET) as u64), halves(size));
+        let [a, b] = halves(price.wrapping_add(OFFSET) as u64);
+        let [c, d] = halves(size);
         let [ac, ad, bc, bd] = &mut products;
         *ac = ac.wrapping_add(a * c);
         *ad = ad.wrapping_add(a * d);
@@ -139,14 +140,16 @@ mod tests {
     /// Checks that every version is exact, and gives an answer if and only if it should.
     fn check(rows: &[(u8, i64, u64)], (first, last): (u8, u8)) {
         let (kinds, prices, sizes): (Vec<_>, Vec<_>, Vec<_>) = rows.iter().copied().collect();
-        let (mut plain, mut fits) = (Aggregate::default(), true);
+        let mut plain = Aggregate::default();
+        let mut fits = true;
         for (_, price, size) in rows.iter().filter(|row| (first..=last).contains(&row.0)) {
             plain.add(Edge { time_ns: 0, sequence: 0, price: *price }, *size);
             fits &= *size == 0 || (*size <= SIZE_MAX && has_two_halves(*price));
         }
         let is_sparse = plain.count > 0 && plain.count as usize * SPARSE < rows.len();
         let expected = (fits && !is_sparse).then(|| {
-            let (high, low) = (plain.high.unwrap_or(i64::MIN), plain.low.unwrap_or(i64::MAX));
+            let high = plain.high.unwrap_or(i64::MIN);
+            let low = plain.low.unwrap_or(i64::MAX);
             (plain.count, plain.size, plain.notional, high, low)
         });
         for version in versions() {
@@ -175,8 +178,10 @@ mod tests {
                 state += 1;
                 mix(state)
             };
-            let (price_shift, size_shift) = (10 + draw() % 54, 12 + draw() % 52);
-            let (len, kinds) = (1 + draw() as usize % SEGMENT_ROWS_MAX, 1 + draw() % 24);
+            let price_shift = 10 + draw() % 54;
+            let size_shift = 12 + draw() % 52;
+            let len = 1 + draw() as usize % SEGMENT_ROWS_MAX;
+            let kinds = 1 + draw() % 24;
             let row = |_| {
                 let size = if draw() % 8 == 0 { 0 } else { draw() >> size_shift };
                 ((draw() % kinds) as u8, draw() as i64 >> price_shift, size)

@@ -73,7 +73,8 @@ impl Kept {
 impl Store {
     /// The ticks of a series that are too old. Stops counting beyond `segments_max` segments.
     pub(crate) fn aged(&self, index: usize, kept: Kept, segments_max: usize) -> Aged {
-        let (cursor, mut aged) = (&self.cursors[index], Aged::default());
+        let cursor = &self.cursors[index];
+        let mut aged = Aged::default();
         let Some(series) = cursor.series() else { return aged };
         let directory = series.directory();
         let segments = directory.iter().flat_map(|directory| directory.segments()).map(|segment| {

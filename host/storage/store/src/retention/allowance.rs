@@ -44,7 +44,8 @@ impl Store {
 
     /// The most bytes that can be held with room left for new ticks.
     pub(crate) fn ceiling(&self) -> u64 {
-        let (memory, kept) = (self.shared.budget.max(), self.shared.retention().bytes_max);
+        let memory = self.shared.budget.max();
+        let kept = self.shared.retention().bytes_max;
         ceiling(memory, kept).map_or(u64::MAX, |ceiling| ceiling.saturating_sub(self.fixed_bytes()))
     }
 
@@ -56,7 +57,9 @@ impl Store {
 
     /// Counts the new ticks since the last call, and returns the bytes that may be held.
     pub(crate) fn allowed(&mut self, limit: u64) -> u64 {
-        let (held, ceiling, now_ns) = (self.held(), self.ceiling(), self.expiry.now_ns);
+        let held = self.held();
+        let ceiling = self.ceiling();
+        let now_ns = self.expiry.now_ns;
         let Allowance { credit, counted, lent_ns, busy_ns } = &mut self.expiry.allowance;
         let new = self.appended - core::mem::replace(counted, self.appended);
         if lent_ns.take_if(|at| now_ns.abs_diff(*at) >= REPAY_AFTER_NS).is_some() {
@@ -73,9 +76,11 @@ impl Store {
     /// Makes a change by which a copy comes or leaves, so that it pushes no other ticks out.
     #[inline]
     pub(crate) fn on_credit<T>(&mut self, change: impl FnOnce(&mut Self) -> T) -> T {
-        let (before, appended) = (self.held(), self.appended);
+        let before = self.held();
+        let appended = self.appended;
         let result = change(self);
-        let (after, allowance) = (self.held(), &mut self.expiry.allowance);
+        let after = self.held();
+        let allowance = &mut self.expiry.allowance;
         allowance.counted += self.appended - appended;
         allowance.credit = (allowance.credit + after).saturating_sub(before);
         if after > before {
@@ -87,7 +92,8 @@ impl Store {
     /// Lets all that is held stay until new ticks come.
     pub(crate) fn allow_all(&mut self) {
         let limit = self.shared.retention().bytes_max.unwrap_or(u64::MAX);
-        let (credit, counted) = (self.held().saturating_sub(limit), self.appended);
+        let credit = self.held().saturating_sub(limit);
+        let counted = self.appended;
         self.expiry.allowance = Allowance { credit, counted, ..Allowance::default() };
     }
 

@@ -226,7 +226,9 @@ impl Store {
         let watermark = self.shared.watermark(PartitionId(cursor.partition));
         let filling = writer.segment().number;
         let mut full = directory.segments().take_while(|it| it.number != filling).peekable();
-        let (mut count, mut bytes, mut end) = (0, 0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
+        let mut end = 0;
         while let Some(segment) = full.peek()
             && drop(segment)
         {
@@ -256,12 +258,14 @@ impl Store {
     /// Drops all rows of a series that no longer gets ticks, if only the segment being filled and
     /// staged rows are left.
     pub(crate) fn drop_rest(&mut self, index: usize) -> u64 {
-        let (cursor, tail) = (&self.cursors[index], &self.tails[index]);
+        let cursor = &self.cursors[index];
+        let tail = &self.tails[index];
         let Some(series) = cursor.series() else { return 0 };
         if tail.writer.as_ref().is_some_and(|writer| tail.rows != writer.segment().len() as u64) {
             return 0;
         }
-        let (rows, end) = (tail.rows + u64::from(self.unmoved(index)), series.end(cursor.staged));
+        let rows = tail.rows + u64::from(self.unmoved(index));
+        let end = series.end(cursor.staged);
         let partition = PartitionId(cursor.partition);
         if rows == 0 || end > self.shared.watermark(partition) {
             return 0;

@@ -308,7 +308,8 @@ impl KeptView {
 
     /// The rows in columns that have some sequences.
     pub(crate) fn segments_in(&self, sequences: &Range<u64>) -> impl Iterator<Item = Rows<'_>> {
-        let (from, below) = (sequences.start, sequences.end.min(self.below));
+        let from = sequences.start;
+        let below = sequences.end.min(self.below);
         let segments = self.directory.iter().flat_map(move |directory| directory.since(from));
         segments.take_while(move |segment| segment.first_sequence < below).map(move |segment| {
             let rows = segment.rows(below, self.ordered);
@@ -319,7 +320,8 @@ impl KeptView {
 
     pub(crate) fn view(&self) -> ReadView {
         let Self { table, symbol, below, ordered, .. } = *self;
-        let (directory, staged_len) = (self.directory.clone(), self.staged.len());
+        let directory = self.directory.clone();
+        let staged_len = self.staged.len();
         let mut staged = [Tick::default(); STAGED_ROWS];
         staged[..staged_len].copy_from_slice(&self.staged);
         let cold = self.cold.as_deref().cloned();

@@ -84,7 +84,8 @@ impl Rows<'_> {
 
     /// Number of leading rows whose position `is_before`. That must be false for all other rows.
     pub(crate) fn count_while(&self, is_before: impl Fn(Position) -> bool) -> usize {
-        let (mut low, mut high) = (0, self.len());
+        let mut low = 0;
+        let mut high = self.len();
         if high > 0 && is_before(self.position(high - 1)) {
             return high;
         }

@@ -138,9 +138,11 @@ impl SegmentWriter {
         let block = budget
             .take_block(BLOCK_ROW_BYTES * rows_max)
             .inspect_err(|_| budget.give_back(overhead(rows_max)))?;
-        let (start, bytes) = (block.start(), overhead(rows_max) + block.bytes());
+        let start = block.start();
+        let bytes = overhead(rows_max) + block.bytes();
         let rows_max = rows_max as u32;
-        let (min_time_ns, max_time_ns) = (u64::MAX, 0);
+        let min_time_ns = u64::MAX;
+        let max_time_ns = 0;
         let segment = Segment {
             number,
             first_sequence,
@@ -282,7 +284,8 @@ impl SegmentWriter {
     #[inline(never)]
     fn add_column<T>(&self, column: &OnceLock<Block>) -> Result<(*mut T, usize), StoreError> {
         let block = self.segment.budget.take_block(size_of::<T>() * self.rows_max as usize)?;
-        let (start, bytes) = (block.start(), block.bytes());
+        let start = block.start();
+        let bytes = block.bytes();
         // SAFETY: the block has this size, and no other thread has it yet.
         unsafe { start.write_bytes(0, bytes) };
         let set = column.set(block);
@@ -331,7 +334,9 @@ impl SegmentWriter {
         if self.len == self.rows_max {
             return;
         }
-        let (start, rows_max, len) = (self.start, self.rows_max, self.len as usize);
+        let start = self.start;
+        let rows_max = self.rows_max;
+        let len = self.len as usize;
         prefetch(TIMES.start(start, rows_max).wrapping_add(len));
         prefetch(PRICES.start(start, rows_max).wrapping_add(len));
         prefetch(SIZES.start(start, rows_max).wrapping_add(len));

@@ -87,7 +87,8 @@ impl Staging {
     /// Continues in the slots of a block, which [`Self::take_block`] returns (writer only).
     pub(crate) fn widen(&self, block: Block) {
         assert!(block.bytes() == size_of::<Slots>() && self.wide().is_none());
-        let (start, slots) = (block.start().cast::<Slots>(), Slots::default());
+        let start = block.start().cast::<Slots>();
+        let slots = Slots::default();
         slots[0].put(&self.first.get());
         // SAFETY: the block has this size and begins on a cache line. No other thread has it yet.
         unsafe { start.write(slots) };

@@ -335,7 +335,8 @@ mod tests {
 
     #[test]
     fn ensured_room_is_enough() {
-        let (mut fitted, mut refused) = (0, 0);
+        let mut fitted = 0;
+        let mut refused = 0;
         for bytes_max in (8_000..60_000).step_by(1_777) {
             for before in [0, 5, 100, 300] {
                 let retention = Retention::default();

@@ -59,8 +59,10 @@ impl RowFilter {
 
     /// Number of the rows of a segment that stay.
     fn survivors(&self, segment: &Segment) -> usize {
-        let (rows, (min_ns, max_ns)) = (segment.rows(u64::MAX, false), segment.time_bounds());
-        let (first, end) = (segment.first_sequence, segment.end_sequence());
+        let rows = segment.rows(u64::MAX, false);
+        let (min_ns, max_ns) = segment.time_bounds();
+        let first = segment.first_sequence;
+        let end = segment.end_sequence();
         let is_apart = max_ns < *self.times.start()
             || min_ns > *self.times.end()
             || end <= self.sequences.start
@@ -173,7 +175,8 @@ impl Store {
     ) -> Result<Removed, StoreError> {
         let local = self.partitions.get(id.0 as usize);
         let partition = local.and_then(|local| local.shared.clone()).ok_or(StoreError::NotOpen)?;
-        let (mut kept, mut replacements) = (Vec::new(), Vec::new());
+        let mut kept = Vec::new();
+        let mut replacements = Vec::new();
         for old in partition.all_series() {
             match doomed(&old).map_or(Ok(None), |doomed| self.without(&old, &doomed, replaced))? {
                 Some(new) => {
@@ -220,7 +223,8 @@ impl Store {
         doomed: &RowFilter,
         replaced: Replaced,
     ) -> Result<Option<Replacement>, StoreError> {
-        let (index, view) = (old.index as usize, old.view(u64::MAX));
+        let index = old.index as usize;
+        let view = old.view(u64::MAX);
         let directory = old.directory();
         let all = directory.iter().flat_map(|directory| directory.segments());
         let mut segments: Vec<(&Arc<Segment>, usize)> =

@@ -33,7 +33,8 @@ impl SymbolIndex {
 
     /// Makes room for the series of a symbol.
     pub(crate) fn reserve(&mut self, symbol: u32, budget: &Budget) -> Result<(), StoreError> {
-        let (number, len) = (symbol as usize / PAGE_SYMBOLS, self.0.len());
+        let number = symbol as usize / PAGE_SYMBOLS;
+        let len = self.0.len();
         if number >= len {
             let more = (number + 1).next_power_of_two() - len;
             budget.take(more * size_of::<Option<Box<Page>>>())?;

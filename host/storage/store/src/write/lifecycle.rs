@@ -51,7 +51,8 @@ impl Store {
         let partition = Partition::create(&self.shared.budget, id, epoch);
         self.shared.budget.set_overdraft(before);
         let partition = partition?;
-        let (first_sequence, shared) = (next_sequence, Some(partition.clone()));
+        let first_sequence = next_sequence;
+        let shared = Some(partition.clone());
         self.partitions[id.0 as usize] =
             Local { shared, first_sequence, kept_from: next_sequence, ..Local::default() };
         self.next[id.0 as usize] = Next::untouched(next_sequence);

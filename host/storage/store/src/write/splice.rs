@@ -22,8 +22,8 @@ impl Store {
     /// `NotOpen`; `OutOfBounds` if they are out of order, or cannot be rows of the partition;
     /// `Full` if the system has no memory. No row is added then.
     pub fn splice(&mut self, id: PartitionId, ticks: &[Tick]) -> Result<(), StoreError> {
-        let (end, bits) =
-            (self.next_sequence(id).ok_or(StoreError::NotOpen)?, self.shared.partition_bits);
+        let end = self.next_sequence(id).ok_or(StoreError::NotOpen)?;
+        let bits = self.shared.partition_bits;
         let fits = |it: &Tick| {
             (1..end).contains(&it.sequence) && partition_of(it.table, it.symbol, bits) == id
         };
@@ -60,16 +60,19 @@ impl Store {
 
     /// A series with some more rows.
     fn with(&mut self, old: &Series, ticks: &[Tick]) -> Result<Replacement, StoreError> {
-        let (first, last) = (ticks[0].sequence, ticks[ticks.len() - 1].sequence);
-        let (view, directory) = (old.view(u64::MAX), old.directory());
+        let first = ticks[0].sequence;
+        let last = ticks[ticks.len() - 1].sequence;
+        let view = old.view(u64::MAX);
+        let directory = old.directory();
         let mut segments: Vec<Arc<Segment>> =
             directory.iter().flat_map(|it| it.segments()).cloned().collect();
         let later = segments.split_off(segments.partition_point(|it| it.first_sequence <= last));
         let touched = segments.split_off(segments.partition_point(|it| it.end_sequence() <= first));
         let keeps_writer = !later.is_empty();
-        let (mut merged, staged) = match keeps_writer {
-            true => (Vec::new(), view.staged()),
-            false => (view.staged().to_vec(), &[][..]),
+        let (mut merged, staged) = if keeps_writer {
+            (Vec::new(), view.staged())
+        } else {
+            (view.staged().to_vec(), &[][..])
         };
         for rows in touched.iter().map(|segment| segment.rows(u64::MAX, false)) {
             merged.extend((0..rows.len()).map(|row| rows.tick(row, old.table, old.symbol)));

@@ -96,7 +96,8 @@ fn pair(memory: u64) -> [Node; 2] {
 
 #[test]
 fn copy_that_comes_and_leaves_pushes_nothing_out() {
-    let ([mut node, other], own) = (pair(64 * MIB), symbols(P, 0..10));
+    let [mut node, other] = pair(64 * MIB);
+    let own = symbols(P, 0..10);
     node.fill(Q, &other).unwrap();
     node.feed(&own, 10_000..11_000);
     node.store.close_partition(Q);
@@ -154,7 +155,8 @@ fn series_that_all_begin_segments_at_once_find_room() {
 
 #[test]
 fn wrong_times_push_nothing_else_out() {
-    let (mut node, all) = (Node::new(MIB, 64 * MIB), symbols(P, 0..4));
+    let mut node = Node::new(MIB, 64 * MIB);
+    let all = symbols(P, 0..4);
     for time in 0..50_000 {
         if time % 5_000 == 0 {
             node.append(all[0], 2 * NOW);
@@ -169,7 +171,8 @@ fn wrong_times_push_nothing_else_out() {
 
 #[test]
 fn unsettled_ticks_do_not_empty_other_series() {
-    let (mut node, [own, copied]) = (Node::new(MIB, 64 * MIB), [P, Q].map(|id| symbols(id, 0..1)));
+    let mut node = Node::new(MIB, 64 * MIB);
+    let [own, copied] = [P, Q].map(|id| symbols(id, 0..1));
     for time in 0..100_000 {
         node.append(own[0], time);
         node.append(copied[0], time);
@@ -181,7 +184,8 @@ fn unsettled_ticks_do_not_empty_other_series() {
 
 #[test]
 fn lowered_limit_takes_effect_with_new_ticks() {
-    let (mut node, own) = (Node::new(MIB, 64 * MIB), symbols(P, 0..1));
+    let mut node = Node::new(MIB, 64 * MIB);
+    let own = symbols(P, 0..1);
     (0..100_000).for_each(|time| node.append(own[0], time));
     node.store.end_replay(NOW).unwrap();
     assert_eq!(node.store.expire(NOW), 0);

@@ -47,7 +47,8 @@ fn store(retention: Retention) -> (Store, StoreReader) {
 fn burst(random: &mut Random, time_ns: &mut u64, has_late_ticks: bool) -> Vec<Tick> {
     let price_shift = [0, 9, 10, 11, 17, 17, 17, 40][random.below(8) as usize];
     let size_shift = [0, 11, 12, 24, 24, 24, 24, 63][random.below(8) as usize];
-    let (kinds, empty_one_in) = (1 + random.below(4), 1 << random.below(14));
+    let kinds = 1 + random.below(4);
+    let empty_one_in = 1 << random.below(14);
     let ticks = (0..random.below(3_000)).map(|_| {
         *time_ns += random.below(3);
         let late_ns =
@@ -74,7 +75,8 @@ fn check(reader: &StoreReader, ticks: &[Tick], random: &mut Random, end_ns: u64,
     let some = TimeRange { from_ns, to_ns: from_ns + random.below(end_ns + 1) };
     let range = if random.below(3) == 0 { TimeRange::ALL } else { some };
     let interval = NonZeroU64::new((1 << (5 + random.below(10))) + random.below(9)).unwrap();
-    let (mut whole, mut bars) = (Aggregate::default(), BTreeMap::<u64, Aggregate>::new());
+    let mut whole = Aggregate::default();
+    let mut bars = BTreeMap::<u64, Aggregate>::new();
     let chosen = ticks.iter().filter(|t| range.contains(t.event_time_ns) && kinds.contains(t.kind));
     for tick in chosen.clone() {
         let Tick { event_time_ns: time_ns, sequence, price, size, .. } = *tick;
@@ -102,8 +104,10 @@ fn results_equal_sums_over_single_ticks() {
         let mut random = Random(seed << 32);
         let rows_per_series_max = (seed % 3 == 0).then_some(9_000);
         let (mut store, reader) = store(Retention { rows_per_series_max, ..Retention::default() });
-        let (series, mut ticks) = (store.create_series(0, 0).unwrap(), Vec::new());
-        let (mut time_ns, mut visible) = (0, 0);
+        let series = store.create_series(0, 0).unwrap();
+        let mut ticks = Vec::new();
+        let mut time_ns = 0;
+        let mut visible = 0;
         for _ in 0..12 {
             for tick in burst(&mut random, &mut time_ns, seed % 2 == 0) {
                 store.append(series, &tick).unwrap();

@@ -70,12 +70,15 @@ fn tick() -> impl Strategy<Value = (u32, Tick)> {
         1 => Just((0, 0, [1, 0])),
     ];
     let time = prop_oneof![30 => 0u64..60, 1 => Just(u64::MAX), 1 => Just(0)];
-    let (trade, bid, ask) = (Just(Kind::TRADE), Just(Kind::BID), Just(Kind::ASK));
+    let trade = Just(Kind::TRADE);
+    let bid = Just(Kind::BID);
+    let ask = Just(Kind::ASK);
     let kind = prop_oneof![3 => trade, 3 => bid, 1 => ask, 1 => any::<u8>()];
     (0..SYMBOLS, time, kind, numbers, optional).prop_map(
         |(symbol, event_time_ns, kind, (price, size), (receive_time_ns, flags, user))| {
             // The store ignores these fields.
-            let (sequence, other_symbol) = (u64::MAX, 99);
+            let sequence = u64::MAX;
+            let other_symbol = 99;
             let tick = Tick {
                 sequence,
                 event_time_ns,
@@ -201,7 +204,8 @@ impl Harness {
             }
             Step::Open(partition, next) => {
                 self.openings += 1;
-                let (id, epoch) = (PartitionId(*partition), Epoch(self.openings));
+                let id = PartitionId(*partition);
+                let epoch = Epoch(self.openings);
                 let opened = self.store.open_partition(id, epoch, *next);
                 if self.model.contains_key(partition) {
                     assert_eq!(opened, Err(StoreError::AlreadyOpen));
@@ -375,7 +379,8 @@ impl Harness {
 /// Sums the two halves of each product separately, so that nothing can overflow. Ticks of size 0
 /// have no price.
 fn naive_aggregate(rows: &[Tick]) -> Aggregate {
-    let (mut high_half, mut low_half) = (0i128, 0u128);
+    let mut high_half = 0i128;
+    let mut low_half = 0u128;
     for tick in rows {
         let product = i128::from(tick.price) * i128::from(tick.size);
         high_half += product >> 64;

@@ -35,7 +35,8 @@ impl Filled {
     /// Appends ticks as (symbol, time), with kinds and rare optional values.
     fn append(&mut self, ticks: impl IntoIterator<Item = (usize, u64)>) {
         for (number, event_time_ns) in ticks {
-            let (symbol, row) = (symbol(number), self.ticks.len() as u64);
+            let symbol = symbol(number);
+            let row = self.ticks.len() as u64;
             let rare = |every: u64| if row % every == 1 { row } else { 0 };
             let tick = Tick {
                 event_time_ns,
@@ -80,7 +81,9 @@ impl Filled {
 
     /// All slots of a subscriber from its cursor on.
     fn past(&self, interest: &Interest, mut cursor: Cursor, rows: usize) -> Vec<slot::Slot> {
-        let (end, mut all, mut slots) = (self.ticks.len() as u64 + 1, Vec::new(), Vec::new());
+        let end = self.ticks.len() as u64 + 1;
+        let mut all = Vec::new();
+        let mut slots = Vec::new();
         while cursor.next < end {
             let past = self.store.read_past((interest, &cursor), end, (rows, rows), &mut slots);
             assert!(past.next > cursor.next);
@@ -157,8 +160,8 @@ fn scan_fails_rather_than_leave_a_hole() {
     let mut filled =
         Filled::new(Retention { rows_per_series_max: Some(9_000), ..Retention::default() });
     filled.append((0..10_000).map(|time| (0, time)));
-    let (mut step, mut ticks) =
-        (filled.first_step(TimeRange::ALL, KindSet::ALL, 3_000), Vec::new());
+    let mut step = filled.first_step(TimeRange::ALL, KindSet::ALL, 3_000);
+    let mut ticks = Vec::new();
     assert_eq!(filled.read(&mut step, &mut ticks), Ok(true));
     assert!(filled.store.expire(0) > 0);
     assert_eq!(filled.read(&mut step, &mut ticks), Ok(true));
@@ -187,7 +190,8 @@ fn dropped_ticks_are_noted_once_also_when_their_series_is_gone() {
 fn scan_fails_if_its_series_was_dropped_and_has_begun_again() {
     let mut filled = Filled::new(Retention { bytes_max: Some(50_000), ..Retention::default() });
     filled.append((0..100).map(|time| (0, time)));
-    let (mut step, mut ticks) = (filled.first_step(TimeRange::ALL, KindSet::ALL, 10), Vec::new());
+    let mut step = filled.first_step(TimeRange::ALL, KindSet::ALL, 10);
+    let mut ticks = Vec::new();
     assert_eq!(filled.read(&mut step, &mut ticks), Ok(true));
     filled.append((100..5_000).map(|time| (1, time)));
     filled.store.expire(0);

@@ -26,8 +26,10 @@ fn ticks(input: impl AsRef<[u8]>, options: &Options) -> Vec<Tick> {
 /// Each tick as its kind, mark, price and size.
 fn short(input: impl AsRef<[u8]>, options: &Options) -> Vec<String> {
     let line = |tick: &Tick| {
-        let (kind, mark) = (KIND_NAMES[usize::from(tick.kind)], word::parts(tick.user[1]).0);
-        let (price, size) = (tick.price / UNIT, tick.size / UNIT as u64);
+        let kind = KIND_NAMES[usize::from(tick.kind)];
+        let mark = word::parts(tick.user[1]).0;
+        let price = tick.price / UNIT;
+        let size = tick.size / UNIT as u64;
         format!("{kind} {} {price} {size}", char::from(mark.max(b'-')))
     };
     ticks(input, options).iter().map(line).collect()
@@ -39,7 +41,8 @@ fn with_depth() -> Options {
 
 #[test]
 fn trades_keep_their_sides_and_ids() {
-    let (plain, trade) = (named("", "A"), Options { kind: Some(Kind::TRADE), ..named("", "A") });
+    let plain = named("", "A");
+    let trade = Options { kind: Some(Kind::TRADE), ..named("", "A") };
     let [binance, kraken, okx] =
         [Vendor::Binance, Vendor::Kraken, Vendor::Okx].map(|vendor| of_vendor(vendor, "A"));
     let stream = named("time=T,price=p,size=q,side=m,id=t", "A");
@@ -114,7 +117,8 @@ fn quote_of_nulls_empties_both_sides() {
 fn parquet_has_the_snapshots_and_ids_of_csv() {
     let row = |n: usize| {
         let side = ["bid", "ask", "buy", "sell"][n % 4].to_owned();
-        let (time, id) = (TIME_NS + n as u64 / 9, (!n.is_multiple_of(11)).then(|| n.to_string()));
+        let time = TIME_NS + n as u64 / 9;
+        let id = (!n.is_multiple_of(11)).then(|| n.to_string());
         let numbers = [time, u64::from(n % 7 < 2), 5, 1].map(|number| number.to_string());
         [&numbers[..], &[side, id.unwrap_or_default()]].concat()
     };

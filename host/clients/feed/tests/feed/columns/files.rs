@@ -43,7 +43,8 @@ fn half_a_line_waits_if_the_file_is_seen_to_grow() {
     for before in [0, 20_000] {
         let whole = format!("{TIME_NS},A,1,7\n").repeat(20_000);
         fs::write(&path, format!("ts_ns,symbol,price,size\n{whole}{TIME_NS},A,1,34")).unwrap();
-        let (mut feed, mut found) = (feed::open(&path, &options).unwrap(), Vec::new());
+        let mut feed = feed::open(&path, &options).unwrap();
+        let mut found = Vec::new();
         while found.len() < before {
             feed.next_batch(&mut found, 1).unwrap();
         }
@@ -102,7 +103,8 @@ fn folder_has_its_files_in_the_order_of_their_numbers() {
 #[test]
 fn position_does_not_fit_flags_that_give_other_rows() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, plain) = (folder.path().join("ticks.csv"), Options::default());
+    let path = folder.path().join("ticks.csv");
+    let plain = Options::default();
     let skipping = Options { on_bad_row: OnBadRow::Skip, ..plain.clone() };
     let rounding = Options { round: true, ..plain.clone() };
     let unchanged = Options { empty_side: Some(EmptySide::Unchanged), ..plain.clone() };

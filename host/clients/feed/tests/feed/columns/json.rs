@@ -84,7 +84,8 @@ fn one_document_is_refused_with_the_way_out() {
 #[test]
 fn key_with_a_meaning_is_noticed_however_late() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, count) = (folder.path().join("ticks.jsonl"), JSON_SAMPLE_BYTES / 50);
+    let path = folder.path().join("ticks.jsonl");
+    let count = JSON_SAMPLE_BYTES / 50;
     let late = TICK.replace('}', r#","kind":"bid"}"#);
     std::fs::write(&path, format!("{TICK}\n").repeat(count) + &late).unwrap();
     let read = |options: &Options| rows(&mut *feed::open(&path, options)?);

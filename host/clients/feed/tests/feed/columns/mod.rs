@@ -83,7 +83,8 @@ fn lines_of(feed: Result<Box<dyn Feed>, FeedError>) -> Vec<String> {
     let rows = rows(&mut *feed).unwrap_or_else(|error| panic!("{error}"));
     let line = |row: &Row| {
         let time = Timestamp::from_nanosecond(row.event_time_ns.into()).expect("a time");
-        let (symbol, kind) = (&feed.names()[row.symbol as usize], KIND_NAMES[row.kind as usize]);
+        let symbol = &feed.names()[row.symbol as usize];
+        let kind = KIND_NAMES[row.kind as usize];
         match row.flags & NO_PRICE {
             0 => format!(
                 "{time} {symbol} {kind} {} {}",

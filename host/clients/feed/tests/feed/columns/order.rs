@@ -13,7 +13,9 @@ const HEADER: &str = "ts_ns,symbol,price,size,bid,bid_size,ask,ask_size\n";
 /// Trades and quotes of two symbols, with many equal times and repeated quotes.
 fn forward(count: usize) -> Vec<String> {
     let line = |n: usize| {
-        let (time, bid, ask) = (TIME_NS + n as u64 / 6, n / 8 + 1, n / 20 + 1);
+        let time = TIME_NS + n as u64 / 6;
+        let bid = n / 8 + 1;
+        let ask = n / 20 + 1;
         format!("{time},S{},{n},1,{bid},1,{ask},1\n", n % 2)
     };
     (0..count).map(line).collect()
@@ -51,7 +53,8 @@ fn late_rows_do_not_turn_a_file() {
 #[test]
 fn backward_file_with_an_error_gives_no_row() {
     let text = format!("{}oops\n", backward(&forward(500)));
-    let (mut feed, mut found) = (super::open(text, &Options::default()).unwrap(), Vec::new());
+    let mut feed = super::open(text, &Options::default()).unwrap();
+    let mut found = Vec::new();
     let error = feed.next_batch(&mut found, 100).unwrap_err().to_string();
     assert!(error.starts_with("in.csv:502: ") && found.is_empty(), "{error}");
 }
@@ -73,7 +76,9 @@ fn pipe_that_turns_out_backward_names_the_flag() {
 #[test]
 fn backward_file_continues_when_newer_rows_are_put_on_top() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, options, all) = (folder.path().join("ticks.csv"), Options::default(), forward(900));
+    let path = folder.path().join("ticks.csv");
+    let options = Options::default();
+    let all = forward(900);
     fs::write(&path, backward(&all[..500])).unwrap();
     let mut first = feed::open(&path, &options).unwrap();
     rows(&mut *first).unwrap();

@@ -101,7 +101,8 @@ fn files_of_other_programs_are_read() {
 
 #[test]
 fn refusals_name_their_cause() {
-    let (plain, duckdb) = (Options::default(), fs::read(sample("duckdb")).unwrap());
+    let plain = Options::default();
+    let duckdb = fs::read(sample("duckdb")).unwrap();
     refused(&duckdb[..duckdb.len() - 1], &plain, "cut off, damaged, or still being written");
     refused(&duckdb, &named("size=conditions.list.element", ""), "has lists");
     refused(&duckdb, &named("time=date", ""), "--columns time=date+time");
@@ -133,7 +134,8 @@ fn folders_are_columns() {
 #[test]
 fn position_fits_a_file_that_begins_with_the_same_rows() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, options) = (folder.path().join("ticks.parquet"), Options::default());
+    let path = folder.path().join("ticks.parquet");
+    let options = Options::default();
     fs::write(&path, trades(&["1", "2", ""])).unwrap();
     let mut first = feed::open(&path, &options).unwrap();
     rows(&mut *first).unwrap_err();
@@ -167,7 +169,8 @@ const LAYOUTS: [&str; 5] = [
 /// The type of a column, and its value in a row. A few values are missing or malformed.
 fn cell(name: &str, seed: u64, row: u64) -> (&'static str, String) {
     let hash = |of: u64| xxhash_rust::xxh3::xxh3_64_with_seed(name.as_bytes(), seed ^ of << 32);
-    let (form, chance) = (hash(0) as usize, hash(row + 1));
+    let form = hash(0) as usize;
+    let chance = hash(row + 1);
     let one_of = |all: &[&str]| all[chance as usize % all.len()].to_owned();
     let (field, value) = match name {
         "symbol" | "ticker" => ("binary @", format!("S{}", chance % (3 + row / 1000))),

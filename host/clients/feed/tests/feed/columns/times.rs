@@ -91,7 +91,8 @@ fn promised_unit_is_kept() {
 
 #[test]
 fn date_and_time_of_day_are_joined() {
-    let (plain, expected) = (Options::default(), ["2024-08-09T09:30:00Z"]);
+    let plain = Options::default();
+    let expected = ["2024-08-09T09:30:00Z"];
     let values = [
         "2024-08-09,9:30",
         "20240809,0D09:30:00.000000000",
@@ -204,7 +205,8 @@ fn time_of_day_may_be_a_number() {
 
 #[test]
 fn zone_in_a_name_or_a_title_is_not_ignored() {
-    let (local, first) = (["2024-08-09 09:30:00"], named("time=1", ""));
+    let local = ["2024-08-09 09:30:00"];
+    let first = named("time=1", "");
     for name in ["Time (UTC+8)", "Time (Beijing)", "time GMT-5"] {
         refused(file(name, &local), &first, "--timezone");
     }

@@ -15,7 +15,8 @@ fn spreadsheets_and_editors_change_nothing() {
         ("ABC".into(), Kind::BID, 77 * UNIT, 0, TIME_NS + 1),
     ];
     let header = "ts_ns,symbol,kind,price,size";
-    let (first, second) = (format!("{TIME_NS}"), format!("{}", TIME_NS + 1));
+    let first = format!("{TIME_NS}");
+    let second = format!("{}", TIME_NS + 1);
     let plain = format!("{header}\n{first},ABC,trade,77.61,1.5\n{second},ABC,bid,77,0\n");
     let utf_16 = |text: &str, little: bool| {
         let units = text.encode_utf16();
@@ -274,7 +275,9 @@ fn quotes_become_ticks_when_they_change() {
     let mut feed = open(&input, &Options::default()).unwrap();
     let rows = rows(&mut *feed).unwrap();
     let found: Vec<_> = rows.iter().map(|row| (row.kind, row.price, row.size, row.flags)).collect();
-    let (ten, eleven, one) = (10 * UNIT, 11 * UNIT, UNIT as u64);
+    let ten = 10 * UNIT;
+    let eleven = 11 * UNIT;
+    let one = UNIT as u64;
     let expected = [
         (Kind::BID, ten, one, 0),
         (Kind::ASK, eleven, 2 * one, 0),

@@ -45,7 +45,8 @@ fn row(file: impl AsRef<[u8]>, round: bool) -> Option<Row> {
 
 /// A decimal in units of 1e-9.
 fn units<T: TryFrom<BigInt>>(number: &BigInt, scale: u32, round: bool) -> Option<T> {
-    let (number, power) = (number * 1_000_000_000u32, BigInt::from(10).pow(scale));
+    let number = number * 1_000_000_000u32;
+    let power = BigInt::from(10).pow(scale);
     let rest = &number % &power;
     (round || rest == BigInt::ZERO).then(|| number / &power + rest * 2u8 / power)?.try_into().ok()
 }

@@ -78,9 +78,10 @@ impl Scope {
             return Err(OverlapError::ReplacesLevels(name.into()));
         }
         // In the first edition, only the receive time may tell the day of a snapshot.
-        match has_time(effective_ns(stored)) || has_time(stored.receive_time_ns) {
-            true => Ok(()),
-            false => Err(OverlapError::ReplacesOtherDay(name.into())),
+        if has_time(effective_ns(stored)) || has_time(stored.receive_time_ns) {
+            Ok(())
+        } else {
+            Err(OverlapError::ReplacesOtherDay(name.into()))
         }
     }
 }

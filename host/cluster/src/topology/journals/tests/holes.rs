@@ -6,7 +6,8 @@ impl Log {
     /// Starts a node whose whole journal has `P` up to 10, apart from a hole at 3.
     fn restart_holed(&mut self, node: NodeId) {
         self.join(node);
-        let (incarnation, base_epoch) = (self.incarnation(node), self.p().base_epoch);
+        let incarnation = self.incarnation(node);
+        let base_epoch = self.p().base_epoch;
         let record = |one| IncarnationRecord { incarnation: Incarnation(one), condition: Whole };
         let copy = OfferedCopy { partition: P, base_epoch, end: 10, settled: 3 };
         let offer = Offer::new((1..=incarnation.0).map(record).collect(), [copy]);

@@ -142,7 +142,8 @@ fn record_of_many_losses_is_bounded() {
 #[test]
 fn only_a_kept_drain_lasts_over_a_crash() {
     for (lasts, state) in [(true, MemberState::Leaving), (false, MemberState::Active)] {
-        let (mut log, incarnation) = (Log::new(), Incarnation(1));
+        let mut log = Log::new();
+        let incarnation = Incarnation(1);
         log.ok(Command::Leave { node: B, incarnation });
         log.ok(Command::KeepDrain { node: B, incarnation, lasts });
         log.restart(B, Whole, 10);
@@ -152,10 +153,12 @@ fn only_a_kept_drain_lasts_over_a_crash() {
 
 #[test]
 fn room_that_a_node_has_freed_by_leaving_does_not_bring_it_back() {
-    let (mut log, mut controller) = (Log::new(), FullDisk::default());
+    let mut log = Log::new();
+    let mut controller = FullDisk::default();
     let states =
         [(true, 900, 0), (false, 0, 880), (false, 0, 900)].map(|(is_full, used, spare)| {
-            let (placement, space) = (&log.0.placement, Space { is_full, used, spare });
+            let placement = &log.0.placement;
+            let space = Space { is_full, used, spare };
             let command = controller.step(placement, placement.member(B).unwrap(), space);
             command.into_iter().for_each(|command| drop(log.ok(command)));
             log.state(B)

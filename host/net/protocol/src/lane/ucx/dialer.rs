@@ -145,7 +145,8 @@ impl Dialer {
     }
 
     fn note(&self, lane: &LaneRequest, why: Failure) {
-        let (incarnation, mut detours) = (lane.incarnation, self.detours.locked());
+        let incarnation = lane.incarnation;
+        let mut detours = self.detours.locked();
         let last = detours.get(&(lane.node, lane.shard));
         let is_logged = last.is_some_and(|last| last.incarnation == incarnation && last.is_logged);
         detours.insert((lane.node, lane.shard), Detour { incarnation, why, is_logged });
@@ -172,7 +173,8 @@ impl Dialer {
             },
             Err(why) => Err(Failure::Path(why)),
         };
-        let (this, lane) = (Arc::clone(self), lane.clone());
+        let this = Arc::clone(self);
+        let lane = lane.clone();
         match tried {
             Ok(open) => {
                 open.guard.on_failure(Box::new(move |why| this.note(&lane, why)));

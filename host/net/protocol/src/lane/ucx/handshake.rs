@@ -107,7 +107,8 @@ pub async fn open_receiver(
         let Note::Offer { nonce, slots: address } = this.next().await? else {
             return Err(unexpected());
         };
-        let (address, spec) = (UcxAddress(address), LaneSpec { nonce, slots });
+        let address = UcxAddress(address);
+        let spec = LaneSpec { nonce, slots };
         let (mut end, own) =
             this.blocking(move |paired| Receiver::accept(paired, address, spec)).await?;
         this.notes.send(&Note::Accept { credit: own.0 });

@@ -33,7 +33,8 @@ pub struct Listed(Arc<Entry>);
 impl LaneList {
     /// Adds a lane. It goes over TCP unless [`Listed::set`] follows.
     pub fn add(&self, role: Role) -> Listed {
-        let (entry, mut all) = (Arc::new(Entry { role, way: OnceLock::new() }), self.0.locked());
+        let entry = Arc::new(Entry { role, way: OnceLock::new() });
+        let mut all = self.0.locked();
         all.retain(|entry| entry.strong_count() > 0);
         all.push(Arc::downgrade(&entry));
         Listed(entry)

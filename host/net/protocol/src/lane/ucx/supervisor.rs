@@ -114,7 +114,9 @@ async fn supervise(ucx: Ucx, mut notes: Notes, shared: Arc<Shared>) {
 
 /// Returns when the lane has to end.
 async fn watch(ucx: &Ucx, notes: &mut Notes, shared: &Shared) -> Result<(), Failure> {
-    let (path, mut looks, mut pulse) = (&shared.path, interval(BEAT_EVERY), Pulse::default());
+    let path = &shared.path;
+    let mut looks = interval(BEAT_EVERY);
+    let mut pulse = Pulse::default();
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for beat in 1.. {
         let note = tokio::select! {
@@ -168,7 +170,8 @@ mod tests {
 
     /// The look at which the path fails, and the questions until then.
     fn run(beats: impl Fn(u32) -> u32, answers: bool) -> (Option<u32>, u32) {
-        let (mut pulse, mut questions) = (Pulse::default(), 0);
+        let mut pulse = Pulse::default();
+        let mut questions = 0;
         let failed = (1..100).find(|look| {
             pulse.is_asked &= !answers;
             pulse.look(beats(*look).into()).map(|asks| questions += u32::from(asks)).is_err()

@@ -81,14 +81,17 @@ fn with_journal() -> Topology {
 fn with_journal_after(between: impl IntoIterator<Item = Command>) -> Topology {
     let between = Vec::from_iter(between);
     let seen = 6 + between.len() as u64;
-    let (node, incarnation) = (NodeId(1), Incarnation);
+    let node = NodeId(1);
+    let incarnation = Incarnation;
     let step = |step| Command::Journal(Box::new(step));
     let restart = |number: u64| {
         let incarnations =
             vec![IncarnationRecord { incarnation: incarnation(1), condition: Condition::Short }];
-        let (partition, base_epoch) = (PartitionId(1), Epoch(3));
+        let partition = PartitionId(1);
+        let base_epoch = Epoch(3);
         let copies = vec![OfferedCopy { partition, base_epoch, end: 9, settled: 8 }];
-        let (offer, incarnation) = (Offer { incarnations, copies }, incarnation(number));
+        let offer = Offer { incarnations, copies };
+        let incarnation = incarnation(number);
         [crate::testing::join("a", number), step(JournalStep::Offer { node, incarnation, offer })]
     };
     let selector = Selector::new(1, Some(vec![2]), 3..=4);
@@ -102,7 +105,8 @@ fn with_journal_after(between: impl IntoIterator<Item = Command>) -> Topology {
 
 /// The same with a loss, a surplus, an absent member, a full disk and a drain.
 fn with_recovery() -> Topology {
-    let (node, incarnation) = (NodeId(1), Incarnation(4));
+    let node = NodeId(1);
+    let incarnation = Incarnation(4);
     let step = |step| Command::Recovery(Box::new(step));
     let copy =
         OfferedCopy { partition: PartitionId(1), base_epoch: Epoch(3), end: 12, settled: 11 };
@@ -135,7 +139,10 @@ fn bytes_of_history_are_stable() {
     let before = with_journal_after([Command::Upgrade { version: Version::HISTORY }]);
     let topology = after(before, [activate(1, 3)].into_iter().chain(steps.map(Command::from)));
     let bytes = encode(&topology).unwrap();
-    let (is_on, keep, restarting, names) = ([1], [0, 1, 2, 1, 5, 0], [1, 1, 3, 1, 0, 1], [1, 0]);
+    let is_on = [1];
+    let keep = [0, 1, 2, 1, 5, 0];
+    let restarting = [1, 1, 3, 1, 0, 1];
+    let names = [1, 0];
     assert!(bytes.ends_with(&[&is_on[..], &keep, &restarting, &names].concat()), "{bytes:?}");
     assert_eq!(decode(&bytes).unwrap().placement, topology.placement);
 }
@@ -150,7 +157,9 @@ fn claims_are_read_back() {
 
 #[test]
 fn bytes_of_holes_are_stable() {
-    let (node, incarnation, partition) = (NodeId(1), Incarnation(3), PartitionId(1));
+    let node = NodeId(1);
+    let incarnation = Incarnation(3);
+    let partition = PartitionId(1);
     let copy = OfferedCopy { partition, base_epoch: Epoch(7), end: 9, settled: 2 };
     let holed = vec![zepto_cluster::recovery::holes::HoledCopy { partition, ticks: 4, settled: 8 }];
     let step =
@@ -158,17 +167,27 @@ fn bytes_of_holes_are_stable() {
     let before = with_journal_after([Command::Upgrade { version: Version::CHUNKS }]);
     let topology = after(before, [Command::Journal(Box::new(step)), activate(1, 3)]);
     let bytes = encode(&topology).unwrap();
-    let (copies, mending, fills, names) = ([1, 1, 1, 1, 4, 8, 0], [1, 1, 12, 0], [1, 0], [1, 0]);
+    let copies = [1, 1, 1, 1, 4, 8, 0];
+    let mending = [1, 1, 12, 0];
+    let fills = [1, 0];
+    let names = [1, 0];
     assert!(bytes.ends_with(&[&copies[..], &mending, &fills, &names].concat()), "{bytes:?}");
     assert_eq!(decode(&bytes).unwrap().placement, topology.placement);
 }
 
 #[test]
 fn bytes_of_losses_and_disks_are_stable() {
-    let (since, absent, new_logs, forked) = ("04", "01 01 0f 04", "01 01", "00");
+    let since = "04";
+    let absent = "01 01 0f 04";
+    let new_logs = "01 01";
+    let forked = "00";
     let resumed = "02 00 01 07 01 01 00030101 01 01 01  01 01 07 01 01 01030908 01 01 01";
-    let (surplus, losses) = ("01 01 01 01030908 01 00", "01 07 01 0161 01 0001 00 00 00");
-    let (restored, disks, drained, names) = ("0e", "01 01 0164 01 05", "01 01", "01 00");
+    let surplus = "01 01 01 01030908 01 00";
+    let losses = "01 07 01 0161 01 0001 00 00 00";
+    let restored = "0e";
+    let disks = "01 01 0164 01 05";
+    let drained = "01 01";
+    let names = "01 00";
     let pinned = [
         since, absent, new_logs, resumed, forked, surplus, losses, restored, disks, drained, names,
     ];
@@ -191,7 +210,8 @@ fn bytes_of_journals_and_deletions_are_stable() {
 /// A deploy in each stage, and a strategy that has decided and is being called.
 fn with_plugins() -> Topology {
     let mut topology = after(topology(), [Command::Upgrade { version: Version::PLUGINS }]);
-    let (node, module) = (NodeId(1), Some(Module { sha256: [0xab; 32] }));
+    let node = NodeId(1);
+    let module = Some(Module { sha256: [0xab; 32] });
     let answers = [None, Some(Answer::Runs), Some(Answer::Refused), Some(Answer::NotAllowed)];
     for (plugin, answer) in ["a", "b", "c", "d"].into_iter().zip(answers) {
         let id = topology.placement.index + 1;

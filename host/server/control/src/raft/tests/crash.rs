@@ -28,7 +28,8 @@ fn vote(term: u64) -> Vote {
 /// Makes one acknowledged change. Each term has four steps: save a vote, truncate the last entry of
 /// the term before, append three entries, and purge old ones.
 async fn step(store: &mut LogStore, step: u64) {
-    let (term, base) = (step / 4 + 1, step / 4 * 2);
+    let term = step / 4 + 1;
+    let base = step / 4 * 2;
     match step % 4 {
         0 => store.save_vote(&vote(term)).await.unwrap(),
         1 => {
@@ -54,7 +55,8 @@ fn check(crash: &Crash) {
     }
     // The last acknowledged append, except for the entry that a later truncation may have removed.
     if let Some(append) = done.checked_sub(3) {
-        let (term, base) = (append / 4 + 1, append / 4 * 2);
+        let term = append / 4 + 1;
+        let base = append / 4 * 2;
         let entries = disk.read(0..u64::MAX, usize::MAX).unwrap();
         for index in [base, base + 1] {
             let purged = notes.purged.is_some_and(|purged| purged.index >= index);
@@ -65,9 +67,11 @@ fn check(crash: &Crash) {
 
 #[test]
 fn power_loss_keeps_votes_and_entries() {
-    let (mut images, mut torn) = (0, 0);
+    let mut images = 0;
+    let mut torn = 0;
     for seed in 0..4 {
-        let (power, answered) = (lossy::Disk::seeded(seed), Arc::new(AtomicU64::new(0)));
+        let power = lossy::Disk::seeded(seed);
+        let answered = Arc::new(AtomicU64::new(0));
         let database = builder().create_with_backend(Lossy::new(&power, &answered)).unwrap();
         let disk = Disk::init(database).unwrap();
         power.lock().unwrap().crashes.clear();

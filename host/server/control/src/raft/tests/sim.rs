@@ -20,7 +20,9 @@ fn ms(ms: u64) -> Duration {
 async fn propose(world: &World, number: u64) {
     let alive = world.alive();
     let Some(voter) = alive.get(world.net.below(alive.len() as u64) as usize) else { return };
-    let (raft, history, net) = (world.raft(*voter), Arc::clone(&world.history), world.net.clone());
+    let raft = world.raft(*voter);
+    let history = Arc::clone(&world.history);
+    let net = world.net.clone();
     let deadline = ms(200 + net.below(800));
     drop(tokio::spawn(async move {
         let name = format!("s{number}");
@@ -132,7 +134,8 @@ fn storms_lose_no_acknowledged_entry() {
             })
         })
         .collect();
-    let (mut acknowledged, mut terms) = (0, 0);
+    let mut acknowledged = 0;
+    let mut terms = 0;
     for worker in workers {
         let (names, leaders) = worker.join().unwrap();
         acknowledged += names;
@@ -155,7 +158,8 @@ fn seed_determines_whole_run() {
 fn load(world: &World) -> Arc<AtomicBool> {
     let running = Arc::new(AtomicBool::new(true));
     for voter in world.alive() {
-        let (raft, running) = (world.raft(voter), Arc::clone(&running));
+        let raft = world.raft(voter);
+        let running = Arc::clone(&running);
         drop(tokio::spawn(async move {
             for i in 0.. {
                 if !running.load(Ordering::Relaxed) {
@@ -202,7 +206,8 @@ fn term_is_stable_after_packet_loss() {
         let mut world = World::of(3, 811, Compaction::default()).await;
         let before: u64 = world.alive().iter().map(|v| world.raft(*v).status().calls_failed).sum();
         world.net.set_faults(Faults { lost: 50, delay_ms: 2, ..Faults::default() });
-        let (term, mut lossy_terms) = (world.term(), 0);
+        let term = world.term();
+        let mut lossy_terms = 0;
         for _ in 0..120 {
             sleep(ms(500)).await;
             world.check();

@@ -13,7 +13,8 @@ use zepto_core::{Incarnation, NodeId};
 
 /// Adds a member, and starts the task that its node runs beside the log.
 async fn add_member(world: &World, voter: usize, incarnation: u64) {
-    let (raft, (_, leader)) = (world.raft(voter), world.leader().await);
+    let raft = world.raft(voter);
+    let (_, leader) = world.leader().await;
     committed(leader.propose(join(&format!("n{voter}"), incarnation), LONG).await);
     committed(leader.propose(activate(voter as u32 + 1, incarnation), LONG).await);
     drop(tokio::spawn(async move { raft.tend_voters().await }));
@@ -53,8 +54,12 @@ fn dead_voters_are_replaced() {
                 let lost = alive[world.net.below(alive.len() as u64) as usize];
                 world.crash(lost).await;
                 let (_, leader) = world.leader().await;
-                let (node, incarnation) = (NodeId(lost as u32 + 1), Incarnation(1));
-                committed(leader.propose(Command::DeclareDead { node, incarnation }, LONG).await);
+                let node = NodeId(lost as u32 + 1);
+                committed(
+                    leader
+                        .propose(Command::DeclareDead { node, incarnation: Incarnation(1) }, LONG)
+                        .await,
+                );
                 if world.alive().len() >= wanted {
                     wait_for_voters(&world, wanted).await;
                 }

@@ -128,7 +128,8 @@ async fn second_leader_of_a_term_shows_another_history() {
     let fleet = Fleet::of(&["a"]).await;
     fleet.commit("a", bootstrap()).await;
     let raft = fleet.raft("a");
-    let (mut vote, from) = (raft.metrics().vote, raft.id() ^ 1);
+    let mut vote = raft.metrics().vote;
+    let from = raft.id() ^ 1;
     vote.leader_id.voted_for = from;
     let append =
         AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };

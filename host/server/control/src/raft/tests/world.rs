@@ -45,9 +45,10 @@ impl Image {
     }
 
     fn check_space(&self) -> io::Result<()> {
-        match self.is_full.load(Ordering::Relaxed) {
-            true => Err(io::ErrorKind::StorageFull.into()),
-            false => Ok(()),
+        if self.is_full.load(Ordering::Relaxed) {
+            Err(io::ErrorKind::StorageFull.into())
+        } else {
+            Ok(())
         }
     }
 }
@@ -163,15 +164,19 @@ impl PeerLink for Port {
         deadline: Duration,
     ) -> Result<Vec<u8>, LinkFailure> {
         if self.net.below(100) < self.net.faults().duplicated {
-            let (net, me, to, copy) = (self.net.clone(), self.me, to.clone(), request.clone());
+            let net = self.net.clone();
+            let me = self.me;
+            let to = to.clone();
+            let copy = request.clone();
             drop(Runtime::spawn(async move {
                 net.delay().await;
                 net.deliver(me, &to, copy).await
             }));
         }
-        let answer = match self.net.is_lost(self.me, number(to)) {
-            true => None,
-            false => self.net.deliver(self.me, to, request).await,
+        let answer = if self.net.is_lost(self.me, number(to)) {
+            None
+        } else {
+            self.net.deliver(self.me, to, request).await
         };
         match answer {
             Some(answer) => Ok(answer),
@@ -254,7 +259,8 @@ impl World {
 
     /// A voter as a peer of the log, with its current address.
     pub fn peer(&self, voter: usize) -> Peer {
-        let (id, name) = (self.raft(voter).id(), format!("n{voter}"));
+        let id = self.raft(voter).id();
+        let name = format!("n{voter}");
         Peer { id, name, address: self.address(voter) }
     }
 

@@ -38,9 +38,10 @@ pub(super) async fn check(
     let Visitor { access, address, chain } = visitor;
     let key = request.headers().get(AUTHORIZATION).and_then(key_in);
     let is_probe = PROBES.contains(&request.uri().path());
-    let caller = match is_probe && key.is_none() && chain.is_none() {
-        true => Err(String::new()),
-        false => access.web_caller((key.as_deref(), chain), address).await,
+    let caller = if is_probe && key.is_none() && chain.is_none() {
+        Err(String::new())
+    } else {
+        access.web_caller((key.as_deref(), chain), address).await
     };
     match caller {
         Ok(caller) if caller.restriction().is_none() || allows_restricted(request.uri().path()) => {
@@ -91,9 +92,10 @@ impl<S: Sync> FromRequestParts<S> for Reader {
         let is_proved = |secret: &ClusterSecret| {
             key.is_some_and(|key| secret.key(key.id()).is_some_and(|known| *known == key))
         };
-        match port.secret.as_ref().is_none_or(is_proved) {
-            true => Ok(Self(None)),
-            false => Err(challenge("ticks need the cluster secret")),
+        if port.secret.as_ref().is_none_or(is_proved) {
+            Ok(Self(None))
+        } else {
+            Err(challenge("ticks need the cluster secret"))
         }
     }
 }

@@ -50,7 +50,8 @@ struct Followed {
 /// Runs the versions of plugins that the log wants. Ends with the log.
 pub(crate) async fn follow(deployer: Arc<Deployer>, local: Arc<Local>, joined: Joined) {
     let node = Node { deployer, local, joined };
-    let (log, mut all) = (&node.joined.log, node.followed());
+    let log = &node.joined.log;
+    let mut all = node.followed();
     // A log that is behind would bring an earlier version back.
     while log.read_barrier(DECIDE_WITHIN).await.is_err() {
         sleep(AGAIN_AFTER).await;
@@ -59,8 +60,10 @@ pub(crate) async fn follow(deployer: Arc<Deployer>, local: Arc<Local>, joined: J
         node.note_or_warn(plugin, &followed.follower).await;
     }
     loop {
-        let (index, deploys) = (log.state().index(), log.state().deploys());
-        let (mut is_settled, mut retry_at) = (true, None::<Nanos>);
+        let index = log.state().index();
+        let deploys = log.state().deploys();
+        let mut is_settled = true;
+        let mut retry_at = None::<Nanos>;
         for (plugin, deploy) in deploys.iter().filter(|(plugin, _)| !all.contains_key(*plugin)) {
             let has_it = node.local.plugins.get().is_some_and(|own| own.watch(plugin).is_some());
             let reason = if has_it { Answer::NotAllowed } else { Answer::NoPlugin };
@@ -124,7 +127,8 @@ impl Node {
     /// Does the next thing for one plugin, and returns what that was.
     async fn step(&self, plugin: &str, followed: &mut Followed) -> Action {
         let Followed { plugins, follower, report } = followed;
-        let (deploys, env) = (self.joined.log.state().deploys(), &self.local.env);
+        let deploys = self.joined.log.state().deploys();
+        let env = &self.local.env;
         let deploy = deploys.of(plugin);
         let Report { sha256, last_error, state, .. } = report.borrow().clone();
         if follower.runs().is_some_and(|module| module.to_string() != sha256) {
@@ -178,7 +182,9 @@ impl Node {
     }
 
     async fn note(&self, plugin: &str, follower: &Follower) -> Result<(), String> {
-        let (plugin, runs, probation) = (plugin.to_owned(), follower.runs(), follower.probation());
+        let plugin = plugin.to_owned();
+        let runs = follower.runs();
+        let probation = follower.probation();
         self.deployer.modules.with(move |modules| modules.note(&plugin, runs, probation)).await
     }
 

@@ -70,7 +70,8 @@ impl Deployer {
     pub async fn last_run(&self, configs: &[PluginConfig]) -> BTreeMap<String, Deployed> {
         let mut all = BTreeMap::new();
         for config in configs.iter().filter(|config| config.deploy) {
-            let (plugin, config) = (config.called(), config.clone());
+            let plugin = config.called();
+            let config = config.clone();
             match self.modules.with(move |modules| last_run(modules, &config)).await {
                 Ok(Some((deployed, probation))) => {
                     let runs = Some(Module { sha256: deployed.file.sha256.0 });

@@ -125,7 +125,8 @@ impl Modules {
 
     /// A module for use; `None` if the node has no intact copy.
     pub fn open(&self, module: Module) -> Result<Option<PluginFile>> {
-        let (path, upload) = (self.path(module, KEPT), self.path(module, UPLOAD));
+        let path = self.path(module, KEPT);
+        let upload = self.path(module, UPLOAD);
         match verified(&path, module) {
             Ok(file) => return Ok(Some(file)),
             Err(why) if path.exists() => {
@@ -255,7 +256,8 @@ mod tests {
     fn only_intact_webassembly_is_used() {
         let directory = tempfile::tempdir().unwrap();
         let modules = Modules::new(&directory.path().join("deployed"));
-        let (wasm, native) = (b"\0asm\x01\0\0\0", b"\x7fELF\x02\x01\x01\0");
+        let wasm = b"\0asm\x01\0\0\0";
+        let native = b"\x7fELF\x02\x01\x01\0";
         let module = named(wasm);
         assert!(upload(&modules, named(native), native).unwrap_err().contains("never deployed"));
         assert!(upload(&modules, module, b"\0asm\x01\0\0\0x").unwrap_err().contains("damaged"));

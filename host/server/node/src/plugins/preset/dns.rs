@@ -78,7 +78,8 @@ mod tests {
     use super::*;
 
     fn applied(listen: &str, own: Value, grants: &[&str]) -> Result<PluginConfig, String> {
-        let (listen, advertise) = (listen.into(), "node:9000".into());
+        let listen = listen.into();
+        let advertise = "node:9000".into();
         let mut config = Config { listen, advertise, ..Config::default() };
         let mut plugin = PluginConfig::of(String::new(), "dns.wasm".into());
         plugin.config = own;
@@ -93,7 +94,8 @@ mod tests {
             let plugin = applied("127.0.0.1:1", own.clone(), given)?;
             Ok::<_, String>(plugin.grants.iter().map(Grant::to_string).collect::<Vec<_>>())
         };
-        let (plain, consul) = (json!({"name": "z"}), json!({"name": "z", "server": "127.0.0.1"}));
+        let plain = json!({"name": "z"});
+        let consul = json!({"name": "z", "server": "127.0.0.1"});
         assert_eq!(grants(&plain, &["kv=1MiB"]).unwrap(), ["kv=1MiB", "dns=z"]);
         assert_eq!(grants(&consul, &[]).unwrap(), ["dns=z;server=127.0.0.1:53"]);
         assert_eq!(grants(&plain, &["dns=*;server=[::1]:1"]).unwrap().len(), 1);

@@ -37,7 +37,8 @@ pub(super) fn apply(
     plugin: &mut PluginConfig,
     environment: &Environment<'_>,
 ) -> Result<(), ConfigError> {
-    let (name, own) = (plugin.called(), object(plugin)?);
+    let name = plugin.called();
+    let own = object(plugin)?;
     if own.contains_key("url") && !plugin.grants.is_empty() {
         return Ok(());
     }
@@ -125,9 +126,10 @@ impl Bucket {
         )?;
         let host = amazon("s3", &region);
         // Amazon's certificates do not cover names with more dots.
-        let url = match bucket.contains('.') {
-            true => format!("https://{host}/{bucket}/{prefix}"),
-            false => format!("https://{bucket}.{host}/{prefix}"),
+        let url = if bucket.contains('.') {
+            format!("https://{host}/{bucket}/{prefix}")
+        } else {
+            format!("https://{bucket}.{host}/{prefix}")
         };
         Ok((url, region))
     }

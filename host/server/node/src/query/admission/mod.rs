@@ -86,7 +86,8 @@ impl Queries {
     ) -> Result<Vec<u8>, HandlerError> {
         let first = (query.ask == QueryKind::Summary).then(|| self.first.try_acquire());
         if let Some(Err(_)) = first {
-            let (queries, whole) = (Arc::clone(self), Query { partial: false, ..query.clone() });
+            let queries = Arc::clone(self);
+            let whole = Query { partial: false, ..query.clone() };
             let make = async move || queries.run(whole, deadline).await;
             // Only complete answers are shared. A failure depends on the deadline of the client,
             // and on whether it accepts a partial answer.
@@ -183,7 +184,8 @@ impl Queries {
         step: Arc<(Restriction, Step)>,
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
-        let (owner, is_short) = (Arc::clone(&self.owner), step.1.question.wanted == Wanted::Last);
+        let owner = Arc::clone(&self.owner);
+        let is_short = step.1.question.wanted == Wanted::Last;
         let page = move || owner.page(&step, deadline);
         if is_short {
             let _permit = self.newest.enter(halfway(deadline)).await?;

@@ -72,7 +72,8 @@ impl Queue {
         }
         self.check_time(ahead, latest)?;
         let ticket = self.last.fetch_add(1, Relaxed) + 1;
-        let (begun, served_before) = (Instant::now(), self.served.load(Relaxed));
+        let begun = Instant::now();
+        let served_before = self.served.load(Relaxed);
         let mut permit = pin!(Arc::clone(&self.permits).acquire_owned());
         loop {
             let until = latest.min(Instant::now() + ESTIMATE_EVERY);
@@ -110,7 +111,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn query_gets_its_turn_or_an_early_refusal() {
-        let (queue, begun) = (Queue::new(1), Instant::now());
+        let queue = Queue::new(1);
+        let begun = Instant::now();
         // Each takes 101 ms, so half of them can begin in time.
         let outcomes = join_all((0..200).map(|_| async {
             let permit = queue.enter(begun + Duration::from_secs(10)).await;
@@ -134,7 +136,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn known_pace_refuses_at_once() {
-        let (queue, begun) = (Queue::new(1), Instant::now());
+        let queue = Queue::new(1);
+        let begun = Instant::now();
         let _taken = queue.enter(begun).await.unwrap();
         let late = async {
             sleep(Duration::from_millis(2_500)).await;
@@ -147,7 +150,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn wait_ends_at_its_limit() {
-        let (queue, latest) = (Queue::new(1), Instant::now() + Duration::from_millis(2_500));
+        let queue = Queue::new(1);
+        let latest = Instant::now() + Duration::from_millis(2_500);
         let _taken = queue.enter(latest).await.unwrap();
         assert!(queue.enter(latest).await.is_err());
         assert_eq!(Instant::now(), latest);

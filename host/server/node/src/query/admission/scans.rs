@@ -42,7 +42,8 @@ impl Scans {
         scan: impl FnOnce() -> Result<T, HandlerError> + Send + 'static,
         sending: fn(&T) -> Duration,
     ) -> Result<T, HandlerError> {
-        let (permit, scans) = (self.queue.enter(latest).await?, Arc::clone(self));
+        let permit = self.queue.enter(latest).await?;
+        let scans = Arc::clone(self);
         let scanned = spawn_blocking(move || {
             let begun = Instant::now();
             let part = scan();
@@ -87,7 +88,8 @@ mod tests {
 
     /// The time in which scans for a page of 10,000 ticks are answered.
     async fn answered_after(scans_at_once: u32, is_behind: bool) -> Duration {
-        let (scans, begun) = (Scans::new(1, move || is_behind), Instant::now());
+        let scans = Scans::new(1, move || is_behind);
+        let begun = Instant::now();
         let page = || Ok(PartialResult::Range { ticks: vec![[0; 8]; 10_000], next: None });
         let latest = begun + Duration::from_secs(60);
         let pages =

@@ -43,7 +43,8 @@ impl<T: Clone + Send + Sync + 'static> Summaries<T> {
             match &*next {
                 Some((of, answer)) if *of == ownership => answer.clone(),
                 _ => {
-                    let (running, waiting) = (Arc::clone(&self.running), Arc::clone(&self.next));
+                    let running = Arc::clone(&self.running);
+                    let waiting = Arc::clone(&self.next);
                     // A task, so that it ends even if nobody waits for it any more.
                     let task = tokio::spawn(async move {
                         let _running = running.lock().await;
@@ -74,9 +75,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waiting_requests_share_the_next_summary() {
-        let (summaries, made) = (Summaries::default(), Arc::new(AtomicU64::new(0)));
+        let summaries = Summaries::default();
+        let made = Arc::new(AtomicU64::new(0));
         let ask = |ownership, at_ms| {
-            let (summaries, made) = (&summaries, Arc::clone(&made));
+            let summaries = &summaries;
+            let made = Arc::clone(&made);
             async move {
                 sleep(Duration::from_millis(at_ms)).await;
                 let read = move || async move {

@@ -55,7 +55,8 @@ impl Attempt<'_> {
     /// Compares the files with their checksums, and asks the snapshot hook.
     pub async fn check(&self) -> Result<Checked, Obstacle> {
         let snapshots = self.snapshots;
-        let (directory, partitions) = (snapshots.base.join(self.snapshot), self.partitions.clone());
+        let directory = snapshots.base.join(self.snapshot);
+        let partitions = self.partitions.clone();
         let path = directory.display().to_string();
         let checked = tokio::task::spawn_blocking(move || check(&directory, &partitions)).await;
         let checked = checked.unwrap_or_else(|error| Err(Obstacle::Folder(error.to_string())));
@@ -102,9 +103,11 @@ impl Attempt<'_> {
         producer: Option<ProducerId>,
         is_wanted: impl Fn() -> bool,
     ) -> Result<u64, Obstacle> {
-        let (snapshots, state) = (self.snapshots, self.snapshots.log.state());
+        let snapshots = self.snapshots;
+        let state = self.snapshots.log.state();
         let cluster = |error: &dyn ToString| Obstacle::Cluster(error.to_string());
-        let (name, secret) = ("restore".into(), snapshots.secret.clone());
+        let name = "restore".into();
+        let secret = snapshots.secret.clone();
         let options = ClientOptions { name, secret, ..ClientOptions::new([&snapshots.address]) };
         let client = Client::connect(options, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?;
         let restore =

@@ -35,9 +35,10 @@ impl Lead {
     ) {
         let unchanged_for = self.members.1.elapsed();
         let leads = snapshots.log.is_leader();
-        let is_due = match snapshots.expected.locked().is_empty() {
-            true => self.asked.is_none() || (leads && self.is_stale(PATIENCE / 2)),
-            false => self.is_stale(if leads { CHECK_EVERY } else { PATIENCE / 2 }),
+        let is_due = if snapshots.expected.locked().is_empty() {
+            self.asked.is_none() || (leads && self.is_stale(PATIENCE / 2))
+        } else {
+            self.is_stale(if leads { CHECK_EVERY } else { PATIENCE / 2 })
         };
         if !is_due || !placement.member(snapshots.node).is_some_and(Member::takes_part) {
             return;
@@ -46,9 +47,10 @@ impl Lead {
         let (folders, has_older) = folders(snapshots, placement, false).await;
         let input = self.input(snapshots, placement, known, &folders);
         let is_given_up = has_older && !leads && unchanged_for > OLDER_BEGINS_WITHIN;
-        *snapshots.expected.locked() = match snapshots.may_return() && !is_given_up {
-            true => expected_before_returns(&input, &known.restores),
-            false => Partitions::default(),
+        *snapshots.expected.locked() = if snapshots.may_return() && !is_given_up {
+            expected_before_returns(&input, &known.restores)
+        } else {
+            Partitions::default()
         };
         if leads
             && unchanged_for >= UPGRADE_WITHIN
@@ -76,7 +78,8 @@ pub(super) async fn send_before_returns(
     let state = snapshots.log.state();
     // An owner that is not heard may have restarted, and its partitions are about to be emptied.
     // Ticks that wait for it would arrive after that, and the next restore would bring them again.
-    let (view, now) = (state.view(), snapshots.env.now());
+    let view = state.view();
+    let now = snapshots.env.now();
     let is_heard = |&Member { id, incarnation, .. }: &Member| {
         (id, incarnation) == (snapshots.node, snapshots.incarnation)
             || snapshots.opinions.silence(id, incarnation, now).is_some()

@@ -36,7 +36,8 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
     let mut last_version = state.version();
     loop {
         let index = state.index();
-        let (version, view) = (state.version(), state.view());
+        let version = state.version();
+        let view = state.view();
         let placement = view.placement();
         if members_key(placement) != lead.members.0 {
             lead = Lead { members: (members_key(placement), Instant::now()), asked: None };

@@ -52,13 +52,15 @@ impl Snapshots {
         let cancelled_by = if asked_by.is_empty() { "an operator" } else { asked_by };
         let mut has_proposed = false;
         for _ in 0..CANCEL_ATTEMPTS {
-            let (view, known) = (state.view(), state.snapshots().unwrap_or_default());
+            let view = state.view();
+            let known = state.snapshots().unwrap_or_default();
             let returns = &view.placement().returns;
             let open = known.restores.iter().find_map(|restore| {
                 Some((restore.id, restore.parts.iter().find(|part| part.end.is_none())?.node))
             });
             if returns.is_running() {
-                let (seen, at_ms) = (returns.changed, self.env.wall_ms());
+                let seen = returns.changed;
+                let at_ms = self.env.wall_ms();
                 let cancelled_by = cancelled_by.to_owned();
                 propose_return(self, ReturnStep::End { seen, at_ms, cancelled_by }).await;
             } else if let Some((id, node)) = open {

@@ -27,10 +27,12 @@ const MEMORY: &str = "memory: a node is full; start the nodes again with a highe
 pub(crate) async fn run(snapshots: Arc<Snapshots>) {
     let state = snapshots.log.state();
     // Attempts in a row that found no room, with the same members.
-    let (mut full, mut members) = (0, 0);
+    let mut full = 0;
+    let mut members = 0;
     while !snapshots.is_stopping.load(Ordering::Acquire) {
         let index = state.index();
-        let (view, known) = (state.view(), state.snapshots().unwrap_or_default());
+        let view = state.view();
+        let known = state.snapshots().unwrap_or_default();
         let placement = view.placement();
         if core::mem::replace(&mut members, members_key(placement)) != members_key(placement) {
             full = 0;
@@ -88,7 +90,8 @@ async fn send_part(
     begun: u64,
     was_full: bool,
 ) -> Result<(), Obstacle> {
-    let (snapshot, partitions) = (part.source.snapshot.as_str(), &part.source.partitions);
+    let snapshot = part.source.snapshot.as_str();
+    let partitions = &part.source.partitions;
     let attempt = Attempt { snapshots, snapshot, partitions };
     let report = |outcome| {
         propose_return(snapshots, ReturnStep::Report { part: part.producer, begun, outcome })
@@ -110,7 +113,8 @@ async fn send_part(
             told = PartStage::Open(String::new());
         }
         let ticks = attempt.send(&checked, Some(part.producer), is_wanted).await?;
-        let (feeds, numbers) = (checked.manifest.feeds, checked.manifest.numbers);
+        let feeds = checked.manifest.feeds;
+        let numbers = checked.manifest.numbers;
         Ok(Outcome::Sent { ticks, feeds, numbers })
     };
     let (outcome, end) = match sent.await {

@@ -97,8 +97,8 @@ fn flood(id_bytes: usize, host_bytes: usize) {
         }
         deliver(&mut runner, &Delivery::resync());
         let tally = runner.tally();
-        let (members, bytes) =
-            (tally.metrics["gossip_members"] as u32, tally.memory_bytes.unwrap());
+        let members = tally.metrics["gossip_members"] as u32;
+        let bytes = tally.memory_bytes.unwrap();
         println!("{text_bytes} bytes each: {members} members, {bytes} bytes of memory");
         assert!(wanted.contains(&members), "{wanted:?}");
     }

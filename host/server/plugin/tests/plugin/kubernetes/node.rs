@@ -60,11 +60,13 @@ impl Node {
         more: &Value,
     ) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let (ca, origin) = (directory.path().join("ca.crt"), double.origin());
+        let ca = directory.path().join("ca.crt");
+        let origin = double.origin();
         std::fs::write(&ca, authority).unwrap();
         let secret = directory.path().join("token");
         std::fs::write(&secret, token).unwrap();
-        let (ca, secret) = (ca.display(), secret.display());
+        let ca = ca.display();
+        let secret = secret.display();
         let slices = "apis/discovery.k8s.io/v1/namespaces/trading/endpointslices";
         let grants: Vec<Grant> = [
             format!("http=GET {origin}/{slices};ca={ca}"),

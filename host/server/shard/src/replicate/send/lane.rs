@@ -90,8 +90,11 @@ impl<T: Transport> SendLane<T> {
     }
 
     pub fn debug_state(&self) -> String {
-        let (head, acknowledged, room) = (self.sender.head(), self.acknowledged, self.room());
-        let (number, to) = (self.number, self.to.node);
+        let head = self.sender.head();
+        let acknowledged = self.acknowledged;
+        let room = self.room();
+        let number = self.number;
+        let to = self.to.node;
         let backfill = (&self.backfill, &self.memory);
         format!("{number} to {to}: head {head}, {acknowledged}, room {room}, {backfill:?}")
     }
@@ -168,7 +171,8 @@ impl<T: Transport> SendLane<T> {
     /// Slots that may carry earlier ticks. New ticks wait behind them, so they may take only a
     /// small part of the lane, unless it is empty.
     pub fn fill_room(&self) -> u64 {
-        let (free, capacity) = (self.sender.room(), self.sender.capacity());
+        let free = self.sender.room();
+        let capacity = self.sender.capacity();
         let part = if free == capacity {
             free.saturating_sub(2)
         } else {

@@ -330,7 +330,8 @@ impl<T: Transport> SendLanes<T> {
     pub fn copies(&self) -> Vec<CopyProgress> {
         let mut copies = Vec::new();
         for lane in &self.lanes {
-            let (to, stage) = (lane.to.node, CopyStage::NoRoom);
+            let to = lane.to.node;
+            let stage = CopyStage::NoRoom;
             let waiting = |partition| CopyProgress { partition, to, stage, ticks: 0, of: 0 };
             copies.extend(lane.backfill.progress(to).chain(lane.memory.reported().map(waiting)));
         }
@@ -357,14 +358,17 @@ impl<T: Transport> SendLanes<T> {
         if self.pages.is_none() && ledger.store.has_history() {
             return 0;
         }
-        let (mut changed, mut sent) = (Vec::new(), 0);
-        let (view, me) = (self.view.clone(), self.me.node);
+        let mut changed = Vec::new();
+        let mut sent = 0;
+        let view = self.view.clone();
+        let me = self.me.node;
         let is_optional = |partition| {
             view.as_ref().is_some_and(|view| is_optional(view.placement(), me, partition))
         };
         self.pace.advance(now);
         for lane in self.lanes.iter_mut().filter(|lane| now >= lane.backfill.rests_until) {
-            let (ticks, is_limited) = (self.pace.ticks(), self.pace.is_limited());
+            let ticks = self.pace.ticks();
+            let is_limited = self.pace.is_limited();
             let mut allowance =
                 Allowance { is_optional: &is_optional, ticks, is_limited, pages: self.pages };
             sent += lane.fill(ledger, now, &mut allowance, &mut changed);
@@ -383,7 +387,9 @@ impl<T: Transport> SendLanes<T> {
     /// Reads acknowledgements and refusals; returns whether there were any, or a lane was lost.
     pub fn poll(&mut self, ledger: &mut Ledger, now: Nanos) -> bool {
         let mut has_news = false;
-        let (mut refused, mut closed, mut counts) = (Vec::new(), Vec::new(), Vec::new());
+        let mut refused = Vec::new();
+        let mut closed = Vec::new();
+        let mut counts = Vec::new();
         for lane in &mut self.lanes {
             let before = lane.acknowledged();
             let answers = lane.poll(ledger);
@@ -403,9 +409,10 @@ impl<T: Transport> SendLanes<T> {
                 self.handle_refusal(lane, refused, ledger, now);
             }
             closed.iter().for_each(|lane| self.remove_lane(*lane, ledger));
-            match closed.is_empty() {
-                true => self.rebuild_some(partitions.into_iter(), ledger),
-                false => self.rebuild(ledger),
+            if closed.is_empty() {
+                self.rebuild_some(partitions.into_iter(), ledger)
+            } else {
+                self.rebuild(ledger)
             }
             has_news = true;
         }
@@ -423,10 +430,7 @@ impl<T: Transport> SendLanes<T> {
         let node = self.lanes[place].to.node;
         let Some(filling) = is_filling(view, self.me.node, partition, node) else { return };
         let held = ledger.epoch(partition);
-        let need = match filling {
-            true => self.need_of_filling(partition, node, held),
-            false => Need::Repair,
-        };
+        let need = if filling { self.need_of_filling(partition, node, held) } else { Need::Repair };
         let lane = &mut self.lanes[place];
         // The current repair began later, and includes what was refused.
         if lane.backfill.started_at(partition).is_some_and(|begun| index < begun) {

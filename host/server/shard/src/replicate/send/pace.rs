@@ -75,7 +75,8 @@ mod tests {
         assert_eq!(pace.ticks(), usize::MAX);
         for bytes_per_s in [1_000, 1 << 20, 1 << 30] {
             pace.set(bytes_per_s);
-            let (mut sent, mut now) = (0, 1_000_000_000);
+            let mut sent = 0;
+            let mut now = 1_000_000_000;
             pace.advance(Nanos(now));
             for step in 0..100_000 {
                 now += 50_000 + step % 7 * 1000;

@@ -173,7 +173,8 @@ impl Room {
 impl<T: Transport> SendLane<T> {
     /// Asks for room behind the ticks of a batch, if enough of them were sent since the last time.
     pub fn ask_behind_ticks(&mut self) {
-        let (head, memory) = (self.head(), &self.memory);
+        let head = self.head();
+        let memory = &self.memory;
         if memory.is_asked() && head - memory.asked_at >= ASK_EVERY_SLOTS && self.has_slot() {
             let question = self.memory.question(head, None);
             self.push(&question.slot());

@@ -50,7 +50,8 @@ impl<T: Transport> SendLanes<T> {
                 self.uncommitted.insert(partition);
             }
         }
-        let (wanted, lanes) = (&self.wanted, self.lanes.len());
+        let wanted = &self.wanted;
+        let lanes = self.lanes.len();
         self.lanes.retain(|lane| wanted.get(&lane.to) == Some(&lane.incarnation));
         let me = self.me.node;
         self.diverged.retain(|(partition, node), (epoch, _)| {

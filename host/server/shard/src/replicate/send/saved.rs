@@ -66,7 +66,8 @@ mod tests {
 
     #[test]
     fn copies_share_a_sync_until_the_last_one_or_the_deadline() {
-        let (mut saved, start) = (Saved { below: Some(0), ..Saved::default() }, Nanos(1));
+        let mut saved = Saved { below: Some(0), ..Saved::default() };
+        let start = Nanos(1);
         assert!(saved.question(10, start, true).is_none());
         assert!(saved.question(20, start, false).is_some());
         saved.acknowledge(21);

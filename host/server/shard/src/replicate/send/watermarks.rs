@@ -36,7 +36,8 @@ impl<T: Transport> SendLanes<T> {
 
     /// Sends queued commit watermarks, as far as there is room; returns their number.
     pub fn send_watermarks(&mut self, ledger: &Ledger) -> usize {
-        let (lanes, routes) = (&mut self.lanes, &self.routes);
+        let lanes = &mut self.lanes;
+        let routes = &self.routes;
         let mut sent = 0;
         for (place, lane) in lanes.iter_mut().enumerate() {
             let before = sent;

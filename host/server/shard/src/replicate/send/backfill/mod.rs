@@ -388,7 +388,8 @@ impl Backfill {
     pub fn acknowledge(&mut self, acknowledged: u64, counts: &mut Vec<PartitionId>) -> bool {
         let mut changed = false;
         self.saved.acknowledge(acknowledged);
-        let (waiting, failures) = (&mut self.waiting, &mut self.failures);
+        let waiting = &mut self.waiting;
+        let failures = &mut self.failures;
         self.jobs.retain(|partition, job| {
             if matches!(job.stage, Stage::Sent(index) if acknowledged >= index) {
                 *waiting -= core::mem::take(&mut job.waiting);

@@ -65,18 +65,16 @@ impl<T: Transport> SendLane<T> {
             if !self.has_room() {
                 return;
             }
-            let (epoch, next) =
-                (ledger.epoch(partition), ledger.store.next_sequence(partition).unwrap_or(1));
+            let epoch = ledger.epoch(partition);
+            let next = ledger.store.next_sequence(partition).unwrap_or(1);
             self.bind(partition, epoch, next, ledger);
             let at = (epoch, self.head());
             if let Some(frontier) = frontier
                 && let Some(Job { stage: Stage::Fetching(supply), waiting, .. }) =
                     self.backfill.jobs.get_mut(&partition)
             {
-                let (record, left) = (
-                    supply.tell(partition, frontier, at),
-                    (*waiting).min(next.saturating_sub(frontier) as usize),
-                );
+                let record = supply.tell(partition, frontier, at);
+                let left = (*waiting).min(next.saturating_sub(frontier) as usize);
                 self.backfill.waiting -= core::mem::replace(waiting, left) - left;
                 self.push(&record.slot());
             }
@@ -123,24 +121,27 @@ impl<T: Transport> SendLane<T> {
             if need.keeps() { border } else { border.min(ledger.recorded_settled(partition)) };
         let commit_watermark = ledger.unsettled(partition).max(settled);
         // A new copy with more unsettled ticks than `FILL_RECENT_MAX` counts only when complete.
-        let unsettled = match need.keeps() {
-            true => commit_watermark,
-            false => commit_watermark.max(next.saturating_sub(FILL_RECENT_MAX)).max(border),
+        let unsettled = if need.keeps() {
+            commit_watermark
+        } else {
+            commit_watermark.max(next.saturating_sub(FILL_RECENT_MAX)).max(border)
         };
         // Where retention has overtaken a copy, only pages tell which of its ticks may stay. It
         // could not follow them with cold ticks.
-        let (kept_from, has_pages) =
-            (ledger.store.kept_from(partition).unwrap_or(1), allowance.pages.is_some());
+        let kept_from = ledger.store.kept_from(partition).unwrap_or(1);
+        let has_pages = allowance.pages.is_some();
         let from = self.caught_up_from(ledger, partition).filter(|from| (2..=next).contains(from));
         let from = from
             .filter(|from| {
                 !need.keeps() && (has_pages && !ledger.store.has_history() || kept_from <= *from)
             })
             .unwrap_or(0);
-        let (commit_watermark, unsettled) = (commit_watermark.max(from), unsettled.max(from));
+        let commit_watermark = commit_watermark.max(from);
+        let unsettled = unsettled.max(from);
         let fetches =
             has_pages && !need.keeps() && unsettled > 1 && from < unsettled.max(kept_from);
-        let (begun, keep) = (self.head(), need.keeps());
+        let begun = self.head();
+        let keep = need.keeps();
         let earlier = if fetches {
             let attempt = u64::from(self.number) << 48 ^ begun;
             Some(Stage::Fetching(Supply::new(attempt, ledger.base_epoch(partition), unsettled)))
@@ -223,8 +224,8 @@ impl<T: Transport> SendLane<T> {
             .or_else(|| self.backfill.with_earlier_rows().find(may_go));
         let Some(partition) = next else { return false };
         let is_optional = (allowance.is_optional)(partition);
-        let (epoch, next) =
-            (ledger.epoch(partition), ledger.store.next_sequence(partition).unwrap_or(1));
+        let epoch = ledger.epoch(partition);
+        let next = ledger.store.next_sequence(partition).unwrap_or(1);
         let before = self.head();
         // The epoch may have changed since the beginning.
         self.bind(partition, epoch, next, ledger);
