@@ -15,7 +15,7 @@ pub fn is_installed() -> bool {
 /// Starts a server for the domain `test`. `before` is a command that runs it, or empty. `records`
 /// are options of dnsmasq without their dashes.
 #[track_caller]
-pub fn serve(before: &[&str], (ip, port): (&str, u16), records: &[String]) -> Process {
+pub fn serve(before: &[&str], ip: &str, port: u16, records: &[String]) -> Process {
     // It ends with the test, even if that is killed.
     let line = [before, &["setpriv", "--pdeathsig", "KILL", "dnsmasq"]].concat();
     let mut command = Command::new(line[0]);

@@ -14,6 +14,7 @@ pub mod host;
 pub mod preload;
 pub mod process;
 pub mod s3;
+mod setup;
 pub mod site;
 pub mod system;
 

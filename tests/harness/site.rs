@@ -110,12 +110,12 @@ fn own_address() -> String {
 
 impl Site {
     /// Nodes a, b and so on, none of which runs yet.
-    pub fn new(nodes: usize, shares_folder: bool) -> Self {
+    pub fn new(nodes: usize) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let ip = own_address();
         let node = |(place, letter): (usize, char)| {
             let name = letter.to_string().repeat(1 + place / 26);
-            let folder = if shares_folder { "snap".into() } else { format!("snap-{name}") };
+            let folder = format!("snap-{name}");
             Node {
                 name,
                 address: format!("{ip}:{}", FIRST_PORT + place),

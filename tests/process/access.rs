@@ -85,7 +85,7 @@ impl Firm {
     }
 
     fn with(nodes: usize, prepare: impl FnOnce(&mut Site)) -> Self {
-        let mut site = Site::new(nodes, true);
+        let mut site = Site::new(nodes).with_shared_folder();
         site.nodes[0].more.push("--partition-bits=4".into());
         protect(&mut site);
         prepare(&mut site);
@@ -154,7 +154,7 @@ fn trade(symbol: u32, number: u64) -> Tick {
 
 #[test]
 fn access_commands_edit_the_file_or_leave_it() {
-    let site = Site::new(1, true);
+    let site = Site::new(1).with_shared_folder();
     add(&site, "ann", "reader --symbols ES*,NQ --table 2 --expires 2099-01-31");
     let read = |name| fs::read_to_string(site.path().join(name)).expect("a file");
     let before = read("access.toml");

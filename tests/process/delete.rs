@@ -1,8 +1,8 @@
 //! Deleted ticks are gone from all copies and never return. All other ticks stay.
 
 use crate::journal::{
-    assert_rows, assert_summary, crash, cut_power, feed, file, found, journaled, kill_all,
-    one_copy, small, stalled_feed, wait_checkpoint,
+    assert_rows, assert_summary, crash, cut_power, feed, file, journaled, kill_all, one_copy,
+    stalled_feed, wait_checkpoint,
 };
 use crate::lanes::connect;
 use crate::overlap::{exported, rows};
@@ -72,7 +72,7 @@ fn interrupted_feed_after_a_deletion_continues() {
     let mut site = journaled(1, "");
     feed(&site, ROWS);
     delete(&site, "--all-symbols --yes");
-    let stalled = stalled_feed(&site, 0, 25_001, (ROWS, &["--again"]));
+    let stalled = stalled_feed(&site, 0, 25_001, ROWS, &["--again"]);
     // A checkpoint of the earlier rows may stall the journal before the feed has begun.
     let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
     eventually("the first position of the feed", SOON, || {
@@ -89,7 +89,7 @@ fn interrupted_feed_after_a_deletion_continues() {
 
 #[test]
 fn restored_ticks_are_deleted_and_restored_again() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     feed(&site, 1_000);
     let backup = site.path().join("backup");
     site.run(0, &["snapshot", "create", "--dir", backup.to_str().expect("a path")]).code(0);
@@ -109,7 +109,7 @@ fn restored_ticks_are_deleted_and_restored_again() {
 
 #[test]
 fn deletion_takes_only_what_it_names_and_only_with_yes() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     feed(&site, ROWS);
     let counted = delete(&site, "S1 S2");
     assert_eq!(counted, json!({"ticks": 2 * ROWS / SYMBOLS, "symbols": 2, "deleted": false}));
@@ -136,11 +136,11 @@ fn deletion_takes_only_what_it_names_and_only_with_yes() {
 
 #[test]
 fn full_cluster_takes_ticks_again_after_a_deletion() {
-    let mut site = small(2);
+    let mut site = Site::small(2);
     site.has_history = false;
     site.nodes.iter_mut().for_each(|node| node.more.extend(["--memory".into(), "8MiB".into()]));
     site.add_disks();
-    let mut site = found(site, "");
+    let mut site = site.started();
     let stored = site.feed(&file(&site, 4 * ROWS)).wait(LONG).code(1).acknowledged();
     assert_eq!(delete(&site, "--all-symbols --yes")["ticks"], stored);
     for node in site.all() {
@@ -159,7 +159,7 @@ fn full_cluster_takes_ticks_again_after_a_deletion() {
 /// Each node is killed in turn, so that replicas answer, and then copies that were filled.
 #[test]
 fn all_copies_agree_after_a_deletion() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     feed(&site, ROWS);
     let expected = delete_middle(&site);
     for node in site.all() {
@@ -210,11 +210,11 @@ fn node_that_has_missed_a_deletion_brings_no_tick_back() {
 
 #[test]
 fn deleted_ticks_do_not_return_from_an_earlier_snapshot() {
-    let mut site = small(2);
+    let mut site = Site::small(2);
     // No journal: it would bring the ticks back before the snapshot does.
     site.has_journal = false;
     site.restore = "latest";
-    let mut site = found(site, "");
+    let mut site = site.started();
     feed(&site, ROWS);
     site.run(0, &["snapshot", "create"]).code(0);
     let expected = delete_middle(&site);
@@ -251,11 +251,11 @@ fn delete_narrowly(site: &Site) {
 #[test]
 fn one_kind_and_one_tick_stay_deleted_in_journals_and_snapshots() {
     for has_journal in [true, false] {
-        let mut site = small(2);
+        let mut site = Site::small(2);
         // No journal: ticks then return from a snapshot, which has no sequences.
         site.has_journal = has_journal;
         site.restore = "latest";
-        let mut site = found(site, "");
+        let mut site = site.started();
         site.feed(&rows(&site, "mixed", MIXED)).wait(LONG).code(0);
         site.run(0, &["snapshot", "create"]).code(0);
         delete_narrowly(&site);
@@ -270,7 +270,7 @@ fn one_kind_and_one_tick_stay_deleted_in_journals_and_snapshots() {
 
 #[test]
 fn subscriber_is_told_of_its_deletions() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     site.feed(&rows(&site, "mixed", &format!("{MIXED} 4,B,trade,1"))).wait(LONG).code(0);
     let watch = site.spawn(&["watch", "A", "--from", "2020-01-01", "--at", &site.nodes[0].address]);
     watch.wait_for("all stored ticks are shown", SOON);
@@ -284,7 +284,7 @@ fn subscriber_is_told_of_its_deletions() {
 /// Only a has retention, so as an owner it counts none of the ticks that b still has.
 #[test]
 fn ticks_that_only_a_replica_or_a_journal_has_are_deleted() {
-    let mut site = small(2);
+    let mut site = Site::small(2);
     site.nodes[0].config = "[retention]\nticks_per_symbol = 100\n".into();
     site.found();
     site.wait_calm();

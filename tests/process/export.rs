@@ -8,7 +8,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
-use zepto_tests::harness::{Cluster, Ended, Host, LONG, Process, SOON, binary, data, eventually};
+use zepto_tests::harness::{
+    Cluster, Ended, Host, LONG, Process, SOON, Site, binary, data, eventually,
+};
 
 const HEADER: &str = "symbol,time,kind,price,size,flags,received,user_0,user_1,sequence";
 /// Lines of an export without their sequences: every field at its limits, and odd names.
@@ -299,7 +301,7 @@ fn export_fails_if_retention_has_taken_ticks_from_it() {
 
 #[test]
 fn name_hides_a_prefix_only_while_it_has_ticks_in_the_table() {
-    let site = crate::journal::found(crate::journal::small(1), "");
+    let site = Site::small(1).started();
     let feed = |text, table| {
         site.feed_with(&crate::overlap::rows(&site, "ticks", text), &[table]).wait(LONG).code(0)
     };

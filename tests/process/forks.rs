@@ -1,6 +1,6 @@
 //! Node a goes on alone, although b and c may have gone on without it.
 
-use crate::journal::{feed, found, small};
+use crate::journal::feed;
 use crate::lanes::{connect, send};
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ fn insist(site: &mut Site, at: usize, command: &[&str]) {
 
 /// Each of three nodes has all of 100 ticks.
 fn three_copies() -> Site {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     insist(&mut site, 0, &["copies", "3"]);
     feed(&site, 100);
     site.wait_calm();

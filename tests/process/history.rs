@@ -19,7 +19,7 @@ const ROWS: u64 = 300_000;
 const SMALL: &str = "memory = \"4MiB\"\n[retention]\n";
 
 fn found(nodes: usize, config: &str, flags: &[&str]) -> Site {
-    let mut site = Site::new(nodes, false);
+    let mut site = Site::new(nodes);
     site.add_disks();
     for node in &mut site.nodes {
         node.config = format!("{SMALL}{config}");

@@ -18,62 +18,35 @@ use serde_json::Value;
 use std::path::PathBuf;
 use zepto_tests::harness::disk::Unsynced;
 use zepto_tests::harness::faults::{Fault, STALLED};
-use zepto_tests::harness::{LONG, Process, SOON, Site, binary, data, eventually, system};
+use zepto_tests::harness::{LONG, Process, SOON, Site, data, eventually};
 
 /// A checkpoint after about 4,000 ticks.
 pub const SHORT_LOG: &str = "[journal]\ncheckpoint_bytes = \"64KiB\"\n";
 /// A sync that takes so many milliseconds does not end within a test.
 const ENDLESS: i64 = i64::MAX;
 
-/// A cluster with few partitions that detects a failure within seconds. It does not run yet.
-pub fn small(nodes: usize) -> Site {
-    let mut site = Site::new(nodes, false);
-    for node in &mut site.nodes {
-        node.more = ["--profile", "fast", "--partition-bits", "4"].map(Into::into).into();
-    }
-    site
-}
-
-/// Founds a cluster whose nodes have these further tables in their configuration.
-#[track_caller]
-pub fn found(mut site: Site, config: &str) -> Site {
-    site.nodes.iter_mut().for_each(|node| node.config = config.into());
-    site.found();
-    site.wait_calm();
-    // A cluster is founded with an earlier version, and tests need the files of the newest.
-    let folder = site.path().join("a/journal");
-    if site.program == binary::path() && folder.exists() {
-        site.until("the first checkpoints have format 2", |_| {
-            system::entries(&folder).iter().all(|name| !name.ends_with(".log")).then_some(())
-        });
-    }
-    site
-}
-
 /// A running cluster whose disks can fail and lose power.
 #[track_caller]
 pub fn journaled(nodes: usize, config: &str) -> Site {
-    let mut site = small(nodes);
-    site.add_disks();
-    found(site, config)
+    Site::small(nodes).with_disks().with_config(config).started()
 }
 
 /// The same without history, so that all ticks are in memory.
 #[track_caller]
 pub fn in_memory(nodes: usize, config: &str) -> Site {
-    let mut site = small(nodes);
+    let mut site = Site::small(nodes);
     site.has_history = false;
     site.add_disks();
-    found(site, config)
+    site.with_config(config).started()
 }
 
 /// A [`journaled`] cluster with one copy of each partition.
 #[track_caller]
 pub fn one_copy(nodes: usize) -> Site {
-    let mut site = small(nodes);
+    let mut site = Site::small(nodes);
     site.nodes[0].more.extend(["--copies".into(), "1".into()]);
     site.add_disks();
-    found(site, "")
+    site.started()
 }
 
 /// The file that is fed, now with so many rows.
@@ -153,7 +126,7 @@ fn set_all(site: &Site, fault: Fault, value: i64) {
 
 /// Starts a feed, and waits until a journal stands still within a write, after so many bytes.
 #[track_caller]
-pub fn stalled_feed(site: &Site, node: usize, bytes: i64, (rows, more): (u64, &[&str])) -> Process {
+pub fn stalled_feed(site: &Site, node: usize, bytes: i64, rows: u64, more: &[&str]) -> Process {
     site.nodes[node].disk().faults.set(Fault::JournalStallsAfter, bytes);
     let feed = site.feed_with(&file(site, rows), more);
     wait_stalled(site, node);

@@ -1,6 +1,6 @@
 //! Producers cost a node what they send, and do not hold each other up.
 
-use crate::journal::{found, journaled, small};
+use crate::journal::journaled;
 use crate::threads::threads;
 use core::time::Duration;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
@@ -11,7 +11,7 @@ use zepto_client::{Client, ClientOptions, Durability, Kind, ProducerOptions, Tic
 use zepto_core::limits::{LANES_PER_SHARD_MAX, PRODUCERS_PER_SHARD_MAX};
 use zepto_core::version::Version;
 use zepto_tests::harness::faults::Fault;
-use zepto_tests::harness::{Host, SOON, eventually, pause, skipped, system};
+use zepto_tests::harness::{Host, SOON, Site, eventually, pause, skipped, system};
 
 pub fn connect(options: ClientOptions) -> (Runtime, Client) {
     let runtime = Runtime::new().expect("a runtime");
@@ -182,9 +182,9 @@ fn syncs_are_reported_over_tcp() {
     if !system::can_run_apart() {
         return;
     }
-    let mut site = small(2);
+    let mut site = Site::small(2);
     site.is_apart = true;
-    let site = found(site, "");
+    let site = site.started();
     let file = crate::journal::file(&site, 50_000);
     assert_eq!(
         site.feed_with(&file, &["--durability", "synced"]).wait(SOON).code(0).acknowledged(),
@@ -213,7 +213,7 @@ fn prefaulted_node_has_its_memory_before_the_ticks() {
 #[test]
 fn replica_has_room_for_the_producers_of_all_owners() {
     const PRODUCERS: u64 = PRODUCERS_PER_SHARD_MAX as u64 + 100;
-    let mut site = found(small(2), "shards = 1\n");
+    let mut site = Site::small(2).with_config("shards = 1\n").started();
     let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
     wait_newest(&runtime, &client);
     let names = Vec::from_iter((0..32).map(|number| format!("S{number}")));

@@ -1,6 +1,5 @@
 //! The last tick, asked for on the caller's thread.
 
-use crate::journal::{found, small};
 use crate::lanes::{connect, send, wait_newest};
 use core::time::Duration;
 use rustix::process::Signal;
@@ -21,7 +20,7 @@ fn direct(client: &Client) -> Option<u64> {
 
 #[test]
 fn last_tick_follows_its_owner() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     let (_runtime, client) =
         connect(ClientOptions::new(site.nodes.iter().map(|node| &node.address)));
     let mut producer = client.producer(ProducerOptions::default());
@@ -46,7 +45,7 @@ fn last_tick_follows_its_owner() {
 
 #[test]
 fn only_an_unconfirmed_query_does_without_the_replica() {
-    let site = found(Site::new(2, false), "");
+    let site = Site::new(2).started();
     let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
     wait_newest(&runtime, &client);
     let mut producer = client.producer(ProducerOptions::default());

@@ -539,7 +539,7 @@ fn system_resolver_finds_one_cluster() {
     let starting = NODES.map(start);
     starting[0].wait_for("cannot look up", SOON);
     let _server =
-        dns::serve(&["ip", "netns", "exec", &net.namespace("a")], (&address(0), 53), &records);
+        dns::serve(&["ip", "netns", "exec", &net.namespace("a")], &address(0), 53, &records);
     let nodes = starting.into_iter().enumerate().map(|(number, process)| Host {
         address: format!("{}:9000", address(number)),
         ..Host::serving(NODES[number], process)

@@ -12,7 +12,7 @@ const ROWS: u64 = 60_000;
 const LITTLE: &str = "1MiB";
 
 fn site(nodes: usize) -> Site {
-    let mut site = Site::new(nodes, false);
+    let mut site = Site::new(nodes);
     // No journal: only then do ticks return from the snapshots of a stop.
     site.has_journal = false;
     site

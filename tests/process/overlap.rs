@@ -1,6 +1,6 @@
 //! Files and snapshots whose ticks fall into times that the cluster has.
 
-use crate::journal::{assert_rows, crash, feed, file, found, journaled, kill_all, one_copy, small};
+use crate::journal::{assert_rows, crash, feed, file, journaled, kill_all, one_copy};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::io::Write;
@@ -36,21 +36,45 @@ pub fn exported(site: &Site) -> String {
     ticks.iter().map(row).collect::<Vec<_>>().join(" ")
 }
 
-/// Those counts of a report that are not zero.
-fn counts(report: &Value) -> String {
-    let keys = ["acked", "stored_before", "deleted_since", "missing", "overlapping", "replaced"];
-    let shown =
-        keys.iter().filter(|key| report[key] != 0).map(|key| format!("{key} {}", report[key]));
-    shown.collect::<Vec<_>>().join(", ")
+/// The counts in the JSON report of a feed or a restore.
+#[derive(Debug, PartialEq, Eq)]
+struct Counts {
+    acked: u64,
+    stored_before: u64,
+    deleted_since: u64,
+    missing: u64,
+    overlapping: u64,
+    replaced: u64,
+}
+
+const NONE: Counts = Counts {
+    acked: 0,
+    stored_before: 0,
+    deleted_since: 0,
+    missing: 0,
+    overlapping: 0,
+    replaced: 0,
+};
+
+fn counts(report: &Value) -> Counts {
+    let count = |key: &str| report[key].as_u64().expect("a count");
+    Counts {
+        acked: count("acked"),
+        stored_before: count("stored_before"),
+        deleted_since: count("deleted_since"),
+        missing: count("missing"),
+        overlapping: count("overlapping"),
+        replaced: count("replaced"),
+    }
 }
 
 #[track_caller]
-fn send(site: &Site, file: &Path, more: &[&str]) -> String {
+fn send(site: &Site, file: &Path, more: &[&str]) -> Counts {
     counts(&site.feed_with(file, more).wait(LONG).code(0).last_json())
 }
 
 #[track_caller]
-fn load(site: &Site, text: &str, more: &[&str]) -> String {
+fn load(site: &Site, text: &str, more: &[&str]) -> Counts {
     send(site, &rows(site, "ticks", text), more)
 }
 
@@ -67,41 +91,63 @@ fn interrupt(site: &mut Site, file: &Path, more: &[&str], ticks: u64) {
 
 #[test]
 fn append_warns_of_an_overlap_and_knows_each_file_again() {
-    let site = found(small(1), "");
-    assert_eq!([DAY_1, DAY_2].map(|day| load(&site, day, &[])), ["acked 2"; 2]);
+    let site = Site::small(1).started();
+    for day in [DAY_1, DAY_2] {
+        assert_eq!(load(&site, day, &[]), Counts { acked: 2, ..NONE });
+    }
     let month = site.feed(&rows(&site, "month", MONTH)).wait(LONG).code(0);
     let month = month.reports(&["3 rows fell into times", "--overlap skip"]);
-    assert_eq!(counts(&month.last_json()), "acked 4, stored_before 2, overlapping 3");
-    assert_eq!([DAY_1, DAY_2].map(|day| load(&site, day, &[])), ["stored_before 2"; 2]);
-    assert_eq!(load(&site, MONTH, &[]), "stored_before 6");
+    assert_eq!(
+        counts(&month.last_json()),
+        Counts { acked: 4, stored_before: 2, overlapping: 3, ..NONE }
+    );
+    for day in [DAY_1, DAY_2] {
+        assert_eq!(load(&site, day, &[]), Counts { stored_before: 2, ..NONE });
+    }
+    assert_eq!(load(&site, MONTH, &[]), Counts { stored_before: 6, ..NONE });
     // Another kind, another symbol, and a gap between two days.
-    assert_eq!(load(&site, "2,A,bid,1 2,B,trade,1", &[]), "acked 2");
-    assert_eq!(["9,A,trade,1", "7,A,trade,1"].map(|day| load(&site, day, &[])), ["acked 1"; 2]);
+    assert_eq!(load(&site, "2,A,bid,1 2,B,trade,1", &[]), Counts { acked: 2, ..NONE });
+    for day in ["9,A,trade,1", "7,A,trade,1"] {
+        assert_eq!(load(&site, day, &[]), Counts { acked: 1, ..NONE });
+    }
     // A corrected first row.
-    assert_eq!(load(&site, "1,A,trade,7 2,A,trade,11", &[]), "acked 2, overlapping 2");
+    assert_eq!(
+        load(&site, "1,A,trade,7 2,A,trade,11", &[]),
+        Counts { acked: 2, overlapping: 2, ..NONE }
+    );
 }
 
 #[test]
 fn skip_stores_what_is_missing_and_counts_equal_ticks() {
-    let site = found(small(3), "");
-    assert_eq!([DAY_1, DAY_2].map(|day| load(&site, day, SKIP)), ["acked 2"; 2]);
-    assert_eq!(load(&site, MONTH, SKIP), "acked 2, stored_before 4");
-    assert_eq!([SKIP, &[]].map(|more| load(&site, MONTH, more)), ["stored_before 6"; 2]);
+    let site = Site::small(3).started();
+    for day in [DAY_1, DAY_2] {
+        assert_eq!(load(&site, day, SKIP), Counts { acked: 2, ..NONE });
+    }
+    assert_eq!(load(&site, MONTH, SKIP), Counts { acked: 2, stored_before: 4, ..NONE });
+    for more in [SKIP, &[]] {
+        assert_eq!(load(&site, MONTH, more), Counts { stored_before: 6, ..NONE });
+    }
     let grown = format!("{MONTH} 4,A,trade,9");
-    assert_eq!(load(&site, &grown, &[]), "acked 1, stored_before 6");
+    assert_eq!(load(&site, &grown, &[]), Counts { acked: 1, stored_before: 6, ..NONE });
     assert_eq!(exported(&site), grown);
 }
 
 #[test]
 fn feed_counts_deleted_rows_and_only_skip_brings_them_back() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     feed(&site, 300_000);
     site.run(0, &["delete", "S1", "--yes"]).code(0);
     site.run(0, &["delete", "S2", "--to", &(START_NS + 500).to_string(), "--yes"]).code(0);
     let grown = file(&site, 400_000);
-    assert_eq!(send(&site, &grown, &[]), "acked 100000, stored_before 293990, deleted_since 6010");
-    assert_eq!(send(&site, &grown, &[]), "stored_before 393990, deleted_since 6010");
-    assert_eq!(send(&site, &grown, SKIP), "acked 6010, stored_before 393990");
+    assert_eq!(
+        send(&site, &grown, &[]),
+        Counts { acked: 100_000, stored_before: 293_990, deleted_since: 6_010, ..NONE }
+    );
+    assert_eq!(
+        send(&site, &grown, &[]),
+        Counts { stored_before: 393_990, deleted_since: 6_010, ..NONE }
+    );
+    assert_eq!(send(&site, &grown, SKIP), Counts { acked: 6_010, stored_before: 393_990, ..NONE });
     assert_rows(&mut site, 400_000);
 }
 
@@ -112,7 +158,7 @@ fn interrupted_feed_has_true_counts_after_a_deletion() {
     interrupt(&mut site, &made, &[], 1_000);
     site.run(0, &["delete", "S1", "--yes"]).code(0);
     let fed = site.feed(&made).wait(LONG).code(0).reports(&["20 rows that a deletion"]);
-    assert_eq!(counts(&fed.last_json()), "acked 20, stored_before 980");
+    assert_eq!(counts(&fed.last_json()), Counts { acked: 20, stored_before: 980, ..NONE });
     assert_rows(&mut site, 1_000);
 }
 
@@ -122,18 +168,21 @@ fn row_that_is_inserted_after_a_kill_is_stored() {
     let made = site.path().join("ticks.csv");
     data::write_made(&made, (0..30_000).filter(|row| *row != 25_000));
     interrupt(&mut site, &made, &[], 29_999);
-    assert_eq!(send(&site, &file(&site, 30_000), &[]), "acked 1, stored_before 29999");
+    assert_eq!(
+        send(&site, &file(&site, 30_000), &[]),
+        Counts { acked: 1, stored_before: 29_999, ..NONE }
+    );
     assert_rows(&mut site, 30_000);
 }
 
 #[test]
 fn replace_takes_only_its_symbols_kinds_and_times() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     load(&site, &format!("{MONTH} 3,A,bid,8 3,B,trade,5 3,B,bid,4 3,C,trade,1"), &[]);
     let corrected = "2,A,trade,21 2,B,bid,3 3,A,trade,22";
-    assert_eq!(load(&site, corrected, REPLACE), "acked 3, replaced 5");
-    assert_eq!(load(&site, corrected, REPLACE), "acked 3, replaced 3");
-    assert_eq!(load(&site, corrected, &[]), "stored_before 3");
+    assert_eq!(load(&site, corrected, REPLACE), Counts { acked: 3, replaced: 5, ..NONE });
+    assert_eq!(load(&site, corrected, REPLACE), Counts { acked: 3, replaced: 3, ..NONE });
+    assert_eq!(load(&site, corrected, &[]), Counts { stored_before: 3, ..NONE });
     site.feed_with(&rows(&site, "bad", "2,A,trade,1 3,A,trade,x"), REPLACE).wait(LONG).code(1);
     crash(&mut site);
     site.wait_calm();
@@ -143,7 +192,7 @@ fn replace_takes_only_its_symbols_kinds_and_times() {
 
 #[test]
 fn files_of_one_command_do_not_replace_each_other() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     load(&site, MONTH, &[]);
     let other = rows(&site, "other", "2,A,trade,2 4,A,trade,4");
     load(&site, "1,A,trade,1 3,A,trade,3", &[other.to_str().expect("a path"), "--overlap=replace"]);
@@ -157,31 +206,31 @@ fn interrupted_replace_keeps_the_old_ticks_and_can_be_repeated() {
     // A feed syncs the journal before its first row, where it must not hang. So this one syncs the
     // record of settled ticks, which follows them within a second.
     pause(Duration::from_secs(2));
-    assert_eq!(load(&site, DAY_1, SKIP), "stored_before 2");
+    assert_eq!(load(&site, DAY_1, SKIP), Counts { stored_before: 2, ..NONE });
     let corrected = rows(&site, "corrected", "1,A,trade,20 2,A,trade,21");
     interrupt(&mut site, &corrected, REPLACE, 4);
     site.feed(&corrected).wait(LONG).code(1).reports(&["interrupted", "--overlap replace"]);
-    assert_eq!(send(&site, &corrected, REPLACE), "acked 2, replaced 4");
+    assert_eq!(send(&site, &corrected, REPLACE), Counts { acked: 2, replaced: 4, ..NONE });
     assert_eq!(exported(&site), "1,A,trade,20 2,A,trade,21");
 }
 
 #[test]
 fn restore_skips_replaces_and_appends() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     load(&site, MONTH, &[]);
     let command = ["snapshot", "restore", &snapshot(&site), "--json"];
     let restore = |more: &[&str]| counts(&site.run(0, &[&command, more].concat()).code(0).json());
     site.run(0, &command).code(1).reports(&["--overlap skip"]);
-    assert_eq!(restore(&["--overlap", "append"]), "acked 6, overlapping 6");
-    assert_eq!(restore(REPLACE), "acked 6, replaced 12");
+    assert_eq!(restore(&["--overlap", "append"]), Counts { acked: 6, overlapping: 6, ..NONE });
+    assert_eq!(restore(REPLACE), Counts { acked: 6, replaced: 12, ..NONE });
     load(&site, "3,A,trade,12", REPLACE);
-    assert_eq!(restore(SKIP), "acked 2, stored_before 4");
+    assert_eq!(restore(SKIP), Counts { acked: 2, stored_before: 4, ..NONE });
     assert_eq!(exported(&site), MONTH);
 }
 
 #[test]
 fn restore_replaces_only_the_times_that_it_has_of_each_table() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     load(&site, DAY_1, &[]);
     load(&site, MONTH, &["--table", "1"]);
     let made = site.run(0, &["snapshot", "create", "--json"]).code(0).json();
@@ -202,7 +251,7 @@ fn columns(site: &Site, header: &str, rows: &[&str]) -> PathBuf {
 
 #[test]
 fn replace_reaches_a_last_quote_that_has_not_changed() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     send(&site, &columns(&site, "bid,ask", &["10,11", "10,1100"]), &[]);
     send(&site, &columns(&site, "bid,ask", &["10,11", "10,11"]), REPLACE);
     assert_eq!(exported(&site), "1,A,bid,10 1,A,ask,11");
@@ -210,10 +259,13 @@ fn replace_reaches_a_last_quote_that_has_not_changed() {
 
 #[test]
 fn rows_that_other_flags_give_are_not_counted_as_stored() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     let file = columns(&site, "price,size,other", &["1,1,1", "2,1,5", "3,1,3"]);
     send(&site, &file, &[]);
-    assert_eq!(send(&site, &file, &["--columns", "price=other"]), "stored_before 2, missing 1");
+    assert_eq!(
+        send(&site, &file, &["--columns", "price=other"]),
+        Counts { stored_before: 2, missing: 1, ..NONE }
+    );
 }
 
 #[test]
@@ -230,7 +282,7 @@ fn interrupted_feed_does_not_bring_back_what_retention_has_dropped() {
 
 #[test]
 fn commands_that_begin_together_store_each_row_once() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     let made = file(&site, 200_000);
     let together =
         |site: &Site, more| [(); 3].map(|()| site.feed_with(&made, more)).map(|it| it.wait(LONG));
@@ -276,7 +328,7 @@ fn file_is_known_after_the_restore_of_a_snapshot_that_lacks_some_of_its_rows() {
     });
     let made = site.run(0, &["snapshot", "create", "--json"]).code(0).json();
     let [a, b] = [0, 1].map(|node| made["stored"][node][1].as_str().expect("a path"));
-    let mut other = found(small(1), "");
+    let mut other = Site::small(1).started();
     other.run(0, &["snapshot", "restore", a, b]).code(0);
     assert_eq!(feed(&other, 1_000), 1_000 - left);
     assert_rows(&mut other, 1_000);
@@ -289,7 +341,7 @@ fn snapshot(site: &Site) -> String {
 
 #[test]
 fn snapshot_does_not_bring_along_the_restores_of_its_cluster() {
-    let [first, second, third] = [(); 3].map(|()| found(small(1), ""));
+    let [first, second, third] = [(); 3].map(|()| Site::small(1).started());
     load(&first, MONTH, &[]);
     let old = snapshot(&first);
     second.run(0, &["snapshot", "restore", &old]).code(0);
@@ -359,7 +411,7 @@ fn interrupted_restore_adds_all_ticks_after_a_deletion() {
 
 #[test]
 fn restores_take_turns_and_warn_of_replaced_ticks() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     feed(&site, 50_000);
     let path = &snapshot(&site);
     let at = &site.nodes[0].address;

@@ -1,7 +1,7 @@
 //! The configuration of the Debian package over several nights: the journal keeps the ticks, and
 //! the snapshots of stops do not fill the disk.
 
-use super::journal::{assert_rows, feed, found, small};
+use super::journal::{assert_rows, feed};
 use super::nights::{damage, saved};
 use super::upgrade::released::THIRD;
 use rustix::process::Signal;
@@ -38,9 +38,9 @@ fn packaged_configuration_keeps_two_stops() {
 
 /// A cluster with history and the default memory. Nodes whose ticks exceed that write no stops.
 fn roomy(nodes: usize) -> Site {
-    let mut site = small(nodes);
+    let mut site = Site::small(nodes);
     site.nodes[0].more.push("--history=on".into());
-    found(site, "")
+    site.started()
 }
 
 /// Feeds the rows of a day, and stops all nodes.
@@ -141,9 +141,9 @@ fn stop_of_an_older_data_directory_stays_when_its_journal_is_lost() {
 /// The stops that the last release without rotation collects in three days. On the third one,
 /// `third_day` runs.
 fn collected(third_day: impl Fn(&Site)) -> Option<(Site, Vec<String>)> {
-    let mut site = small(1);
+    let mut site = Site::small(1);
     site.program = THIRD.program(site.path())?;
-    let mut site = found(site, "");
+    let mut site = site.started();
     for day in 1..=3 {
         morning(&mut site);
         if day == 3 {

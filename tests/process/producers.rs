@@ -1,7 +1,7 @@
 //! Producers across restarts of nodes, and of their own programs.
 
 use crate::capi::build;
-use crate::journal::{assert_rows, cut_power, found, journaled, small};
+use crate::journal::{assert_rows, cut_power, journaled};
 use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::json;
@@ -67,16 +67,16 @@ impl Program {
 }
 
 fn without_journal() -> Site {
-    let mut site = small(1);
+    let mut site = Site::small(1);
     site.nodes[0].more.extend(["--journal".into(), "off".into()]);
-    found(site, "")
+    site.started()
 }
 
 #[test]
 fn producer_keeps_its_ticks_while_all_nodes_are_down() {
     let sites: [(fn() -> Site, Signal); 3] = [
-        (|| found(small(1), ""), Signal::TERM),
-        (|| found(small(3), ""), Signal::KILL),
+        (|| Site::small(1).started(), Signal::TERM),
+        (|| Site::small(3).started(), Signal::KILL),
         (without_journal, Signal::TERM),
     ];
     for (site, signal) in sites {
@@ -104,7 +104,7 @@ fn producer_keeps_its_ticks_while_all_nodes_are_down() {
 
 #[test]
 fn second_producer_with_a_name_fences_the_first_and_doubles_nothing() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     let program = Program::new(&site);
     let mut first = program.named();
     program.commit(&mut first, 100);
@@ -189,7 +189,7 @@ fn sync_fails_if_a_power_cut_has_come_before_it() {
 
 #[test]
 fn syncs_at_the_same_time_all_report_a_loss() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     let program = Program::new(&site);
     program.send_unnamed(0..100);
     crate::short_answers::lose_journal(&mut site);
@@ -201,7 +201,7 @@ fn syncs_at_the_same_time_all_report_a_loss() {
 
 #[test]
 fn sync_fails_at_a_cluster_that_was_founded_again() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     let program = Program::new(&site);
     program.send_unnamed(0..100);
     site.end([0], Signal::KILL);
@@ -213,7 +213,7 @@ fn sync_fails_at_a_cluster_that_was_founded_again() {
 
 #[test]
 fn sync_after_a_failover_fails_only_for_ticks_of_the_level_memory() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     let [hasty, careful] = [(); 2].map(|()| Program::new(&site));
     let options = ProducerOptions { memory_only: true, ..Default::default() };
     let mut producer = hasty.client.producer(options);
@@ -235,7 +235,7 @@ fn crash_after(program: &Program, end: u64) {
 
 #[test]
 fn named_producer_that_replays_other_ticks_is_ended() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     let program = Program::new(&site);
     // A deletion from before the ticks explains none that is missing.
     program.send_unnamed(0..2_000);
@@ -262,7 +262,7 @@ fn named_producer_that_replays_other_ticks_is_ended() {
 
 #[test]
 fn replay_passes_deleted_ticks_and_those_of_other_producers() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     let program = Program::new(&site);
     crash_after(&program, 1_000);
     let [from, to] = [50, 450].map(|row| (START_NS + row).to_string());
@@ -274,7 +274,7 @@ fn replay_passes_deleted_ticks_and_those_of_other_producers() {
 
 #[test]
 fn replay_passes_ticks_that_retention_has_dropped() {
-    let mut site = found(small(1), "[retention]\nticks_per_symbol = 10\n");
+    let mut site = Site::small(1).with_config("[retention]\nticks_per_symbol = 10\n").started();
     let program = Program::new(&site);
     crash_after(&program, 20_000);
     site.until("dropped ticks", |site| {
@@ -302,7 +302,7 @@ fn replay_of_unreadable_ticks_ends_the_producer() {
 
 #[test]
 fn named_producer_does_not_continue_behind_lost_ticks() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     let program = Program::new(&site);
     program.commit(&mut program.named(), 100);
     crate::short_answers::lose_journal(&mut site);
@@ -330,7 +330,7 @@ fn name_is_refused_where_ticks_may_be_lost_unnoticed() {
 #[test]
 fn killed_example_stores_each_tick_once() {
     const ROWS: u64 = 40_000;
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     let program = build(site.path(), "c++", "c-examples/replay.cpp", &["-O0", "-g0"]);
     let path = site.path().join("recording");
     let mut file = std::fs::File::create(&path).expect("a file");

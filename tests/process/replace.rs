@@ -1,6 +1,5 @@
 //! A replacement deletes only the times that its input stands for.
 
-use crate::journal::{found, small};
 use crate::lanes::{connect, wait_newest};
 use core::time::Duration;
 use rustix::process::Signal;
@@ -47,7 +46,7 @@ struct Desk {
 
 impl Desk {
     fn new(has_receive_times: bool) -> Self {
-        Self { site: found(small(1), ""), has_receive_times }
+        Self { site: Site::small(1).started(), has_receive_times }
     }
 
     fn file(&self, name: &str, trades: &[Trade]) -> PathBuf {
@@ -231,7 +230,7 @@ fn feed_minutes(site: &Site, columns: &str, row: &dyn Fn(u64) -> String, flags: 
 
 #[test]
 fn quotes_that_do_not_change_replace_their_times_too() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     let columns = "bid_price,bid_size,ask_price,ask_size";
     let right = |minute: u64| format!("{},1,20,1", 10 + minute.min(330) % 3);
     let wrong =
@@ -245,7 +244,7 @@ fn quotes_that_do_not_change_replace_their_times_too() {
 
 #[test]
 fn few_trades_among_quotes_do_not_replace_a_day_of_trades() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     feed_minutes(&site, "kind,price,size", &|_| "trade,1,1".into(), &[]).code(0);
     let row = |minute| if minute % 389 == 0 { "trade,2,1".into() } else { "bid,2,1".into() };
     feed_minutes(&site, "kind,price,size", &row, &[REPLACE]).code(1).reports(&["or kinds"]);
@@ -254,7 +253,7 @@ fn few_trades_among_quotes_do_not_replace_a_day_of_trades() {
 
 #[test]
 fn trades_at_the_times_of_quotes_are_not_replaced_by_a_guess() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     let columns = "kind,price,size";
     for kind in ["bid", "trade"] {
         feed_minutes(&site, columns, &|_| format!("{kind},1,1"), &["--again"]).code(0);
@@ -279,7 +278,7 @@ fn restore_with_stray_ticks_keeps_the_day_before() {
 
 #[test]
 fn busted_trade_goes_also_if_it_was_the_only_one() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     let file = site.path().join("massive.csv");
     for correction in [0, 8] {
         let text = format!(

@@ -109,7 +109,7 @@ fn tick_from_future_does_not_stop_retention() {
 fn site_with(nodes: usize, kept: u64, memory: u64) -> Site {
     let journal = "[journal]\ncheckpoint_bytes = \"1MiB\"";
     let config = format!("memory = '{memory}MiB'\n{journal}\n[retention]\nbytes = '{kept}MiB'\n");
-    journal::found(journal::small(nodes), &config)
+    Site::small(nodes).with_config(&config).started()
 }
 
 fn restart(site: &mut Site, nodes: Range<usize>) {

@@ -1,6 +1,6 @@
 //! Commands say so when ticks, files or nodes are missing.
 
-use crate::journal::{assert_rows, feed, found, small};
+use crate::journal::{assert_rows, feed};
 use rustix::process::Signal;
 use std::fs;
 use zepto_tests::harness::{LONG, Process, Site};
@@ -15,7 +15,7 @@ pub fn lose_journal(site: &mut Site) {
 
 #[test]
 fn snapshot_after_a_loss_says_so_wherever_it_goes() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     feed(&site, 100);
     lose_journal(&mut site);
     feed(&site, 10);
@@ -24,7 +24,8 @@ fn snapshot_after_a_loss_says_so_wherever_it_goes() {
         let directory = made.json()["stored"][0][1].as_str().unwrap().to_owned();
         site.run(0, &["losses", "--clear"]).code(0);
         let verified = site.spawn(&["snapshot", "verify", &directory]).wait(LONG).code(0);
-        let restored = found(small(1), "").run(0, &["snapshot", "restore", &directory]).code(0);
+        let restored =
+            Site::small(1).started().run(0, &["snapshot", "restore", &directory]).code(0);
         for ended in [made, verified, restored] {
             assert_eq!(ended.stderr.contains("may be incomplete"), is_on_record, "{ended:?}");
         }
@@ -33,7 +34,7 @@ fn snapshot_after_a_loss_says_so_wherever_it_goes() {
 
 #[test]
 fn reads_after_a_loss_fail_if_they_are_asked_to() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     feed(&site, 100);
     lose_journal(&mut site);
     feed(&site, 100);
@@ -57,7 +58,7 @@ fn reads_after_a_loss_fail_if_they_are_asked_to() {
 
 #[test]
 fn snapshot_that_lacks_parts_is_not_listed_as_complete() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     feed(&site, 1_000);
     site.run(0, &["snapshot", "create"]).code(0);
     let listed = |site: &Site| {
@@ -77,7 +78,7 @@ fn snapshot_that_lacks_parts_is_not_listed_as_complete() {
 
 #[test]
 fn deletion_names_the_node_that_keeps_the_ticks() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     feed(&site, 100);
     assert_eq!(site.run(0, &["delete", "S1", "--yes"]).code(0).stderr, "");
     assert!(site.end([2], Signal::TERM));
@@ -86,7 +87,7 @@ fn deletion_names_the_node_that_keeps_the_ticks() {
 
 #[test]
 fn fewer_copies_keep_none_on_a_node_that_has_just_failed() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     feed(&site, 1_000);
     site.end([2], Signal::KILL);
     site.until("one copy", |site| {
@@ -106,7 +107,7 @@ fn watch_two(site: &Site) -> Process {
 
 #[test]
 fn subscriber_is_told_of_a_hung_owner_that_nobody_replaces() {
-    let site = found(small(1), "");
+    let site = Site::small(1).started();
     let watch = watch_two(&site);
     site.signal(0, Signal::STOP);
     watch.wait_for("node \"a\" does not answer", LONG);
@@ -118,7 +119,7 @@ fn subscriber_is_told_of_a_hung_owner_that_nobody_replaces() {
 
 #[test]
 fn subscriber_fails_when_a_new_cluster_takes_the_place_of_its_own() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     for signal in [Signal::TERM, Signal::KILL] {
         let watch = watch_two(&site);
         site.end([0], signal);

@@ -2,7 +2,7 @@
 //!
 //! `run.sh long ucx` runs all other tests over UCX, too.
 
-use crate::journal::{assert_rows, found, small};
+use crate::journal::assert_rows;
 use crate::upgrade::released::THIRD;
 use core::time::Duration;
 use rustix::process::Signal;
@@ -14,7 +14,7 @@ use zepto_tests::harness::binary;
 use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::host::{Host, arguments};
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Feeder, LONG, Process, SOON, data, eventually, pause, run};
+use zepto_tests::harness::{Feeder, LONG, Process, SOON, Site, data, eventually, pause, run};
 
 /// Values of `UCX_TLS`, the transports that UCX may use.
 const UCX_TLS: [&str; 3] = ["shm", "tcp", "tcp,shm"];
@@ -255,10 +255,10 @@ fn node_must_allow_clients_over_ucx() {
 
 #[test]
 fn released_nodes_keep_their_messages() {
-    let mut site = small(3);
+    let mut site = Site::small(3);
     let Some(released) = THIRD.program(site.path()) else { return };
     (site.program, site.ucx) = (released, Some("tcp"));
-    let mut site = found(site, "");
+    let mut site = site.started();
     site.program = binary::path();
     for (node, rows) in site.all().zip([1_000, 2_000, 3_000]) {
         site.end([node], Signal::TERM);

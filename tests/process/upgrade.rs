@@ -203,11 +203,11 @@ fn rolling_upgrade_from_fourth_release_loses_nothing() {
 
 /// Upgrades nodes that have journals of a release, and kills them all.
 fn crash_after_upgrade_from(release: Release) {
-    let mut site = journal::small(3);
+    let mut site = Site::small(3);
     let Some(old) = release.program(site.path()) else { return };
     site.program = old.clone();
     site.add_disks();
-    let mut site = journal::found(site, journal::SHORT_LOG);
+    let mut site = site.with_config(journal::SHORT_LOG).started();
     let mut rows = 10_000;
     let new = binary::path();
     journal::feed(&site, rows);
@@ -241,10 +241,10 @@ fn journals_upgraded_from_fourth_release_survive_a_crash() {
 
 #[test]
 fn upgraded_cluster_gets_a_journal_by_command() {
-    let mut site = journal::small(3);
+    let mut site = Site::small(3);
     let Some(old) = SECOND.program(site.path()) else { return };
     site.program = old.clone();
-    let mut site = journal::found(site, "");
+    let mut site = site.started();
     journal::feed(&site, 10_000);
     site.program = binary::path();
     for node in site.all() {
@@ -270,8 +270,8 @@ fn upgraded_cluster_gets_a_journal_by_command() {
 
 /// The commands of one program work with the nodes of another. One of the two is of the release.
 fn check_client(release: Release, is_client_old: bool) {
-    let mut site = journal::small(3);
-    let mut other = journal::small(1);
+    let mut site = Site::small(3);
+    let mut other = Site::small(1);
     let Some(old) = release.program(site.path()) else { return };
     let (client, nodes, version) = if is_client_old {
         (old, binary::path(), NEWEST)

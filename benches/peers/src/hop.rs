@@ -77,7 +77,11 @@ fn compile(library: &Path, include: &Path, dir: &Path) -> Result<PathBuf> {
         .args(["-std=c++17", "-O2", "-pthread", "polled.cpp", "-o", "polled", "-I"])
         .arg(include);
     compiler.args(["-L.", "-l:libzepto.so.1", "-Wl,-rpath,$ORIGIN"]).current_dir(dir);
-    if compiler.status().doing("c++")?.success() { Ok(dir.join("polled")) } else { fail("polled.cpp cannot be built") }
+    if compiler.status().doing("c++")?.success() {
+        Ok(dir.join("polled"))
+    } else {
+        fail("polled.cpp cannot be built")
+    }
 }
 
 fn ours(program: &Path, polled: &Path, lasts: Duration) -> Result<Percentiles> {

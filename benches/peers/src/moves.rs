@@ -103,7 +103,11 @@ pub fn run(settings: Settings, args: &MovesArgs) -> Result<()> {
     let (hot, cold): (Vec<u32>, Vec<u32>) =
         ids.iter().partition(|id| moving.contains(&client.view().route(0, **id).partition));
     let partitions = client.view().partitions();
-    let changes = if args.copies { [Change::Copies(3), Change::Copies(2)] } else { [Change::Join, Change::Drain] };
+    let changes = if args.copies {
+        [Change::Copies(3), Change::Copies(2)]
+    } else {
+        [Change::Join, Change::Drain]
+    };
     let empty = vec![vec![Histogram::new(); partitions]; 2 * changes.len()];
     let latencies = Arc::new(Mutex::new(Latencies { phases: empty }));
     let phase = Arc::new(AtomicUsize::new(0));
@@ -188,8 +192,10 @@ pub fn run(settings: Settings, args: &MovesArgs) -> Result<()> {
         print(settings, during, &latencies.phases[2 * number + 1], pair, took);
     }
     if settings.json {
-            println!("{}", json!({ "moves": "frozen", "p50_ms": frozen.0, "p99_ms": frozen.1 }))
-        } else { println!("no ticks taken: p50 <= {} ms, p99 <= {} ms", frozen.0, frozen.1) }
+        println!("{}", json!({ "moves": "frozen", "p50_ms": frozen.0, "p99_ms": frozen.1 }))
+    } else {
+        println!("no ticks taken: p50 <= {} ms, p99 <= {} ms", frozen.0, frozen.1)
+    }
     Ok(())
 }
 

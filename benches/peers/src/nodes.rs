@@ -17,10 +17,10 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use zepto_client::real::random_128;
 use zepto_client::{Client, ClientOptions, ClusterSecret};
+use zepto_cluster::topology::{MemberState, Placement};
 use zepto_console::launch::Announcement;
 use zepto_core::NodeId;
 use zepto_core::counters::ShardCounters;
-use zepto_cluster::topology::{MemberState, Placement};
 
 /// Time for a node to serve.
 const START_WITHIN: Duration = Duration::from_secs(30);
@@ -81,8 +81,15 @@ pub struct Setup {
 impl Setup {
     /// Nodes that share memory, and have their default settings.
     pub fn new(program: PathBuf, copies: u8, profile: &'static str, memory: u64) -> Self {
-        let (config, flags) = Default::default();
-        Self { program, copies, profile, memory, config, flags, is_apart: false }
+        Self {
+            program,
+            copies,
+            profile,
+            memory,
+            config: String::new(),
+            flags: Vec::new(),
+            is_apart: false,
+        }
     }
 }
 

@@ -107,7 +107,7 @@ fn port_without_identities_shows_ticks_only_to_those_who_could_query() {
 
 #[test]
 fn page_names_what_only_another_node_knows() {
-    let mut site = Site::new(2, true);
+    let mut site = Site::new(2).with_shared_folder();
     site.has_history = false;
     site.nodes[0].more.extend(["--partition-bits=4", "--copies=1"].map(Into::into));
     site.nodes[1].more.push("--memory=16MiB".into());

@@ -109,7 +109,7 @@ fn peers(site: &Site, name: &str, role: zepto_rpc::Role) -> Peers {
 #[test]
 fn every_request_and_lane_needs_its_role() {
     let requests = requests();
-    let mut site = Site::new(2, true);
+    let mut site = Site::new(2).with_shared_folder();
     let rows = BTreeSet::from_iter(TABLE.iter().flat_map(|it| it.split(' ')).map(str::to_owned));
     assert_eq!(BTreeSet::from_iter(requests.iter().map(row_of)), rows);
     for kinds in [

@@ -94,7 +94,7 @@ fn slow_disk_holds_back_ticks_and_no_query() {
     // They fit the buffer of a journal. Behind a full one, queries wait too.
     const ROWS: u64 = 20_000;
     let mut site = journaled(2, "");
-    let mut stalled = stalled_feed(&site, 1, 25_000, (ROWS, &[]));
+    let mut stalled = stalled_feed(&site, 1, 25_000, ROWS, &[]);
     assert!(first_rows(&mut site) < ROWS);
     assert!(stalled.is_running(), "{}", stalled.stdout());
     site.nodes[1].disk().faults.clear();

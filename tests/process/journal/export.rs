@@ -1,6 +1,6 @@
 //! `journal export` gets the ticks out of the files of a node that does not run.
 
-use super::{SHORT_LOG, assert_rows, feed, file, found, small, wait_checkpoint};
+use super::{SHORT_LOG, assert_rows, feed, file, wait_checkpoint};
 use rustix::process::Signal;
 use std::fs;
 use zepto_tests::harness::{Ended, LONG, Site, system};
@@ -9,10 +9,10 @@ const ROWS: u64 = 10_000;
 
 /// A node with two shards, which have checkpoints and logs.
 fn fed() -> Site {
-    let mut site = small(1);
+    let mut site = Site::small(1);
     site.nodes[0].more.extend(["--shards".into(), "2".into()]);
     site.add_disks();
-    let mut site = found(site, SHORT_LOG);
+    let mut site = site.with_config(SHORT_LOG).started();
     feed(&site, ROWS - 100);
     wait_checkpoint(&mut site, 0);
     feed(&site, ROWS);
@@ -65,7 +65,7 @@ fn advice_for_a_damaged_control_log_saves_every_tick() {
     let saved = site.path().join("saved.csv");
     let result = export(&site, "a", &["--json", "-o", saved.to_str().unwrap()]).code(0).json();
     assert_eq!(result["ticks"], ROWS);
-    let mut new = found(small(1), "");
+    let mut new = Site::small(1).started();
     new.feed(&saved).wait(LONG).code(0);
     assert_rows(&mut new, ROWS);
 

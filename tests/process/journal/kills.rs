@@ -15,7 +15,7 @@ use zepto_tests::harness::{Cluster, Host, LONG, SOON, Site, eventually, pause};
 fn killed_cluster_returns_with_a_majority_and_every_tick() {
     const ROWS: u64 = 150_000;
     let mut site = journaled(3, SHORT_LOG);
-    let stalled = stalled_feed(&site, 1, 700_000, (ROWS, &[]));
+    let stalled = stalled_feed(&site, 1, 700_000, ROWS, &[]);
     kill_all(&mut site);
     let acknowledged = interrupt(stalled);
     site.start([1, 2]);
@@ -50,7 +50,7 @@ fn nodes_that_are_killed_in_turn_lose_nothing() {
 fn torn_write_of_a_single_node_is_no_damage() {
     let mut site = journaled(1, "");
     feed(&site, 1_000);
-    let stalled = stalled_feed(&site, 0, 25_001, (20_000, &[]));
+    let stalled = stalled_feed(&site, 0, 25_001, 20_000, &[]);
     kill_all(&mut site);
     drop(stalled);
     site.start([0]);
@@ -66,7 +66,7 @@ fn torn_write_of_a_single_node_is_no_damage() {
 #[test]
 fn feed_at_the_level_memory_succeeds_only_with_all_rows() {
     let mut site = journaled(1, "");
-    let stalled = stalled_feed(&site, 0, 25_001, (20_000, &["--durability", "memory"]));
+    let stalled = stalled_feed(&site, 0, 25_001, 20_000, &["--durability", "memory"]);
     kill_all(&mut site);
     site.start([0]);
     stalled.wait(LONG).code(0);
@@ -167,7 +167,7 @@ fn node_that_was_away_gets_only_what_it_has_missed() {
 
 #[test]
 fn drain_lasts_over_a_crash_and_ends_with_a_stop() {
-    let mut site = super::found(super::small(3), "");
+    let mut site = Site::small(3).started();
     feed(&site, 1_000);
     site.run(0, &["drain", "c"]).code(0);
     crash(&mut site);
@@ -181,7 +181,7 @@ fn drain_lasts_over_a_crash_and_ends_with_a_stop() {
 
 #[test]
 fn new_cluster_fills_no_copy_and_outlasts_kills_before_its_first_tick() {
-    let mut site = Site::new(5, false);
+    let mut site = Site::new(5);
     site.start([0]);
     site.until("the founder answers", |site| site.status(0));
     let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
@@ -204,7 +204,7 @@ fn new_cluster_fills_no_copy_and_outlasts_kills_before_its_first_tick() {
 
 #[test]
 fn node_that_starts_slowly_is_not_declared_dead() {
-    let mut site = super::small(2);
+    let mut site = Site::small(2);
     site.add_disks();
     site.start([0]);
     site.own_state(0);
@@ -232,7 +232,7 @@ fn node_asks_again_while_its_earlier_process_may_be_alive() {
 #[test]
 fn thirty_nodes_are_killed_and_have_every_tick() {
     const ROWS: u64 = 1_000_000;
-    let mut site = Site::new(30, false);
+    let mut site = Site::new(30);
     site.nodes.iter_mut().for_each(|node| node.config = "[idle]\nyield_us = 0\n".into());
     let wait_calm = |site: &mut Site| {
         eventually("thirty nodes are calm", 3 * LONG, || {

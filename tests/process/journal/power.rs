@@ -2,7 +2,7 @@
 
 use super::{
     ENDLESS, SHORT_LOG, assert_no_loss, assert_rows, crash, cut_power, feed, file, first_rows,
-    found, interrupt, journal, journaled, kill_all, one_copy, set_all, stalled_feed,
+    interrupt, journal, journaled, kill_all, one_copy, set_all, stalled_feed,
 };
 use rustix::io::Errno;
 use rustix::process::Signal;
@@ -40,7 +40,7 @@ fn power_cut_loses_no_synced_tick() {
     const ROWS: u64 = 200_000;
     let mut site = journaled(3, SHORT_LOG);
     set_all(&site, Fault::JournalSyncMillis, 20);
-    let stalled = stalled_feed(&site, 1, 1_100_000, (ROWS, &["--durability", "synced"]));
+    let stalled = stalled_feed(&site, 1, 1_100_000, ROWS, &["--durability", "synced"]);
     cut_power(&mut site);
     let acknowledged = interrupt(stalled);
     site.start(site.all());
@@ -53,9 +53,7 @@ fn power_cut_loses_no_synced_tick() {
 /// More partitions lose ticks of the producer than it may have ids.
 #[test]
 fn producer_goes_on_in_every_shortened_partition() {
-    let mut site = Site::new(1, false);
-    site.add_disks();
-    let mut site = found(site, "");
+    let mut site = Site::new(1).with_disks().started();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let options = ClientOptions::new([&site.nodes[0].address]);
     let client = runtime.block_on(Client::connect(options, SOON)).expect("a client");

@@ -1,6 +1,6 @@
 //! Which clusters have a journal, and where it is.
 
-use super::{assert_no_loss, assert_rows, crash, feed, file, found, journal, small};
+use super::{assert_no_loss, assert_rows, crash, feed, file, journal};
 use core::time::Duration;
 use rustix::process::Signal;
 use std::fs;
@@ -8,10 +8,10 @@ use std::io::Write;
 use zepto_tests::harness::{Host, LONG, SOON, Site, data, pause, run};
 
 fn without_journal(nodes: usize) -> Site {
-    let mut site = small(nodes);
+    let mut site = Site::small(nodes);
     // No journal: these tests are about clusters that have none yet.
     site.has_journal = false;
-    found(site, "")
+    site.started()
 }
 
 #[test]
@@ -76,9 +76,9 @@ fn journal_is_switched_on_under_load() {
 
 #[test]
 fn node_does_not_start_without_its_configured_folder() {
-    let site = small(1);
+    let site = Site::small(1);
     let [folder, away] = ["mounted", "away"].map(|name| site.path().join(name));
-    let mut site = found(site, &format!("[journal]\ndir = {folder:?}\n"));
+    let mut site = site.with_config(&format!("[journal]\ndir = {folder:?}\n")).started();
     feed(&site, 1_000);
     site.end([0], Signal::KILL);
     fs::rename(&folder, &away).expect("a folder");

@@ -1,8 +1,7 @@
 //! Slips of operators and of their jobs, none of which may cost a tick.
 
 use super::{
-    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, found, journaled, small,
-    wait_checkpoint,
+    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, journaled, wait_checkpoint,
 };
 use crate::forks::feed_symbol;
 use rustix::io::Errno;
@@ -38,7 +37,7 @@ fn removed_logs_are_written_again() {
 #[test]
 fn folder_that_is_removed_just_before_a_stop_is_written_again() {
     // Only the memory can give the ticks again, so the empty table keeps them there.
-    let mut site = found(small(1), &format!("{SHORT_LOG}[retention]\n"));
+    let mut site = Site::small(1).with_config(&format!("{SHORT_LOG}[retention]\n")).started();
     feed(&site, ROWS);
     wait_checkpoint(&mut site, 0);
     fs::rename(site.path().join("a/journal"), site.path().join("away")).unwrap();
@@ -70,7 +69,7 @@ fn backup_of_a_running_node_does_not_overwrite_other_copies() {
 
 #[test]
 fn old_control_log_does_not_give_ticks_to_other_symbols() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     let [log, old] = ["a/control.redb", "old"].map(|name| site.path().join(name));
     feed(&site, 2);
     site.end([0], Signal::TERM);
@@ -86,7 +85,7 @@ fn old_control_log_does_not_give_ticks_to_other_symbols() {
 
 #[test]
 fn new_symbol_does_not_get_the_ticks_of_one_whose_name_is_lost() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     feed_symbol(&site, "YM");
     site.end([0], Signal::TERM);
     let paths = ["a/control.redb", "a/journal/symbols-0"].map(|name| site.path().join(name));
@@ -105,7 +104,7 @@ fn new_symbol_does_not_get_the_ticks_of_one_whose_name_is_lost() {
 
 #[test]
 fn file_in_place_of_the_folder_is_a_failed_disk() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     site.signal(0, Signal::STOP);
     fs::rename(site.path().join("a/journal"), site.path().join("away")).unwrap();
     fs::write(site.path().join("a/journal"), "").unwrap();
@@ -135,10 +134,10 @@ fn start_on_a_failing_disk_changes_nothing() {
 
 #[test]
 fn second_process_cannot_use_the_same_folder() {
-    let site = small(1);
+    let site = Site::small(1);
     let config = format!("[journal]\ndir = {:?}\n", site.path().join("apart"));
-    let mut site = found(site, &config);
-    let mut twin = small(1);
+    let mut site = site.with_config(&config).started();
+    let mut twin = Site::small(1);
     feed(&site, ROWS);
     twin.nodes[0].config = config;
     twin.start([0]);
@@ -149,7 +148,7 @@ fn second_process_cannot_use_the_same_folder() {
 
 #[test]
 fn founder_on_an_empty_disk_is_reported_and_gets_no_tick() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     feed(&site, ROWS);
     let data_dir = site.path().join("a");
     let cluster = |site: &mut Site, node| {
@@ -182,7 +181,7 @@ fn founder_on_an_empty_disk_is_reported_and_gets_no_tick() {
 
 #[test]
 fn weight_that_would_stall_ticks_is_refused() {
-    let site = found(small(2), "");
+    let site = Site::small(2).started();
     site.run(0, &["weight", "b", "0"]).code(1).reports(&["too few nodes", "1 of 2"]);
     site.run(0, &["copies", "1"]).code(0);
     site.run(0, &["weight", "b", "0"]).code(0);

@@ -1,6 +1,6 @@
 //! A cluster goes on without ticks that a disk still has.
 
-use super::{assert_no_loss, assert_rows, crash, feed, file, found, one_copy, small};
+use super::{assert_no_loss, assert_rows, crash, feed, file, one_copy};
 use core::ops::Range;
 use core::time::Duration;
 use rustix::process::Signal;
@@ -53,7 +53,7 @@ fn ticks(site: &mut Site) -> u64 {
 
 /// a and b run, and b has silently lost the second of two feeds. c has those ticks.
 fn rolled_back() -> Site {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     feed(&site, ROWS);
     site.back_up(1, "journal");
     feed(&site, 2 * ROWS);
@@ -156,8 +156,8 @@ fn interrupted_feed_does_not_double_restored_rows() {
 
 #[test]
 fn journal_of_another_cluster_adds_only_what_is_missing() {
-    let mut site = found(small(1), "");
-    let mut other = found(small(1), "");
+    let mut site = Site::small(1).started();
+    let mut other = Site::small(1).started();
     feed(&site, ROWS);
     feed(&other, 2 * ROWS);
     other.feed_with(&file(&other, ROWS), &["--again"]).wait(LONG).code(0);
@@ -175,7 +175,7 @@ fn journal_of_another_cluster_adds_only_what_is_missing() {
 
 #[test]
 fn node_whose_symbols_have_other_ids_by_now_does_not_mix_them_up() {
-    let mut site = found(small(1), "");
+    let mut site = Site::small(1).started();
     let [log, old, journal, away] =
         ["a/control.redb", "old", "a/journal", "away"].map(|name| site.path().join(name));
     site.end([0], Signal::KILL);
@@ -206,7 +206,7 @@ fn node_whose_symbols_have_other_ids_by_now_does_not_mix_them_up() {
 
 #[test]
 fn ticks_come_back_after_a_majority_has_formed_on_an_old_control_log() {
-    let mut site = found(small(3), "");
+    let mut site = Site::small(3).started();
     feed(&site, ROWS);
     site.end(site.all(), Signal::KILL);
     site.back_up(1, "");
@@ -238,9 +238,9 @@ fn ticks_come_back_after_a_majority_has_formed_on_an_old_control_log() {
 
 #[test]
 fn ticks_of_unknown_age_are_neither_undeleted_nor_destroyed() {
-    let mut site = small(3);
+    let mut site = Site::small(3);
     site.nodes[0].more.extend(["--copies".into(), "3".into()]);
-    let mut site = found(site, "");
+    let mut site = site.started();
     let each = ROWS / data::SYMBOLS;
     feed(&site, ROWS);
     site.end([2], Signal::KILL);

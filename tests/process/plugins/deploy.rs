@@ -12,7 +12,7 @@ use zepto_tests::harness::{Host, LONG, Process, SOON, Site, eventually, run};
 
 /// Nodes that allow deploys, and their configured version. None runs yet.
 fn prepare(nodes: usize) -> (Site, Version) {
-    let mut site = Site::new(nodes, false);
+    let mut site = Site::new(nodes);
     let configured = Version::new(&site, "configured");
     for node in &mut site.nodes {
         let more = ["--partition-bits", "4", "--plugin", &configured.path, "--allow-deploy", "own"];

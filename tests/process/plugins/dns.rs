@@ -79,7 +79,7 @@ fn srv_records_found_a_cluster_that_outlasts_the_name_server() {
             let srv = format!("srv-host=zepto.service.test,n{port}.node.test,{port}");
             [srv, format!("host-record=n{port}.node.test,127.0.0.1,::1")]
         });
-        dns::serve(&[], ("127.0.0.1", server), &records.collect::<Vec<_>>())
+        dns::serve(&[], "127.0.0.1", server, &records.collect::<Vec<_>>())
     };
     let at = format!("127.0.0.1:{server}");
     let config = json!({"name": "zepto.service.test", "server": at, "interval_ms": 300});

@@ -55,7 +55,10 @@ impl<'a> Operator<'a> {
         let mut rng = Rng::new(seed);
         let nodes = *rng.pick(&[1, 2, 3, 3, 3, 4]);
         let copies = nodes.min(*rng.pick(&[1, 2, 2, 3]));
-        let mut site = Site::new(nodes, rng.below(3) == 0);
+        let mut site = Site::new(nodes);
+        if rng.below(3) == 0 {
+            site = site.with_shared_folder();
+        }
         site.restore = *rng.pick(&["stopped", "latest"]);
         // Half of the seeds send all ticks over TCP.
         site.is_apart = seed % 4 >= 2 && system::can_run_apart();

@@ -13,7 +13,7 @@ use zepto_tests::harness::{SOON, Site, data, system};
 
 /// Three nodes on the directories of an archive. They do not run yet.
 fn unpack(release: Release, archive: &str) -> Site {
-    let site = Site::new(3, false);
+    let site = Site::new(3);
     release.unpack(archive, site.path());
     site
 }
@@ -180,7 +180,7 @@ fn check_restore(release: Release) {
     }
     let close: Vec<&str> = snapshots.filter(|path| path.ends_with("-close")).collect();
     assert_eq!(close.len(), 3);
-    let mut site = journal::small(1);
+    let mut site = Site::small(1);
     site.found();
     site.run(0, &[&["snapshot", "restore"], &close[..]].concat()).code(0);
     assert_eq!(site.summary(0), Some(release.summary()));

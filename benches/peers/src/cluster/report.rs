@@ -19,7 +19,11 @@ measurement.";
 
 /// Prints why a system has no figures.
 pub fn print_left_out(settings: Settings, name: &str, why: &str) {
-    if settings.json { println!("{}", json!({ "left_out": name, "why": why })) } else { println!("left out: {name}: {why}") }
+    if settings.json {
+        println!("{}", json!({ "left_out": name, "why": why }))
+    } else {
+        println!("left out: {name}: {why}")
+    }
 }
 
 /// Prints the results.

@@ -95,7 +95,7 @@ fn interrupted_trial_leaves_nothing() {
 
 #[test]
 fn trap_at_the_stop_is_a_failure() {
-    let site = Site::new(1, false);
+    let site = Site::new(1);
     let path = Version::with(&site, "TRAP", "0x101").path;
     tried(&[&path]).code(1).reports(&["failed at its stop: trap"]);
 }
