@@ -42,7 +42,8 @@ fn flipped_bit_fails_the_reads_of_one_chunk_until_it_is_patched() {
         (0..2).for_each(|_| node.work());
         let mut node = Node::start_with(
             Arc::new(disk.clone()),
-            (2, 0),
+            2,
+            0,
             1 + u16::from(place % 3 == 2),
             evicting(),
         )
@@ -94,7 +95,7 @@ fn second_flipped_bit_costs_one_more_chunk_at_most() {
 fn start_notices_a_missing_file() {
     let (disk, ..) = running();
     files(&disk, ".ticks").keys().for_each(|name| disk.remove(name).unwrap());
-    let mut node = Node::start_with(Arc::new(disk), (2, 0), 1, evicting()).unwrap();
+    let mut node = Node::start_with(Arc::new(disk), 2, 0, 1, evicting()).unwrap();
     node.work();
     assert_eq!(node.journal.findings().cold_holes[0].1.times, (START, START + 49));
 }

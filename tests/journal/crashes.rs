@@ -67,9 +67,9 @@ fn round(node: &mut Node, histories: &mut Histories, rng: &mut Rng) {
             _ => {}
         }
         shard.write();
-        shard.parts.syncer.step(Nanos(0));
+        shard.step_syncer(Nanos(0));
         if rng.chance(500_000) {
-            shard.parts.checkpointer.step(Nanos(0));
+            shard.step_checkpointer(Nanos(0));
         }
         shard.parts.recorder.poll();
     }
@@ -87,7 +87,7 @@ fn run(disk: &SimDisk, rng: &mut Rng) -> Histories {
     for (incarnation, shards) in (1..).zip(SHARDS) {
         let grain = Grain { chunk: 4, span: *rng.pick(&[4, 64, 512]) };
         let options = Options { format: Format::One, grain, interval: 512, ..Options::default() };
-        let started = Node::start_with(Arc::new(disk.clone()), (incarnation, 0), shards, options);
+        let started = Node::start_with(Arc::new(disk.clone()), incarnation, 0, shards, options);
         if disk.is_halted() {
             break;
         }
@@ -133,7 +133,7 @@ fn crash(seed: u64, calls: u64, is_power_cut: bool) -> bool {
         disk.cut_power();
     }
     let when = format!("seed {seed}, call {calls}, power cut: {is_power_cut}");
-    let started = Node::start(Arc::new(disk), (9, is_power_cut.into()), 1 << (calls % 2));
+    let started = Node::start(Arc::new(disk), 9, is_power_cut.into(), 1 << (calls % 2));
     let mut node = started.unwrap_or_else(|error| panic!("{when}: {error}"));
     check(&mut node, &histories, is_power_cut, &when);
     was_killed

@@ -10,7 +10,7 @@ use zepto_sim::rng::Rng;
 use zepto_store::StoreConfig;
 
 fn start(disk: &SimDisk, incarnation: u64) -> Result<Node, JournalError> {
-    Node::start(Arc::new(disk.clone()), (incarnation, 0), 1)
+    Node::start(Arc::new(disk.clone()), incarnation, 0, 1)
 }
 
 /// Writes, syncs, and makes a checkpoint if one is due.
@@ -18,8 +18,8 @@ fn work(node: &mut Node) {
     let shard = &mut node.shards[0];
     shard.parts.recorder.want_sync();
     shard.write();
-    shard.parts.syncer.step(Nanos(0));
-    shard.parts.checkpointer.step(Nanos(0));
+    shard.step_syncer(Nanos(0));
+    shard.step_checkpointer(Nanos(0));
     shard.parts.recorder.poll();
 }
 
@@ -102,7 +102,7 @@ fn position_that_finds_no_room_is_written_later() {
     add_ticks(&mut node);
     assert!(disk.has_refused());
     assert_eq!(node.journal.failure(), None);
-    node.shards[0].parts.syncer.step(Nanos(2_000_000_000));
+    node.shards[0].step_syncer(Nanos(2_000_000_000));
     assert_eq!(position(&disk), position(&running().0));
 }
 
@@ -174,7 +174,7 @@ fn nothing_is_synced_until_a_full_disk_has_room_for_lost_files() {
     work(&mut node);
     assert!(node.journal.is_rewriting() && node.shards[0].parts.recorder.synced() < block);
     disk.leave_free(None);
-    node.shards[0].parts.checkpointer.step(Nanos::from_millis(10_000));
+    node.shards[0].step_checkpointer(Nanos::from_millis(10_000));
     work(&mut node);
     assert!(node.shards[0].parts.recorder.synced() >= block);
     assert_whole(start(&disk, 2).unwrap(), &mut node, "with room");
@@ -289,7 +289,7 @@ fn files_that_were_set_aside_stay_under_either_name() {
 fn old_root_does_not_remove_newer_files() {
     let (disk, _) = running();
     let root = disk.backup().remove_entry("journal");
-    Node::start(Arc::new(disk.clone()), (2, 0), 2).unwrap();
+    Node::start(Arc::new(disk.clone()), 2, 0, 2).unwrap();
     start(&disk, 3).unwrap();
     disk.put_back(disk.backup().into_iter().chain(root).collect());
     assert_ne!(start(&disk, 4).unwrap().journal.damage(), [""; 0]);
@@ -316,7 +316,7 @@ fn backup_that_is_copied_over_a_journal_destroys_no_later_file() {
             node.journal.close().unwrap();
         }
         let old = disk.backup();
-        let mut node = Node::start(Arc::new(disk.clone()), (2, 0), shards).unwrap();
+        let mut node = Node::start(Arc::new(disk.clone()), 2, 0, shards).unwrap();
         node.shards[0].parts.recorder.want_checkpoint();
         (0..2).for_each(|_| add_ticks(&mut node));
         let mixed = Backup::from_iter(disk.backup().into_iter().chain(old));

@@ -48,7 +48,7 @@ fn files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
 /// Writes the journal of `format-1/` again.
 fn write(disk: impl Disk + 'static, format: Format) -> Node {
     let options = Options { format, ..Options::default() };
-    let mut node = Node::start_with(Arc::new(disk), (1, 0), 1, options).expect("an empty folder");
+    let mut node = Node::start_with(Arc::new(disk), 1, 0, 1, options).expect("an empty folder");
     for (all, is_saved) in [(BEFORE_CHECKPOINT, true), (AFTER_CHECKPOINT, false)] {
         for (partition, changes) in partitions().zip(all) {
             changes.iter().for_each(|change| node.change(partition, *change));
@@ -57,7 +57,7 @@ fn write(disk: impl Disk + 'static, format: Format) -> Node {
         if is_saved {
             node.shards[0].parts.recorder.want_checkpoint();
             node.shards[0].write();
-            node.shards[0].parts.checkpointer.step(Nanos(0));
+            node.shards[0].step_checkpointer(Nanos(0));
         }
     }
     node.journal.close().expect("a good disk");
@@ -73,7 +73,7 @@ fn journal_of_format_1_is_replayed_to_the_same_ticks() {
         for (name, bytes) in files(&golden(Format::One)) {
             fs::write(copy.path().join(name), bytes).unwrap();
         }
-        let mut node = Node::start(Arc::new(Folder::new(copy.path())), (2, 1), shards).unwrap();
+        let mut node = Node::start(Arc::new(Folder::new(copy.path())), 2, 1, shards).unwrap();
         assert_eq!(node.journal.damage(), [""; 0]);
         let record = IncarnationRecord { incarnation: Incarnation(1), condition: Condition::Whole };
         assert_eq!(node.journal.incarnations()[0], record);
@@ -149,7 +149,7 @@ fn journal_of_format_2_keeps_its_bytes_and_its_ticks() {
     assert!(folder.join("1-0-000001.ticks").exists(), "the file with deleted ticks");
     for shards in [1, 2] {
         disk.put_back(files(&folder));
-        let mut node = Node::start(Arc::new(disk.clone()), (3, 1), shards).unwrap();
+        let mut node = Node::start(Arc::new(disk.clone()), 3, 1, shards).unwrap();
         assert_eq!(node.holdings(), written.holdings());
         assert_eq!(node.shards[0].parts.recorder.holes(PartitionId(0)).len(), 1);
     }

@@ -41,7 +41,7 @@ pub fn reader(node: &mut Node) -> StoreReader {
     shard.reader.clone()
 }
 
-fn draw_tick(rng: &mut Rng, symbols: &[u32], (now, late_ppm): (&mut u64, u64)) -> Tick {
+fn draw_tick(rng: &mut Rng, symbols: &[u32], now: &mut u64, late_ppm: u64) -> Tick {
     *now += rng.below(3);
     let symbol = symbols[rng.log_within(1, symbols.len() as u64 + 1) as usize - 1];
     let time = if rng.chance(late_ppm) { rng.below(*now + 100) } else { *now };
@@ -218,7 +218,8 @@ fn nobody_sees_the_border() {
                     cold.shard_of(P).write();
                     cold = Node::start_with(
                         Arc::new(disk.clone()),
-                        (step, 0),
+                        step,
+                        0,
                         *rng.pick(&[1, 1, 2]),
                         options,
                     )
@@ -233,7 +234,7 @@ fn nobody_sees_the_border() {
                 _ => {
                     let ticks = Vec::from_iter(
                         (0..rng.log_within(1, 400))
-                            .map(|_| draw_tick(&mut rng, &symbols, (&mut now, late_ppm))),
+                            .map(|_| draw_tick(&mut rng, &symbols, &mut now, late_ppm)),
                     );
                     [&mut cold, &mut hot].into_iter().for_each(|node| node.append(P, &ticks));
                 }
@@ -266,9 +267,9 @@ fn running_checkpoint_saves_no_tick_from_after_a_fill() {
     node.change(P, Change::Fill(200));
     node.change(P, Change::Filled(1));
     node.append(P, &trades(100..300));
-    node.shard_of(P).parts.checkpointer.step(zepto_core::time::Nanos(0));
+    node.shard_of(P).step_checkpointer(zepto_core::time::Nanos(0));
     node.shard_of(P).write();
-    let mut next = Node::start_with(Arc::new(disk), (2, 0), 1, evicting()).unwrap();
+    let mut next = Node::start_with(Arc::new(disk), 2, 0, 1, evicting()).unwrap();
     assert_eq!(next.journal.damage(), [""; 0]);
     assert_eq!(next.holding(P), node.holding(P));
 }
@@ -280,7 +281,7 @@ fn summaries_spare_the_chunks_and_a_start_reads_none() {
     let ticks = trades(0..300_000);
     node.append(P, &ticks);
     node.checkpoint();
-    let mut node = Node::start_with(Arc::new(disk.clone()), (2, 0), 1, options).unwrap();
+    let mut node = Node::start_with(Arc::new(disk.clone()), 2, 0, 1, options).unwrap();
     let reader = reader(&mut node);
     let symbol = ticks[0].symbol;
     let before = disk.opened();

@@ -1,5 +1,6 @@
 //! A node that has only stores and a journal. A test tells it what changes.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_cluster::view::shard_of;
@@ -113,26 +114,31 @@ impl Node {
     /// A first incarnation with one shard, in which all partitions are open.
     pub fn first(options: Options) -> (SimDisk, Self) {
         let disk = SimDisk::new(Rng::new(1));
-        let mut node =
-            Self::start_with(Arc::new(disk.clone()), (1, 0), 1, options).expect("a start");
+        let mut node = Self::start_with(Arc::new(disk.clone()), 1, 0, 1, options).expect("a start");
         partitions().for_each(|partition| node.change(partition, Change::Open));
         (disk, node)
     }
 
     /// A later incarnation with one shard.
     pub fn next(disk: &SimDisk, incarnation: u64) -> Self {
-        Self::start(Arc::new(disk.clone()), (incarnation, 0), 1).expect("a start")
+        Self::start(Arc::new(disk.clone()), incarnation, 0, 1).expect("a start")
     }
 
     /// Starts an incarnation on a machine that has booted so many times.
-    pub fn start(disk: Arc<dyn Disk>, life: (u64, u64), shards: u16) -> Result<Self, JournalError> {
-        Self::start_with(disk, life, shards, Options::default())
+    pub fn start(
+        disk: Arc<dyn Disk>,
+        incarnation: u64,
+        boots: u64,
+        shards: u16,
+    ) -> Result<Self, JournalError> {
+        Self::start_with(disk, incarnation, boots, shards, Options::default())
     }
 
     /// The same with other options.
     pub fn start_with(
         disk: Arc<dyn Disk>,
-        (incarnation, boots): (u64, u64),
+        incarnation: u64,
+        boots: u64,
         shards: u16,
         Options { retention, format, grain, interval, hot_bytes }: Options,
     ) -> Result<Self, JournalError> {
@@ -142,7 +148,7 @@ impl Node {
         let mut recovered = Vec::new();
         for shard in 0..shards {
             let (mut store, reader) = zepto_store::open(config).expect("a store");
-            recovered.push(found.replay((shard, shards), &mut store, 0)?);
+            recovered.push(found.replay(shard, shards, &mut store, 0)?);
             if let Some(bytes) = hot_bytes {
                 store.keep_history();
                 store.evict_beyond(bytes);
@@ -164,7 +170,9 @@ impl Node {
         };
         let (journal, parts) = Journal::open(&found, &setup, recovered)?;
         let shards = stores.into_iter().zip(parts).map(|((mut store, reader), mut parts)| {
-            parts.complete(&mut store).map(|()| Shard { store, reader, parts })
+            let completed = parts.complete(&mut store);
+            parts.check();
+            completed.map(|()| Shard { store, reader, parts })
         });
         let shards = shards.collect::<Result<_, _>>()?;
         Ok(Self { journal, shards, id: incarnation << 32, now: Nanos(0), fills: BTreeMap::new() })
@@ -191,11 +199,11 @@ impl Node {
 
     /// Lets some seconds pass, in which all workers do what is due.
     pub fn work(&mut self) {
-        self.now = self.now.after(core::time::Duration::from_secs(3));
+        self.now = self.now.after(Duration::from_secs(3));
         for shard in &mut self.shards {
-            while shard.parts.checkpointer.step(self.now).is_some_and(|pause| pause.is_zero()) {}
+            while shard.step_checkpointer(self.now).is_some_and(|pause| pause.is_zero()) {}
             shard.write();
-            shard.parts.checkpointer.step(self.now);
+            shard.step_checkpointer(self.now);
             shard.evict();
         }
     }
@@ -208,7 +216,8 @@ impl Node {
     /// Appends ticks of one partition, and settles them.
     pub fn append(&mut self, partition: PartitionId, ticks: &[Tick]) {
         self.shard_of(partition).change(
-            (partition, 0),
+            partition,
+            0,
             Change::Ticks(1, 0),
             ticks.iter().copied(),
             &mut 0,
@@ -233,7 +242,8 @@ impl Node {
         self.id += count;
         let ticks = ids.map(|id| tick_of(id, own[id as usize % own.len()]));
         let mut fill = self.fills.get(&partition).copied().unwrap_or_default();
-        self.shard_of(partition).change((partition, own[0]), change, ticks, &mut fill);
+        self.shard_of(partition).change(partition, own[0], change, ticks, &mut fill);
+        self.shard_of(partition).parts.check();
         self.fills.insert(partition, fill);
     }
 }
@@ -241,13 +251,28 @@ impl Node {
 impl Shard {
     pub fn evict(&mut self) {
         while self.parts.recorder.evict(&mut self.store) {}
+        self.parts.check();
+    }
+
+    pub fn step_syncer(&mut self, now: Nanos) {
+        self.parts.syncer.step(now);
+        self.parts.check();
+    }
+
+    /// Returns the time until the next step.
+    pub fn step_checkpointer(&mut self, now: Nanos) -> Option<Duration> {
+        let pause = self.parts.checkpointer.step(now);
+        self.parts.check();
+        pause
     }
 
     /// Hands the records over, and writes them.
     pub fn write(&mut self) {
         self.parts.recorder.hand_over(&self.store, &self.parts.producers);
+        self.parts.check();
         self.parts.writer.step();
         self.parts.recorder.poll();
+        self.parts.check();
     }
 
     fn delete(&mut self, partition: PartitionId, mask: &Mask) {
@@ -278,7 +303,8 @@ impl Shard {
 
     fn change(
         &mut self,
-        (partition, symbol): (PartitionId, u32),
+        partition: PartitionId,
+        symbol: u32,
         change: Change,
         ticks: impl Iterator<Item = Tick>,
         fill: &mut u64,

@@ -14,7 +14,7 @@ fn start(disk: &SimDisk, incarnation: u64, shards: u16, bytes: u64) -> Node {
     let retention = Retention { bytes_max: Some(bytes), ..Retention::default() };
     let format = if incarnation < 3 { Format::One } else { Format::Two };
     let options = Options { retention, format, ..Options::default() };
-    Node::start_with(Arc::new(disk.clone()), (incarnation, 0), shards, options).expect("a start")
+    Node::start_with(Arc::new(disk.clone()), incarnation, 0, shards, options).expect("a start")
 }
 
 fn work(node: &mut Node, has_checkpoint: bool) {
@@ -26,7 +26,7 @@ fn work(node: &mut Node, has_checkpoint: bool) {
             shard.parts.recorder.want_checkpoint();
         }
         shard.write();
-        shard.parts.checkpointer.step(Nanos(0));
+        shard.step_checkpointer(Nanos(0));
     }
 }
 

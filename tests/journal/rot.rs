@@ -45,7 +45,7 @@ fn flipped_bit_costs_one_chunk_at_most_and_is_never_forgotten() {
         flip(&disk, &name, place);
         let costs = [2, 3, 4].map(|incarnation| {
             let shards = 1 << (place >> (incarnation - 2) & 1);
-            let mut next = Node::start(Arc::new(disk.clone()), (incarnation, 0), shards).unwrap();
+            let mut next = Node::start(Arc::new(disk.clone()), incarnation, 0, shards).unwrap();
             next.work();
             missing(&mut next, &node.holdings())
         });
@@ -109,7 +109,7 @@ fn swapped_files_are_noticed_and_salvaged() {
     assert_eq!(lost, ["1-0-000001.ticks"], "it has grown");
     let swapped = all.keys().cloned().zip(all.values().rev().cloned());
     disk.put_back(disk.backup().into_iter().chain(swapped).collect());
-    Node::start(Arc::new(disk.clone()), (2, 0), 2).unwrap();
+    Node::start(Arc::new(disk.clone()), 2, 0, 2).unwrap();
     assert_eq!(loose_ticks(disk), [5, 60]);
 }
 

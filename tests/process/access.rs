@@ -349,11 +349,12 @@ fn identity_cannot_take_over_a_feed_a_name_or_a_turn() {
     assert_eq!(firm.count("ES"), 18);
 
     let (runtime, client) = firm.connect("one");
-    let turn = runtime.block_on(zepto_client::turn::Turn::take(&client, Some(0), || ())).unwrap();
-    let take = WriterStep::Take { scope: Scope::Turn(Some(0)), seen: zepto_core::Epoch(u64::MAX) };
+    let lease =
+        runtime.block_on(zepto_client::lease::Lease::take(&client, Some(0), || ())).unwrap();
+    let take = WriterStep::Take { scope: Scope::Lease(Some(0)), seen: zepto_core::Epoch(u64::MAX) };
     let take = || firm.ask("two", &Request::Writer(7, take.clone())).unwrap();
     assert_eq!(take(), Response::Writer(None));
-    drop(turn);
+    drop(lease);
     eventually("the turn is free", SOON, || (take() != Response::Writer(None)).then_some(()));
     firm.run("root", "producers --forget itch").code(0);
     open(&firm, "two").unwrap();

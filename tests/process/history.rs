@@ -290,7 +290,7 @@ fn keep_works_while_one_copy_is_damaged() {
     site.feed(&file).wait(LONG).code(0);
     restart(&mut site, 0);
     wipe(&site, 0);
-    // On such a disk, mending takes longer than a deletion waits for a failover.
+    // On such a disk, repairing takes longer than a deletion waits for a failover.
     let slow_down = |millis| site.nodes[0].disk().faults.set(Fault::JournalSyncMillis, millis);
     slow_down(200);
     site.run(0, &["history", "keep", "36h", "--yes"]).code(0);
@@ -313,7 +313,7 @@ pub fn wipe(site: &Site, node: usize) {
 
 /// Leaves the only node without a tick in memory.
 pub fn evict_all(site: &mut Site) {
-    // A start reads the last ticks, and would mend them from memory. A deletion saves them.
+    // A start reads the last ticks, and would repair them from memory. A deletion saves them.
     let is_evicted = (0..20).any(|_| {
         pause(Duration::from_secs(1));
         site.run(0, &["delete", "--all-symbols", "--to=2000-01-01", "--yes"]).code(0);
@@ -332,7 +332,7 @@ fn damaged_node() -> (Site, Value) {
 }
 
 #[test]
-fn query_waits_until_its_damaged_chunk_is_mended() {
+fn query_waits_until_its_damaged_chunk_is_repaired() {
     let mut site = found(2, "", &[]);
     fill(&site);
     site.run(0, &["pin", "S1", "a"]).code(0);
@@ -346,7 +346,7 @@ fn query_waits_until_its_damaged_chunk_is_mended() {
 }
 
 #[test]
-fn copies_mend_each_other_before_one_is_dropped() {
+fn copies_repair_each_other_before_one_is_dropped() {
     let mut site = found(2, "", &[]);
     let expected = fill(&site);
     restart(&mut site, 0);

@@ -383,7 +383,7 @@ fn newest_snapshot_returns_after_a_crash() {
     cluster.nodes.drain(..).for_each(|node| drop(node.kill()));
     start_again(&mut cluster, &places, config);
     data::assert_exact(&cluster.nodes, &made);
-    // The log learns that a return has ended only after its last tick is stored.
+    // The log learns that an automatic restore has ended only after its last tick is stored.
     let status = eventually("the return has ended", SOON, || {
         let status = cluster.get("b").run(&["status"]).code(0).stdout;
         (!status.contains("returning")).then_some(status)

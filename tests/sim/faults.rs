@@ -87,7 +87,8 @@ impl World {
 
     /// An operator drains a node, unless too few nodes would be left for all copies.
     fn drain(&mut self, node: usize) {
-        let (node, incarnation) = (self.machines[node].id, self.machines[node].incarnation);
+        let incarnation = self.machines[node].incarnation;
+        let node = self.machines[node].id;
         let members = &self.log.placement().members;
         let rest = members.iter().filter(|member| member.id != node && member.can_hold()).count();
         if rest >= self.plan.copies {

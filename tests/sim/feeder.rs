@@ -229,6 +229,7 @@ impl Feeder {
             self.producer.publish();
         }
         self.producer.poll(self.clock.read(now));
+        self.producer.check();
         self.kept.extend(self.position());
         Ok(())
     }

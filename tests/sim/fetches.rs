@@ -83,7 +83,7 @@ impl World {
             self.trace()
                 .note(|| format!("{now:>12} node {} from {to}: {fetch:?} {told:?}", node + 1));
             has_page |= answer.is_ok();
-            answer.iter().for_each(|fetched| self.note_fetched((node, to), fetched));
+            answer.iter().for_each(|fetched| self.note_fetched(node, to, fetched));
             let shard = shard_of(fetch.partition, self.plan.shards);
             send(&self.machines[node], shard, ShardCommand::Fetched(to, fetch, answer));
             false

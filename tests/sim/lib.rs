@@ -32,6 +32,7 @@
 //!   each of them. Only this crate enables the feature, so no other build has defects compiled in.
 #![forbid(unsafe_code)]
 
+mod auto_restores;
 mod comparison;
 pub mod detection;
 mod disks;
@@ -55,7 +56,6 @@ pub mod plan;
 mod readers;
 mod reading;
 mod replication;
-mod returns;
 pub mod rng;
 pub mod run;
 mod snapshots;

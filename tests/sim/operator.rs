@@ -168,7 +168,7 @@ impl World {
                 && assignment.in_sync().count() <= declared;
             self.log.view(known).epoch(partition) == assignment.epoch
                 && assignment.in_sync().count() >= copies
-                && !self.log.placement().is_mending(partition)
+                && !self.log.placement().is_repairing(partition)
                 && assignment.in_sync().all(|node| self.is_healthy(node))
                 && (is_at_rest || self.has_small_stores())
         })
@@ -223,7 +223,8 @@ impl World {
 
     /// Declares a node dead that may be healthy.
     pub(super) fn time_out(&mut self, node: usize) {
-        let (node, incarnation) = (self.machines[node].id, self.machines[node].incarnation);
+        let incarnation = self.machines[node].incarnation;
+        let node = self.machines[node].id;
         if self.plan.copies > 1 {
             self.propose(Command::DeclareDead { node, incarnation });
         }

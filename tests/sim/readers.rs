@@ -5,6 +5,7 @@
 use super::machine::Machine;
 use super::oracle::{Content, Oracle, Verdict, ensure, name};
 use super::world::World;
+use crate::oracle::levels::Moment;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use zepto_cluster::view::shard_of;
@@ -20,7 +21,7 @@ pub(super) struct Questions {
     /// Ticks that had been acknowledged by then.
     acknowledged: BTreeMap<u64, PartitionId>,
     /// With journals: the number of acknowledgements by then, and the index of the node's view.
-    after: (usize, u64),
+    after: Moment,
     answers: Vec<Receiver<bool>>,
 }
 
@@ -58,7 +59,7 @@ impl World {
                 incarnation: machine.incarnation,
                 answers: (0..QUERIES_MAX).flat_map(ask).collect(),
                 about,
-                after: (self.journals.levels.count(), deleted),
+                after: Moment { count: self.journals.levels.count(), index: deleted },
                 acknowledged: self.durability.acknowledged().clone(),
             });
         }

@@ -36,7 +36,7 @@ impl World {
                         self.note_acknowledged(producer, slot[6], partition);
                     }
                     if self.plan.journals.is_some() {
-                        self.note_level(producer, &slot, (partition, by.index()));
+                        self.note_level(producer, &slot, partition, by.index());
                     }
                     if !memory_only && !self.plan.has_journal_faults() {
                         self.durability.settled(&slot, partition, by.placement())?;
@@ -77,7 +77,7 @@ impl World {
     }
 
     /// Tells the oracle of a page that a node has got from another one.
-    pub(super) fn note_fetched(&mut self, (node, from): (usize, NodeId), fetched: &Fetched) {
+    pub(super) fn note_fetched(&mut self, node: usize, from: NodeId, fetched: &Fetched) {
         for Machine { id, incarnation, .. } in
             [node, from.0 as usize - 1].map(|it| &self.machines[it])
         {

@@ -6,7 +6,7 @@
 use super::transport::{Network, Tap};
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::hash::partition_of;
-use zepto_core::slot::{self, Control, Slot};
+use zepto_core::slot::{self, BeginFill, Control, Slot};
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 
 /// First line of the slots.
@@ -199,7 +199,7 @@ impl Lane {
                 match slot::control_of(&slot) {
                     Ok(
                         Control::BindPartition { partition, epoch, .. }
-                        | Control::BeginFill { partition, epoch, .. },
+                        | Control::BeginFill(BeginFill { partition, epoch, .. }),
                     ) => {
                         self.bound.remove(&partition);
                         if !refused {

@@ -466,6 +466,7 @@ impl World {
         let before = shard.counters();
         let opened = self.journals.opened_files(node);
         shard.do_work(machine.clock.read(now), 1_700_000_000_000_000_000 + now);
+        shard.check();
         assert_eq!(self.journals.opened_files(node), opened, "a shard waits for its disk");
         let counters = shard.counters();
         let progressed = counters.appended != before.appended

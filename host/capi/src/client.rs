@@ -3,6 +3,7 @@
 use crate::error::{Failure, zepto_error};
 use crate::handle::{self, HandleState, Out, call, get, not_in_callback};
 use crate::polled;
+use crate::request::answer_as_json;
 use crate::sigpipe;
 use crate::sized::{self, extensible};
 use crate::status::*;
@@ -343,18 +344,13 @@ pub unsafe extern "C" fn zepto_status_json(
     out: *mut *mut zepto_text,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client| {
-        // SAFETY: guaranteed by the caller.
-        let out = unsafe { Out::clear(out, "out") }?;
+    let ask = |shared: &Shared, within| {
         // SAFETY: guaranteed by the caller.
         let address = unsafe { address.read("address") }?;
-        let shared = &client.shared;
-        let within = Duration::from_nanos(timeout_ns);
-        let status = shared.block_on(shared.member(address).status(within))??;
-        out.put(zepto_text::json(&status)?)
+        Ok(shared.block_on(shared.member(address).status(within))??)
     };
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
+    unsafe { answer_as_json(client, timeout_ns, out, error, ask) }
 }
 
 /// Runs the body of a function that takes a client.

@@ -97,7 +97,8 @@ impl zepto_event {
     /// The result points into `ticks`, `details`, and the subscriber, which a replay lacks.
     pub(crate) fn of(
         event: Event,
-        (ticks, subscriber): (&[Tick], Option<&Subscriber>),
+        ticks: &[Tick],
+        subscriber: Option<&Subscriber>,
         details: &mut zepto_event_details,
     ) -> Self {
         details.subscriber = subscriber.map_or(core::ptr::null(), core::ptr::from_ref);

@@ -87,12 +87,7 @@ pub(crate) unsafe fn call(
         unsafe { error.write(core::ptr::null_mut()) };
     }
     let checked = state.map_or(Ok(()), HandleState::check);
-    let done = match checked {
-        Ok(()) => {
-            catch_panic(state, body).unwrap_or_else(|text| Err(Failure::new(ZEPTO_E_PANIC, text)))
-        }
-        Err(failure) => Err(failure),
-    };
+    let done = checked.and_then(|()| catch_panic(state, body)?);
     match done {
         Ok(()) => ZEPTO_OK,
         // SAFETY: guaranteed by the caller.
@@ -105,7 +100,7 @@ pub(crate) unsafe fn call(
 pub(crate) fn catch_panic<R>(
     state: Option<&HandleState>,
     body: impl FnOnce() -> R,
-) -> Result<R, String> {
+) -> Result<R, Failure> {
     match catch_unwind(AssertUnwindSafe(body)) {
         Ok(done) => Ok(done),
         Err(payload) => Err(on_panic(state, payload)),
@@ -114,7 +109,7 @@ pub(crate) fn catch_panic<R>(
 
 #[cold]
 #[inline(never)]
-fn on_panic(state: Option<&HandleState>, payload: Box<dyn Any + Send>) -> String {
+fn on_panic(state: Option<&HandleState>, payload: Box<dyn Any + Send>) -> Failure {
     if let Some(state) = state {
         state.mark_broken();
     }
@@ -124,7 +119,7 @@ fn on_panic(state: Option<&HandleState>, payload: Box<dyn Any + Send>) -> String
     if let Err(again) = catch_unwind(AssertUnwindSafe(|| drop(payload))) {
         core::mem::forget(again);
     }
-    format!("panic: {}", text.unwrap_or_default())
+    Failure::new(ZEPTO_E_PANIC, format_args!("panic: {}", text.unwrap_or_default()))
 }
 
 /// Converts a pointer from C to a reference.

@@ -1,12 +1,11 @@
 //! Moves of partitions between nodes.
 
-use crate::client::{with_client, zepto_client};
+use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::Out;
+use crate::request::{answer_as_json, operate};
 use crate::status::*;
 use crate::text::{zepto_str, zepto_text};
 use ::zepto_client::message::{NamedPlan, Operation};
-use core::time::Duration;
 use zepto_cluster::topology::Balancing;
 
 /// Returns what moves between nodes as a JSON object, like `zepto-host rebalance status --json`:
@@ -24,16 +23,10 @@ pub unsafe extern "C" fn zepto_jobs_json(
     out: *mut *mut zepto_text,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client| {
-        // SAFETY: guaranteed by the caller.
-        let out = unsafe { Out::clear(out, "out") }?;
-        let shared = &client.shared;
-        let within = Duration::from_nanos(timeout_ns);
-        let report = shared.block_on(shared.client.jobs(history != 0, within))??;
-        out.put(zepto_text::json(&report)?)
-    };
+    let ask =
+        |shared: &Shared, within| Ok(shared.block_on(shared.client.jobs(history != 0, within))??);
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
+    unsafe { answer_as_json(client, timeout_ns, out, error, ask) }
 }
 
 /// Returns a plan as a JSON object for `zepto_plan_apply`: that of the strategy plugin with this
@@ -51,19 +44,14 @@ pub unsafe extern "C" fn zepto_plan_json(
     out: *mut *mut zepto_text,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client| {
-        // SAFETY: guaranteed by the caller.
-        let out = unsafe { Out::clear(out, "out") }?;
+    let ask = |shared: &Shared, within| {
         // SAFETY: guaranteed by the caller.
         let strategy = unsafe { strategy.read("strategy") }?;
         let strategy = Some(strategy).filter(|name| !name.is_empty());
-        let shared = &client.shared;
-        let within = Duration::from_nanos(timeout_ns);
-        let plan = shared.block_on(shared.client.make_plan(strategy, within))??;
-        out.put(zepto_text::json(&plan)?)
+        Ok(shared.block_on(shared.client.make_plan(strategy, within))??)
     };
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
+    unsafe { answer_as_json(client, timeout_ns, out, error, ask) }
 }
 
 /// Carries out a plan. It is refused if nodes or partitions have changed since it was made. `job`
@@ -79,15 +67,15 @@ pub unsafe extern "C" fn zepto_plan_apply(
     job: *mut u64,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client| {
+    let operation = || {
         // SAFETY: guaranteed by the caller.
         let text = unsafe { plan.read("plan") }?;
         let plan: NamedPlan = serde_json::from_str(text)
             .map_err(|error| Failure::invalid(format!("plan: {error}")))?;
-        operate(client, Operation::Apply(Box::new(plan)), timeout_ns, job)
+        Ok(Operation::Apply(Box::new(plan)))
     };
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
+    unsafe { operate(client, timeout_ns, job, error, operation) }
 }
 
 /// Cancels a job. Moves that are done stay done. Cancelling a drain returns the node to service.
@@ -103,9 +91,8 @@ pub unsafe extern "C" fn zepto_job_cancel(
     error: *mut *mut zepto_error,
 ) -> zepto_status {
     let cancel = Operation::CancelJob { job };
-    let body = |client: &zepto_client| operate(client, cancel, timeout_ns, core::ptr::null_mut());
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
+    unsafe { operate(client, timeout_ns, core::ptr::null_mut(), error, || Ok(cancel)) }
 }
 
 /// Returns partitions to the nodes that owned them before a job. `undo` receives the number of the
@@ -122,9 +109,8 @@ pub unsafe extern "C" fn zepto_job_undo(
     error: *mut *mut zepto_error,
 ) -> zepto_status {
     let operation = Operation::UndoJob { job, asked_by: "libzepto".into() };
-    let body = |client: &zepto_client| operate(client, operation, timeout_ns, undo);
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
+    unsafe { operate(client, timeout_ns, undo, error, || Ok(operation)) }
 }
 
 /// Pauses the moves that balance the cluster, or continues them if `paused` is 0. Missing copies
@@ -142,10 +128,8 @@ pub unsafe extern "C" fn zepto_balancing_pause(
 ) -> zepto_status {
     let balancing = if paused == 0 { Balancing::Running } else { Balancing::Paused };
     let operation = Operation::Balance { balancing };
-    let body =
-        |client: &zepto_client| operate(client, operation, timeout_ns, core::ptr::null_mut());
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
+    unsafe { operate(client, timeout_ns, core::ptr::null_mut(), error, || Ok(operation)) }
 }
 
 /// Limits how fast each node sends copies to balance the cluster, in bytes per second; 0 removes
@@ -161,24 +145,6 @@ pub unsafe extern "C" fn zepto_balancing_limit(
     error: *mut *mut zepto_error,
 ) -> zepto_status {
     let limit = Operation::LimitBalancing { bytes_per_s };
-    let body = |client: &zepto_client| operate(client, limit, timeout_ns, core::ptr::null_mut());
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
-}
-
-/// Carries out an operation. `index` must be NULL or writable: all callers guarantee that.
-pub(crate) fn operate(
-    client: &zepto_client,
-    operation: Operation,
-    timeout_ns: u64,
-    index: *mut u64,
-) -> Result<(), Failure> {
-    let shared = &client.shared;
-    let within = Duration::from_nanos(timeout_ns);
-    let done = shared.block_on(shared.client.operate(operation, within))??;
-    if !index.is_null() {
-        // SAFETY: it is not NULL, so it is writable.
-        unsafe { index.write(done) };
-    }
-    Ok(())
+    unsafe { operate(client, timeout_ns, core::ptr::null_mut(), error, || Ok(limit)) }
 }

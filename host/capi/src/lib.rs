@@ -31,6 +31,7 @@ pub mod producer;
 pub mod query;
 pub mod refusal;
 mod replay;
+mod request;
 pub mod scan;
 pub mod scanner;
 pub mod selection;

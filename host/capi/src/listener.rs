@@ -62,11 +62,12 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// Starts the thread. `run` returns once its second argument says that the handle is being
-    /// freed; `wake` makes it look. After a failure `user_drop` is not called.
+    /// Starts the thread. `run` must return once its second argument says that the handle is being
+    /// freed; `wake` must end any wait of `run`. After a failure `user_drop` is not called.
     pub fn start(
         shared: &Arc<Shared>,
-        (user, user_drop): (*mut c_void, zepto_drop_fn),
+        user: *mut c_void,
+        user_drop: zepto_drop_fn,
         wake: impl Fn() + 'static,
         run: impl FnOnce(User, &dyn Fn() -> bool) + Send + 'static,
     ) -> Result<Self, Failure> {

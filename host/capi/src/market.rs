@@ -138,7 +138,7 @@ impl From<MarketError> for Failure {
     }
 }
 
-/// The value with a number from 1; `None` for 0.
+/// The element of `all` that a C constant stands for. Constants count from 1, and 0 gives `None`.
 fn numbered<T: Copy>(field: &str, number: u32, all: &[T]) -> Result<Option<T>, Failure> {
     let unknown =
         || Failure::new(ZEPTO_E_UNSUPPORTED, format!("{field} is {number}, which is unknown"));

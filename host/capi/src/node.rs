@@ -120,7 +120,8 @@ fn open(toml: &str, polled: bool) -> Result<zepto_node, Failure> {
     if config.node_id.is_empty() || config.data_dir.as_os_str().is_empty() {
         return Err(Failure::invalid("the configuration must set node_id and data_dir"));
     }
-    (config.embedded, config.polled) = (true, polled);
+    config.embedded = true;
+    config.polled = polled;
     let var = |name: &str| std::env::var(name).ok();
     preset::apply(&mut config, &Environment::of_process(&var)).map_err(Failure::invalid)?;
     config.check().map_err(Failure::invalid)?;

@@ -22,10 +22,11 @@ thread_local! {
     static NODES: RefCell<Vec<Weak<Polled>>> = const { RefCell::new(Vec::new()) };
 }
 
+/// The shards of a polled node, and the thread that is responsible for them.
 pub(crate) struct Polled {
     rounds: Mutex<Vec<Round>>,
-    /// Held while the program polls.
-    turn: Mutex<()>,
+    /// Held during a poll by the program, so that a concurrent one fails instead of waiting.
+    program_poll: Mutex<()>,
     /// The thread that has polled last, or else has opened the node.
     thread: AtomicUsize,
     state: Arc<HandleState>,
@@ -34,8 +35,13 @@ pub(crate) struct Polled {
 
 impl Polled {
     pub fn new(rounds: Vec<Round>, state: Arc<HandleState>, runtime: Handle) -> Arc<Self> {
-        let (turn, thread) = Default::default();
-        let polled = Arc::new(Self { rounds: Mutex::new(rounds), turn, thread, state, runtime });
+        let polled = Arc::new(Self {
+            rounds: Mutex::new(rounds),
+            program_poll: Mutex::new(()),
+            thread: AtomicUsize::new(0),
+            state,
+            runtime,
+        });
         polled.claim();
         polled
     }
@@ -43,17 +49,19 @@ impl Polled {
     /// Does a round of each shard for the program, and returns the work.
     pub fn poll(self: &Arc<Self>) -> Result<usize, Failure> {
         let taken = |_| Failure::new(ZEPTO_E_BAD_STATE, "another thread is polling the node");
-        let _turn = self.turn.try_lock().map_err(taken)?;
+        let _polling = self.program_poll.try_lock().map_err(taken)?;
         self.claim();
         self.work(|| true)
     }
 
+    /// Does a round of each shard, if `is_wanted` still holds once the shards are locked.
     fn work(&self, is_wanted: impl FnOnce() -> bool) -> Result<usize, Failure> {
         let broken = |_| Failure::new(ZEPTO_E_PANIC, "an earlier poll panicked");
         let mut rounds = self.rounds.lock().map_err(broken)?;
         Ok(if is_wanted() { rounds.iter_mut().map(|round| round()).sum() } else { 0 })
     }
 
+    /// Makes the calling thread the one that polls this node.
     fn claim(self: &Arc<Self>) {
         with_nodes(|thread, nodes| {
             if !self.belongs_to(thread) {
@@ -70,6 +78,8 @@ impl Polled {
         self.state.is_open() && self.thread.load(Ordering::Relaxed) == thread
     }
 
+    /// Polls the node in the background, in place of `thread`, until the result is dropped or
+    /// another thread claims the node.
     fn poll_for(self: Arc<Self>, thread: usize) -> SyncSender<()> {
         let (waiting, ended) = sync_channel(0);
         self.runtime.clone().spawn_blocking(move || {
@@ -85,7 +95,8 @@ impl Polled {
     }
 }
 
-/// A thread that is ending has no nodes.
+/// Calls `body` with the identity of this thread and its nodes. A thread whose thread-locals are
+/// destroyed already gets the default result.
 fn with_nodes<R: Default>(body: impl FnOnce(usize, &mut Vec<Weak<Polled>>) -> R) -> R {
     NODES.try_with(|nodes| body(nodes.as_ptr().addr(), &mut nodes.borrow_mut())).unwrap_or_default()
 }
@@ -105,7 +116,8 @@ pub(crate) fn meanwhile<R>(wait: impl FnOnce() -> R) -> R {
     result
 }
 
-/// The same for a wait of a producer. A short one belongs to a loop that polls by itself.
+/// Like [`meanwhile`], for the wait of a producer. The library does not poll during a wait of under
+/// a second, which is assumed to be part of a loop that polls by itself.
 pub(crate) fn if_long<R>(within: Duration, wait: impl FnOnce(Duration) -> R) -> R {
     if within < Duration::from_secs(1) { wait(within) } else { meanwhile(|| wait(within)) }
 }

@@ -122,8 +122,8 @@ impl zepto_producer {
     }
 }
 
-/// Checks the units of the first tick of a producer. A program that has one wrong has all of them
-/// wrong, and a look at every tick would take a sixth of the time of `zepto_ingest`.
+/// Checks the time units of a producer's first tick only. A program with a wrong unit has it in all
+/// ticks, and a check of each would take a sixth of the time of `zepto_ingest`.
 fn check_first(producer: &TickProducer, tick: &zepto_tick) -> Result<(), zepto_status> {
     let is_wrong = producer.last_ticket() == 0 && tick.has_mixed_units();
     if is_wrong { Err(ZEPTO_E_INVALID) } else { Ok(()) }

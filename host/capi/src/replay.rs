@@ -22,7 +22,8 @@ pub(crate) fn poll(shared: &Shared, replay: &mut Replay) -> Option<Event> {
 pub(crate) fn wait(
     shared: &Shared,
     replay: &mut Replay,
-    (within, woken): (Duration, &Notify),
+    within: Duration,
+    woken: &Notify,
 ) -> Result<Option<Event>, Failure> {
     shared.block_on(async {
         tokio::select! {

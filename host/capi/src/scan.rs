@@ -32,7 +32,8 @@ pub struct ArrowArrayStream {
     pub private_data: *mut c_void,
 }
 
-/// The private data of a stream. Arrow's own exporter has no error number for ticks that are gone.
+/// The private data of a stream. Arrow's own exporter is not used, because it cannot return
+/// `ESTALE` for ticks that are gone.
 struct Stream {
     scanner: zepto_scanner,
     columns: ColumnSet,

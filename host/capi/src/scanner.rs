@@ -13,10 +13,15 @@ use std::sync::{Arc, Mutex};
 /// A scan in progress. Free it with `zepto_scanner_free`.
 pub struct zepto_scanner {
     state: HandleState,
-    /// With its failure, which stays.
-    scan: Mutex<(Scan, Option<Failure>)>,
+    scan: Mutex<ScanState>,
     /// Keeps the threads of the client running, so it is dropped last.
     shared: Arc<Shared>,
+}
+
+struct ScanState {
+    scan: Scan,
+    /// The first failure, which every later call returns again.
+    failed: Option<Failure>,
 }
 
 impl zepto_scanner {
@@ -24,7 +29,8 @@ impl zepto_scanner {
         shared: &Arc<Shared>,
         ParsedSelection { client, selection, .. }: ParsedSelection,
     ) -> Result<Self, Failure> {
-        let scan = Mutex::new((shared.block_on(client.scan(selection))??, None));
+        let scan =
+            Mutex::new(ScanState { scan: shared.block_on(client.scan(selection))??, failed: None });
         Ok(Self { state: HandleState::new(), scan, shared: Arc::clone(shared) })
     }
 
@@ -36,10 +42,9 @@ impl zepto_scanner {
         self.state.check()?;
         not_in_callback()?;
         let taken = |_| Failure::new(ZEPTO_E_BAD_STATE, "another thread is reading the scan");
-        let (scan, failed) = &mut *self.scan.try_lock().map_err(taken)?;
+        let ScanState { scan, failed } = &mut *self.scan.try_lock().map_err(taken)?;
         failed.clone().map_or(Ok(()), Err)?;
-        let next = catch_panic(Some(&self.state), || self.block(scan)?.map(convert).transpose());
-        let next = next.map_err(|text| Failure::new(ZEPTO_E_PANIC, text))?;
+        let next = catch_panic(Some(&self.state), || self.block(scan)?.map(convert).transpose())?;
         next.inspect_err(|failure| *failed = Some(failure.clone()))
     }
 
@@ -48,7 +53,7 @@ impl zepto_scanner {
     }
 
     pub(crate) fn missed(&self) -> u64 {
-        self.scan.try_lock().map_or(0, |scan| scan.0.missed())
+        self.scan.try_lock().map_or(0, |state| state.scan.missed())
     }
 
     pub(crate) fn free(self) -> zepto_status {
@@ -61,7 +66,8 @@ impl zepto_scanner {
     }
 }
 
-/// Tells the failures that may pass from those whose ticks are gone.
+/// The status of a failed scan: `ZEPTO_E_GONE` if ticks no longer exist, and `ZEPTO_E_IO` if a new
+/// scan may succeed.
 fn failure_of(error: ClientError) -> Failure {
     use ClientError::{Failed, NotReady, Refused, Unknown};
     match error {

@@ -1,13 +1,11 @@
 //! Snapshots of the ticks.
 
-use crate::client::{with_client, zepto_client};
+use crate::client::{Shared, zepto_client};
 use crate::error::zepto_error;
-use crate::handle::Out;
-use crate::jobs::operate;
+use crate::request::{answer_as_json, operate};
 use crate::status::*;
 use crate::text::{zepto_str, zepto_text};
 use ::zepto_client::message::Operation;
-use core::time::Duration;
 
 /// Begins a snapshot of all ticks, and does not wait for its end: `zepto_snapshots_json` shows it.
 /// `label` becomes part of its name, and may be empty. `directory` is an absolute path on every
@@ -27,7 +25,7 @@ pub unsafe extern "C" fn zepto_snapshot_create(
     snapshot: *mut u64,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client| {
+    let operation = || {
         // SAFETY: guaranteed by the caller.
         let label = unsafe { label.read("label") }?.to_owned();
         // SAFETY: guaranteed by the caller.
@@ -35,10 +33,10 @@ pub unsafe extern "C" fn zepto_snapshot_create(
         let asked_by = "libzepto".into();
         let within_ms = deadline_ns / 1_000_000;
         let create = Operation::CreateSnapshot { label, directory, asked_by, within_ms };
-        operate(client, create, timeout_ns, snapshot)
+        Ok(create)
     };
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
+    unsafe { operate(client, timeout_ns, snapshot, error, operation) }
 }
 
 /// Gives up the snapshot that is being written. [any thread] [not callback-safe]
@@ -52,9 +50,8 @@ pub unsafe extern "C" fn zepto_snapshot_cancel(
     error: *mut *mut zepto_error,
 ) -> zepto_status {
     let cancel = Operation::CancelSnapshot { asked_by: "libzepto".into() };
-    let body = |client: &zepto_client| operate(client, cancel, timeout_ns, core::ptr::null_mut());
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
+    unsafe { operate(client, timeout_ns, core::ptr::null_mut(), error, || Ok(cancel)) }
 }
 
 /// Returns all snapshots as a JSON object, like `zepto-host snapshot list --json`, with their
@@ -69,14 +66,7 @@ pub unsafe extern "C" fn zepto_snapshots_json(
     out: *mut *mut zepto_text,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client| {
-        // SAFETY: guaranteed by the caller.
-        let out = unsafe { Out::clear(out, "out") }?;
-        let shared = &client.shared;
-        let within = Duration::from_nanos(timeout_ns);
-        let list = shared.block_on(shared.client.snapshots(within))??;
-        out.put(zepto_text::json(&list)?)
-    };
+    let ask = |shared: &Shared, within| Ok(shared.block_on(shared.client.snapshots(within))??);
     // SAFETY: guaranteed by the caller.
-    unsafe { with_client(client, error, body) }
+    unsafe { answer_as_json(client, timeout_ns, out, error, ask) }
 }

@@ -45,10 +45,11 @@ extensible!(zepto_subscriber_options = 32, at first 16);
 /// A subscriber or a replay. Free it with `zepto_subscriber_free`.
 pub struct zepto_subscriber {
     state: HandleState,
-    /// With the details of its last event.
+    /// The source, and the details that its last event points to.
     source: Mutex<(Source, zepto_event_details)>,
-    /// Ends the wait of a subscriber, and `woken` that of a replay.
+    /// Ends the wait of a live subscriber.
     waker: Option<Waker>,
+    /// Ends the wait of a replay.
     woken: Notify,
     /// Keeps the threads of the client running, so it is dropped last.
     shared: Arc<Shared>,
@@ -81,7 +82,7 @@ impl zepto_subscriber {
         catch_panic(Some(&self.state), || body(source, details)).unwrap_or(ZEPTO_E_PANIC)
     }
 
-    /// The same for a function that a replay does not have.
+    /// Like [`Self::with`], for a function that a replay does not support.
     fn with_live(&self, body: impl FnOnce(&mut Subscriber) -> i32) -> i32 {
         self.with(|source, _| match source {
             Source::Live(subscriber) => body(subscriber),
@@ -113,7 +114,8 @@ unsafe fn subscribe(
         return Err(Failure::invalid("a subscriber has no end and no columns; leave both 0"));
     }
     let mut options = SubscriberOptions::of(selection.symbols);
-    (options.table, options.kinds) = (selection.table, selection.kinds);
+    options.table = selection.table;
+    options.kinds = selection.kinds;
     options.from_ns = Some(given.from_ns).filter(|ns| *ns > 0 || flags & ZEPTO_SUBSCRIBE_PAST != 0);
     options.issues_symbols = flags & ZEPTO_SUBSCRIBE_ISSUE != 0;
     if limit > 0 {
@@ -205,7 +207,7 @@ pub unsafe extern "C" fn zepto_subscriber_next(
     }
     // SAFETY: guaranteed by the caller.
     let write = |event| unsafe { sized::write(out, &event) }.map_or(ZEPTO_E_INVALID, |()| ZEPTO_OK);
-    // Before an event is taken, so that a wrong argument loses none.
+    // `out` is checked before an event is taken, so that a wrong argument loses no event.
     if write(zepto_event::plain(0)) != ZEPTO_OK {
         return ZEPTO_E_INVALID;
     }
@@ -216,17 +218,19 @@ pub unsafe extern "C" fn zepto_subscriber_next(
             (Source::Live(subscriber), _) => polled::meanwhile(|| subscriber.wait(within)),
             (Source::Replay(it), 0) => replay::poll(&handle.shared, it),
             (Source::Replay(it), _) => {
-                match replay::wait(&handle.shared, it, (within, &handle.woken)) {
+                match replay::wait(&handle.shared, it, within, &handle.woken) {
                     Ok(event) => event,
                     Err(failure) => return failure.status,
                 }
             }
         };
-        let of = match &*source {
+        let (ticks, subscriber) = match &*source {
             Source::Live(subscriber) => (subscriber.ticks(), Some(&**subscriber)),
             Source::Replay(replay) => (replay.ticks(), None),
         };
-        event.map_or(ZEPTO_E_TIMEOUT, |event| write(zepto_event::of(event, of, details)))
+        event.map_or(ZEPTO_E_TIMEOUT, |event| {
+            write(zepto_event::of(event, ticks, subscriber, details))
+        })
     })
 }
 
@@ -333,13 +337,17 @@ pub unsafe extern "C" fn zepto_subscribe_events(
             let mut details = zepto_event_details::default();
             while !is_ended() {
                 if let Some(event) = subscriber.wait(Duration::MAX) {
-                    let of = (subscriber.ticks(), Some(&subscriber));
-                    call(zepto_event::of(event, of, &mut details));
+                    call(zepto_event::of(
+                        event,
+                        subscriber.ticks(),
+                        Some(&subscriber),
+                        &mut details,
+                    ));
                 }
             }
             call(zepto_event::ended(&subscriber, &mut details));
         };
-        let listener = Listener::start(shared, (user, user_drop), move || waker.wake(), run)?;
+        let listener = Listener::start(shared, user, user_drop, move || waker.wake(), run)?;
         out.put(zepto_subscription(listener))
     };
     // SAFETY: guaranteed by the caller.

@@ -67,7 +67,7 @@ pub unsafe extern "C" fn zepto_subscribe(
                 }
             }
         };
-        let listener = Listener::start(shared, (user, user_drop), move || waker.wake(), run)?;
+        let listener = Listener::start(shared, user, user_drop, move || waker.wake(), run)?;
         out.put(zepto_subscription(listener))
     };
     // SAFETY: guaranteed by the caller.

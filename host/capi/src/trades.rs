@@ -54,7 +54,8 @@ unsafe fn parse(options: *const zepto_join_options) -> Result<JoinOptions, Failu
     })
 }
 
-/// So many trades, and the others that have the time of the last one.
+/// Reads `limit` trades, and all further ones with the time of the last. The next page begins at a
+/// time, so trades of one time must not be split.
 async fn read(mut pages: Trades, limit: usize) -> Result<zepto_trades, MarketError> {
     let mut page = TradePage::default();
     let mut next = None;

@@ -57,7 +57,7 @@ pub unsafe extern "C" fn zepto_watch_open(
         move |user: User, _: &_, new: &Placement| unsafe { changed(user.get(), new.index) }
     });
     // SAFETY: guaranteed by the caller.
-    unsafe { open(client, report, (user, user_drop), out, error) }
+    unsafe { open(client, report, user, user_drop, out, error) }
 }
 
 /// Like `zepto_watch_open`, but calls `changed` for each node that joins, leaves or is lost from
@@ -88,7 +88,7 @@ pub unsafe extern "C" fn zepto_watch_nodes(
         }
     });
     // SAFETY: guaranteed by the caller.
-    unsafe { open(client, report, (user, user_drop), out, error) }
+    unsafe { open(client, report, user, user_drop, out, error) }
 }
 
 /// Opens a watch that passes the earlier and the new placement to `report`: at once, and after each
@@ -99,7 +99,8 @@ pub unsafe extern "C" fn zepto_watch_nodes(
 unsafe fn open(
     client: *const zepto_client,
     report: Option<impl Fn(User, &Placement, &Placement) + Send + 'static>,
-    user: (*mut c_void, zepto_drop_fn),
+    user: *mut c_void,
+    user_drop: zepto_drop_fn,
     out: *mut *mut zepto_watch,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
@@ -126,7 +127,13 @@ unsafe fn open(
                 });
             }
         };
-        out.put(zepto_watch(Listener::start(shared, user, move || wakeup.notify_one(), run)?))
+        out.put(zepto_watch(Listener::start(
+            shared,
+            user,
+            user_drop,
+            move || wakeup.notify_one(),
+            run,
+        )?))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { client::with_client(client, error, body) }

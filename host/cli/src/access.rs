@@ -12,7 +12,7 @@ use jiff::tz::TimeZone;
 use serde_json::json;
 use tempfile::NamedTempFile;
 use zepto_client::message::{Restriction, Role, Whoami};
-use zepto_console::argument::parse_time;
+use zepto_console::argument::{ArgumentError, parse_time};
 use zepto_console::failure::Failure;
 use zepto_console::format::print;
 use zepto_console::table::{Table, or_dash};
@@ -119,9 +119,9 @@ fn roles() -> impl TypedValueParser<Value = Role> {
     PossibleValuesParser::new(Role::ALL.map(Role::name)).try_map(named)
 }
 
-fn parse_end(text: &str) -> Result<Timestamp, String> {
+fn parse_end(text: &str) -> Result<Timestamp, ArgumentError> {
     let time_ns = parse_time(text)?.nanoseconds(&TimeZone::UTC)?;
-    Timestamp::from_nanosecond(time_ns.into()).map_err(|error| error.to_string())
+    Ok(Timestamp::from_nanosecond(time_ns.into())?)
 }
 
 /// Runs `access`.
@@ -165,8 +165,8 @@ fn add(args: AddArgs) -> Result<(), Failure> {
 }
 
 impl Named {
-    /// Changes the identity, and gives it a new key if there is a file for one. Nodes see the whole
-    /// change or none, and commands that run at once take turns.
+    /// Changes the identity, and gives it a new key if there is a file for one. The access file is
+    /// replaced atomically, and a lock on its folder keeps concurrent commands apart.
     fn edit(
         &self,
         done: &str,

@@ -193,6 +193,28 @@ impl RunArgs {
         let usage = |text: String| Failure::Usage(format!("configuration: {text}"));
         let read = self.config.as_deref().map_or_else(|| Ok(Config::default()), Config::read);
         let mut config = read.map_err(|error| usage(error.to_string()))?;
+        self.override_file(&mut config)?;
+        if config.node_id.is_empty() {
+            config.node_id = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        }
+        let var = |name: &str| std::env::var(name).ok();
+        let preset = preset::apply(&mut config, &Environment::of_process(&var));
+        preset.map_err(|error| usage(error.to_string()))?;
+        if config.data_dir.as_os_str().is_empty() {
+            let name = &config.node_id;
+            if name.contains('/') || name.starts_with('.') {
+                return Err(usage(format!(
+                    "node_id: {name:?} cannot be a directory name; give --data-dir"
+                )));
+            }
+            config.data_dir = PathBuf::from("zepto-data").join(name);
+        }
+        config.check().map_err(|error| usage(error.to_string()))?;
+        Ok(config)
+    }
+
+    /// Replaces the values of the configuration file by those of the flags that were given.
+    fn override_file(self, config: &mut Config) -> Result<(), Failure> {
         set(&mut config.node_id, self.node_id);
         set(&mut config.listen, self.listen);
         set(&mut config.advertise, self.advertise);
@@ -233,23 +255,7 @@ impl RunArgs {
         config.ucx_clients |= self.ucx_clients;
         config.prefault |= self.prefault;
         config.insecure_bind |= self.insecure_bind;
-        if config.node_id.is_empty() {
-            config.node_id = rustix::system::uname().nodename().to_string_lossy().into_owned();
-        }
-        let var = |name: &str| std::env::var(name).ok();
-        let preset = preset::apply(&mut config, &Environment::of_process(&var));
-        preset.map_err(|error| usage(error.to_string()))?;
-        if config.data_dir.as_os_str().is_empty() {
-            let name = &config.node_id;
-            if name.contains('/') || name.starts_with('.') {
-                return Err(usage(format!(
-                    "node_id: {name:?} cannot be a directory name; give --data-dir"
-                )));
-            }
-            config.data_dir = PathBuf::from("zepto-data").join(name);
-        }
-        config.check().map_err(|error| usage(error.to_string()))?;
-        Ok(config)
+        Ok(())
     }
 }
 

@@ -38,10 +38,13 @@ pub struct ClusterArgs {
     client: OnceLock<Client>,
 }
 
-/// Connects for a command that sends ticks to their owners, or reads many from them.
+/// Connects for a command that sends ticks to their owners, or reads many from them. `name` is the
+/// client's name in the logs of nodes, and `doing` begins an error.
 pub async fn connect(
-    (name, doing): (&str, &str),
-    (seeds, secret): (&[String], &SecretArgs),
+    name: &str,
+    doing: &str,
+    seeds: &[String],
+    secret: &SecretArgs,
     signals: &mut Signals,
 ) -> Result<Client, Failure> {
     let name = name.to_owned();
@@ -51,8 +54,8 @@ pub async fn connect(
     connected.map_err(|error| Failure::of_client(doing, &error))
 }
 
-/// Waits until no ticks are returning from snapshots, and says so.
-pub async fn wait_for_return(
+/// Waits for the end of an automatic restore from snapshots, and tells the user why it waits.
+pub async fn wait_for_automatic_restore(
     client: &Client,
     doing: &str,
     signals: &mut Signals,
@@ -69,6 +72,16 @@ impl ClusterArgs {
         let options =
             ClientOptions { secret: self.secret.read()?.cloned(), ..ClientOptions::new(&self.at) };
         Ok(self.client.get_or_init(|| Client::direct(options).within(ANSWER_WITHIN)))
+    }
+
+    /// Calls [`connect`] with the nodes and the secret of these flags.
+    pub async fn connect(
+        &self,
+        name: &str,
+        doing: &str,
+        signals: &mut Signals,
+    ) -> Result<Client, Failure> {
+        connect(name, doing, &self.at, &self.secret, signals).await
     }
 
     /// The result of a call of the command `what`. An error gets a hint where the node gives none.
@@ -112,7 +125,7 @@ impl ClusterArgs {
         format::print(&if self.json { format!("{object}\n") } else { format!("{sentence}\n") })
     }
 
-    /// The same for an operation: the object gets the index of its entry in the control log.
+    /// Like [`Self::print`], and adds the index of an operation in the control log to the object.
     pub fn print_result(
         &self,
         index: u64,

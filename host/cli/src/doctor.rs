@@ -72,7 +72,7 @@ pub fn run(args: DoctorArgs) -> Result<(), Failure> {
 
 fn load_ucx(config: &Config) -> Result<(), Failure> {
     ucx::prepare()?;
-    // The working directory may be that of a node.
+    // If UCX aborts, it must not leave a core dump: the working directory may be that of a node.
     setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })
         .map_err(|error| Failure::failed("cannot switch off core dumps", error))?;
     format::print(&format!("\n{}\n", json!(check_ucx(config))))

@@ -1,4 +1,5 @@
-//! Answers that may lack ticks: lost ones, and those that are still returning.
+//! Warnings about answers that may lack ticks: lost ones, and those that an automatic restore has
+//! not brought back yet.
 
 use clap::Args;
 use zepto_client::Client;
@@ -14,8 +15,9 @@ pub struct GapArgs {
 }
 
 impl GapArgs {
-    /// Does work that reads one series, or any, and warns or fails if its `result`, such as
-    /// "answer", may be incomplete. `doing` begins an error.
+    /// Runs `work`, which reads `series` or else any series, and looks for gaps before and after
+    /// it. A gap is a warning, or with `--fail-on-loss` an error that begins with `doing`. `result`
+    /// is what the message calls the output, such as "answer".
     pub async fn check<T>(
         self,
         client: &Client,
@@ -26,11 +28,11 @@ impl GapArgs {
     ) -> Result<T, Failure> {
         let check = client.check_gaps(series).await.map_err(|e| Failure::of_client(doing, &e))?;
         let report = |why: &String| {
-            let text = format!("the {result} may be incomplete: {why}");
+            let text = incomplete(result, why);
             if self.fail_on_loss {
                 return Err(Failure::failed(doing, text));
             }
-            eprintln!("zepto-host: warning: {text}");
+            warn(&text);
             Ok(())
         };
         // A known gap comes first, because the output may end early.
@@ -39,4 +41,22 @@ impl GapArgs {
         check.end().await.iter().try_for_each(report)?;
         Ok(done)
     }
+}
+
+/// Warns if a `result` that exists already, such as "snapshot", may be incomplete. A failed check
+/// is only a warning too, because the command has succeeded.
+pub async fn warn_afterwards(client: &Client, result: &str) {
+    match client.check_gaps(None).await.map(|check| check.known) {
+        Ok(None) => {}
+        Ok(Some(why)) => warn(&incomplete(result, &why)),
+        Err(error) => warn(&format!("the check for lost ticks failed: {error}")),
+    }
+}
+
+fn incomplete(result: &str, why: &str) -> String {
+    format!("the {result} may be incomplete: {why}")
+}
+
+fn warn(text: &str) {
+    eprintln!("zepto-host: warning: {text}");
 }

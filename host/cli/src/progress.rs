@@ -33,10 +33,11 @@ pub fn bar(total: Option<u64>, amount: &str) -> ProgressBar {
     }
 }
 
-/// Sends ticks on a thread that may block, and shows its gauges in the bar with a message. A signal
-/// asks it to stop. It cannot while it waits for input, so a second signal ends the wait for it.
+/// Runs `send` on a thread that may block, and shows its gauges in the bar. The first signal asks
+/// `send` to stop. It cannot stop while it waits for input, so a second signal abandons it.
 pub async fn while_sending<T: Send + 'static>(
-    (bar, message): (&ProgressBar, impl Fn(&Gauges) -> String),
+    bar: &ProgressBar,
+    message: impl Fn(&Gauges) -> String,
     signals: &mut Signals,
     send: impl FnOnce(&Gauges) -> T + Send + 'static,
 ) -> Result<T, Failure> {
@@ -61,4 +62,12 @@ pub async fn while_sending<T: Send + 'static>(
     };
     bar.finish_and_clear();
     sent.map_err(|error| Failure::failed("sending ticks", error))
+}
+
+/// Like [`while_sending`], for blocking work that shows no progress.
+pub async fn without_bar<T: Send + 'static>(
+    signals: &mut Signals,
+    work: impl FnOnce(&Gauges) -> T + Send + 'static,
+) -> Result<T, Failure> {
+    while_sending(&ProgressBar::hidden(), |_| String::new(), signals, work).await
 }

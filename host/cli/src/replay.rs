@@ -3,20 +3,19 @@
 use core::time::Duration;
 
 use clap::Args;
-use jiff::tz::TimeZone;
 use zepto_client::Client;
 use zepto_client::market::Speed;
-use zepto_client::query::{KindSet, Series};
+use zepto_client::query::Series;
 use zepto_client::scan::{Selection, TimeRange};
-use zepto_console::argument::{TableArgs, parse_kinds, parse_wait, parse_zone};
+use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::signal::Signals;
 
-use crate::cluster::{self, ClusterArgs};
+use crate::cluster::ClusterArgs;
 use crate::gaps::GapArgs;
-use crate::shown::{Shown, print};
+use crate::printer::{TickPrinter, print};
+use crate::selection::{KindArgs, SelectionArgs, with_help};
 use crate::star::StarArgs;
-use crate::times::{self, TimeArgs};
 
 /// Print stored ticks of many symbols, merged by time
 #[derive(Args, Clone, Debug)]
@@ -27,6 +26,10 @@ Examples:
 
 Equal times are in the order of the symbols' names, so each run prints the same. The output is that
 of `watch`. For a file, `export --order time` is faster.")]
+#[command(mut_args = with_help(
+    "timezone",
+    "Time zone of times that are written without one, and of times in text output [default: UTC]"
+))]
 pub struct ReplayArgs {
     /// Names of symbols, or prefixes such as 'spot:*'; '*' is all symbols
     #[arg(required = true, value_name = "SYMBOL")]
@@ -37,18 +40,12 @@ pub struct ReplayArgs {
     /// Keep the pauses between the ticks, so many times as fast [default: no pauses]
     #[arg(long, value_name = "FACTOR")]
     pub speed: Option<Speed>,
-    /// The table
+    /// The table and the event times
     #[command(flatten)]
-    pub table: TableArgs,
-    /// The event times
+    pub selection: SelectionArgs,
+    /// The kinds
     #[command(flatten)]
-    pub times: TimeArgs,
-    /// Time zone of times that are written without one, and of times in text output [default: UTC]
-    #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
-    pub timezone: Option<TimeZone>,
-    /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254 [default: all]
-    #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
-    pub kinds: Option<KindSet>,
+    pub kinds: KindArgs,
     /// End after this many ticks
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
@@ -71,44 +68,37 @@ pub struct ReplayArgs {
 /// # Errors
 /// The arguments are invalid, not all ticks were read, or the output cannot be written.
 pub async fn run(args: ReplayArgs) -> Result<(), Failure> {
-    let zone = args.timezone.clone().unwrap_or(TimeZone::UTC);
-    let times = times::selected(args.times, &zone);
-    let times = times.map_err(|why| Failure::Usage(format!("replay: {why}")))?;
+    let times = args.selection.nonempty_range("replay")?;
     let mut signals = Signals::listen()?;
     let cluster = &args.cluster;
     let doing = args.cluster.doing("replay");
-    let client = cluster::connect(("replay", &doing), (&cluster.at, &cluster.secret), &mut signals);
-    let client = client.await?.within(args.timeout);
-    signals.unless_interrupted(replay(&args, &client, times, zone)).await?
+    let client = cluster.connect("replay", &doing, &mut signals).await?.within(args.timeout);
+    signals.unless_interrupted(replay(&args, &client, times)).await?
 }
 
-async fn replay(
-    args: &ReplayArgs,
-    client: &Client,
-    times: TimeRange,
-    zone: TimeZone,
-) -> Result<(), Failure> {
+async fn replay(args: &ReplayArgs, client: &Client, times: TimeRange) -> Result<(), Failure> {
     let cluster = &args.cluster;
-    let table = args.table.table;
+    let table = args.selection.table();
     let parts = cluster.explain("replay", args.star.resolve(client, table, &args.symbols).await)?;
     let symbols = cluster.explain("replay", client.join_symbols(parts).await)?;
     let series = Series::only(table, core::slice::from_ref(&symbols));
-    let kinds = args.kinds.unwrap_or(KindSet::ALL);
+    let kinds = args.kinds.selected();
     let selection = Selection { table, times, kinds, ..Selection::of(symbols) };
     let work = async {
         let mut replay = cluster.explain("replay", client.replay(selection).await)?;
         if let Some(speed) = args.speed {
             replay = replay.at_speed(speed);
         }
-        let mut shown = Shown::begin((args.csv, cluster.json), zone, false).await?;
-        shown.names = replay.names().clone();
+        let mut printer =
+            TickPrinter::begin(args.csv, cluster.json, args.selection.zone(), false).await?;
+        printer.names = replay.names().clone();
         let limit = args.limit.unwrap_or(u64::MAX);
         let mut count = 0;
         while count < limit
             && let Some(ticks) = cluster.explain("replay", replay.next_ticks().await)?
         {
             let ticks = &ticks[..(limit - count).min(ticks.len() as u64) as usize];
-            print(shown.text(ticks)).await?;
+            print(printer.text(ticks)).await?;
             count += ticks.len() as u64;
         }
         if count == 0 {

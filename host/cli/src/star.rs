@@ -14,7 +14,8 @@ pub struct StarArgs {
 }
 
 impl StarArgs {
-    /// The selections of some words. It warns of names that hide a prefix.
+    /// Resolves the SYMBOL arguments into names and prefixes. It warns if an argument such as `ES*`
+    /// is taken as the name of a symbol, so that it does not act as a prefix.
     pub async fn resolve(
         self,
         client: &Client,

@@ -80,9 +80,9 @@ fn emptied_lines(report: &Report) -> String {
     report.emptied.iter().map(line).collect()
 }
 
-/// How old the newest snapshot is, and what returns from snapshots or is missing since.
+/// The lines about the age of the newest snapshot, and about the last automatic restore.
 fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
-    // The list is in the order of the clocks, which may have jumped.
+    // The newest is chosen by id: the list is sorted by time, and clocks may have jumped.
     let complete = list.snapshots.iter().filter(|it| it.has_all_parts());
     let newest = complete.max_by_key(|it| it.id);
     let mut text = match newest.and_then(|newest| Some((newest, newest.cut_ms?))) {
@@ -118,7 +118,7 @@ fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
     text
 }
 
-/// The snapshots that wait on any member.
+/// The lines about snapshots that wait for their upload on any member.
 fn upload_lines(Uploads { waiting, unknown, .. }: &Uploads) -> String {
     let unknown =
         (!unknown.is_empty()).then(|| format!("unknown on {}: no answer", unknown.join(", ")));

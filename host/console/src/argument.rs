@@ -8,24 +8,66 @@ use core::time::Duration;
 use clap::Args;
 use jiff::civil::{Date, DateTime};
 use jiff::fmt::temporal::Pieces;
-use jiff::tz::{AmbiguousOffset, TimeZone};
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
+use thiserror::Error;
 use zepto_abi::Kind;
 pub use zepto_client::query::show_kind;
 use zepto_core::limits::TABLES_MAX;
 use zepto_store::query::{KIND_NAMES, KindSet};
 
-use zepto_core::time_unit;
+use zepto_core::time_unit::{self, NotNanoseconds};
 
 /// Where a node listens unless it is told otherwise.
 const ADDRESS_DEFAULT: &str = "127.0.0.1:9000";
+
+const TIME_EXAMPLES: &str = "RFC 3339 such as 2024-08-08T23:55:00.5Z or 2024-08-08";
+const DURATION_HINT: &str = "write a number with its unit: 500ms, 1s, 1m, 1h";
+
+/// Why a value is invalid. A front end puts the name of the flag or argument before the text.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum ArgumentError {
+    #[error("write nanoseconds since 1970, or {TIME_EXAMPLES}")]
+    MalformedTime,
+    #[error("does not fit 64 bits; write nanoseconds since 1970, or {TIME_EXAMPLES}")]
+    TimeOverflow,
+    #[error("{0}, or write {TIME_EXAMPLES}")]
+    TimeUnit(#[from] NotNanoseconds),
+    #[error("is before 1970 or after 2554")]
+    TimeOutOfRange,
+    #[error(
+        "{time} does not exist, because clocks are changed from UTC{before} to UTC{after}; write \
+         another time"
+    )]
+    SkippedTime { time: DateTime, before: Offset, after: Offset },
+    #[error("{time} occurs twice; write {time}{before} or {time}{after}")]
+    RepeatedTime { time: DateTime, before: Offset, after: Offset },
+    #[error("{0}")]
+    Calendar(#[from] jiff::Error),
+    #[error("is not in the time zone database; write a name such as America/New_York, or UTC")]
+    UnknownZone,
+    #[error("{DURATION_HINT}")]
+    MalformedDuration,
+    #[error("must be longer than zero; {DURATION_HINT}")]
+    ZeroDuration,
+    #[error("is negative or does not fit 64 bits; {DURATION_HINT}")]
+    DurationOutOfRange,
+    #[error("{0:?} is not a kind; write trade, bid, ask, fill, clear, other, 0 to 254, all")]
+    UnknownKind(String),
+    #[error("names no kind")]
+    NoKind,
+    #[error("name a single kind")]
+    SeveralKinds,
+}
 
 /// The addresses of a command that names none: those in `$ZEPTO_AT`, between commas.
 pub fn addresses() -> Vec<String> {
     addresses_in(&std::env::var_os("ZEPTO_AT").unwrap_or_default().to_string_lossy())
 }
 
-/// The addresses between the commas of a list; if it is empty, that of a node without flags.
+/// The addresses of a comma-separated list, or the default address if the list is empty.
 pub fn addresses_in(list: &str) -> Vec<String> {
     let list = if list.trim().is_empty() { ADDRESS_DEFAULT } else { list };
     list.split(',').map(|address| address.trim().to_owned()).collect()
@@ -60,7 +102,7 @@ impl WrittenTime {
     ///
     /// # Errors
     /// What to write instead of a time that the clock skips or shows twice.
-    pub fn nanoseconds(self, zone: &TimeZone) -> Result<u64, String> {
+    pub fn nanoseconds(self, zone: &TimeZone) -> Result<u64, ArgumentError> {
         let (time, is_day) = match self {
             Self::Exact(time_ns) => return Ok(time_ns),
             Self::Clock(time) => (time, false),
@@ -68,21 +110,20 @@ impl WrittenTime {
         };
         let found = zone.to_ambiguous_timestamp(time);
         match found.offset() {
-            AmbiguousOffset::Gap { before, after } if !is_day => Err(format!(
-                "{time} does not exist, because clocks are changed from UTC{before} to \
-                 UTC{after}; write another time"
-            )),
+            AmbiguousOffset::Gap { before, after } if !is_day => {
+                Err(ArgumentError::SkippedTime { time, before, after })
+            }
             AmbiguousOffset::Fold { before, after } if !is_day => {
-                Err(format!("{time} occurs twice; write {time}{before} or {time}{after}"))
+                Err(ArgumentError::RepeatedTime { time, before, after })
             }
             // A day begins when its date first appears.
-            _ => since_1970(found.compatible().map_err(|error| error.to_string())?),
+            _ => since_1970(found.compatible()?),
         }
     }
 }
 
-fn since_1970(time: Timestamp) -> Result<u64, String> {
-    u64::try_from(time.as_nanosecond()).map_err(|_| "is before 1970 or after 2554".to_owned())
+fn since_1970(time: Timestamp) -> Result<u64, ArgumentError> {
+    u64::try_from(time.as_nanosecond()).map_err(|_| ArgumentError::TimeOutOfRange)
 }
 
 /// Parses a time: RFC 3339, also without seconds, time of day or time zone, or nanoseconds since
@@ -91,17 +132,13 @@ fn since_1970(time: Timestamp) -> Result<u64, String> {
 ///
 /// # Errors
 /// What to write instead.
-pub fn parse_time(text: &str) -> Result<WrittenTime, String> {
-    const EXAMPLES: &str = "RFC 3339 such as 2024-08-08T23:55:00.5Z or 2024-08-08";
-    let hint = format!("write nanoseconds since 1970, or {EXAMPLES}");
+pub fn parse_time(text: &str) -> Result<WrittenTime, ArgumentError> {
     if text.bytes().all(|byte| byte.is_ascii_digit()) && !text.is_empty() {
-        let number: u64 = text.parse().map_err(|_| format!("does not fit 64 bits; {hint}"))?;
+        let number: u64 = text.parse().map_err(|_| ArgumentError::TimeOverflow)?;
         if number == 0 {
             return Ok(WrittenTime::Exact(0));
         }
-        return time_unit::nanoseconds(number)
-            .map(WrittenTime::Exact)
-            .map_err(|reason| format!("{reason}, or write {EXAMPLES}"));
+        return Ok(WrittenTime::Exact(time_unit::nanoseconds(number)?));
     }
     if let Ok(time) = text.parse() {
         return since_1970(time).map(WrittenTime::Exact);
@@ -113,7 +150,7 @@ pub fn parse_time(text: &str) -> Result<WrittenTime, String> {
                 None => WrittenTime::Day(parts.date()),
             })
         }
-        _ => Err(hint),
+        _ => Err(ArgumentError::MalformedTime),
     }
 }
 
@@ -121,9 +158,8 @@ pub fn parse_time(text: &str) -> Result<WrittenTime, String> {
 ///
 /// # Errors
 /// What to write instead.
-pub fn parse_zone(text: &str) -> Result<TimeZone, String> {
-    let hint = "is not in the time zone database; write a name such as America/New_York, or UTC";
-    TimeZone::get(text).map_err(|_| hint.to_owned())
+pub fn parse_zone(text: &str) -> Result<TimeZone, ArgumentError> {
+    TimeZone::get(text).map_err(|_| ArgumentError::UnknownZone)
 }
 
 /// Formats a time as RFC 3339 in UTC, or as a number if it is too late for a calendar date.
@@ -144,13 +180,12 @@ pub fn show_time_in(time_ns: u64, zone: &TimeZone) -> String {
 ///
 /// # Errors
 /// What to write instead.
-pub fn parse_interval(text: &str) -> Result<u64, String> {
-    let hint = "write a number with its unit: 500ms, 1s, 1m, 1h";
-    let length: SignedDuration = text.parse().map_err(|_| hint.to_owned())?;
+pub fn parse_interval(text: &str) -> Result<u64, ArgumentError> {
+    let length: SignedDuration = text.parse().map_err(|_| ArgumentError::MalformedDuration)?;
     match u64::try_from(length.as_nanos()) {
-        Ok(0) => Err(format!("must be longer than zero; {hint}")),
+        Ok(0) => Err(ArgumentError::ZeroDuration),
         Ok(nanos) => Ok(nanos),
-        Err(_) => Err(format!("is negative or does not fit 64 bits; {hint}")),
+        Err(_) => Err(ArgumentError::DurationOutOfRange),
     }
 }
 
@@ -158,7 +193,7 @@ pub fn parse_interval(text: &str) -> Result<u64, String> {
 ///
 /// # Errors
 /// What to write instead.
-pub fn parse_wait(text: &str) -> Result<Duration, String> {
+pub fn parse_wait(text: &str) -> Result<Duration, ArgumentError> {
     parse_interval(text).map(Duration::from_nanos)
 }
 
@@ -166,7 +201,7 @@ pub fn parse_wait(text: &str) -> Result<Duration, String> {
 ///
 /// # Errors
 /// Which name is unknown, and which names exist.
-pub fn parse_kinds(text: &str) -> Result<KindSet, String> {
+pub fn parse_kinds(text: &str) -> Result<KindSet, ArgumentError> {
     if text == "all" {
         return Ok(KindSet::ALL);
     }
@@ -174,29 +209,25 @@ pub fn parse_kinds(text: &str) -> Result<KindSet, String> {
     for name in text.split(',').map(str::trim) {
         let named = KIND_NAMES.iter().position(|known| *known == name).map(|kind| kind as u8);
         let kind = named.or_else(|| name.parse().ok().filter(|kind| *kind != Kind::CONTROL));
-        let kind = kind.ok_or_else(|| {
-            format!(
-                "{name:?} is not a kind; write trade, bid, ask, fill, clear, other, 0 to 254, all"
-            )
-        })?;
+        let kind = kind.ok_or_else(|| ArgumentError::UnknownKind(name.to_owned()))?;
         set = Some(set.map_or(KindSet::of(kind), |set| set.union(KindSet::of(kind))));
     }
-    set.ok_or_else(|| "names no kind".to_owned())
+    set.ok_or(ArgumentError::NoKind)
 }
 
 /// Parses one kind: a name or a number.
 ///
 /// # Errors
 /// Which names exist.
-pub fn parse_kind(text: &str) -> Result<u8, String> {
-    parse_kinds(text)?.single().ok_or_else(|| "name a single kind".to_owned())
+pub fn parse_kind(text: &str) -> Result<u8, ArgumentError> {
+    parse_kinds(text)?.single().ok_or(ArgumentError::SeveralKinds)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read(text: &str, zone: &str) -> Result<u64, String> {
+    fn read(text: &str, zone: &str) -> Result<u64, ArgumentError> {
         parse_time(text)?.nanoseconds(&parse_zone(zone)?)
     }
 
@@ -216,7 +247,7 @@ mod tests {
             ("2024-08-09", 1_723_161_600_000_000_000),
         ];
         for (text, time_ns) in cases {
-            assert_eq!(read(text, "UTC"), Ok(time_ns), "{text}");
+            assert_eq!(read(text, "UTC").unwrap(), time_ns, "{text}");
         }
         for text in [
             "",
@@ -249,25 +280,30 @@ mod tests {
             ("2018-11-04", "America/Sao_Paulo", "2018-11-04T03:00Z"),
         ];
         for (text, zone, utc) in cases {
-            assert_eq!(read(text, zone), read(utc, "UTC"), "{text} in {zone}");
+            assert_eq!(read(text, zone).unwrap(), read(utc, "UTC").unwrap(), "{text} in {zone}");
         }
     }
 
     #[test]
     fn time_during_clock_change_is_explained() {
-        let skipped = read("2024-03-10T02:30", "America/New_York").unwrap_err();
+        let skipped = read("2024-03-10T02:30", "America/New_York").unwrap_err().to_string();
         assert!(skipped.starts_with("2024-03-10T02:30:00 does not exist"), "{skipped}");
-        let twice = read("2024-11-03 01:30", "America/New_York").unwrap_err();
+        let twice = read("2024-11-03 01:30", "America/New_York").unwrap_err().to_string();
         let expected = "2024-11-03T01:30:00 occurs twice; write 2024-11-03T01:30:00-04 or \
                         2024-11-03T01:30:00-05";
         assert_eq!(twice, expected);
-        assert_eq!(read("2024-11-03T01:30:00-05", "UTC"), read("2024-11-03T06:30Z", "UTC"));
+        assert_eq!(
+            read("2024-11-03T01:30:00-05", "UTC").unwrap(),
+            read("2024-11-03T06:30Z", "UTC").unwrap()
+        );
     }
 
     #[test]
     fn unknown_zone_is_explained() {
         for text in ["", "New York", "+02:00", "America/Gotham"] {
-            assert!(parse_zone(text).is_err_and(|error| error.contains("America/New_York")));
+            assert!(
+                parse_zone(text).is_err_and(|error| error.to_string().contains("America/New_York"))
+            );
         }
     }
 
@@ -280,7 +316,7 @@ mod tests {
             ("60", "is before 1973"),
         ];
         for (text, reason) in cases {
-            let error = parse_time(text).unwrap_err();
+            let error = parse_time(text).unwrap_err().to_string();
             assert!(error.starts_with(reason) && error.contains("RFC 3339"), "{text}: {error}");
         }
     }
@@ -290,7 +326,7 @@ mod tests {
         let zone = parse_zone("America/New_York").unwrap();
         for time_ns in [0, 1, 1_723_161_599_999_231_384, u64::MAX] {
             for text in [show_time(time_ns), show_time_in(time_ns, &zone)] {
-                assert_eq!(parse_time(&text), Ok(WrittenTime::Exact(time_ns)));
+                assert_eq!(parse_time(&text).unwrap(), WrittenTime::Exact(time_ns));
             }
         }
         let time_ns = 1_723_161_599_000_000_001;
@@ -302,9 +338,9 @@ mod tests {
     fn interval_needs_unit_and_length() {
         let cases = [("1s", 1_000_000_000), ("1m", 60_000_000_000), ("500ms", 500_000_000)];
         for (text, nanos) in cases {
-            assert_eq!(parse_interval(text), Ok(nanos), "{text}");
+            assert_eq!(parse_interval(text).unwrap(), nanos, "{text}");
         }
-        assert_eq!(parse_interval("1h30m"), Ok(5_400_000_000_000));
+        assert_eq!(parse_interval("1h30m").unwrap(), 5_400_000_000_000);
         for text in ["", "0s", "-1s", "1", "1 parsec", "999999999h"] {
             assert!(parse_interval(text).is_err(), "{text}");
         }
@@ -312,15 +348,18 @@ mod tests {
 
     #[test]
     fn kinds_are_names_or_numbers() {
-        assert_eq!(parse_kinds("trade"), Ok(KindSet::TRADES));
+        assert_eq!(parse_kinds("trade").unwrap(), KindSet::TRADES);
         let both = KindSet::TRADES.union(KindSet::of(200));
-        assert_eq!(parse_kinds("trade, 200"), Ok(both));
-        assert_eq!(parse_kinds("all"), Ok(KindSet::ALL));
+        assert_eq!(parse_kinds("trade, 200").unwrap(), both);
+        assert_eq!(parse_kinds("all").unwrap(), KindSet::ALL);
         for text in ["", "trade,", "trades", "255", "-1"] {
-            assert!(parse_kinds(text).is_err_and(|error| error.contains("kind")), "{text}");
+            assert!(
+                parse_kinds(text).is_err_and(|error| error.to_string().contains("kind")),
+                "{text}"
+            );
         }
         for kind in 0..=254 {
-            assert_eq!(parse_kinds(&show_kind(kind)), Ok(KindSet::of(kind)));
+            assert_eq!(parse_kinds(&show_kind(kind)).unwrap(), KindSet::of(kind));
         }
     }
 }

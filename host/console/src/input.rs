@@ -6,6 +6,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
+use thiserror::Error;
 use zepto_feed::decimal;
 use zepto_feed::{Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, Vendor};
 
@@ -100,65 +101,77 @@ impl InputArgs {
             clock: self.clock.unwrap_or_default(),
             keeps_first_word: false,
             depth: self.depth,
-            is_first_edition: false,
+            has_legacy_rules: false,
             marks_repeats: false,
         }
     }
 }
 
+/// Why the value of a flag of [`InputArgs`] is invalid.
+#[derive(Debug, Error)]
+enum InputFlagError {
+    #[error("write one of {}", known.join(", "))]
+    UnknownName { known: Vec<&'static str> },
+    #[error("write a value and its column, such as price=px")]
+    MalformedColumn,
+    #[error(transparent)]
+    UnknownRole(Box<dyn core::error::Error + Send + Sync>),
+    #[error("write the name or number of a column")]
+    EmptyColumn,
+    #[error("write a name such as America/New_York or UTC, or an offset such as -05:00")]
+    UnknownZone,
+    #[error("write a power of ten from 1e-9 to 1, such as 1e-9 or 0.01")]
+    InvalidScale,
+}
+
 /// The value with a name, or an error with all names.
-fn named<T: Copy>(text: &str, all: &[(T, &str)]) -> Result<T, String> {
+fn named<T: Copy>(text: &str, all: &[(T, &'static str)]) -> Result<T, InputFlagError> {
     let known = all.iter().find(|(_, name)| text.eq_ignore_ascii_case(name));
     known.map(|(value, _)| *value).ok_or_else(|| {
         let names: Vec<&str> = all.iter().map(|(_, name)| *name).collect();
-        format!("write one of {}", names.join(", "))
+        InputFlagError::UnknownName { known: names }
     })
 }
 
-fn parse_column(text: &str) -> Result<(Role, Column), String> {
-    let (role, column) =
-        text.split_once('=').ok_or("write a value and its column, such as price=px")?;
-    Ok((Role::from_str(role)?, Column::from(column)))
+fn parse_column(text: &str) -> Result<(Role, Column), InputFlagError> {
+    let (role, column) = text.split_once('=').ok_or(InputFlagError::MalformedColumn)?;
+    let role = Role::from_str(role).map_err(|error| InputFlagError::UnknownRole(error.into()))?;
+    Ok((role, Column::from(column)))
 }
 
-fn parse_ignored(text: &str) -> Result<Column, String> {
-    if text.is_empty() {
-        Err("write the name or number of a column".into())
-    } else {
-        Ok(text.into())
-    }
+fn parse_ignored(text: &str) -> Result<Column, InputFlagError> {
+    if text.is_empty() { Err(InputFlagError::EmptyColumn) } else { Ok(text.into()) }
 }
 
-fn parse_zone(text: &str) -> Result<TimeZone, String> {
-    let hint = "write a name such as America/New_York or UTC, or an offset such as -05:00";
-    zepto_feed::parse_zone(text).ok_or_else(|| hint.to_owned())
+fn parse_zone(text: &str) -> Result<TimeZone, InputFlagError> {
+    zepto_feed::parse_zone(text).ok_or(InputFlagError::UnknownZone)
 }
 
-fn parse_empty_side(text: &str) -> Result<EmptySide, String> {
+fn parse_empty_side(text: &str) -> Result<EmptySide, InputFlagError> {
     named(text, &[(EmptySide::Gone, "gone"), (EmptySide::Unchanged, "unchanged")])
 }
 
-fn parse_direction(text: &str) -> Result<Direction, String> {
+fn parse_direction(text: &str) -> Result<Direction, InputFlagError> {
     named(text, &[(Direction::Forward, "forward"), (Direction::Backward, "backward")])
 }
 
-fn parse_unit(text: &str) -> Result<Unit, String> {
+fn parse_unit(text: &str) -> Result<Unit, InputFlagError> {
     named(text, &Unit::ALL)
 }
 
-fn parse_vendor(text: &str) -> Result<Vendor, String> {
+fn parse_vendor(text: &str) -> Result<Vendor, InputFlagError> {
     named(text, &Vendor::ALL)
 }
 
-fn parse_clock(text: &str) -> Result<Clock, String> {
+fn parse_clock(text: &str) -> Result<Clock, InputFlagError> {
     named(text, &[(Clock::Event, "event"), (Clock::Receive, "recv")])
 }
 
-/// The number of implied decimals.
-fn parse_scale(text: &str) -> Result<u32, String> {
+/// Parses `--price-scale` into a number of implied decimals: 0.01 gives 2.
+fn parse_scale(text: &str) -> Result<u32, InputFlagError> {
     let units = decimal::parse_any(text.as_bytes(), false, false).ok();
     let decimals = units.and_then(|units| (0..=9).find(|n| 10i128.pow(9 - n) == units));
-    decimals.ok_or_else(|| "write a power of ten from 1e-9 to 1, such as 1e-9 or 0.01".to_owned())
+    decimals.ok_or(InputFlagError::InvalidScale)
 }
 
 #[cfg(test)]

@@ -7,16 +7,16 @@ use clap::Args;
 use core::ops::RangeInclusive;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
-use std::sync::LazyLock;
+use thiserror::Error;
 use zepto_client::blocking::Blocking;
 use zepto_feed::Flag;
 use zepto_load::overlap::{Counts, Mixed, Narrowed, Overlap, OverlapError, Replacement};
 
-/// The message of a command that waits for its turn.
-pub const WAITS_FOR_TURN: &str =
+/// The message of a command that waits for the lease on a table.
+pub const WAITS_FOR_LEASE: &str =
     "waiting for another command that compares or replaces ticks of the same table";
 
-/// What follows a number of old ticks that were not sent.
+/// The rest of the warning that begins with the number of old ticks that had no room.
 pub const WITHOUT_ROOM: &str = "from before the stored ticks stayed out, since retention would drop \
     newer ones instead; to keep both, raise the limits under [retention] first";
 
@@ -72,7 +72,7 @@ pub fn count_replaced(
     replacement.count(cluster)
 }
 
-/// That count as a line.
+/// The line of a dry run for the result of [`count_replaced`].
 pub fn would_replace(ticks: Option<u64>) -> String {
     match ticks {
         Some(ticks) => format!("{} would be deleted\n", counted(ticks, "stored tick")),
@@ -91,14 +91,25 @@ fn narrowed(Narrowed { input, times }: &Narrowed) -> String {
     )
 }
 
+/// A flag that contradicts `--overlap`.
+#[derive(Clone, Copy, Debug, Error)]
+#[non_exhaustive]
+pub enum FlagConflict {
+    /// `--again` beside `--overlap skip`.
+    #[error(
+        "{again} sends all rows, and {skip} only missing ones; leave one out",
+        again = Flag::On("again"),
+        skip = Flag::With("overlap", "skip")
+    )]
+    Again,
+    /// `--skip-rows` beside `--overlap skip` or `--overlap replace`.
+    #[error("--overlap skip and replace need all rows; leave out --skip-rows")]
+    SkipRows,
+}
+
 /// Refuses `--again` beside `--overlap skip`.
-pub fn check_again(overlap: Overlap, again: bool) -> Result<(), &'static str> {
-    static BOTH: LazyLock<String> = LazyLock::new(|| {
-        let again = Flag::On("again");
-        let skip = Flag::With("overlap", "skip");
-        format!("{again} sends all rows, and {skip} only missing ones; leave one out")
-    });
-    if overlap == Overlap::Skip && again { Err(BOTH.as_str()) } else { Ok(()) }
+pub fn check_again(overlap: Overlap, again: bool) -> Result<(), FlagConflict> {
+    if overlap == Overlap::Skip && again { Err(FlagConflict::Again) } else { Ok(()) }
 }
 
 /// Adds the counts to a JSON object.

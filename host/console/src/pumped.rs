@@ -11,7 +11,8 @@ use zepto_load::pump::Pumped;
 /// Time for a node to tell how full it is.
 const ROOM_WITHIN: Duration = Duration::from_secs(2);
 
-/// The result of sending ticks. If nodes were overloaded, a failure says what is full.
+/// Passes on the result of sending ticks. If ticks were refused, it adds the probable cause to a
+/// failure, and may ask the cluster for it.
 pub async fn explain_refusals(
     client: &Client,
     account: &Account,

@@ -88,7 +88,7 @@ pub fn terminal_end() -> Result<impl Future<Output = ()>, Failure> {
 fn is_hangup_ignored() -> Option<bool> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
-    // SIGHUP is the first signal.
+    // The lowest bit of the mask is that of SIGHUP, signal 1.
     Some(u64::from_str_radix(mask.trim(), 16).ok()? & 1 == 1)
 }
 

@@ -46,6 +46,7 @@ pub const fn advance(last: &mut u64, sequence_low: u32) {
     *last += sequence_low.wrapping_sub(*last as u32) as u64;
 }
 
+/// Partitions whose sequences are allocated together, when a producer first sends to one of them.
 const PAGE: usize = 512;
 
 /// The last accepted sequences of one producer, by partition.
@@ -168,11 +169,12 @@ impl Sequences {
 pub struct Producers {
     index: HashMap<u64, u32, foldhash::fast::FixedState>,
     slots: Vec<Option<Sequences>>,
-    /// Those that may send to this shard. From so many on, idle ones make room.
+    /// Most producers that may send to this shard directly. Once so many are known, a new one takes
+    /// the place of an idle one.
     max: usize,
-    /// All, with those that it knows only as a replica.
+    /// Most known producers, including those whose ticks arrive only from owners.
     capacity: usize,
-    /// Those that are never forgotten.
+    /// The producers that are never forgotten.
     pinned: BTreeSet<ProducerId>,
 }
 
@@ -225,7 +227,7 @@ impl Producers {
         Ok(index)
     }
 
-    /// The same for a producer that an owner has accepted.
+    /// Binds a producer whose ticks this shard gets as a replica. It may take any free place.
     ///
     /// # Errors
     /// As for [`Self::bind`].
@@ -241,7 +243,8 @@ impl Producers {
     ) -> Result<u32, Refusal> {
         if let Some(&index) = self.index.get(&producer.0) {
             if let Some(Some(sequences)) = self.slots.get_mut(index as usize) {
-                (sequences.seen, sequences.is_replayed) = (now, false);
+                sequences.seen = now;
+                sequences.is_replayed = false;
                 sequences.lanes += 1;
             }
             return Ok(index);
@@ -305,7 +308,8 @@ impl Producers {
     /// Keeps a producer from being forgotten for another [`Self::IDLE`].
     pub fn keep(&mut self, producer: ProducerId, now: Nanos) {
         if let Some(sequences) = self.index_of(producer).and_then(|index| self.get_mut(index)) {
-            (sequences.seen, sequences.is_replayed) = (now, false);
+            sequences.seen = now;
+            sequences.is_replayed = false;
         }
     }
 

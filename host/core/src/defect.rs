@@ -3,9 +3,23 @@
 //! A feature compiles them in, and a thread-local variable switches one on, so one build serves for
 //! all. Without the feature, [`Defect::planted`] is the constant `false`.
 
-/// A defect that zepto had, or nearly had.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Defect {
+/// Defines [`Defect`] and [`Defect::ALL`] from one list, so that no defect goes untested.
+macro_rules! defects {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        /// A defect that zepto had, or nearly had.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Defect {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl Defect {
+            /// Every defect, for the test that plants them one by one.
+            pub const ALL: &'static [Self] = &[$(Self::$name),*];
+        }
+    };
+}
+
+defects! {
     /// The dedupe keeps one sequence for a producer, not one for each partition.
     DedupeAcrossPartitions,
     /// A message with an older epoch is accepted.
@@ -85,12 +99,13 @@ pub enum Defect {
     /// A node whose log a full disk has broken goes on sending heartbeats.
     GoesOnWithoutLog,
     /// A partition that is emptied while its ticks return awaits only those that had returned.
-    ReturnForgotten,
+    AutoRestoreForgotten,
     /// Files from before a loss are deleted for newer ones, which lack their ticks.
     LossReplacesFiles,
     /// A partition keeps the ticks of one file when they are sent again from another one.
     SourcesAreMixed,
-    /// The rows that a feed has stored after its position are not recognised after a return.
+    /// The rows that a feed has stored after its position are not recognised after an automatic
+    /// restore.
     FeedNumbersForgotten,
     /// A snapshot that cannot be found or read just now counts as one that does not exist.
     AbsentFileIsLost,
@@ -142,14 +157,14 @@ pub enum Defect {
     EncoderUnchecked,
     /// A copy with holes leads as if it were whole.
     HoledCopyLeads,
-    /// A hole counts as mended from a copy that has a hole there, too.
+    /// A hole counts as repaired from a copy that has a hole there, too.
     OtherHoleIgnored,
-    /// A hole is mended with ticks that have its sequences in another history.
-    MendMixesHistories,
-    /// A hole is mended with deleted ticks.
-    MendRevivesDeleted,
-    /// Other copies are cut back before the mended one is on its disk.
-    MendedBeforeSaved,
+    /// A hole is repaired with ticks that have its sequences in another history.
+    RepairMixesHistories,
+    /// A hole is repaired with deleted ticks.
+    RepairRevivesDeleted,
+    /// Other copies are cut back before the repaired one is on its disk.
+    RepairedBeforeSaved,
     /// A fill that goes on forgets the deletions since its first page.
     FillRevivesDeleted,
     /// A fill keeps the old ticks of a series that retention has removed between two pages.
@@ -166,7 +181,7 @@ pub enum Defect {
     EvictedIsDead,
     /// Readers get a checkpoint without the deletions since it began.
     DeletionLostInCheckpoint,
-    /// A hole in cold ticks is mended with deleted ticks.
+    /// A hole in cold ticks is repaired with deleted ticks.
     PatchRevivesDeleted,
     /// A fill cuts off ticks that its owner has on a disk, and has not read.
     CutBeforeRead,
@@ -175,93 +190,6 @@ pub enum Defect {
 }
 
 impl Defect {
-    /// Every defect, for the test that plants them one by one.
-    pub const ALL: &'static [Self] = &[
-        Self::DedupeAcrossPartitions,
-        Self::OldEpochAccepted,
-        Self::AckBeforeReplicas,
-        Self::ResendOutOfOrder,
-        Self::WindowForgotten,
-        Self::PausedObserverDeclaresDeath,
-        Self::EpochFromMessage,
-        Self::AckByEarlierBatch,
-        Self::RefusalCountsAsTaken,
-        Self::EmptyReplicaInSync,
-        Self::StaleRoute,
-        Self::LostLaneCountsAsTaken,
-        Self::CountedBeforeFull,
-        Self::CopyWithoutIdentity,
-        Self::RepairAppendsTwice,
-        Self::DedupeAheadOfContent,
-        Self::AcknowledgedIsSettled,
-        Self::SaidFullHoldsNothingUp,
-        Self::LanesOutOfStep,
-        Self::LeavesWithLastCopy,
-        Self::EntryTooNew,
-        Self::LostRowsPassed,
-        Self::ContinuesAfterLoss,
-        Self::OutdatedPlanTaken,
-        Self::SwitchWithoutComparison,
-        Self::LateRowsTaken,
-        Self::CutOfLaggingCopy,
-        Self::WritesBeyondCut,
-        Self::PartWrittenTwice,
-        Self::ManifestLacksPart,
-        Self::CleansUpOnce,
-        Self::CutNotConfirmed,
-        Self::StuckNodeIsHeard,
-        Self::AnswersUnconfirmed,
-        Self::RefusedFilesCount,
-        Self::RefusedManifestCounts,
-        Self::CopyKeepsExpired,
-        Self::ComparesExpired,
-        Self::GoesOnWithoutLog,
-        Self::FullReplicaRefuses,
-        Self::FullReplicaIgnored,
-        Self::ReturnForgotten,
-        Self::LossReplacesFiles,
-        Self::SourcesAreMixed,
-        Self::FeedNumbersForgotten,
-        Self::AbsentFileIsLost,
-        Self::StopDeletesEarlier,
-        Self::EarlierStopIsWhole,
-        Self::RetiredPartSends,
-        Self::OlderFileIsWhole,
-        Self::ShortCopyLeads,
-        Self::OutdatedHolderLeads,
-        Self::UnsettledTailKept,
-        Self::PositionBeforeSync,
-        Self::AdmittedBeforeSynced,
-        Self::CursorLostInFailover,
-        Self::PastAndLiveOverlap,
-        Self::DeliversUnconfirmed,
-        Self::ScansBeyondCut,
-        Self::SurplusDropped,
-        Self::BackupIsWhole,
-        Self::UnreadableIsDamaged,
-        Self::RemountIsWhole,
-        Self::MaskForgotten,
-        Self::CutSliceKept,
-        Self::HoleForgotten,
-        Self::EncoderUnchecked,
-        Self::HoledCopyLeads,
-        Self::OtherHoleIgnored,
-        Self::MendMixesHistories,
-        Self::MendRevivesDeleted,
-        Self::MendedBeforeSaved,
-        Self::FillRevivesDeleted,
-        Self::PageKeepsRemoved,
-        Self::FillMixesHistories,
-        Self::ColdTicksUnmasked,
-        Self::ColdSeriesUnlisted,
-        Self::EvictedIsExpired,
-        Self::EvictedIsDead,
-        Self::DeletionLostInCheckpoint,
-        Self::PatchRevivesDeleted,
-        Self::CutBeforeRead,
-        Self::BlankOwnerTakesTicks,
-    ];
-
     /// Whether this defect is switched on in this thread.
     #[cfg(feature = "defects")]
     pub fn planted(self) -> bool {

@@ -23,8 +23,8 @@ pub struct Fetch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Purpose {
     /// A hole in a copy that a journal has brought back.
-    Mend {
-        /// That of the copy which the other node has offered.
+    Repair {
+        /// The base epoch of the copy that the other node has offered.
         base_epoch: Epoch,
         /// The sequence after the hole.
         to: u64,
@@ -83,7 +83,7 @@ impl Fetch {
     /// Whether it asks for the ticks of a series.
     pub fn wants(&self, key: SeriesKey) -> bool {
         match self.purpose {
-            Purpose::Mend { series: (low, high), .. } => (low..=high).contains(&key),
+            Purpose::Repair { series: (low, high), .. } => (low..=high).contains(&key),
             Purpose::Fill { .. } => true,
         }
     }

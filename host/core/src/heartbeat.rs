@@ -136,9 +136,8 @@ mod tests {
     /// Both packets begin with the same 24 bytes.
     #[test]
     fn packets_survive_round_trip() {
-        let ((bare, 24), (whole, 64)) = (sample(false).encode(), sample(true).encode()) else {
-            panic!("lengths")
-        };
+        let (bare, 24) = sample(false).encode() else { panic!("lengths") };
+        let (whole, 64) = sample(true).encode() else { panic!("lengths") };
         assert_eq!(bare[..24], whole[..24]);
         assert_eq!(&bare[..4], b"XEPA");
         assert_eq!(Heartbeat::decode(&bare[..24]), Ok(sample(false)));

@@ -95,17 +95,24 @@ impl fmt::Display for Partitions {
     }
 }
 
-impl FromStr for Partitions {
-    type Err = String;
+/// A text that is not a list of [`Partitions`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text:?} are no partitions, such as 0-12,40")]
+pub struct ParsePartitionsError {
+    text: String,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Partitions {
+    type Err = ParsePartitionsError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let range = |text: &str| {
             let (first, last) = text.split_once('-').unwrap_or((text, text));
             Some((first.parse().ok()?, last.parse().ok()?))
         };
         let ranges = text.split(',').filter(|part| !part.is_empty()).map(range);
         let ranges = ranges.collect::<Option<Vec<_>>>().and_then(Self::of_ranges);
-        ranges.ok_or_else(|| format!("{text:?} are no partitions, such as 0-12,40"))
+        ranges.ok_or_else(|| ParsePartitionsError { text: text.into() })
     }
 }
 

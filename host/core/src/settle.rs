@@ -14,8 +14,9 @@ use zepto_abi::PartitionId;
 struct Batch {
     /// Slots of the producer's lane below this index are in this batch or in an earlier one.
     end: u64,
-    /// Numbers of its tails and marks.
+    /// How many entries of [`Settling::tails`] belong to the batch.
     tails: usize,
+    /// How many entries of [`Settling::marks`] belong to it.
     marks: usize,
 }
 
@@ -24,8 +25,10 @@ struct Batch {
 #[derive(Debug, Default)]
 pub struct Settling {
     batches: VecDeque<Batch>,
+    /// Of all batches, in order: a replica lane, and the position that it must acknowledge.
     tails: VecDeque<(u32, u64)>,
-    /// A mark that is void has no sequence.
+    /// Of all batches, in order: a partition, and the sequence to which its watermark may rise.
+    /// [`Self::forget`] clears the sequence.
     marks: VecDeque<(PartitionId, Option<NonZeroU64>)>,
 }
 
@@ -40,12 +43,13 @@ impl Settling {
         marks: impl IntoIterator<Item = (PartitionId, u64)>,
     ) {
         debug_assert!(self.batches.back().is_none_or(|last| last.end <= end));
-        let before = (self.tails.len(), self.marks.len());
+        let tails_before = self.tails.len();
+        let marks_before = self.marks.len();
         self.tails.extend(tails);
         self.marks
             .extend(marks.into_iter().map(|(partition, end)| (partition, NonZeroU64::new(end))));
-        let tails = self.tails.len() - before.0;
-        let marks = self.marks.len() - before.1;
+        let tails = self.tails.len() - tails_before;
+        let marks = self.marks.len() - marks_before;
         self.batches.push_back(Batch { end, tails, marks });
     }
 

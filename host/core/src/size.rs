@@ -13,11 +13,18 @@ pub struct Size(pub u64);
 const UNITS: [(&str, u64); 4] =
     [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
-impl FromStr for Size {
-    type Err = String;
+/// A text that is not a [`Size`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text:?} is not a size; write 512MiB, 4GiB or a number of bytes")]
+pub struct ParseSizeError {
+    text: String,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not a size; write 512MiB, 4GiB or a number of bytes");
+impl FromStr for Size {
+    type Err = ParseSizeError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let wrong = || ParseSizeError { text: text.into() };
         let ByteSize(bytes) = text.parse().map_err(|_| wrong())?;
         // Sizes that do not fit are read as the largest one.
         if bytes == u64::MAX { Err(wrong()) } else { Ok(Self(bytes)) }

@@ -72,25 +72,7 @@ pub enum Control {
     },
     /// A backfill or a repair of the partition begins. New ticks are numbered from `next`. Earlier
     /// ticks follow in rows, those that may not be settled first.
-    BeginFill {
-        /// The partition.
-        partition: PartitionId,
-        /// Its epoch, checked by the fence.
-        epoch: Epoch,
-        /// The sequence of the partition's next tick in this lane.
-        next: u64,
-        /// Ticks from this sequence on may not be settled yet.
-        unsettled: u64,
-        /// If true, the receiver keeps its ticks, and only unsettled ones follow. Otherwise it
-        /// discards its ticks, and all of them follow.
-        keep: bool,
-        /// Unless it is zero, the receiver catches up: it discards only the ticks from this
-        /// sequence on. Only with journals.
-        from: u64,
-        /// If the ticks below `unsettled` are [fetched](Self::Fetch): the last deletion that the
-        /// owner has carried out. The receiver keeps the settled ticks that it has fetched before.
-        fetches: Option<u64>,
-    },
+    BeginFill(BeginFill),
     /// The last tick of a producer that the partition had stored when the backfill began.
     Accepted {
         /// The producer's index in this lane.
@@ -183,6 +165,28 @@ pub enum Control {
     },
 }
 
+/// The record with which an owner begins to fill or repair a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BeginFill {
+    /// The partition.
+    pub partition: PartitionId,
+    /// Its epoch, checked by the fence.
+    pub epoch: Epoch,
+    /// The sequence of the partition's next tick in this lane.
+    pub next: u64,
+    /// Ticks from this sequence on may not be settled yet.
+    pub unsettled: u64,
+    /// If true, the receiver keeps its ticks, and only unsettled ones follow. Otherwise it
+    /// discards its ticks, and all of them follow.
+    pub keep: bool,
+    /// Unless it is zero, the receiver catches up: it discards only the ticks from this
+    /// sequence on. Only with journals.
+    pub from: u64,
+    /// If the ticks below `unsettled` are [fetched](Control::Fetch): the last deletion that the
+    /// owner has carried out. The receiver keeps the settled ticks that it has fetched before.
+    pub fetches: Option<u64>,
+}
+
 /// The oldest ticks of a series, which retention has dropped. A copy must drop those that it has,
 /// or its series would have a hole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -246,7 +250,7 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
             epoch: Epoch(slot[1]),
             next: slot[2],
         }),
-        BEGIN_FILL => Ok(Control::BeginFill {
+        BEGIN_FILL => Ok(Control::BeginFill(BeginFill {
             partition: PartitionId(slot[0] as u32),
             epoch: Epoch(slot[1]),
             next: slot[2],
@@ -254,7 +258,7 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
             keep: slot[5] & 1 == 1,
             from: slot[5] >> 1,
             fetches: (slot[6] == 1).then_some(slot[7]),
-        }),
+        })),
         ACCEPTED => Ok(Control::Accepted {
             index: slot[0] as u32,
             partition: PartitionId(slot[1] as u32),
@@ -307,7 +311,9 @@ impl Control {
             Self::BindPartition { partition, epoch, next } => {
                 (BIND_PARTITION, [partition.0 as u64, epoch.0, next, 0, 0])
             }
-            Self::BeginFill { partition, epoch, next, unsettled, keep, from, .. } => (
+            Self::BeginFill(BeginFill {
+                partition, epoch, next, unsettled, keep, from, ..
+            }) => (
                 BEGIN_FILL,
                 [partition.0 as u64, epoch.0, next, unsettled, from << 1 | keep as u64],
             ),
@@ -335,7 +341,7 @@ impl Control {
             Self::Token(token) => (TOKEN, [token.0, 0, 0, 0, 0]),
         };
         let last = match self {
-            Self::BeginFill { fetches: Some(deleted), .. } => [1, deleted],
+            Self::BeginFill(BeginFill { fetches: Some(deleted), .. }) => [1, deleted],
             _ => [0, 0],
         };
         [words[0], words[1], words[2], head(record), words[3], words[4], last[0], last[1]]
@@ -351,7 +357,7 @@ impl Control {
             | Self::IsSynced { .. }
             | Self::Token(_) => None,
             Self::BindPartition { partition, .. }
-            | Self::BeginFill { partition, .. }
+            | Self::BeginFill(BeginFill { partition, .. })
             | Self::Accepted { partition, .. }
             | Self::Rows { partition, .. }
             | Self::Expired { partition, .. }
@@ -476,7 +482,7 @@ mod tests {
                 epoch: Epoch(3),
                 next: u64::MAX,
             },
-            Control::BeginFill {
+            Control::BeginFill(BeginFill {
                 partition: PartitionId(9),
                 epoch: Epoch(8),
                 next: 7,
@@ -484,7 +490,7 @@ mod tests {
                 keep: true,
                 from: 5,
                 fetches: Some(4),
-            },
+            }),
             Control::Fetch { partition: PartitionId(9), below: 6, attempt: 2 },
             Control::SyncApart,
             Control::Sync,

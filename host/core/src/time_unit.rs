@@ -9,6 +9,7 @@
 //! contradict each other: see [`unit_beside`] and [`contradiction`].
 
 use crate::time::DAY_NS;
+use core::ops::RangeInclusive;
 use std::fmt;
 
 /// 1973-03-03T09:46:40Z. A smaller number is not in nanoseconds.
@@ -98,16 +99,21 @@ pub enum Contradiction {
 
 /// Finds different units in a range and in the times of the first and the last tick. Without a
 /// bound, a range has 0 or the largest number.
-pub fn contradiction(range: (u64, u64), ticks: (u64, u64)) -> Option<Contradiction> {
-    if is_nanoseconds(ticks.0) {
-        let bounds = [range.0, range.1].into_iter();
+pub fn contradiction(
+    range: RangeInclusive<u64>,
+    ticks: RangeInclusive<u64>,
+) -> Option<Contradiction> {
+    if is_nanoseconds(*ticks.start()) {
+        let bounds = [*range.start(), *range.end()].into_iter();
         let mut units = bounds.filter_map(|bound| Some((bound, longer_unit(bound)?)));
         return units.next().map(|(bound, unit)| Contradiction::Range(bound, unit));
     }
-    let unit = longer_unit(ticks.1)?;
-    let [first, last] = [ticks.0, ticks.1].map(|time| time.saturating_mul(unit.nanoseconds()));
-    let is_meant = is_nanoseconds(range.0) && first <= range.1 && range.0 <= last;
-    is_meant.then_some(Contradiction::Ticks(ticks.1, unit))
+    let unit = longer_unit(*ticks.end())?;
+    let [first, last] =
+        [*ticks.start(), *ticks.end()].map(|time| time.saturating_mul(unit.nanoseconds()));
+    let is_meant =
+        is_nanoseconds(*range.start()) && first <= *range.end() && *range.start() <= last;
+    is_meant.then_some(Contradiction::Ticks(*ticks.end(), unit))
 }
 
 fn longer_unit(number: u64) -> Option<TimeUnit> {
@@ -199,7 +205,11 @@ mod tests {
             (NS, (0, 9_000), None),
         ];
         for (range, ticks, expected) in cases {
-            assert_eq!(contradiction(range, ticks), expected, "{range:?} {ticks:?}");
+            assert_eq!(
+                contradiction(range.0..=range.1, ticks.0..=ticks.1),
+                expected,
+                "{range:?} {ticks:?}"
+            );
         }
         let shown = Range(US.0, micros).to_string();
         let expected = "the time range has 1735689600000000, which is in microseconds, not in \

@@ -54,7 +54,12 @@ pub(super) struct Cluster {
 }
 
 /// Name and address of a node.
-type Member = (String, String);
+#[derive(Clone, Debug)]
+pub(super) struct Member {
+    pub(super) name: String,
+    /// Empty until the node serves.
+    pub(super) address: String,
+}
 
 /// The name of a node by its number, from zero.
 pub(super) fn name_of(number: usize) -> String {
@@ -83,7 +88,10 @@ impl Cluster {
 
     /// The names and addresses of the nodes, in the order of their first start.
     pub(super) fn members(&self) -> Vec<Member> {
-        self.nodes().iter().map(|node| (node.name.clone(), node.address.clone())).collect()
+        self.nodes()
+            .iter()
+            .map(|node| Member { name: node.name.clone(), address: node.address.clone() })
+            .collect()
     }
 
     /// The addresses of the nodes, in the same order.
@@ -143,12 +151,13 @@ impl Cluster {
         self.await_serving(name, output).await
     }
 
-    /// The same at its old address, without waiting: the node may need others that are still down.
+    /// Restarts a node at its old address. It does not wait until the node serves, which may need
+    /// others that are still down.
     pub(super) fn restart_in_place(&self, name: &str, address: String) -> Result<(), Failure> {
         let output = self.respawn(name, &address, self.members())?;
         self.with(name, |node| {
             node.address = address;
-            // The node fails if it cannot announce itself.
+            // The pipe stays open, because the node fails if it cannot print its announcement.
             node.child.stdout = output;
         });
         Ok(())
@@ -158,9 +167,10 @@ impl Cluster {
     /// serves before a majority runs.
     pub(super) async fn restart_all(&self) -> Result<(), Failure> {
         let members = self.members();
-        let respawn = |(name, address): &Member| self.respawn(name, address, members.clone());
+        let respawn =
+            |Member { name, address }: &Member| self.respawn(name, address, members.clone());
         let outputs = members.iter().map(respawn).collect::<Result<Vec<_>, _>>()?;
-        for ((name, _), output) in members.iter().zip(outputs) {
+        for (Member { name, .. }, output) in members.iter().zip(outputs) {
             self.await_serving(name, output).await?;
         }
         Ok(())
@@ -173,7 +183,7 @@ impl Cluster {
         listen: &str,
         mut others: Vec<Member>,
     ) -> Result<Option<ChildStdout>, Failure> {
-        others.retain(|(other, _)| other != name);
+        others.retain(|other| other.name != name);
         let (mut child, _) = self.spawn(name, listen, &others)?;
         let output = child.stdout.take();
         self.with(name, |node| {
@@ -253,7 +263,7 @@ impl Cluster {
         if let Some(file) = &self.secret_file {
             command.arg("--secret-file").arg(file);
         }
-        let nodes = others.iter().map(|(id, address)| json!({"id": id, "address": address}));
+        let nodes = others.iter().map(|other| json!({"id": other.name, "address": other.address}));
         let nodes = json!({"nodes": nodes.collect::<Vec<_>>()});
         command.args(["--plugin", "static.wasm", "--expect", "1"]);
         command.args(["--plugin-config", &format!("static={nodes}")]);

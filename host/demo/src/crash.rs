@@ -37,7 +37,7 @@ pub(super) async fn crash(
     display: &Display,
 ) -> Result<Crash, Failure> {
     let before = client.view();
-    let names: Vec<String> = cluster.members().into_iter().map(|(name, _)| name).collect();
+    let names: Vec<String> = cluster.members().into_iter().map(|member| member.name).collect();
     cluster.kill(&names).await?;
     let acked = gauges.settled();
     display.log(&format!("all nodes killed after {} acknowledged ticks", format::count(acked)));

@@ -7,6 +7,7 @@
 use core::time::Duration;
 
 use rustix::process::Signal;
+use thiserror::Error;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use zepto_client::Client;
@@ -14,7 +15,7 @@ use zepto_cluster::topology::{MemberState, Placement};
 use zepto_core::{Incarnation, NodeId};
 
 use super::args::Victim;
-use super::cluster::{Cluster, SIGNAL_WITHIN};
+use super::cluster::{Cluster, Member, SIGNAL_WITHIN};
 use super::display::Display;
 use super::form::{is_complete, shares};
 use super::outage::Outage;
@@ -64,6 +65,15 @@ pub(super) struct Recovery {
     pub(super) refilled: Duration,
 }
 
+/// What the nodes had answered when the wait for a placement timed out.
+#[derive(Debug, Error)]
+enum PollTimeout {
+    #[error("no node answers")]
+    NoAnswer,
+    #[error("{}", shares(.0))]
+    LastSeen(Box<Placement>),
+}
+
 /// The node to kill, as the cluster knows it.
 struct Target {
     name: String,
@@ -89,9 +99,9 @@ impl Scenario<'_> {
     /// Runs the scenario while the feed is sent.
     pub(super) async fn run(&self) -> Result<Recovery, Failure> {
         let (target, before) = self.choose_target().await?;
-        let others: Vec<(String, String)> = {
+        let others: Vec<Member> = {
             let members = self.cluster.members().into_iter();
-            members.filter(|(name, _)| *name != target.name).collect()
+            members.filter(|member| member.name != target.name).collect()
         };
         let killed_at = self.kill_target(&target, &before).await?;
         let declared =
@@ -132,7 +142,7 @@ impl Scenario<'_> {
         let members = self.cluster.members();
         let mut placement = None;
         let mut leader = None;
-        for (name, address) in &members {
+        for Member { name, address } in &members {
             let failed = |error| Failure::of_client(&format!("demo: {name}"), &error);
             let status = self.client.status_at(address, ANSWER_WITHIN).await.map_err(failed)?;
             if status.leader {
@@ -192,13 +202,13 @@ impl Scenario<'_> {
     }
 
     /// Polls all given nodes until the placement of one satisfies a condition. Returns that
-    /// placement and when it arrived, or on a timeout a description of the last placement.
+    /// placement and when it arrived.
     async fn poll_until(
         &self,
-        nodes: &[(String, String)],
+        nodes: &[Member],
         within: Duration,
         holds: impl Fn(&Placement) -> bool,
-    ) -> Result<(Placement, Instant), String> {
+    ) -> Result<(Placement, Instant), PollTimeout> {
         let mut polls = JoinSet::new();
         let poll = |address: String, after: u64| {
             let client = self.client.clone();
@@ -211,10 +221,10 @@ impl Scenario<'_> {
                 (address, after, polled, at)
             }
         };
-        for (_, address) in nodes {
+        for Member { address, .. } in nodes {
             polls.spawn(poll(address.clone(), 0));
         }
-        let mut last = String::from("no node answers");
+        let mut last = PollTimeout::NoAnswer;
         let watched = timeout(within, async {
             while let Some(polled) = polls.join_next().await {
                 let Ok((address, mut after, polled, at)) = polled else { continue };
@@ -222,7 +232,7 @@ impl Scenario<'_> {
                     Ok(placement) if holds(&placement) => return Some((placement, at)),
                     Ok(placement) => {
                         after = placement.index;
-                        last = shares(&placement);
+                        last = PollTimeout::LastSeen(Box::new(placement));
                     }
                     Err(error) => tracing::debug!(address, %error, "no placement"),
                 }
@@ -289,8 +299,8 @@ impl Scenario<'_> {
         let started = Instant::now();
         self.cluster.restart(&target.name).await?;
         let members = self.cluster.members();
-        if let Some(number) = members.iter().position(|(name, _)| *name == target.name) {
-            let address = &members[number].1;
+        if let Some(number) = members.iter().position(|member| member.name == target.name) {
+            let address = &members[number].address;
             self.display.node(number, &format!("{} serves again at {address}", target.name));
         }
         let seen = self.poll_until(&members, REFILLED_WITHIN, |placement| {

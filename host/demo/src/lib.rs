@@ -32,7 +32,7 @@ use tokio::time::{sleep, timeout};
 use zepto_client::{Client, ClientOptions, ProducerOptions};
 
 use crate::tally::Tally;
-use cluster::Cluster;
+use cluster::{Cluster, Member};
 use crash::{Crash, crash};
 use display::{Display, while_shown};
 use form::form;
@@ -119,17 +119,13 @@ async fn drive(
 }
 
 /// Adds the names of running nodes that do not answer.
-async fn name_silent_nodes(
-    args: &DemoArgs,
-    failure: Failure,
-    members: &[(String, String)],
-) -> Failure {
+async fn name_silent_nodes(args: &DemoArgs, failure: Failure, members: &[Member]) -> Failure {
     let secret = match args.secret.read() {
         Ok(secret) => secret.cloned(),
         Err(unreadable) => return unreadable,
     };
     let mut silent = Vec::new();
-    for (name, address) in members.iter().filter(|(_, address)| !address.is_empty()) {
+    for Member { name, address } in members.iter().filter(|member| !member.address.is_empty()) {
         let options = ClientOptions { secret: secret.clone(), ..ClientOptions::new([address]) };
         if Client::direct(options).within(PING_WITHIN).ping().await.is_err() {
             silent.push(name.as_str());
@@ -152,7 +148,7 @@ async fn start_and_verify(
     for number in 0..usize::from(args.nodes) {
         display.show_step(&format!("starting node {} of {}", number + 1, args.nodes));
         cluster.start_node().await?;
-        if let Some((name, address)) = cluster.members().last() {
+        if let Some(Member { name, address }) = cluster.members().last() {
             display.node(number, &format!("{name} serves at {address}"));
         }
     }
@@ -225,10 +221,14 @@ async fn feed_and_verify(
     let feeding = feed_all(client.clone(), feed, plan, watched, Arc::clone(gauges));
     let scenario = run_scenario(args, plan, cluster, &client, gauges, &outage, display);
     let both = async { tokio::try_join!(feeding, scenario) };
-    let (fed, (recovery, crash)) =
-        while_shown(display, &client, cluster, gauges, progress, both).await?;
-    let failover =
-        recovery.map(|recovery| Failover { outage: outage.measure(recovery.detection), recovery });
+    let (fed, killed) = while_shown(display, &client, cluster, gauges, progress, both).await?;
+    let (failover, crash) = match killed {
+        Killed::Nothing => (None, None),
+        Killed::One(recovery) => {
+            (Some(Failover { outage: outage.measure(recovery.detection), recovery }), None)
+        }
+        Killed::All(crash) => (None, Some(crash)),
+    };
     let Fed { pumped, tally, feed } = fed;
     let symbols = feed.names().iter().zip(&pumped.ids);
     let symbols: Vec<Symbol> =
@@ -257,6 +257,13 @@ async fn feed_and_verify(
     Ok(Verified { outcome, pumped, findings, failover, crash })
 }
 
+/// Which nodes were killed during the feed, and how they recovered.
+enum Killed {
+    Nothing,
+    One(Recovery),
+    All(Crash),
+}
+
 /// Kills one node or all of them after half of the rows, if the arguments ask for it.
 async fn run_scenario(
     args: &DemoArgs,
@@ -266,18 +273,18 @@ async fn run_scenario(
     gauges: &Gauges,
     outage: &Outage,
     display: &Display,
-) -> Result<(Option<Recovery>, Option<Crash>), Failure> {
-    let Some(plan) = plan else { return Ok((None, None)) };
+) -> Result<Killed, Failure> {
+    let Some(plan) = plan else { return Ok(Killed::Nothing) };
     while gauges.sent() < plan.half {
         sleep(CHECK_EVERY).await;
     }
     if args.kills_all() {
-        return Ok((None, Some(crash(cluster, client, gauges, display).await?)));
+        return Ok(Killed::All(crash(cluster, client, gauges, display).await?));
     }
     let pauses = args.kill == Some(Kill::Pause);
     let victim = args.victim();
     let scenario = Scenario { pauses, victim, cluster, client, gauges, outage, display };
-    Ok((Some(scenario.run().await?), None))
+    Ok(Killed::One(scenario.run().await?))
 }
 
 fn explain(error: &PumpError) -> String {

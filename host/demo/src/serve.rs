@@ -1,7 +1,7 @@
 //! `demo --serve`: keeps the nodes running with live ticks, and restarts those that are killed.
 
 use crate::args::DemoArgs;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Member};
 use crate::display::Display;
 use crate::form::form;
 use crate::market::{Instrument, SYMBOLS};
@@ -55,7 +55,7 @@ pub(super) async fn serve(
     let market =
         ids.iter().zip(SYMBOLS).map(|(id, (_, cents))| Instrument::new(*id, cents, args.seed));
     let members = cluster.members();
-    let nodes = Vec::from_iter(members.iter().filter_map(|(name, _)| describe(cluster, name)));
+    let nodes = Vec::from_iter(members.iter().filter_map(|member| describe(cluster, &member.name)));
     display.clear();
     format::print(&if args.json {
         format!("{}\n", serde_json::json!({ "nodes": nodes }))
@@ -81,7 +81,7 @@ fn describe(cluster: &Cluster, name: &str) -> Option<ServingNode> {
 }
 
 fn invitation(args: &DemoArgs, nodes: &[ServingNode]) -> String {
-    let (Some(first), Some(last)) = (nodes.first(), nodes.last()) else { return String::new() };
+    let Some((first, last)) = nodes.first().zip(nodes.last()) else { return String::new() };
     let mut text = format!("The cluster runs, and gets invented ticks. Open {}\n\n", first.page);
     for ServingNode { name, address, page, pid } in nodes {
         text += &format!("  {name}  {address}  {page}  process {pid}\n");
@@ -162,7 +162,7 @@ async fn restart_killed(cluster: &Cluster) -> Result<Infallible, Failure> {
     let mut ended = BTreeMap::new();
     loop {
         sleep(WATCH_EVERY).await;
-        for (name, address) in cluster.members() {
+        for Member { name, address } in cluster.members() {
             let Some(Ok(Some(status))) = cluster.with(&name, Node::exit) else { continue };
             let since = ended.entry(name.clone()).or_insert_with(|| {
                 cluster.with(&name, |node| node.is_victim = true);

@@ -85,14 +85,15 @@ impl Tally {
         let mut mismatches = Vec::new();
         let tallies: BTreeMap<&str, &SymbolTally> =
             self.names.iter().map(String::as_str).zip(&self.tallies).collect();
-        let nothing = (SymbolTally::default(), Summary::default());
+        let no_tally = SymbolTally::default();
+        let no_answer = Summary::default();
         for (symbol, tally) in &tallies {
-            let answer = answers.get(*symbol).unwrap_or(&nothing.1);
+            let answer = answers.get(*symbol).unwrap_or(&no_answer);
             tally.compare(symbol, answer, &mut mismatches);
         }
         for (symbol, answer) in answers {
             if !tallies.contains_key(symbol.as_str()) {
-                nothing.0.compare(symbol, answer, &mut mismatches);
+                no_tally.compare(symbol, answer, &mut mismatches);
             }
         }
         mismatches.sort_by(|a, b| a.symbol.cmp(&b.symbol));
@@ -107,7 +108,7 @@ struct SymbolTally {
     bids: u64,
     asks: u64,
     /// Earliest and latest event time of any kind.
-    times: Option<(u64, u64)>,
+    times: Option<Span>,
     trades: Trades,
 }
 
@@ -121,11 +122,25 @@ struct Trades {
     prices: Option<Prices>,
 }
 
-/// Event time and price of the first and the last trade, and the extremes.
+/// The earliest and the latest of some event times.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Span {
+    first_ns: u64,
+    last_ns: u64,
+}
+
+/// Event time and price of a trade.
+#[derive(Clone, Copy, Debug)]
+struct Trade {
+    time_ns: u64,
+    price: i64,
+}
+
+/// The first and the last trade, and the extreme prices.
 #[derive(Clone, Debug)]
 struct Prices {
-    first: (u64, i64),
-    last: (u64, i64),
+    first: Trade,
+    last: Trade,
     high: i64,
     low: i64,
 }
@@ -135,8 +150,10 @@ impl SymbolTally {
         let time = row.event_time_ns;
         self.ticks += 1;
         self.times = match self.times {
-            None => Some((time, time)),
-            Some((first, last)) => Some((first.min(time), last.max(time))),
+            None => Some(Span { first_ns: time, last_ns: time }),
+            Some(span) => {
+                Some(Span { first_ns: span.first_ns.min(time), last_ns: span.last_ns.max(time) })
+            }
         };
         match row.kind {
             Kind::BID => self.bids += 1,
@@ -155,12 +172,12 @@ impl SymbolTally {
             asks: self.asks,
             trade_size: self.trades.size,
             notional: self.trades.notional.sum(),
-            first_trade_price: prices.map(|prices| prices.first.1),
-            last_trade_price: prices.map(|prices| prices.last.1),
+            first_trade_price: prices.map(|prices| prices.first.price),
+            last_trade_price: prices.map(|prices| prices.last.price),
             high: prices.map(|prices| prices.high),
             low: prices.map(|prices| prices.low),
-            first_time_ns: self.times.map(|times| times.0),
-            last_time_ns: self.times.map(|times| times.1),
+            first_time_ns: self.times.map(|times| times.first_ns),
+            last_time_ns: self.times.map(|times| times.last_ns),
             vwap: self.trades.vwap(),
         }
     }
@@ -169,9 +186,11 @@ impl SymbolTally {
         let expected = self.report();
         let seen = SymbolReport::of_answer(answer);
         let prices = self.trades.prices.as_ref();
-        let trade_times = prices.map(|prices| (prices.first.0, prices.last.0));
+        let trade_times = prices
+            .map(|prices| Span { first_ns: prices.first.time_ns, last_ns: prices.last.time_ns });
         let edges = answer.trades.first.zip(answer.trades.last);
-        let seen_times = edges.map(|(first, last)| (first.time_ns, last.time_ns));
+        let seen_times =
+            edges.map(|(first, last)| Span { first_ns: first.time_ns, last_ns: last.time_ns });
         if expected == seen && trade_times == seen_times {
             return;
         }
@@ -183,9 +202,9 @@ impl SymbolTally {
         for ((field, expected), (_, seen)) in values(&expected).into_iter().zip(values(&seen)) {
             check(field, expected, seen);
         }
-        let time = |times: Option<(u64, u64)>| text(times.map(|times| times.0));
+        let time = |times: Option<Span>| text(times.map(|times| times.first_ns));
         check("first_trade_ts_ns", time(trade_times), time(seen_times));
-        let time = |times: Option<(u64, u64)>| text(times.map(|times| times.1));
+        let time = |times: Option<Span>| text(times.map(|times| times.last_ns));
         check("last_trade_ts_ns", time(trade_times), time(seen_times));
     }
 }
@@ -199,11 +218,13 @@ impl Trades {
         if row.size == 0 {
             return;
         }
-        let at = (row.event_time_ns, row.price);
+        let trade = Trade { time_ns: row.event_time_ns, price: row.price };
         let price = row.price;
         match &mut self.prices {
-            Some(prices) => prices.add(at),
-            None => self.prices = Some(Prices { first: at, last: at, high: price, low: price }),
+            Some(prices) => prices.add(trade),
+            None => {
+                self.prices = Some(Prices { first: trade, last: trade, high: price, low: price })
+            }
         }
     }
 
@@ -221,19 +242,19 @@ impl Trades {
 }
 
 impl Prices {
-    fn add(&mut self, at: (u64, i64)) {
+    fn add(&mut self, trade: Trade) {
         // Among trades with equal times, the order of arrival decides.
-        if at.0 < self.first.0 {
-            self.first = at;
+        if trade.time_ns < self.first.time_ns {
+            self.first = trade;
         }
-        if at.0 >= self.last.0 {
-            self.last = at;
+        if trade.time_ns >= self.last.time_ns {
+            self.last = trade;
         }
-        if at.1 > self.high {
-            self.high = at.1;
+        if trade.price > self.high {
+            self.high = trade.price;
         }
-        if at.1 < self.low {
-            self.low = at.1;
+        if trade.price < self.low {
+            self.low = trade.price;
         }
     }
 }

@@ -13,6 +13,7 @@ use zepto_client::query::{Position, Series, Summary};
 use zepto_client::{Client, ClientError, Tick};
 use zepto_core::lock::Lock;
 
+use super::cluster::Member;
 use super::display::Display;
 use crate::rows::{RowSet, Seen};
 use crate::tally::Tally;
@@ -56,13 +57,13 @@ impl Findings {
 /// Compares the answers of every node with the tally, and reads every row back.
 pub(super) async fn verify(
     client: &Client,
-    members: &[(String, String)],
+    members: &[Member],
     tally: &Tally,
     symbols: &[Symbol],
     display: &Display,
 ) -> Result<Findings, Failure> {
     let mut findings = Findings::default();
-    for (name, address) in members {
+    for Member { name, address } in members {
         display.show_step(&format!("asking {name} for every symbol's summary"));
         let answers = summaries(client, address).await;
         let answers =
@@ -102,7 +103,7 @@ struct ReadState {
 
 async fn read_back(
     client: &Client,
-    members: &[(String, String)],
+    members: &[Member],
     rows: u64,
     symbols: &[Symbol],
     findings: Findings,
@@ -113,7 +114,7 @@ async fn read_back(
     let mut symbols = symbols.iter().zip(members.iter().cycle());
     loop {
         while readers.len() < READERS
-            && let Some((symbol, (_, address))) = symbols.next()
+            && let Some((symbol, Member { address, .. })) = symbols.next()
         {
             let client = client.clone();
             let state = Arc::clone(&state);
@@ -157,13 +158,15 @@ async fn read_symbol(
     Ok(())
 }
 
+/// The tick of a symbol that was read last, which the next one must follow.
+#[derive(Clone, Copy)]
+struct LastTick {
+    position: Position,
+    row: u64,
+}
+
 /// Marks the rows of a page, and checks that ticks are in order.
-fn check_page(
-    state: &mut ReadState,
-    symbol: &Symbol,
-    ticks: &[Tick],
-    last: &mut Option<(Position, u64)>,
-) {
+fn check_page(state: &mut ReadState, symbol: &Symbol, ticks: &[Tick], last: &mut Option<LastTick>) {
     let ReadState { rows, findings } = state;
     let name = &symbol.name;
     findings.stored += ticks.len() as u64;
@@ -176,14 +179,14 @@ fn check_page(
         if rows.mark(row) == Seen::Beyond {
             findings.mismatch(format!("{name}: row {row} was never sent"));
         }
-        if let Some((before, row_before)) = *last {
+        if let Some(LastTick { position: before, row: row_before }) = *last {
             // The only producer sent the rows of a symbol in order.
             let is_later = position.time_ns > before.time_ns || row > row_before;
             if position <= before || !is_later {
                 findings.mismatch(format!("{name}: row {row} comes after row {row_before}"));
             }
         }
-        *last = Some((position, row));
+        *last = Some(LastTick { position, row });
     }
 }
 

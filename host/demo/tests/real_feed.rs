@@ -67,7 +67,8 @@ impl Raw<'_> {
         let is_mbo = self.0[1] == 0xa0;
         let (price, action, flags, received) =
             if is_mbo { (24, 38, 36, 40) } else { (16, 28, 30, 32) };
-        let (action, side) = (self.0[action], self.0[action + 1]);
+        let side = self.0[action + 1];
+        let action = self.0[action];
         let kind = match action {
             b'T' => Kind::TRADE,
             b'F' => Kind::FILL,

@@ -1,9 +1,9 @@
 //! A client, and its calls that have one answer.
 
 use crate::errors::{self, UnknownOutcomeError, failed, invalid, is_unavailable};
-use crate::patience::{Watchdog, persist};
-use crate::runtime::{Local, call, wait};
+use crate::runtime::{ProcessLocal, call, wait};
 use crate::scan::encode;
+use crate::timeout::{Watchdog, retry};
 use crate::values::{Batch, Filter, Late, batch, late};
 use core::time::Duration;
 use pyo3::prelude::*;
@@ -20,14 +20,15 @@ use zepto_core::version::Version;
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// Least time for a deletion, which waits for all copies and their disks.
 const DELETE_WITHIN: Duration = Duration::from_secs(60);
-/// An address that fails sooner is not silent, but has no node. It is probably wrong.
+/// A connect that fails sooner than this is not retried: the address has no node, and is probably
+/// wrong.
 const SILENT_AFTER: Duration = Duration::from_secs(1);
 /// Time for a cluster to reach its version, after it was founded or upgraded.
 const RAISED_WITHIN: Duration = Duration::from_secs(3);
 
 #[pyclass(frozen)]
 pub(crate) struct Connection {
-    watchdog: Local<Watchdog>,
+    watchdog: ProcessLocal<Watchdog>,
     timeout: Duration,
 }
 
@@ -35,7 +36,7 @@ pub(crate) struct Connection {
 pub(crate) struct Cut(scan::Cut);
 
 #[pyclass(frozen)]
-pub(crate) struct GapCheck(Local<query::GapCheck>);
+pub(crate) struct GapCheck(ProcessLocal<query::GapCheck>);
 
 #[pymethods]
 impl GapCheck {
@@ -57,7 +58,8 @@ impl Connection {
         self.watchdog.get()
     }
 
-    /// Waits for a call that is harmless to repeat, and for its node until the timeout.
+    /// Makes a call that is safe to repeat, and retries it until the timeout while its node is
+    /// unavailable.
     pub(crate) fn ask<'a, T: Send, F: Future<Output = Result<T, ClientError>> + Send>(
         &'a self,
         py: Python<'_>,
@@ -66,14 +68,14 @@ impl Connection {
         self.answer(py, question)?.map_err(errors::of_scan)
     }
 
-    /// The same, with the error of the client.
+    /// Like [`Self::ask`], but the caller turns the client's error into an exception.
     pub(crate) fn answer<'a, T: Send, F: Future<Output = Result<T, ClientError>> + Send>(
         &'a self,
         py: Python<'_>,
         question: impl Fn(&'a Client) -> F + Sync,
     ) -> PyResult<Result<T, ClientError>> {
         let client = self.client()?;
-        let answer = persist(self.timeout, is_unavailable, || question(client));
+        let answer = retry(self.timeout, is_unavailable, || question(client));
         wait(py, self.watchdog()?.guard(answer))
     }
 
@@ -82,7 +84,8 @@ impl Connection {
         self.ask(py, Client::cluster_version).map(drop)
     }
 
-    /// Refuses a cluster that would store a frame again each time. Versions only rise.
+    /// For `once=True`: fails if the cluster is too old to keep feed positions, and would store a
+    /// repeated frame twice. One check is enough, because the version of a cluster only rises.
     pub(crate) fn check_remembers(&self, py: Python<'_>) -> PyResult<()> {
         let check = async |client: &Client| match client.cluster_version().await? {
             version if version >= Version::FEED_POSITIONS => Ok(()),
@@ -94,7 +97,7 @@ impl Connection {
         };
         let is_old = |error: &_| matches!(error, ClientError::Unsupported(_));
         let within = self.timeout.min(RAISED_WITHIN);
-        self.ask(py, |client| persist(within, is_old, move || check(client)))
+        self.ask(py, |client| retry(within, is_old, move || check(client)))
     }
 }
 
@@ -115,8 +118,8 @@ impl Connection {
         let begun = Instant::now();
         let is_silent = |error: &_| is_unavailable(error) && begun.elapsed() > SILENT_AFTER;
         let connect = || Client::connect(options.clone(), timeout);
-        let client = call(py, persist(timeout, is_silent, connect))?;
-        let watchdog = Local::new(Watchdog { client: client.within(timeout), limit });
+        let client = call(py, retry(timeout, is_silent, connect))?;
+        let watchdog = ProcessLocal::new(Watchdog { client: client.within(timeout), limit });
         Ok(Self { watchdog, timeout })
     }
 
@@ -130,13 +133,13 @@ impl Connection {
     fn status(&self, py: Python<'_>) -> PyResult<String> {
         // Without the watchdog: the report is what tells of silent nodes.
         let client = self.client()?;
-        let report = call(py, persist(self.timeout, is_unavailable, || client.report()))?;
+        let report = call(py, retry(self.timeout, is_unavailable, || client.report()))?;
         serde_json::to_string(&report).map_err(failed)
     }
 
     fn check_gaps(&self, py: Python<'_>, filter: Filter) -> PyResult<GapCheck> {
         let series = filter.series().ok().filter(|series| !series.symbol.ends_with('*'));
-        Ok(GapCheck(Local::new(self.ask(py, |client| client.check_gaps(series.as_ref()))?)))
+        Ok(GapCheck(ProcessLocal::new(self.ask(py, |client| client.check_gaps(series.as_ref()))?)))
     }
 
     fn symbols(&self, py: Python<'_>, pattern: &str) -> PyResult<Vec<String>> {
@@ -156,7 +159,7 @@ impl Connection {
         within_s: f64,
     ) -> PyResult<Option<Vec<(u32, String)>>> {
         let client = self.client()?;
-        let names = persist(self.timeout, is_unavailable, || client.symbol_names(&ids));
+        let names = retry(self.timeout, is_unavailable, || client.symbol_names(&ids));
         let names = async { tokio::time::timeout(seconds(within_s), names).await.ok().transpose() };
         let Some(names) = call(py, names)? else { return Ok(None) };
         let named = |(id, name): (u32, Option<String>)| {

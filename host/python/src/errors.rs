@@ -58,7 +58,7 @@ pub(crate) fn of_client(error: ClientError) -> PyErr {
     }
 }
 
-/// The error of a scan that has its cut.
+/// Like [`of_client`], for reads, where `Failed` means that ticks of the scan's cut are gone.
 pub(crate) fn of_scan(error: ClientError) -> PyErr {
     match error {
         ClientError::Failed(text) => TicksGoneError::new_err(format!("{text}, with a new call")),

@@ -1,6 +1,6 @@
 //! Checks all rows of a data frame before the first one is sent.
 
-use crate::unwritten::Unwritten;
+use crate::write_failure::WriteFailure;
 use std::thread;
 use zepto_client::sending::Gauges;
 use zepto_feed::{Fault, FeedError, Flag, Frame, Options};
@@ -12,19 +12,20 @@ pub(crate) fn input(
     options: &Options,
     once: bool,
     gauges: &Gauges,
-) -> Result<Input, Unwritten> {
-    let refusal = |error| Unwritten::input(advised(&error)).at(&error);
+) -> Result<Input, WriteFailure> {
+    let refusal = |error| WriteFailure::input(advised(&error)).at(&error);
     let check = |part: &Frame| check_rows(part, options, &|| gauges.is_stopped());
     let parts = frame.parts(options, thread::available_parallelism().map_or(1, usize::from));
-    let is_right = parts.len() > 1
+    let parts_are_valid = parts.len() > 1
         && thread::scope(|scope| {
             let begin =
                 |part| thread::Builder::new().spawn_scoped(scope, move || check(part).is_ok());
             let threads: Vec<_> = parts.iter().map(begin).collect();
             threads.into_iter().all(|begun| begun.is_ok_and(|it| matches!(it.join(), Ok(true))))
         });
-    if !is_right {
-        // Only the whole frame knows the numbers of its rows.
+    if !parts_are_valid {
+        // After an error in a part, the frame is checked again in one piece, because only that
+        // gives the right row number. A frame that was not split is checked only here.
         check(&frame).map_err(refusal)?;
     }
     let name = Frame::NAME.into();

@@ -9,14 +9,14 @@ mod connection;
 mod errors;
 mod frame;
 mod market;
-mod patience;
 mod runtime;
 mod scan;
 mod settings;
 mod stream;
 mod subscriber;
-mod unwritten;
+mod timeout;
 mod values;
+mod write_failure;
 mod writing;
 
 #[pyo3::pymodule]

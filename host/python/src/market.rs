@@ -2,8 +2,8 @@
 
 use crate::connection::Connection;
 use crate::errors::{InputError, invalid, of_argument, of_scan};
-use crate::patience::Watchdog;
-use crate::runtime::{Local, wait};
+use crate::runtime::{ProcessLocal, wait};
+use crate::timeout::Watchdog;
 use crate::values::{Batch, Filter, Late, batch, late};
 use pyo3::prelude::*;
 use tokio::sync::{Mutex, Notify};
@@ -19,7 +19,10 @@ use zepto_console::argument::{parse_wait, parse_zone};
 
 /// A length, an offset and a time zone.
 type Intervals = (String, Option<String>, String);
-/// Rows, their late times, and whether their books had their beginnings.
+/// From Python: the tolerance of a join, the times of later quotes, and the kind of book.
+type Join = (Option<String>, Vec<String>, Option<String>);
+/// For Python: the rows, the counts of times that Arrow cannot hold, and whether the stored ticks
+/// include the beginning of the book.
 type Answer = (Batch, Late, bool);
 
 /// The calendar, and the name of its zone as Arrow needs it.
@@ -87,8 +90,8 @@ pub(crate) fn book(
     let kind = book_kind(book)?;
     let to_ns = filter.times().end;
     let book = ask(py, connection, |client| client.book(series.clone(), ..to_ns, kind))?;
-    let is_whole = book.has_beginning() || book.changed_ns().is_none();
-    Ok((batch(answers::book(&book, depth.unwrap_or(usize::MAX)))?, (0, 0), is_whole))
+    let has_beginning = book.has_beginning() || book.changed_ns().is_none();
+    Ok((batch(answers::book(&book, depth.unwrap_or(usize::MAX)))?, (0, 0), has_beginning))
 }
 
 #[pyfunction]
@@ -102,7 +105,7 @@ pub(crate) fn quotes(
     let (every, zone) = intervals.as_ref().map(calendar).transpose()?.unzip();
     let series = filter.series()?;
     let book = book_kind(book)?;
-    let (quotes, is_whole) = ask(py, connection, |client| {
+    let (quotes, has_beginning) = ask(py, connection, |client| {
         let options = QuoteOptions { book, every: every.clone(), limit: None };
         let pages = client.quotes(series.clone(), filter.times(), options);
         async move {
@@ -112,7 +115,11 @@ pub(crate) fn quotes(
     })?;
     let zone = zone.as_deref().unwrap_or("UTC");
     let made = py.detach(|| answers::quotes(&series.symbol, &quotes, zone));
-    Ok((batch(made)?, late(LateTimes::of_events(quotes.iter().map(|it| it.time_ns))), is_whole))
+    Ok((
+        batch(made)?,
+        late(LateTimes::of_events(quotes.iter().map(|it| it.time_ns))),
+        has_beginning,
+    ))
 }
 
 /// No quotes, for their columns.
@@ -121,15 +128,14 @@ pub(crate) fn no_quotes() -> PyResult<Batch> {
     batch(answers::quotes("", &[], "UTC"))
 }
 
-/// `join` has the tolerance, the times of later quotes, and the kind of book.
 #[pyfunction]
 pub(crate) fn trades(
     py: Python<'_>,
     connection: &Connection,
     filter: Filter,
-    join: Option<(Option<String>, Vec<String>, Option<String>)>,
+    join: Option<Join>,
 ) -> PyResult<Answer> {
-    let options = |(tolerance, after, book): (Option<String>, Vec<String>, Option<String>)| {
+    let options = |(tolerance, after, book): Join| {
         let tolerance = tolerance.as_deref().map(parse_wait).transpose();
         let after = after.iter().map(|text| parse_wait(text)).collect::<Result<_, _>>();
         PyResult::Ok(JoinOptions {
@@ -140,7 +146,7 @@ pub(crate) fn trades(
     };
     let series = filter.series()?;
     let quotes = join.map(options).transpose()?;
-    let (page, is_whole) = ask(py, connection, |client| {
+    let (page, has_beginning) = ask(py, connection, |client| {
         let options = TradeOptions { quotes: quotes.clone(), limit: None };
         let pages = client.trades(series.clone(), filter.times(), options);
         async move {
@@ -151,7 +157,7 @@ pub(crate) fn trades(
     let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
     let made = py.detach(|| answers::trades(&series.symbol, &page, &endings));
     let times = LateTimes::of_events(page.trades.iter().map(|trade| trade.event_time_ns));
-    Ok((batch(made)?, late(times), is_whole))
+    Ok((batch(made)?, late(times), has_beginning))
 }
 
 #[pyfunction]
@@ -173,7 +179,7 @@ pub(crate) fn bars(
     };
     let series = filter.series()?;
     let (calendar, zone) = calendar(&intervals)?;
-    let (bars, is_whole) = ask(py, connection, |client| {
+    let (bars, has_beginning) = ask(py, connection, |client| {
         let pages = client.bars_with(series.clone(), filter.times(), calendar.clone(), options);
         async move {
             let mut pages = pages.await?;
@@ -181,7 +187,11 @@ pub(crate) fn bars(
         }
     })?;
     let made = py.detach(|| answers::bars(&series.symbol, &bars, &zone));
-    Ok((batch(made)?, late(LateTimes::of_events(bars.iter().map(|bar| bar.start_ns))), is_whole))
+    Ok((
+        batch(made)?,
+        late(LateTimes::of_events(bars.iter().map(|bar| bar.start_ns))),
+        has_beginning,
+    ))
 }
 
 #[pyfunction]
@@ -215,7 +225,14 @@ impl Stop {
 }
 
 #[pyclass(frozen)]
-pub(crate) struct Replay(Local<(Mutex<market::Replay>, Watchdog, Notify)>);
+pub(crate) struct Replay(ProcessLocal<ReplayState>);
+
+struct ReplayState {
+    replay: Mutex<market::Replay>,
+    watchdog: Watchdog,
+    /// Notified by [`Replay::wake`].
+    woken: Notify,
+}
 
 #[pymethods]
 impl Replay {
@@ -231,12 +248,16 @@ impl Replay {
         let selection = filter.selection(py, connection)?;
         let replay = connection.ask(py, |client| client.replay(selection.clone()))?;
         let replay = speed.into_iter().fold(replay, market::Replay::at_speed);
-        Ok(Self(Local::new((Mutex::new(replay), connection.watchdog()?.clone(), Notify::new()))))
+        Ok(Self(ProcessLocal::new(ReplayState {
+            replay: Mutex::new(replay),
+            watchdog: connection.watchdog()?.clone(),
+            woken: Notify::new(),
+        })))
     }
 
     /// Waits until ticks are due. Returns false at the end, after `stop`, and after [`Self::wake`].
     fn wait(&self, py: Python<'_>, stop: &Stop) -> PyResult<bool> {
-        let (replay, watchdog, woken) = self.0.get()?;
+        let ReplayState { replay, watchdog, woken } = self.0.get()?;
         let due = async {
             tokio::select! {
                 biased;
@@ -250,14 +271,14 @@ impl Replay {
 
     /// Ends a wait. In a forked child, there is none.
     fn wake(&self) {
-        if let Ok((.., woken)) = self.0.get() {
+        if let Ok(ReplayState { woken, .. }) = self.0.get() {
             woken.notify_one();
         }
     }
 
     /// The ticks that are due, after a wait.
     fn take(&self, py: Python<'_>) -> PyResult<(Batch, Late)> {
-        let (replay, ..) = self.0.get()?;
+        let ReplayState { replay, .. } = self.0.get()?;
         let take = async {
             let mut replay = replay.lock().await;
             let ticks = replay.next_ticks().await?.unwrap_or_default().to_vec();

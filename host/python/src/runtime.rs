@@ -13,9 +13,9 @@ use tokio::runtime::{Builder, Runtime};
 use zepto_client::ClientError;
 use zepto_core::lock::Lock;
 
-/// Python only notes a signal, and wakes nobody. So a wait looks for one this often.
+/// How often a wait checks for signals. Python's handler only sets a flag, and wakes no thread.
 const SIGNALS_EVERY: Duration = Duration::from_millis(50);
-/// They only move bytes; the calling threads convert.
+/// Threads of the runtime. Few are enough: they do the I/O, and the calling threads convert.
 const WORKERS: usize = 2;
 
 static IS_EXITING: AtomicBool = AtomicBool::new(false);
@@ -52,13 +52,14 @@ pub(crate) fn runtime(_: Python<'_>) -> PyResult<&'static Runtime> {
     Ok(current.insert((process::id(), Box::leak(Box::new(runtime)))).1)
 }
 
-/// Waits without the GIL. A signal whose handler raises drops the future, as does the exit.
+/// Waits without the GIL. The future is dropped if a signal handler raises an exception, or if
+/// another thread ends the interpreter.
 pub(crate) fn wait<T: Send>(py: Python<'_>, future: impl Future<Output = T> + Send) -> PyResult<T> {
     let runtime = runtime(py)?;
     let mut future = pin!(future);
     loop {
-        let turn = async { tokio::time::timeout(SIGNALS_EVERY, &mut future).await };
-        match py.detach(|| runtime.block_on(turn)) {
+        let slice = async { tokio::time::timeout(SIGNALS_EVERY, &mut future).await };
+        match py.detach(|| runtime.block_on(slice)) {
             Ok(done) => return Ok(done),
             Err(_) => py.check_signals()?,
         }
@@ -78,13 +79,13 @@ pub(crate) fn call<T: Send>(
 
 /// A value that needs the threads of the process that made it. A forked child cannot use it, and
 /// never drops it: that would close lanes of the parent.
-pub(crate) struct Local<T> {
+pub(crate) struct ProcessLocal<T> {
     owner: u32,
     /// `None` only during the drop.
     value: Option<T>,
 }
 
-impl<T> Local<T> {
+impl<T> ProcessLocal<T> {
     pub(crate) fn new(value: T) -> Self {
         Self { owner: process::id(), value: Some(value) }
     }
@@ -100,7 +101,7 @@ impl<T> Local<T> {
     }
 }
 
-impl<T> Drop for Local<T> {
+impl<T> Drop for ProcessLocal<T> {
     fn drop(&mut self) {
         if self.owner != process::id() {
             core::mem::forget(self.value.take());

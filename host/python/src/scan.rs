@@ -2,8 +2,8 @@
 
 use crate::connection::Connection;
 use crate::errors::{InputError, failed, of_scan};
-use crate::patience::Watchdog;
-use crate::runtime::{Local, wait};
+use crate::runtime::{ProcessLocal, wait};
+use crate::timeout::Watchdog;
 use crate::values::{Batch, Late, batch, late};
 use pyo3::prelude::*;
 use tokio::sync::Mutex;
@@ -16,7 +16,12 @@ pub(crate) fn encode(split: &Split) -> PyResult<Vec<u8>> {
 
 /// One pass over a split.
 #[pyclass(frozen)]
-pub(crate) struct Reader(Local<(Mutex<Scan>, Watchdog)>);
+pub(crate) struct Reader(ProcessLocal<ReaderState>);
+
+struct ReaderState {
+    scan: Mutex<Scan>,
+    watchdog: Watchdog,
+}
 
 #[pymethods]
 impl Reader {
@@ -31,12 +36,15 @@ impl Reader {
             .map_err(|why| InputError::new_err(format!("the pickled ticks: {why}")))?;
         let split = split.with_columns(zepto_arrow::columns_named(&columns));
         let scan = connection.ask(py, |client| client.scan_split(split.clone()))?;
-        Ok(Self(Local::new((Mutex::new(scan), connection.watchdog()?.clone()))))
+        Ok(Self(ProcessLocal::new(ReaderState {
+            scan: Mutex::new(scan),
+            watchdog: connection.watchdog()?.clone(),
+        })))
     }
 
     /// The next batch, which may have more columns than were named.
     fn next(&self, py: Python<'_>) -> PyResult<Option<(Batch, Late)>> {
-        let (scan, watchdog) = self.0.get()?;
+        let ReaderState { scan, watchdog } = self.0.get()?;
         let next = async {
             let mut scan = scan.lock().await;
             let block = scan.next_block().await?;
@@ -48,12 +56,12 @@ impl Reader {
     }
 
     fn count(&self, py: Python<'_>) -> PyResult<u64> {
-        let (scan, watchdog) = self.0.get()?;
+        let ReaderState { scan, watchdog } = self.0.get()?;
         wait(py, watchdog.guard(async { scan.lock().await.count().await }))?.map_err(of_scan)
     }
 
     fn splits(&self, py: Python<'_>, ticks_max: u64) -> PyResult<Vec<Vec<u8>>> {
-        let (scan, watchdog) = self.0.get()?;
+        let ReaderState { scan, watchdog } = self.0.get()?;
         let splits = wait(py, watchdog.guard(async { scan.lock().await.splits(ticks_max).await }))?;
         splits.map_err(of_scan)?.iter().map(encode).collect()
     }

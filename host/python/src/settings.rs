@@ -8,7 +8,7 @@ use pyo3::prelude::*;
 use zepto_console::feed::Plan;
 use zepto_console::input::InputArgs;
 use zepto_console::overlap::OverlapArgs;
-use zepto_feed::{Column, Flag};
+use zepto_feed::{Column, Flag, Role};
 use zepto_load::overlap::Overlap;
 use zepto_load::route::Choices;
 
@@ -37,21 +37,22 @@ struct Flags {
 }
 
 /// What a write does with its inputs.
-pub(crate) struct Order {
+pub(crate) struct WritePlan {
     pub plan: Plan,
-    /// It only counts the ticks that it would replace.
+    /// A dry run only counts the ticks that the write would replace.
     pub is_dry: bool,
 }
 
 impl Settings {
-    /// `column` reads what the user calls a column.
-    pub(crate) fn order(&self, column: fn(&str) -> Column) -> PyResult<Order> {
+    /// Parses the settings. `column` turns the user's text for a column into a name or a position.
+    pub(crate) fn write_plan(&self, column: fn(&str) -> Column) -> PyResult<WritePlan> {
         let flags = Flags::try_parse_from(&self.flags).map_err(|error| refusal(&error))?;
         let mut options = flags.reading.options();
-        (options.keeps_first_word, options.may_grow) = (true, !self.complete);
+        options.keeps_first_word = true;
+        options.may_grow = !self.complete;
         options.ignored = self.ignore.iter().map(|text| column(text)).collect();
         for (role, text) in &self.columns {
-            let role = role.parse().map_err(invalid::<String>("columns"))?;
+            let role = role.parse::<Role>().map_err(invalid("columns"))?;
             options.columns.push((role, column(text)));
         }
         let Self { table, again, .. } = *self;
@@ -63,7 +64,8 @@ impl Settings {
         }
         let choices =
             Choices { options, table, overlap, replaced_times, again, ..Choices::default() };
-        Ok(Order { plan: Plan::new(choices).map_err(InputError::new_err)?, is_dry: flags.dry_run })
+        let plan = Plan::new(choices).map_err(|why| InputError::new_err(why.to_string()))?;
+        Ok(WritePlan { plan, is_dry: flags.dry_run })
     }
 }
 

@@ -18,7 +18,8 @@ static VISITS: AtomicIsize = AtomicIsize::new(0);
 struct Visit;
 
 impl Visit {
-    /// It counts before it looks, so either it sees the exit, or the exit sees it.
+    /// Permits this thread to take the GIL; `None` if the interpreter is exiting. The count rises
+    /// before the flag is read, so either this thread sees the exit, or the exit sees the visit.
     fn begin() -> Option<Self> {
         VISITS.fetch_add(1, Ordering::SeqCst);
         Some(Self).filter(|_| !is_exiting())
@@ -64,14 +65,14 @@ impl Iterator for Stream {
 
     fn next(&mut self) -> Option<Self::Item> {
         let visit = Visit::begin();
-        // A handler of the user may still read.
+        // The exiting thread itself may still read, in an exit handler of the user.
         if visit.is_none() && !ends_interpreter() {
             return Some(Err(ArrowError::ExternalError("the interpreter exits".into())));
         }
         Python::attach(|py| {
             let next = self.batches.as_ref()?.bind(py).clone().next()?;
             Some(next.and_then(|it| RecordBatch::from_pyarrow_bound(&it)).map_err(|error| {
-                // It becomes a string of C.
+                // The text becomes a C string, which cannot contain NUL.
                 let text = error.to_string().replace('\0', " ");
                 if error.is_instance_of::<PyOSError>(py) {
                     io::Error::other(text).into()
@@ -91,7 +92,8 @@ impl RecordBatchReader for Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        // Otherwise pyo3 only notes the reference, for a later call.
+        // The iterator is dropped with the GIL. Without it, pyo3 would only queue the release until
+        // a later call.
         if let Some(_visit) = Visit::begin() {
             Python::attach(|_| self.batches = None);
         }

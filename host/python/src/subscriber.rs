@@ -5,7 +5,7 @@
 
 use crate::connection::Connection;
 use crate::errors::of_client;
-use crate::runtime::{Local, runtime};
+use crate::runtime::{ProcessLocal, runtime};
 use crate::values::{Batch, Filter, Late, batch, late};
 use pyo3::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -24,11 +24,11 @@ const HELD_MAX: usize = 16_384;
 const GAPS_SHOWN: usize = 5;
 
 #[pyclass(frozen)]
-pub(crate) struct Subscriber(Local<Mutex<State>>);
+pub(crate) struct Subscriber(ProcessLocal<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// One for all names, and one for each prefix.
+    /// One subscriber for all named symbols, and one for each prefix.
     subscribers: Vec<zepto_client::Subscriber>,
     /// How many of them have stored ticks left.
     behind: usize,
@@ -72,7 +72,7 @@ impl Subscriber {
             .answer(py, |client| client.subscribers(wanted.clone(), &saved))?
             .map_err(of_client)?;
         let behind = if from_ns.is_some() || position.is_some() { subscribers.len() } else { 0 };
-        Ok(Self(Local::new(Mutex::new(State { subscribers, behind, ..State::default() }))))
+        Ok(Self(ProcessLocal::new(Mutex::new(State { subscribers, behind, ..State::default() }))))
     }
 
     fn descriptors(&self) -> PyResult<Vec<i32>> {
@@ -101,7 +101,7 @@ impl Subscriber {
         } = &mut *self.state()?;
         let _entered = runtime(py)?.enter();
         let held = ticks.len();
-        // Each is first in turn, so that a busy one does not starve the others.
+        // Rotate the subscribers, so that a busy one does not starve the others.
         subscribers.rotate_left(1);
         for subscriber in subscribers {
             loop {
@@ -126,7 +126,8 @@ impl Subscriber {
             }
         }
         *late += LateTimes::of_ticks(&ticks[held..]);
-        // The sort is stable, and there is no order between symbols.
+        // Group the ticks by symbol. The stable sort keeps the order within a symbol, and no order
+        // between symbols is promised.
         ticks.sort_by_key(|tick| tick.symbol);
         let ids = ticks.chunk_by(|a, b| a.symbol == b.symbol).map(|same| same[0].symbol);
         let ids = ids.chain(gaps.iter().take(GAPS_SHOWN).filter_map(|gap| gap.symbol));

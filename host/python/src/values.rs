@@ -20,7 +20,8 @@ pub(crate) fn batch(made: Result<RecordBatch, ArrowError>) -> PyResult<Batch> {
     made.map(PyArrowType).map_err(failed)
 }
 
-/// Event times and receive times that are null in a batch, because they are too late.
+/// The numbers of event times and of receive times that are null in a batch, because they are after
+/// 2262, where Arrow's timestamps end.
 pub(crate) type Late = (u64, u64);
 
 pub(crate) fn late(times: LateTimes) -> Late {

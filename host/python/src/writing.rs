@@ -3,10 +3,10 @@
 use crate::connection::Connection;
 use crate::errors::failed;
 use crate::frame;
-use crate::patience::Watchdog;
-use crate::runtime::{Local, runtime, wait};
-use crate::settings::{Order, Settings};
-use crate::unwritten::Unwritten;
+use crate::runtime::{ProcessLocal, runtime, wait};
+use crate::settings::{Settings, WritePlan};
+use crate::timeout::Watchdog;
+use crate::write_failure::WriteFailure;
 use arrow_array::ffi_stream::RecordBatchStreamReader;
 use arrow_pyarrow::PyArrowType;
 use core::time::Duration;
@@ -35,11 +35,20 @@ use zepto_load::pump::PumpError;
 struct Report {
     /// The counts of each input that was sent, as JSON.
     outcomes: Vec<String>,
-    error: Option<Unwritten>,
+    error: Option<WriteFailure>,
 }
 
 /// The outcomes of a write, and its exception.
 type End = (Vec<String>, Option<PyErr>);
+
+/// The lengths of the inputs: bytes of files, or rows of a frame.
+#[derive(Clone, Copy, Default)]
+struct Lengths {
+    /// The sum for the inputs that are completely sent.
+    sent: u64,
+    /// The sum for all inputs; `None` if one has no known length.
+    total: Option<u64>,
+}
 
 /// What the sending thread shares with Python.
 #[derive(Default)]
@@ -48,8 +57,7 @@ struct Shared {
     stopped: Notify,
     /// Why the watchdog has stopped the write.
     silence: OnceLock<String>,
-    /// The length of the inputs that were sent, and of all.
-    lengths: Mutex<(u64, Option<u64>)>,
+    lengths: Mutex<Lengths>,
     messages: Mutex<Vec<String>>,
     report: Mutex<Report>,
 }
@@ -79,7 +87,7 @@ impl Shared {
         self.gauges.abandon();
     }
 
-    fn count(&self, client: &Client, plan: &Plan, inputs: &[Input]) -> Result<(), Unwritten> {
+    fn count(&self, client: &Client, plan: &Plan, inputs: &[Input]) -> Result<(), WriteFailure> {
         let cluster = Blocking { client, gauges: &self.gauges };
         let replacement = Replacement::by_inputs(cluster, inputs, &plan.choices);
         let ticks = replacement.and_then(|it| Ok(count_replaced(cluster, &it, &self.say())?));
@@ -89,8 +97,13 @@ impl Shared {
         Ok(())
     }
 
-    fn send(&self, client: &Client, mut plan: Plan, inputs: Vec<Input>) -> Result<(), Unwritten> {
-        self.lengths.locked().1 = inputs.iter().map(|input| input.length).sum();
+    fn send(
+        &self,
+        client: &Client,
+        mut plan: Plan,
+        inputs: Vec<Input>,
+    ) -> Result<(), WriteFailure> {
+        self.lengths.locked().total = inputs.iter().map(|input| input.length).sum();
         let say = self.say();
         let mut later = inputs.into_iter();
         while let Some(input) = later.next() {
@@ -120,11 +133,11 @@ impl Shared {
                 ));
             }
             self.unless_stopped(sent.check(client)).map_err(|failure| match &sent.pumped.end {
-                Err(PumpError::Feed(error)) => Unwritten::from(failure).at(error),
+                Err(PumpError::Feed(error)) => WriteFailure::from(failure).at(error),
                 _ => failure.into(),
             })?;
             self.gauges.next_input();
-            self.lengths.locked().0 += length;
+            self.lengths.locked().sent += length;
         }
         Ok(())
     }
@@ -133,7 +146,7 @@ impl Shared {
 /// A write in progress. Dropping it stops it.
 #[pyclass(frozen)]
 pub(crate) struct Writing {
-    shared: Local<Arc<Shared>>,
+    shared: ProcessLocal<Arc<Shared>>,
     /// Becomes true at the end; only a panic closes it before.
     is_done: watch::Receiver<bool>,
 }
@@ -142,14 +155,14 @@ impl Writing {
     fn begin(
         py: Python<'_>,
         connection: &Connection,
-        Order { plan, is_dry }: Order,
-        inputs: impl FnOnce(&Plan, &Shared) -> Result<Vec<Input>, Unwritten> + Send + 'static,
+        WritePlan { plan, is_dry }: WritePlan,
+        inputs: impl FnOnce(&Plan, &Shared) -> Result<Vec<Input>, WriteFailure> + Send + 'static,
     ) -> PyResult<Self> {
         connection.reach(py)?;
         let watchdog = connection.watchdog()?.clone();
         let shared = Arc::<Shared>::default();
         let (done, is_done) = watch::channel(false);
-        let writing = Self { shared: Local::new(Arc::clone(&shared)), is_done };
+        let writing = Self { shared: ProcessLocal::new(Arc::clone(&shared)), is_done };
         runtime(py)?.spawn_blocking(move || {
             let sent = inputs(&plan, &shared).and_then(|all| {
                 let watching = tokio::spawn(Arc::clone(&shared).end_at_silence(watchdog.clone()));
@@ -160,7 +173,7 @@ impl Writing {
                 };
                 watching.abort();
                 let silence = shared.silence.get().cloned().map(Failure::Unreachable);
-                sent.map_err(|error| silence.map_or(error, Unwritten::from))
+                sent.map_err(|error| silence.map_or(error, WriteFailure::from))
             });
             shared.report.locked().error = sent.err();
             done.send_replace(true);
@@ -179,16 +192,16 @@ impl Writing {
         settings: Settings,
     ) -> PyResult<Self> {
         // The labels of a frame may be numbers, so a number is no position.
-        let mut order = settings.order(|label| Column::Named(label.into()))?;
-        order.plan.choices.is_once = true;
-        order.plan.counts_rest = true;
+        let mut write = settings.write_plan(|label| Column::Named(label.into()))?;
+        write.plan.choices.is_once = true;
+        write.plan.counts_rest = true;
         if settings.once {
             connection.check_remembers(py)?;
         }
-        Self::begin(py, connection, order, move |plan, shared| {
+        Self::begin(py, connection, write, move |plan, shared| {
             let schema = table.0.schema();
             let batches = table.0.collect::<Result<_, _>>();
-            let batches = batches.map_err(|error| Unwritten::input(error.to_string()))?;
+            let batches = batches.map_err(|error| WriteFailure::input(error.to_string()))?;
             let frame = Frame::new(schema, batches);
             Ok(vec![frame::input(frame, &plan.choices.options, settings.once, &shared.gauges)?])
         })
@@ -201,9 +214,12 @@ impl Writing {
         paths: Vec<PathBuf>,
         settings: Settings,
     ) -> PyResult<Self> {
-        Self::begin(py, connection, settings.order(|text| text.into())?, move |plan, shared| {
-            plan.inputs(&paths, &shared.say()).map_err(Unwritten::of_input)
-        })
+        Self::begin(
+            py,
+            connection,
+            settings.write_plan(|text| text.into())?,
+            move |plan, shared| plan.inputs(&paths, &shared.say()).map_err(WriteFailure::of_input),
+        )
     }
 
     /// Waits for the end for some time. Returns it if it has come.
@@ -226,8 +242,8 @@ impl Writing {
     /// How much was read, and the length of all inputs.
     fn progress(&self) -> PyResult<(u64, Option<u64>)> {
         let shared = self.shared.get()?;
-        let (before, total) = *shared.lengths.locked();
-        Ok((before + shared.gauges.input_done(), total))
+        let Lengths { sent, total } = *shared.lengths.locked();
+        Ok((sent + shared.gauges.input_done(), total))
     }
 
     fn take_messages(&self) -> PyResult<Vec<String>> {

@@ -12,9 +12,10 @@ pub const TARGET: Target =
 pub fn run(input: &[u8]) {
     let Ok(text) = core::str::from_utf8(input) else { return };
     match AccessFile::parse(text) {
-        Err(error) => assert!(!error.is_empty(), "an error must have a message"),
+        Err(error) => assert!(!error.to_string().is_empty(), "an error must have a message"),
         Ok(file) => {
-            assert_eq!(file.print().and_then(|text| AccessFile::parse(&text)).as_ref(), Ok(&file));
+            let again = file.print().and_then(|text| AccessFile::parse(&text));
+            assert_eq!(again.expect("a printed file parses"), file);
             assert!(file.identities.values().all(|it| it.valid_keys().count() == it.keys.len()));
         }
     }

@@ -12,7 +12,7 @@ pub const TARGET: Target =
 pub fn run(input: &[u8]) {
     let Ok(text) = core::str::from_utf8(input) else { return };
     match Config::parse(text) {
-        Err(error) => assert!(!error.is_empty(), "an error must have a message"),
+        Err(error) => assert!(!error.to_string().is_empty(), "an error must have a message"),
         Ok(config) => {
             assert_eq!(Config::parse(&config.print()).as_ref(), Ok(&config));
             if let Err(error) = config.check() {

@@ -5,14 +5,14 @@
 
 use zepto_cluster::recovery::RecoveryStep;
 use zepto_cluster::recovery::disks::{DiskReport, DiskState};
-use zepto_cluster::recovery::holes::{HoledCopy, Mended};
+use zepto_cluster::recovery::holes::{HoledCopy, Repaired};
+use zepto_cluster::topology::auto_restores::{AutoRestoreStep, FeedNumbers, Outcome, Source};
 use zepto_cluster::topology::deletions::{Deletion, Selector};
 use zepto_cluster::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_cluster::topology::history::{HistoryStep, Keep};
 use zepto_cluster::topology::journals::{
     Condition, IncarnationRecord, JournalStep, Offer, OfferedCopy,
 };
-use zepto_cluster::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_cluster::topology::writers::{Scope, WriterStep};
 use zepto_cluster::topology::{
     Applied, AssignmentChange, Balancing, ChangeKind, Command, FeedPosition, Topology,
@@ -64,7 +64,7 @@ fn returning() -> Topology {
     topology.apply(6, 0, &Command::Intern { names: vec!["A".into()] });
     topology.apply(7, 0, &Command::Upgrade { version: Version::RETURNS });
     topology.apply(8, 0, &assign(6, "0-7"));
-    assert_eq!(topology.placement.returns.parts.len(), 1);
+    assert_eq!(topology.placement.auto_restores.parts.len(), 1);
     topology
 }
 
@@ -93,7 +93,7 @@ fn offer(holed: Vec<HoledCopy>) -> Command {
         |id| OfferedCopy { partition: PartitionId(id), base_epoch: Epoch(4), end: 9, settled: 5 };
     let incarnations = vec![record(1, Condition::Short), record(2, Condition::Whole)];
     let offer = Offer { incarnations, copies: vec![copy(3), copy(4)] };
-    let step = JournalStep::offering((NodeId(1), Incarnation(2)), offer, holed, Version::NEWEST);
+    let step = JournalStep::offering(NodeId(1), Incarnation(2), offer, holed, Version::NEWEST);
     Command::Journal(Box::new(step))
 }
 
@@ -153,7 +153,7 @@ fn journal_steps() -> Vec<Command> {
         Command::Claim { id: zepto_core::ProducerId(7), identity: "a".into() },
         offer(Vec::new()),
         offer(vec![HoledCopy { partition: PartitionId(3), ticks: 2, settled: 8 }]),
-        Command::Journal(Box::new(JournalStep::Mended(vec![Mended {
+        Command::Journal(Box::new(JournalStep::Repaired(vec![Repaired {
             partition: PartitionId(3),
             since: Epoch(9),
             left: Some((5, 1)),
@@ -186,21 +186,25 @@ fn assign(seen: u64, partitions: &str) -> Command {
         is_whole: true,
         is_newest: true,
     };
-    Command::Return(Box::new(ReturnStep::Assign { seen, at_ms: 1, sources: vec![source] }))
+    Command::AutoRestore(Box::new(AutoRestoreStep::Assign {
+        seen,
+        at_ms: 1,
+        sources: vec![source],
+    }))
 }
 
 /// Steps that fit [`returning`].
-fn return_steps() -> Vec<Command> {
-    let part = returning().placement.returns.parts[0].producer;
+fn auto_restore_steps() -> Vec<Command> {
+    let part = returning().placement.auto_restores.parts[0].producer;
     let numbers = vec![FeedNumbers { feed: ProducerId(9), last: vec![(PartitionId(3), 4)] }];
     let outcomes = [
         Outcome::Checked,
         Outcome::Sent { ticks: 4, feeds: vec![feed_position()], numbers },
         Outcome::Failed(Partitions::all(3), "w".into()),
     ];
-    let reports = outcomes.map(|outcome| ReturnStep::Report { part, begun: 8, outcome });
-    let end = ReturnStep::End { seen: 8, at_ms: 2, cancelled_by: "o".into() };
-    let steps = reports.into_iter().chain([end]).map(|step| Command::Return(Box::new(step)));
+    let reports = outcomes.map(|outcome| AutoRestoreStep::Report { part, begun: 8, outcome });
+    let end = AutoRestoreStep::End { seen: 8, at_ms: 2, cancelled_by: "o".into() };
+    let steps = reports.into_iter().chain([end]).map(|step| Command::AutoRestore(Box::new(step)));
     steps.chain([assign(8, "4-9")]).collect()
 }
 
@@ -260,7 +264,7 @@ fn seeds() -> Vec<Vec<u8>> {
         Command::Balance { balancing: Balancing::Paused },
         Command::Intern { names: vec!["spot:BTCUSDT".into(), "A".into()] },
     ]);
-    commands.extend(return_steps());
+    commands.extend(auto_restore_steps());
     commands.extend(journal_steps());
     commands.extend(deploy_steps());
     commands.iter().map(|command| entry::encode(command).expect("a small command")).collect()

@@ -65,7 +65,7 @@ fn seeds() -> Vec<Vec<u8>> {
         Encoder::new(64)
             .encode(&all, from..to, &mut |_, bytes| page.chunks.extend(bytes))
             .expect("chunks");
-        let purpose = Purpose::Mend { base_epoch: Epoch(1), to, series: ((0, 0), (1, 9)) };
+        let purpose = Purpose::Repair { base_epoch: Epoch(1), to, series: ((0, 0), (1, 9)) };
         encode(&(Fetch { partition: P, from, purpose }, page, (from, to)))[1..].to_vec()
     };
     [(1, 9), (40, 120), (100, 999), (1, 999)].map(seed).into()

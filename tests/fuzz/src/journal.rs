@@ -88,7 +88,7 @@ fn start(
     let mut recovered = Vec::new();
     for shard in 0..shards {
         let (mut store, _) = zepto_store::open(config).expect("a store");
-        recovered.push(found.replay((shard, shards), &mut store, 0)?);
+        recovered.push(found.replay(shard, shards, &mut store, 0)?);
         stores.push(store);
     }
     let incarnation = Incarnation(incarnation);

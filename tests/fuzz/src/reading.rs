@@ -82,7 +82,7 @@ fn read_past(interest: &Interest, cursor: &Cursor) {
             return;
         };
         let mut slots = Vec::new();
-        let past = store.read_past((interest, cursor), end, (ROOM, ROOM), &mut slots);
+        let past = store.read_past(interest, cursor, end, ROOM, ROOM, &mut slots);
         assert!(cursor.next < past.next && past.next <= end && slots.len() <= ROOM);
         for tick in slots.iter().map(zepto_core::slot::tick_of) {
             assert!(interest.wants(cursor, &tick), "{tick:?}");

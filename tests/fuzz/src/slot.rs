@@ -1,6 +1,6 @@
 //! The slots of a lane: ticks and control records survive encoding.
 
-use zepto_core::slot::{self, Control, Slot};
+use zepto_core::slot::{self, BeginFill, Control, Slot};
 use zepto_core::{Epoch, PartitionId, ProducerId, Tick};
 
 use crate::Target;
@@ -49,7 +49,7 @@ fn seeds() -> Vec<Vec<u8>> {
     let next = 9;
     let unsettled = 7;
     let keep = false;
-    let fill = Control::BeginFill {
+    let fill = Control::BeginFill(BeginFill {
         partition: PartitionId(9),
         epoch: since,
         next,
@@ -57,7 +57,7 @@ fn seeds() -> Vec<Vec<u8>> {
         keep,
         from: 5,
         fetches: Some(4),
-    };
+    });
     let fetch = Control::Fetch { partition: PartitionId(9), below: 7, attempt: 1 };
     let slots =
         [producer, partition, resume, fill, fetch, Control::Sync].map(|record| record.slot());

@@ -189,9 +189,9 @@ fn native_strategy_ends_only_one_leader() {
         assert!(cluster.nodes.iter_mut().all(|node| node.process.is_running()));
     }
     script.say("mended");
-    let mended = script.build("2");
+    let repaired = script.build("2");
     for node in &cluster.nodes {
-        node.run(&["plugin", "reload", "s", &mended]).code(0);
+        node.run(&["plugin", "reload", "s", &repaired]).code(0);
     }
     wait_for(&cluster, "says mended");
     assert_eq!(status(&cluster.nodes[0])["suspended"], Value::Null);

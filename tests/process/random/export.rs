@@ -14,14 +14,15 @@ pub fn ticks(site: &Site, node: usize) -> Result<Ticks, String> {
         return Err(ended.stderr);
     }
     let mut ticks = Ticks::new();
-    let utc = parse_zone("UTC")?;
+    let utc = parse_zone("UTC").expect("a zone");
     for line in ended.stdout.lines().skip(1) {
         let fields: Vec<&str> = line.splitn(6, ',').collect();
         let [symbol, time, "trade", price, size, _] = fields[..] else {
             panic!("export has written {line:?}");
         };
         let whole = |text: &str| text.parse().unwrap_or_else(|_| panic!("{text} in {line:?}"));
-        let trade = (parse_time(time)?.nanoseconds(&utc)?, whole(price), whole(size));
+        let time_ns = parse_time(time).and_then(|time| time.nanoseconds(&utc));
+        let trade = (time_ns.map_err(|error| error.to_string())?, whole(price), whole(size));
         ticks.entry(symbol.into()).or_default().push(trade);
     }
     Ok(ticks)

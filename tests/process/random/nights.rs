@@ -1,7 +1,7 @@
 //! Operations in which all nodes are stopped, and what may happen while their ticks return.
 //!
-//! So few ticks return in a moment. So a return is also *held* half-way, by too little memory or a
-//! missing folder. Then no stop or kill may lose anything.
+//! So few ticks return in a moment. So an automatic restore is also *held* half-way, by too little
+//! memory or a missing folder. Then no stop or kill may lose anything.
 
 use super::folders;
 use super::operations::start_feed;
@@ -109,7 +109,7 @@ pub fn troubled(o: &mut Operator) {
     }
 }
 
-/// Why a return cannot end.
+/// Why an automatic restore cannot end.
 #[derive(Clone, Copy, PartialEq)]
 enum Hold {
     Memory,
@@ -134,7 +134,7 @@ fn hold(o: &mut Operator) -> Hold {
     hold
 }
 
-/// Waits until the status says what the return waits for.
+/// Waits until the status says what the automatic restore waits for.
 fn wait_held(o: &mut Operator, hold: Hold) {
     if !o.settings.has("reports") {
         return o.watch_for(4_000);
@@ -148,7 +148,7 @@ fn wait_held(o: &mut Operator, hold: Hold) {
     });
 }
 
-/// Trouble while a return is held. Then it gets what it waits for.
+/// Trouble while an automatic restore is held. Then it gets what it waits for.
 pub fn held(o: &mut Operator) {
     let hold = hold(o);
     for _ in 0..o.rng.below(4) {
@@ -168,7 +168,7 @@ pub fn held(o: &mut Operator) {
         Hold::Memory => add_memory(o),
         Hold::Folder if o.one_in(2) => folders::mount(o),
         Hold::Folder => {
-            // A feed waits for the return, also one of rows that are to return.
+            // A feed waits for the automatic restore, also one of rows that are to return.
             let mut feed = if o.one_in(2) { o.feed(0) } else { start_feed(o) };
             o.watch_for(2_000);
             assert!(

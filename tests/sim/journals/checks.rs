@@ -1,7 +1,7 @@
 //! Passes acknowledgements, losses and the contents of stores to the oracles.
 
 use crate::lanes::send;
-use crate::oracle::levels::{Cause, Level, agree};
+use crate::oracle::levels::{Cause, Level, Moment, agree};
 use crate::oracle::{Content, Failure, Oracle, Verdict, ensure};
 use crate::parts::reader_of;
 use crate::plan::MS;
@@ -24,7 +24,8 @@ impl World {
         &mut self,
         producer: usize,
         slot: &Slot,
-        (partition, index): (PartitionId, u64),
+        partition: PartitionId,
+        index: u64,
     ) {
         let plan = self.plan.producers[producer];
         if !plan.memory_only {
@@ -90,7 +91,8 @@ impl World {
         let levels = &self.journals.levels;
         for content in &contents {
             self.check_partition(content)?;
-            levels.check(content, (levels.count(), self.log.index()), self.has_retention())?;
+            let now = Moment { count: levels.count(), index: self.log.index() };
+            levels.check(content, now, self.has_retention())?;
         }
         self.check_survival(&contents)?;
         self.check_rot(&contents)?;
@@ -139,7 +141,7 @@ impl World {
         ensure(Oracle::Survival, is_quiet || levels.has_cause(), || "a false alarm".into())?;
         // Retention does not say what it has dropped.
         let may_be_deleted = |tick: &_| self.has_retention() || levels.is_selected(tick);
-        levels.survival.check((contents, &aside), self.log.placement(), may_be_deleted)
+        levels.survival.check(contents, &aside, self.log.placement(), may_be_deleted)
     }
 
     /// What the owners have, if all replicas have the same. They are asked to show it next time.
@@ -159,7 +161,7 @@ impl World {
                 let machine = &self.machines[replica.0 as usize - 1];
                 send(machine, shard_of(partition, self.plan.shards), raise);
                 let copy = self.content_at(replica, partition);
-                verdict = verdict.and(agree(&content, (replica, copy), self.has_retention()));
+                verdict = verdict.and(agree(&content, replica, copy, self.has_retention()));
             }
             contents.push(content);
         }

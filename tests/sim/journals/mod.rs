@@ -106,14 +106,13 @@ impl World {
         }
         for node in 0..self.machines.len() {
             let disk = SimDisk::new(self.rng.split());
-            let (boots, stalled_until, backup, is_meddled, starting) = Default::default();
             self.journals.sites.push(Site {
                 disk,
-                boots,
-                stalled_until,
-                backup,
-                is_meddled,
-                starting,
+                boots: 0,
+                stalled_until: 0,
+                backup: None,
+                is_meddled: false,
+                starting: None,
             });
             self.machines[node].clock.speed_up(plan.speed);
             self.found(node);

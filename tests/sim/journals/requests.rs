@@ -5,6 +5,7 @@ use super::{Step, Workers};
 use crate::feeder::new_feed;
 use crate::lanes::{Progress, collect, reply, send};
 use crate::machine::Machine;
+use crate::oracle::levels::Moment;
 use crate::oracle::{Content, Oracle, Verdict, ensure};
 use crate::parts::reader_of;
 use crate::plan::MS;
@@ -35,7 +36,7 @@ pub(super) struct Requests {
 /// A sync of all running members.
 struct Sync {
     /// The number of acknowledgements before it, and the index of the log.
-    after: (usize, u64),
+    after: Moment,
     members: Vec<(NodeId, Incarnation)>,
     answers: Vec<Receiver<()>>,
 }
@@ -99,7 +100,11 @@ impl World {
         }
         let is_on = self.log.placement().journals.is_on();
         let acknowledged = if is_on { self.journals.levels.count() } else { 0 };
-        Some(Sync { after: (acknowledged, self.log.index()), members, answers })
+        Some(Sync {
+            after: Moment { count: acknowledged, index: self.log.index() },
+            members,
+            answers,
+        })
     }
 
     /// A sync as a client asks for it.
@@ -115,7 +120,7 @@ impl World {
                 return Progress::Failed;
             }
             let now = self.now();
-            let count = sync.after.0;
+            let count = sync.after.count;
             self.trace().note(|| format!("{now:>12} {count} acknowledged ticks are synced"));
             self.journals.levels.synced(sync.after);
         }

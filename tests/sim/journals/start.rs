@@ -73,7 +73,7 @@ impl World {
         let starting = self.journals.sites[node].starting.insert(starting);
         let found = found?;
         let each = (0..).zip(&mut starting.stores);
-        let recovered = each.map(|(shard, (store, _))| found.replay((shard, shards), store, 0));
+        let recovered = each.map(|(shard, (store, _))| found.replay(shard, shards, store, 0));
         let recovered = recovered.collect::<Result<_, _>>()?;
         let has_journal = found.cluster().is_some();
         starting.replayed = Some((found, recovered));
@@ -139,8 +139,7 @@ impl World {
             levels.survival.found(copy.partition, ticks.into_iter());
         }
         let holed = all.iter().flat_map(|parts| parts.recorder.holed(&parts.producers)).collect();
-        let offer =
-            JournalStep::offering((id, setup.incarnation), offer, holed, self.log.version());
+        let offer = JournalStep::offering(id, setup.incarnation, offer, holed, self.log.version());
         starting.opened = Some((journal, all));
         starting.offer = found.cluster().map(|_| offer);
         Ok(())

@@ -54,9 +54,23 @@ impl Workers {
                 journal.on_wake(shard, worker, move || flag.store(true, Relaxed));
                 threads.push(Thread { step, is_woken, due: None });
             };
-            add(Worker::Writer, Box::new(move |_| writer.step()));
+            add(
+                Worker::Writer,
+                Box::new(move |_| {
+                    let pause = writer.step();
+                    writer.check();
+                    pause
+                }),
+            );
             add(Worker::Syncer, Box::new(move |now| syncer.step(now)));
-            add(Worker::Checkpointer, Box::new(move |now| checkpointer.step(now)));
+            add(
+                Worker::Checkpointer,
+                Box::new(move |now| {
+                    let pause = checkpointer.step(now);
+                    checkpointer.check();
+                    pause
+                }),
+            );
             ends.push((recorder, producers));
         }
         (Self { journal, threads, ends_at: None, full_disk: <_>::default() }, ends)

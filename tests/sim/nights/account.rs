@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_client::producer::Outcome;
 use zepto_cluster::controllers::stop;
-use zepto_cluster::topology::returns::{Part, PartStage, ReturnStep};
+use zepto_cluster::topology::auto_restores::{AutoRestoreStep, Part, PartStage};
 use zepto_cluster::topology::{Applied, Command};
 use zepto_cluster::view::shard_of;
 use zepto_core::{NodeId, PartitionId, Tick};
@@ -77,7 +77,7 @@ impl World {
         let has_recovered = is_calm && self.has_recovered();
         let killed = self.nights.account.killed.clone();
         for (partition, assignment) in self.log.assignments() {
-            if self.log.placement().returns.awaits(partition).is_none() {
+            if self.log.placement().auto_restores.awaits(partition).is_none() {
                 let debt = &mut self.nights.account.partitions[partition.0 as usize];
                 debt.is_harmed &= !has_recovered;
                 debt.is_harmed |= assignment.in_sync().any(|node| killed.contains(&node));
@@ -101,21 +101,22 @@ impl World {
             // A node that is paused for too long drops its copies before it can save them.
             (Command::DeclareDead { node, .. }, _) if self.is_surprised(node.0 as usize - 1) => {
                 let partitions = stop::held(before.placement(), *node);
-                for one in
-                    partitions.iter().filter(|p| before.placement().returns.awaits(*p).is_none())
+                for one in partitions
+                    .iter()
+                    .filter(|p| before.placement().auto_restores.awaits(*p).is_none())
                 {
                     self.nights.account.partitions[one.0 as usize].is_harmed = true;
                 }
             }
-            (Command::Return(step), _) => {
-                if let ReturnStep::End { cancelled_by, .. } = &**step {
-                    let returns = &before.placement().returns;
-                    for (partition, _) in returns.awaited() {
-                        let parts: Vec<&Part> = returns.parts_of(partition).collect();
+            (Command::AutoRestore(step), _) => {
+                if let AutoRestoreStep::End { cancelled_by, .. } = &**step {
+                    let auto_restores = &before.placement().auto_restores;
+                    for (partition, _) in auto_restores.awaited() {
+                        let parts: Vec<&Part> = auto_restores.parts_of(partition).collect();
                         self.note_returned(partition, &parts, !cancelled_by.is_empty());
                     }
                 }
-                if let ReturnStep::Resume { partitions, .. } = &**step {
+                if let AutoRestoreStep::Resume { partitions, .. } = &**step {
                     for partition in partitions.iter() {
                         self.nights.account.partitions[partition.0 as usize].emptied =
                             self.log.index();
@@ -177,7 +178,8 @@ impl World {
         let known = self.log.view(handle.shard.view_index());
         let is_current = known.index() > 0 && known.epoch(partition) == assignment.epoch;
         let is_active = placement.member(owner).is_some_and(|member| member.is_active());
-        let is_open = is_current && is_active && placement.returns.awaits(partition).is_none();
+        let is_open =
+            is_current && is_active && placement.auto_restores.awaits(partition).is_none();
         is_open.then(|| Content::read(&handle.reader, partition, self.plan.bits))?
     }
 

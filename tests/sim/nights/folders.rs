@@ -7,7 +7,7 @@ use crate::world::World;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_cluster::recovery::files::{self, Offer, Saved, replaced, rotated};
 use zepto_cluster::topology::FeedPosition;
-use zepto_cluster::topology::returns::FeedNumbers;
+use zepto_cluster::topology::auto_restores::FeedNumbers;
 use zepto_core::PartitionId;
 
 /// Scheduled snapshots that a node keeps.
@@ -87,7 +87,7 @@ impl World {
 
     /// Damages a partition of a file that is being sent, or else of one in the folder of a node.
     pub(super) fn damage(&mut self, node: usize) {
-        let parts = &self.log.placement().returns.parts;
+        let parts = &self.log.placement().auto_restores.parts;
         let sent = parts.iter().find(|part| part.is_open()).map(|part| part.source.clone());
         let node = sent.as_ref().map_or(node, |source| source.node.0 as usize - 1);
         let mut rng = self.rng.split();
@@ -99,14 +99,14 @@ impl World {
         }
     }
 
-    /// A node deletes what it may, after a return or a scheduled snapshot.
+    /// A node deletes what it may, after an automatic restore or a scheduled snapshot.
     pub(super) fn tidy(&mut self, node: usize) -> Verdict {
         let view = self.machines[node].view.load_full();
         let placement = view.placement();
         let mut old = Vec::new();
         let tidied = &mut self.nights.nodes[node].tasks.tidied;
-        if !placement.returns.is_running() && *tidied != placement.returns.changed {
-            *tidied = placement.returns.changed;
+        if !placement.auto_restores.is_running() && *tidied != placement.auto_restores.changed {
+            *tidied = placement.auto_restores.changed;
             old.extend(replaced(placement, &self.survey(node).saved).into_iter().cloned());
         }
         if let Some(name) = self.new_snapshot(node) {
@@ -173,7 +173,14 @@ impl World {
     ) -> File {
         let ids = rows.values().flatten().map(|row| row.id);
         let acknowledged = ids.filter(|id| self.nights.account.is_owed(*id)).collect();
-        let (numbers, damaged) = Default::default();
-        File { saved, rows, feeds, numbers, is_hidden: false, damaged, acknowledged }
+        File {
+            saved,
+            rows,
+            feeds,
+            numbers: Default::default(),
+            is_hidden: false,
+            damaged: Default::default(),
+            acknowledged,
+        }
     }
 }

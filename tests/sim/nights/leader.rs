@@ -5,7 +5,7 @@ use crate::log::join;
 use crate::rng::Rng;
 use crate::world::{Event, World};
 use std::collections::BTreeMap;
-use zepto_cluster::recovery::restore::{Inputs, Return, next};
+use zepto_cluster::recovery::restore::{Inputs, RestorePolicy, next};
 use zepto_cluster::topology::Command;
 use zepto_core::Incarnation;
 
@@ -14,7 +14,7 @@ const PATIENCE_NS: u64 = 8 * MS;
 
 #[derive(Default)]
 pub(super) struct Leader {
-    which: Return,
+    which: RestorePolicy,
     /// If not, one node is enough for the log, like the only voter among learners.
     needs_majority: bool,
     node: usize,
@@ -24,7 +24,7 @@ pub(super) struct Leader {
 
 impl Leader {
     pub fn draw(rng: &mut Rng) -> Self {
-        let which = *rng.pick(&[Return::Stopped, Return::Latest]);
+        let which = *rng.pick(&[RestorePolicy::Stopped, RestorePolicy::Latest]);
         Self { which, needs_majority: rng.chance(500_000), ..Self::default() }
     }
 }
@@ -65,7 +65,7 @@ impl World {
         if self.plan.has_snapshots && !self.healed && self.rng.chance(100_000) {
             self.schedule_snapshot();
         }
-        let is_due = placement.returns.is_running() || placement.offline().next().is_some();
+        let is_due = placement.auto_restores.is_running() || placement.offline().next().is_some();
         if !is_due || !self.has_quorum() {
             return;
         }
@@ -85,8 +85,10 @@ impl World {
             now_ms: self.wall_ms(),
         };
         if let Some(step) = next(&input) {
-            self.note(|| format!("at {}: {:?}, {folders:?}", view.index(), placement.returns));
-            self.propose(Command::Return(Box::new(step)));
+            self.note(|| {
+                format!("at {}: {:?}, {folders:?}", view.index(), placement.auto_restores)
+            });
+            self.propose(Command::AutoRestore(Box::new(step)));
         }
     }
 }

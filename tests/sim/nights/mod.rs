@@ -4,7 +4,7 @@
 //! operator: stops, kills, and all other faults
 //!   ├─ saving ──── ShardCommand::Save, controllers::stop
 //!   ├─ leader ──── recovery::restore
-//!   ├─ sending ─── Producer, topology::returns
+//!   ├─ sending ─── Producer, topology::auto_restores
 //!   ├─ folders ─── recovery::files
 //!   └─ programs ── Producer, topology::feeds
 //! account: the ticks that the cluster owes
@@ -48,7 +48,7 @@ pub(super) enum Step {
     Stop(usize, Incarnation),
     /// A node saves, sends and deletes.
     Work(usize, Incarnation),
-    /// The leader looks at the return.
+    /// The leader looks at the automatic restore.
     Lead,
 }
 
@@ -124,7 +124,7 @@ impl World {
         while !self.is_morning() {
             if self.now() > deadline {
                 let message =
-                    format!("{:?}; {:?}", self.log.placement().returns, self.unfinished());
+                    format!("{:?}; {:?}", self.log.placement().auto_restores, self.unfinished());
                 return Err(Failure { oracle: Oracle::Liveness, message });
             }
             self.run_for(MS)?;
@@ -140,7 +140,7 @@ impl World {
         };
         !self.nights.operator.is_evening
             && self.nights.nodes.iter().enumerate().all(runs)
-            && !self.log.placement().returns.is_running()
+            && !self.log.placement().auto_restores.is_running()
             && self.has_recovered()
             && self.have_programs_ended()
     }

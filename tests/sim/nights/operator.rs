@@ -7,7 +7,7 @@ use crate::focus::Focus;
 use crate::rng::Rng;
 use crate::world::{Event, World};
 use zepto_cluster::topology::Command;
-use zepto_cluster::topology::returns::ReturnStep;
+use zepto_cluster::topology::auto_restores::AutoRestoreStep;
 use zepto_cluster::topology::snapshots::SnapshotStep;
 
 /// Bytes of a store that has room for all ticks.
@@ -85,7 +85,7 @@ impl World {
         self.after(pause, Event::Night(Step::Act(number + 1)));
     }
 
-    /// Now and then the next fault comes at once, in the middle of a save or a return.
+    /// Now and then the next fault comes at once, in the middle of a save or an automatic restore.
     pub(super) fn tempt(&mut self) {
         if !self.healed && self.rng.chance(100_000) {
             let soon = self.rng.log_within(10_000, 2 * MS);
@@ -137,10 +137,10 @@ impl World {
             Act::FailFiles => self.nights.nodes[node].mount.fails_until = now + for_ns,
             Act::Damage => self.damage(node),
             Act::Cancel => {
-                let seen = self.log.placement().returns.changed;
+                let seen = self.log.placement().auto_restores.changed;
                 let at_ms = self.wall_ms();
-                let end = ReturnStep::End { seen, at_ms, cancelled_by: "operator".into() };
-                self.propose(Command::Return(Box::new(end)));
+                let end = AutoRestoreStep::End { seen, at_ms, cancelled_by: "operator".into() };
+                self.propose(Command::AutoRestore(Box::new(end)));
             }
             Act::KillFeed => self.kill_feed(node % self.plan.producers.len()),
         }

@@ -71,7 +71,7 @@ impl World {
 
     fn continue_feed(&mut self, producer: usize) -> Verdict {
         let view = Arc::clone(self.log.view(self.log.index()));
-        if !self.has_quorum() || view.placement().returns.is_running() {
+        if !self.has_quorum() || view.placement().auto_restores.is_running() {
             return Ok(());
         }
         // The feed would send missing ticks again.

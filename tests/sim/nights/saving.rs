@@ -174,8 +174,10 @@ impl World {
     }
 
     fn plan_file(&mut self, node: usize, view: &View, all: Vec<Last>) -> Stage {
-        let me = (self.machines[node].id, self.machines[node].incarnation);
-        let mut plan = stop::plan(view.placement(), self.log.feeds_at(view.index()), me, all);
+        let id = self.machines[node].id;
+        let incarnation = self.machines[node].incarnation;
+        let mut plan =
+            stop::plan(view.placement(), self.log.feeds_at(view.index()), id, incarnation, all);
         self.note(|| format!("at {}: {plan:?}", view.index()));
         if let Some(unsaved) = plan.unsaved {
             self.nights.nodes[node].receipts.add_unsaved(unsaved);
@@ -192,8 +194,8 @@ impl World {
             return Stage::Leave;
         }
         let offer = Offer {
-            node: me.0,
-            snapshot: format!("stop{}-{}", me.0, me.1),
+            node: id,
+            snapshot: format!("stop{id}-{incarnation}"),
             cluster: view.placement().cluster,
             index: view.index(),
             cut_ms: self.wall_ms(),

@@ -1,4 +1,4 @@
-//! A node checks its parts of a return, and sends them through a producer of its own.
+//! A node checks its parts of an automatic restore, and sends them through a producer of its own.
 
 use super::MS;
 use super::account::Row;
@@ -7,7 +7,7 @@ use crate::plan::ProducerPlan;
 use crate::world::{Event, World};
 use std::collections::VecDeque;
 use zepto_client::producer::IngestError;
-use zepto_cluster::topology::returns::{Outcome, Part, PartStage, ReturnStep};
+use zepto_cluster::topology::auto_restores::{AutoRestoreStep, Outcome, Part, PartStage};
 use zepto_cluster::topology::{Command, FeedPosition};
 use zepto_core::{Epoch, PartitionId};
 
@@ -53,7 +53,7 @@ impl World {
         let Some(mut attempt) = tasks.attempt.take() else {
             let id = self.machines[node].id;
             let is_own = |part: &&Part| part.is_open() && part.source.node == id;
-            let own: Vec<&Part> = placement.returns.parts.iter().filter(is_own).collect();
+            let own: Vec<&Part> = placement.auto_restores.parts.iter().filter(is_own).collect();
             tasks.unreadable.retain(|name, _| own.iter().any(|part| part.source.snapshot == *name));
             if !own.is_empty() && tasks.rests_until <= now && self.has_joined(node) {
                 let part = *self.rng.pick(&own);
@@ -65,7 +65,7 @@ impl World {
         };
         let part = attempt.part.clone();
         let begun = attempt.begun;
-        let known = placement.returns.part(part.producer);
+        let known = placement.auto_restores.part(part.producer);
         let is_wanted = known.is_some_and(|known| known.is_open() && known.source == part.source)
             && placement.keeps_sent(&part, begun);
         let outcome = if is_wanted { self.send_some(node, &mut attempt) } else { None };
@@ -137,6 +137,7 @@ impl World {
         }
         producer.publish();
         producer.poll(clock.read(now));
+        producer.check();
         let account = producer.account();
         self.request_lanes();
         match account.refused.keys().next() {
@@ -157,7 +158,7 @@ impl World {
     fn report(&mut self, node: usize, part: &Part, begun: u64, outcome: Outcome) {
         let rest = if matches!(outcome, Outcome::Waits(_)) { 4 * MS } else { 0 };
         self.nights.nodes[node].tasks.rests_until = self.now() + self.plan.message_ns_max + rest;
-        let report = ReturnStep::Report { part: part.producer, begun, outcome };
-        self.propose(Command::Return(Box::new(report)));
+        let report = AutoRestoreStep::Report { part: part.producer, begun, outcome };
+        self.propose(Command::AutoRestore(Box::new(report)));
     }
 }

@@ -65,7 +65,7 @@ impl Durability {
         let id = slot[6];
         let Some(assignment) = by.assignment(partition) else { return Ok(()) };
         for replica in assignment.replicas() {
-            ensure(Oracle::Durability, self.has(id, (replica, partition), by), || {
+            ensure(Oracle::Durability, self.has(id, replica, partition, by), || {
                 format!(
                     "{} of partition {partition} was acknowledged, but replica {replica} lacks it",
                     name(id)
@@ -117,14 +117,14 @@ impl Durability {
         let partition = hash::partition_of(0, tick.symbol, by.bits);
         let mut copies = by.assignment(partition).into_iter().flat_map(|it| it.in_sync());
         copies.try_for_each(|node| {
-            ensure(Oracle::Subscriptions, self.has(id, (node, partition), by), || {
+            ensure(Oracle::Subscriptions, self.has(id, node, partition, by), || {
                 format!("{} was delivered, but node {node} lacks it", name(id))
             })
         })
     }
 
     /// Whether the incarnation of a node that a placement names has a tick of a partition.
-    fn has(&self, id: u64, (node, partition): (NodeId, PartitionId), by: &Placement) -> bool {
+    fn has(&self, id: u64, node: NodeId, partition: PartitionId, by: &Placement) -> bool {
         let incarnation = by.member(node).map_or(Incarnation(0), |m| m.incarnation);
         let first = if self.has_journals { 0 } else { incarnation.0 };
         (first..=incarnation.0).map(Incarnation).any(|incarnation| {

@@ -69,6 +69,15 @@ pub struct Levels {
     pub survival: Survival,
 }
 
+/// When a sync or a read began.
+#[derive(Clone, Copy, Debug)]
+pub struct Moment {
+    /// The number of acknowledgements by then.
+    pub count: usize,
+    /// The index of the log.
+    pub index: u64,
+}
+
 impl Levels {
     /// Records a tick that an owner has acknowledged under the view with this index.
     pub fn acknowledged(&mut self, tick: &Tick, partition: PartitionId, level: Level, index: u64) {
@@ -107,7 +116,7 @@ impl Levels {
     }
 
     /// Records that a sync has ended which began after `count` acknowledgements, at this index.
-    pub fn synced(&mut self, (count, index): (usize, u64)) {
+    pub fn synced(&mut self, Moment { count, index }: Moment) {
         for one in &mut self.acknowledged[..count] {
             one.synced_at.get_or_insert(index);
         }
@@ -182,7 +191,12 @@ impl Levels {
 
     /// Checks what an owner shows a reader who has asked after `count` acknowledgements, and after
     /// the entry with this index.
-    pub fn check(&self, content: &Content, (count, index): (usize, u64), drops: bool) -> Verdict {
+    pub fn check(
+        &self,
+        content: &Content,
+        Moment { count, index }: Moment,
+        drops: bool,
+    ) -> Verdict {
         let partition = content.partition;
         let stored: BTreeSet<u64> = content.ticks.iter().map(|tick| tick.user[0]).collect();
         for id in &stored {
@@ -250,7 +264,7 @@ pub fn check_order(content: &Content) -> Verdict {
 }
 
 /// Checks that a replica has the ticks of its owner. With retention, either may lack the oldest.
-pub fn agree(owner: &Content, (node, copy): (NodeId, Option<Content>), drops: bool) -> Verdict {
+pub fn agree(owner: &Content, node: NodeId, copy: Option<Content>, drops: bool) -> Verdict {
     let partition = owner.partition;
     let copy = copy.filter(|copy| copy.watermark == owner.watermark);
     ensure(Oracle::Durability, copy.is_some(), || {

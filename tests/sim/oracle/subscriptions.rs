@@ -47,13 +47,18 @@ impl Received {
 
 impl Delivered {
     /// A subscriber that begins with a cut, or with the past, among 2^`bits` partitions.
-    pub fn new(number: usize, selection: Selection, start: (Taken, bool), bits: u8) -> Self {
+    pub fn new(
+        number: usize,
+        selection: Selection,
+        taken: Taken,
+        has_past: bool,
+        bits: u8,
+    ) -> Self {
         let partitions = match &selection.symbols {
             Some(symbols) => symbols.iter().map(|symbol| partition_of(0, *symbol, bits)).collect(),
             None => (0..1 << bits).map(PartitionId).collect::<Vec<_>>(),
         };
         let partitions = partitions.into_iter().map(|id| (id, Received::default())).collect();
-        let (taken, has_past) = start;
         Self {
             number,
             selection,

@@ -25,7 +25,8 @@ impl Survival {
     /// Checks a cluster at rest. `aside` has the ids of the ticks that are set aside.
     pub fn check(
         &self,
-        (contents, aside): (&[Content], &BTreeSet<u64>),
+        contents: &[Content],
+        aside: &BTreeSet<u64>,
         placement: &Placement,
         may_be_deleted: impl Fn(&Tick) -> bool,
     ) -> Verdict {

@@ -45,7 +45,7 @@ impl World {
         let owner = program.view.owner(step.parts[0].end.partition).map(|owner| owner.id);
         let answer = owner.and_then(|owner| {
             let (process, view) = self.answering(owner)?;
-            cut::read(&view, owner, (&step, &|_| Some(true)), reader_of(process)).ok()
+            cut::read(&view, owner, &step, &|_| Some(true), reader_of(process)).ok()
         });
         match answer {
             None | Some(Err(StepError::Moved(_))) => {}

@@ -76,7 +76,7 @@ impl World {
             slots: *self.rng.pick(&[8, 16, 64, 512]),
             ticks_max: self.rng.log_within(4, 256) as usize,
             lanes: Vec::new(),
-            delivered: Delivered::new(number, selection, (taken, has_past), self.plan.bits),
+            delivered: Delivered::new(number, selection, taken, has_past, self.plan.bits),
         }))
     }
 

@@ -72,7 +72,7 @@ schedule_tests! {
     saved_ticks_return_once: Nights,
     journals_keep_what_each_level_promises: Journals,
     scans_and_subscribers_get_each_tick_once: Subscribers,
-    copies_mend_each_other: Rot,
+    copies_repair_each_other: Rot,
     interrupted_fills_go_on: Fills,
     guarantees_survive_eviction: History,
     replicas_catch_up_with_their_next_owner: Rewinds,

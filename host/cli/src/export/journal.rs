@@ -10,7 +10,7 @@ use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::signal::Signals;
 use zepto_export::{ExportError, Format, Output, Writer};
-use zepto_node::{OfflineJournal, OfflineReport};
+use zepto_node::{OfflineError, OfflineJournal, OfflineReport};
 
 use super::output::OutputArgs;
 
@@ -72,9 +72,9 @@ pub async fn run(args: JournalExportArgs) -> Result<(), Failure> {
     faults.map_or(Ok(()), |why| Err(Failure::failed(DOING, format!("it may be incomplete: {why}"))))
 }
 
-/// Also returns whether the output is a stream.
+/// Writes the export. Returns what the journal had, and whether the output is a stream.
 async fn export(args: &JournalExportArgs) -> Result<(OfflineReport, bool), Failure> {
-    // It keeps the folder locked.
+    // The open journal keeps its folder locked until the export has ended.
     let journal = OfflineJournal::open(&args.dir).map_err(|why| Failure::failed(DOING, why))?;
     let old = args.file.path().and_then(|path| path.canonicalize().ok());
     let own = [&args.dir, &journal.dir].map(|dir| dir.canonicalize().ok());
@@ -89,7 +89,7 @@ async fn export(args: &JournalExportArgs) -> Result<(OfflineReport, bool), Failu
     let mut output = args.file.open().await?;
     let format = args.file.format(&output, args.json)?;
     let is_stream = output.is_stream();
-    let writing = args.file.write((&mut output, format), async |to, it| write(args, to, it).await);
+    let writing = args.file.write(&mut output, format, async |to, it| write(args, to, it).await);
     let report = writing.await?;
     args.file.on_output(|| output.complete()).await?;
     Ok((report, is_stream))
@@ -106,7 +106,7 @@ async fn write(
     let (sender, mut blocks) = mpsc::channel(1);
     let JournalExportArgs { dir, table, generation, .. } = args.clone();
     let reading = tokio::task::spawn_blocking(move || {
-        let take = |block| sender.blocking_send(block).map_err(|error| error.to_string());
+        let take = |block| sender.blocking_send(block).map_err(|_| OfflineError::Stopped);
         OfflineJournal::open(&dir)?.read(generation, table.table, take)
     });
     while let Some(block) = blocks.recv().await {
@@ -114,7 +114,7 @@ async fn write(
             return Ok(Err(error));
         }
     }
-    let report = reading.await.unwrap_or_else(|error| Err(error.to_string()));
+    let report = reading.await.map_err(|error| Failure::failed(DOING, error))?;
     let report = report.map_err(|why| Failure::failed(DOING, why))?;
     Ok(writer.finish().await.map(|()| report))
 }

@@ -8,25 +8,23 @@ use core::time::Duration;
 
 use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
-use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::Client;
-use zepto_client::query::KindSet;
 use zepto_client::query::Series;
 use zepto_client::scan::{Cut, Selection, Symbols, block_of};
-use zepto_console::argument::{TableArgs, parse_kinds, parse_wait, parse_zone};
+use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::signal::Signals;
 use zepto_export::{ExportError, Format, Output, Writer};
 use zepto_store::query::TimeRange;
 
-use crate::cluster::{self, ClusterArgs};
+use crate::cluster::ClusterArgs;
 use crate::gaps::GapArgs;
 use crate::progress;
+use crate::selection::{KindArgs, SelectionArgs, with_help};
 use crate::star::StarArgs;
-use crate::times::{self, TimeArgs};
-use output::{OutputArgs, usage};
+use output::OutputArgs;
 
 /// Write ticks to a CSV, JSON Lines or Parquet file
 #[derive(Args, Clone, Debug)]
@@ -39,6 +37,10 @@ Examples:
 The export has the ticks of one moment. Times are UTC, and prices and sizes exact decimals. `feed`
 reads the CSV back to the same ticks. A file gets its name only when it is complete.
 With a file, --json prints the result as JSON; without one, it means --format jsonl.")]
+#[command(mut_args = with_help(
+    "timezone",
+    "Time zone of --from and --to, if they are written without one [default: UTC]"
+))]
 pub struct ExportArgs {
     /// Names of symbols, or prefixes such as 'spot:*' [default: all symbols]
     #[arg(value_name = "SYMBOL")]
@@ -49,18 +51,12 @@ pub struct ExportArgs {
     /// The file
     #[command(flatten)]
     pub file: OutputArgs,
-    /// The table
+    /// The table and the event times
     #[command(flatten)]
-    pub table: TableArgs,
-    /// The event times
+    pub selection: SelectionArgs,
+    /// The kinds
     #[command(flatten)]
-    pub times: TimeArgs,
-    /// Time zone of --from and --to, if they are written without one [default: UTC]
-    #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
-    pub timezone: Option<TimeZone>,
-    /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254 [default: all]
-    #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
-    pub kinds: Option<KindSet>,
+    pub kinds: KindArgs,
     /// The order of the ticks
     #[arg(long, value_enum, default_value = "symbol")]
     pub order: Order,
@@ -89,25 +85,23 @@ pub enum Order {
 /// # Errors
 /// The arguments are invalid, not all ticks were read, or not all were written.
 pub async fn run(args: ExportArgs) -> Result<(), Failure> {
-    let zone = args.timezone.clone().unwrap_or(TimeZone::UTC);
-    let times = times::selected(args.times, &zone).map_err(|why| usage(&why))?;
+    let times = args.selection.nonempty_range("export")?;
     let mut signals = Signals::listen()?;
     let output = signals.unless_interrupted(args.file.open()).await??;
     let format = args.file.format(&output, args.cluster.json)?;
     let cluster = &args.cluster;
     let doing = args.cluster.doing("export");
-    let client = cluster::connect(("export", &doing), (&cluster.at, &cluster.secret), &mut signals);
-    let client = client.await?.within(args.timeout);
+    let client = cluster.connect("export", &doing, &mut signals).await?.within(args.timeout);
     let is_stream = output.is_stream();
-    let ticks =
-        signals.unless_interrupted(export(&args, &client, times, (output, format))).await??;
+    let ticks = signals.unless_interrupted(export(&args, &client, times, output, format)).await??;
     let Some(path) = args.file.path().map(|path| path.display().to_string()) else { return Ok(()) };
     let sentence = format!("{} written to {path}", format::counted(ticks, "tick"));
-    match is_stream && !cluster.json {
-        // The stream may be standard output under another name.
-        true => Ok(()),
-        false => cluster.print(&json!({"file": path, "ticks": ticks}), &sentence),
+    // The stream may be standard output under another name, where the sentence would end up among
+    // the ticks.
+    if is_stream && !cluster.json {
+        return Ok(());
     }
+    cluster.print(&json!({"file": path, "ticks": ticks}), &sentence)
 }
 
 /// Writes the whole export, and returns the number of its ticks.
@@ -115,10 +109,11 @@ async fn export(
     args: &ExportArgs,
     client: &Client,
     times: TimeRange,
-    (mut output, format): (Output, Format),
+    mut output: Output,
+    format: Format,
 ) -> Result<u64, Failure> {
-    let table = args.table.table;
-    let kinds = args.kinds.unwrap_or(KindSet::ALL);
+    let table = args.selection.table();
+    let kinds = args.kinds.selected();
     let parts =
         args.cluster.explain("export", args.star.resolve(client, table, &args.symbols).await)?;
     let symbols = match args.order {
@@ -132,12 +127,11 @@ async fn export(
         let cut = if selections.len() > 1 { Some(client.cut().await) } else { None };
         let cut = args.cluster.explain("export", cut.transpose())?;
         let scans = Scans { args, client, cut, selections, ticks: Cell::new(0) };
-        args.file
-            .write((&mut output, format), async |to, format| scans.write(to, format).await)
-            .await
+        args.file.write(&mut output, format, async |to, format| scans.write(to, format).await).await
     };
     let doing = args.cluster.doing("export");
-    let (ticks, missed) = args.gaps.check(client, series.as_ref(), &doing, "export", work).await?;
+    let Exported { ticks, missed } =
+        args.gaps.check(client, series.as_ref(), &doing, "export", work).await?;
     args.file.on_output(|| output.complete()).await?;
     if missed > 0 {
         let why = format!(
@@ -148,6 +142,14 @@ async fn export(
         return Err(Failure::failed(&doing, why));
     }
     Ok(ticks)
+}
+
+/// The counts of an export.
+struct Exported {
+    /// Ticks that were written.
+    ticks: u64,
+    /// Selected ticks that retention dropped before they were read.
+    missed: u64,
 }
 
 /// What an export reads.
@@ -162,13 +164,12 @@ struct Scans<'a> {
 }
 
 impl Scans<'_> {
-    /// Writes all ticks, and counts them and those that retention took. The outer
-    /// error is one of reading.
+    /// Writes all selected ticks. The outer error is one of reading, the inner one of writing.
     async fn write(
         &self,
         output: &Output,
         format: Format,
-    ) -> Result<Result<(u64, u64), ExportError>, Failure> {
+    ) -> Result<Result<Exported, ExportError>, Failure> {
         let file = output.file().map_err(|error| self.args.file.failure(error.into()))?;
         let bar = if output.is_terminal() {
             ProgressBar::hidden()
@@ -183,12 +184,15 @@ impl Scans<'_> {
         };
         bar.finish_and_clear();
         Ok(match written {
-            Ok(missed) => writer.finish().await.map(|()| (self.ticks.get(), missed)),
+            Ok(missed) => {
+                writer.finish().await.map(|()| Exported { ticks: self.ticks.get(), missed })
+            }
             Err(error) => Err(error),
         })
     }
 
-    /// Retention makes a replay fail, so it misses no ticks.
+    /// Writes the ticks merged by time. The number of missed ticks that it returns is always 0,
+    /// because a replay fails if retention drops some of its ticks.
     async fn by_time(
         &self,
         selection: &Selection,
@@ -212,14 +216,14 @@ impl Scans<'_> {
         Ok(Ok(0))
     }
 
-    /// Returns the number of ticks that retention took.
+    /// Writes the ticks symbol by symbol. Returns how many retention dropped before they were read.
     async fn by_symbol(
         &self,
         writer: &mut Writer,
         bar: &ProgressBar,
     ) -> Result<Result<u64, ExportError>, Failure> {
         let cluster = &self.args.cluster;
-        // All begin now, so that each knows what retention drops meanwhile.
+        // All scans begin before any is read, so that each notices what retention drops meanwhile.
         let mut scans = Vec::new();
         for selection in &self.selections {
             let scan = match &self.cut {
@@ -237,7 +241,8 @@ impl Scans<'_> {
             let before = self.ticks.get();
             loop {
                 let next = scan.next_block().await;
-                // What retention has left may be gone by the next attempt, so the file is kept.
+                // Missed ticks are reported after the file is complete. An error here would discard
+                // the file, and retention may drop its ticks too before the next attempt.
                 if scan.missed() > 0 {
                     break;
                 }
@@ -261,7 +266,7 @@ impl Scans<'_> {
         bar.set_message(format!("{speed} ticks/s"));
     }
 
-    /// Names a prefix that has added no tick to so many.
+    /// Warns if a prefix has matched no tick. `before` is the count of ticks before its scan.
     fn note_unmatched(&self, symbols: &Symbols, bar: &ProgressBar, before: u64) {
         if let (Symbols::Prefix(prefix), true) = (symbols, self.ticks.get() == before) {
             bar.suspend(|| eprintln!("zepto-host: no selected tick matches '{prefix}*'"));

@@ -38,7 +38,7 @@ pub enum FormatName {
     Parquet,
 }
 
-pub(super) fn usage(text: &str) -> Failure {
+fn usage(text: &str) -> Failure {
     Failure::Usage(format!("export: {text}"))
 }
 
@@ -86,11 +86,12 @@ impl OutputArgs {
         self.on_output(open).await
     }
 
-    /// Writes all ticks, and does so again with long decimals if one needs them. The outer error of
-    /// `write` is one of reading.
+    /// Writes all ticks with `write`. If a number does not fit the short decimals of Parquet, it
+    /// begins the file again with long ones. The outer error of `write` is one of reading.
     pub(super) async fn write<T>(
         &self,
-        (output, format): (&mut Output, Format),
+        output: &mut Output,
+        format: Format,
         write: impl AsyncFn(&Output, Format) -> Result<Result<T, ExportError>, Failure>,
     ) -> Result<T, Failure> {
         let mut written = write(output, format).await?;
@@ -101,7 +102,7 @@ impl OutputArgs {
         written.map_err(|error| self.failure(error))
     }
 
-    /// Does what may block on the output, so that a signal ends the wait.
+    /// Runs a blocking operation of the output on another thread, so that a signal ends the wait.
     pub(super) async fn on_output<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> std::io::Result<T> + Send + 'static,

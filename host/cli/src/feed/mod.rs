@@ -161,7 +161,7 @@ fn say(message: String) {
 async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     let doing = format!("feed to {}", args.to.join(", "));
-    let client = cluster::connect(("feed", &doing), (&args.to, &args.secret), &mut signals).await?;
+    let client = cluster::connect("feed", &doing, &args.to, &args.secret, &mut signals).await?;
     let client = args.transport.apply(client, &doing).await?;
     let count = inputs.len();
     let total = inputs.iter().map(|input| input.length).sum();
@@ -169,7 +169,7 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
     let mut later = inputs.into_iter();
     while let Some(input) = later.next() {
         let number = count - later.len();
-        cluster::wait_for_return(&client, &doing, &mut signals).await?;
+        cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
         let bytes = input.length.unwrap_or(0);
         // The bar goes on where that of the last file has ended.
         let bar = progress::bar(total, progress::BYTES).with_position(done);
@@ -187,8 +187,7 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
             sent.map(|sent| (plan, later, sent)).map_err(of_feed)
         };
         let sent;
-        (plan, later, sent) =
-            progress::while_sending((&bar, message), &mut signals, send).await??;
+        (plan, later, sent) = progress::while_sending(&bar, message, &mut signals, send).await??;
         report_skipped(&*sent.feed);
         format::print(&match (args.json, count) {
             (true, _) => format!("{}\n", sent.json()),

@@ -1,6 +1,5 @@
 //! `feed --dry-run`: how a file is read, its first rows, and what it would replace.
 
-use indicatif::ProgressBar;
 use serde_json::json;
 use zepto_client::blocking::Blocking;
 use zepto_console::argument::{show_kind, show_time};
@@ -56,15 +55,15 @@ async fn count(
 ) -> Result<Option<u64>, Failure> {
     let mut signals = Signals::listen()?;
     let doing = format!("counting at {}", args.to.join(", "));
-    let client =
-        match cluster::connect(("feed", &doing), (&args.to, &args.secret), &mut signals).await {
-            Ok(client) => client,
-            Err(Failure::Interrupted) => return Err(Failure::Interrupted),
-            Err(failure) => {
-                say(failure.to_string());
-                return Ok(None);
-            }
-        };
+    let client = match cluster::connect("feed", &doing, &args.to, &args.secret, &mut signals).await
+    {
+        Ok(client) => client,
+        Err(Failure::Interrupted) => return Err(Failure::Interrupted),
+        Err(failure) => {
+            say(failure.to_string());
+            return Ok(None);
+        }
+    };
     let lent = core::mem::take(inputs);
     let work = move |gauges: &Gauges| {
         let cluster = Blocking { client: &client, gauges };
@@ -80,9 +79,7 @@ async fn count(
         }
     };
     let ticks;
-    (*inputs, ticks) =
-        progress::while_sending((&ProgressBar::hidden(), |_| String::new()), &mut signals, work)
-            .await??;
+    (*inputs, ticks) = progress::without_bar(&mut signals, work).await??;
     Ok(ticks)
 }
 

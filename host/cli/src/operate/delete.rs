@@ -3,16 +3,14 @@
 use core::time::Duration;
 
 use clap::Args;
-use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::ClientError;
 use zepto_client::admin::{Deleted, Symbols};
-use zepto_client::query::KindSet;
 use zepto_cluster::topology::MemberState;
 
 use crate::cluster::ClusterArgs;
-use crate::times::{self, TimeArgs};
-use zepto_console::argument::{TableArgs, parse_kinds, parse_wait, parse_zone};
+use crate::selection::{KindArgs, SelectionArgs, with_help};
+use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 
@@ -30,6 +28,10 @@ Nothing is deleted without --yes. Times are event times, written as for `query`;
 --from but not --to. Ticks that arrive later stay. Feeding the same file brings nothing back without
 `--overlap skip`. Snapshots keep the ticks: `snapshot restore` brings them back, but an
 automatic return leaves them out.")]
+#[command(mut_args = with_help(
+    "kinds",
+    "Only these kinds: trade, bid, ask, fill, clear, other, 0 to 254 [default: all]"
+))]
 pub struct DeleteArgs {
     /// Names of the symbols
     #[arg(value_name = "SYMBOL", required_unless_present = "all_symbols")]
@@ -37,18 +39,12 @@ pub struct DeleteArgs {
     /// All symbols of the table
     #[arg(long, conflicts_with = "symbols")]
     pub all_symbols: bool,
-    /// The table
+    /// The table and the event times
     #[command(flatten)]
-    pub table: TableArgs,
-    /// The event times
+    pub selection: SelectionArgs,
+    /// The kinds
     #[command(flatten)]
-    pub times: TimeArgs,
-    /// Time zone of times that are written without one, such as America/New_York [default: UTC]
-    #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
-    pub timezone: Option<TimeZone>,
-    /// Only these kinds: trade, bid, ask, fill, clear, other, 0 to 254 [default: all]
-    #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
-    pub kinds: Option<KindSet>,
+    pub kinds: KindArgs,
     /// Only the tick of one symbol with this sequence, which `export` and `query range` show
     #[arg(long, value_name = "N", conflicts_with = "all_symbols")]
     pub sequence: Option<u64>,
@@ -69,9 +65,8 @@ pub struct DeleteArgs {
 /// The range is empty, the deletion is refused, or no node answers.
 pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let cluster = &args.cluster;
-    let table = args.table.table;
-    let range = times::selected(args.times, &args.timezone.unwrap_or(TimeZone::UTC));
-    let range = range.map_err(|why| Failure::Usage(format!("delete: {why}")))?;
+    let table = args.selection.table();
+    let range = args.selection.nonempty_range("delete")?;
     let range = range.from_ns..range.to_ns;
     if args.sequence.is_some() && args.symbols.len() > 1 {
         return Err(Failure::Usage(
@@ -80,7 +75,7 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     }
     let symbols =
         if args.all_symbols { Symbols::all(table) } else { Symbols::named(table, args.symbols) };
-    let symbols = symbols.of_kinds(args.kinds.unwrap_or(KindSet::ALL));
+    let symbols = symbols.of_kinds(args.kinds.selected());
     let symbols = args.sequence.into_iter().fold(symbols, Symbols::at_sequence);
     let client = cluster.client()?.within(args.timeout);
     let answer = if args.yes {
@@ -110,7 +105,8 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     cluster.print(&json!({"ticks": ticks, "symbols": symbols, "deleted": args.yes}), &sentence)
 }
 
-/// A node learns of a deletion only from the others, so it never does if all of them are lost.
+/// Warns of dead members. A node learns of a deletion only from the others, so it keeps the ticks
+/// if all of them are lost before it is back.
 async fn warn_of_absent_nodes(cluster: &ClusterArgs) {
     let members = match cluster.status("delete").await {
         Ok(status) => status.members,

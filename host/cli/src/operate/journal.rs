@@ -4,7 +4,9 @@ use core::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
+use thiserror::Error;
 use tokio::time::timeout;
+use zepto_client::ClientError;
 use zepto_client::admin::MemberJournal;
 use zepto_client::message::{JournalCounters, JournalState, JournalStatus};
 
@@ -16,7 +18,7 @@ use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
 
-/// What the nodes of a cluster without journal say.
+/// The state of the journal in messages, if the cluster has none.
 pub(super) const OFF: &str =
     "off, so a crash of all copies loses ticks; `zepto-host journal on` changes that";
 
@@ -125,17 +127,27 @@ pub(crate) fn journal_lines(journal: &JournalStatus) -> String {
     text
 }
 
+/// Why the journal of a member is unknown.
+#[derive(Debug, Error)]
+enum UnknownJournal<'a> {
+    #[error("it runs an older program, which has no journal")]
+    OlderProgram,
+    #[error("{0}")]
+    NoAnswer(&'a ClientError),
+}
+
 /// The journal of a member, or why it is unknown.
-fn known(one: &MemberJournal) -> Result<&JournalStatus, String> {
+fn known(one: &MemberJournal) -> Result<&JournalStatus, UnknownJournal<'_>> {
     match &one.journal {
         Ok(Some(journal)) => Ok(journal),
-        Ok(None) => Err("it runs an older program, which has no journal".into()),
-        Err(error) => Err(error.to_string()),
+        Ok(None) => Err(UnknownJournal::OlderProgram),
+        Err(error) => Err(UnknownJournal::NoAnswer(error)),
     }
 }
 
 fn object(one: &MemberJournal) -> Value {
-    json!({"name": one.member.name, "journal": known(one).ok(), "error": known(one).err()})
+    let error = known(one).err().map(|why| why.to_string());
+    json!({"name": one.member.name, "journal": known(one).ok(), "error": error})
 }
 
 fn text(all: &[MemberJournal]) -> String {
@@ -153,7 +165,7 @@ fn text(all: &[MemberJournal]) -> String {
     for one in all {
         let notes = match known(one) {
             Ok(journal) => journal.problem.iter().chain(&journal.damage).cloned().collect(),
-            Err(why) => vec![why],
+            Err(why) => vec![why.to_string()],
         };
         text.extend(notes.iter().map(|note| format!("node {}: {note}\n", one.member.name)));
     }

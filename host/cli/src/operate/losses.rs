@@ -50,7 +50,7 @@ pub async fn losses(LossesArgs { clear, table, cluster }: LossesArgs) -> Result<
     for Loss { is_shortened, nodes, partitions, at_ms, ticks, .. } in &report.losses {
         let symbols = client.symbols_in(table.table, (partitions, report.bits)).await;
         let symbols = cluster.explain(WHAT, symbols)?;
-        // The last count may be from before the first tick.
+        // A count of 0 is not shown, because it may be from before the first tick.
         let ticks = ticks.filter(|ticks| *ticks > 0);
         let had =
             ticks.map_or_else(String::new, |it| format!(" ({} at the last count)", count(it)));

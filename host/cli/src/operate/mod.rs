@@ -40,9 +40,9 @@ pub use rebalance::{RebalanceArgs, rebalance};
 pub use recover::{RecoverArgs, recover};
 pub use snapshot::{SnapshotArgs, snapshot};
 
-/// Fails if some copies would have room on no node once these members have left and the partitions
-/// have this many copies, and warns if nodes would be full. Everything else is for the cluster to
-/// refuse.
+/// Checks the room that the cluster would have without the `leaving` members and with this many
+/// `copies`. It fails if some copies would fit no node, and warns if nodes would be full. If the
+/// check itself fails, the command goes on, and the cluster refuses what is invalid.
 async fn check_room(
     cluster: &ClusterArgs,
     what: &str,
@@ -60,7 +60,7 @@ async fn check_room(
     Ok(())
 }
 
-/// The operator, for the history of jobs and snapshots.
+/// `user@host`, which the history of jobs and snapshots records as their origin.
 pub(crate) fn operator() -> String {
     let user = std::env::var("USER").or_else(|_| std::env::var("LOGNAME"));
     let user = user.unwrap_or_else(|_| "operator".into());

@@ -154,7 +154,8 @@ async fn decide_alone(lost: Vec<String>, cluster: &ClusterArgs) -> Result<(), Fa
     cluster.print_result(index, json!({"lost": lost}), &sentence)
 }
 
-/// The next commands of the operator need the lost nodes dead, and a survivor in service.
+/// Waits until the `lost` nodes are declared dead and the surviving node has joined. The operator's
+/// next commands need both.
 async fn wait_for_takeover(lost: &[String], cluster: &ClusterArgs) {
     let has_taken_over = |status: Status| {
         let mut gone = status.members.iter().filter(|member| lost.contains(&member.name));

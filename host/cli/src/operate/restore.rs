@@ -51,23 +51,21 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
     let mut journal = open(&dir).map_err(|why| Failure::failed(WHAT, why))?;
     let mut signals = Signals::listen()?;
     let doing = cluster.doing(WHAT);
-    let client =
-        cluster::connect(("restore", &doing), (&cluster.at, &cluster.secret), &mut signals);
-    let client = client.await?.within(WITHIN);
+    let client = cluster.connect("restore", &doing, &mut signals).await?.within(WITHIN);
     let is_own = journal.cluster() == Some(client.view().placement().cluster);
     if !is_own && !all {
         let text = format!("{} is not of this cluster; check --at, or add --all", dir.display());
         return Err(Failure::failed(&doing, text));
     }
-    cluster::wait_for_return(&client, &doing, &mut signals).await?;
+    cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
     let deletions = if with_deleted { Ok(Default::default()) } else { client.deletions().await };
     let deletions = cluster.explain(WHAT, deletions)?;
     let work = tokio::task::spawn_blocking(move || {
-        journal.restore(Merge::new(&client, deletions, &Gauges::default()), (all, is_own))
+        journal.restore(Merge::new(&client, deletions, &Gauges::default()), all, is_own)
     });
-    let done = signals.unless_interrupted(work).await?.unwrap_or_else(|it| Err(it.to_string()));
+    let done = signals.unless_interrupted(work).await?.map_err(|why| repeatable(&doing, why))?;
     let (Merged { sent, present, deleted, undecided, without_room, may_undelete }, report) =
-        done.map_err(|why| Failure::failed(&doing, format!("{why}; the command can be repeated")))?;
+        done.map_err(|why| repeatable(&doing, why))?;
     if may_undelete {
         eprintln!(
             "zepto-host: warning: the files may be older than the deletions that the cluster \
@@ -98,4 +96,8 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
     });
     cluster.print(&object, &sentence)?;
     report.faults().map_or(Ok(()), |why| Err(Failure::failed(&doing, why)))
+}
+
+fn repeatable(doing: &str, why: impl core::fmt::Display) -> Failure {
+    Failure::failed(doing, format!("{why}; the command can be repeated"))
 }

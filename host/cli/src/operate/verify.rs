@@ -5,8 +5,9 @@ use crate::cluster::ClusterArgs;
 use crate::progress;
 use futures_util::future::join_all;
 use serde_json::json;
-use zepto_client::Client;
+use thiserror::Error;
 use zepto_client::message::{MemberStatus, MissingTicks, Verification};
+use zepto_client::{Client, ClientError};
 use zepto_cluster::topology::MemberState;
 use zepto_console::argument::show_time;
 use zepto_console::failure::Failure;
@@ -15,7 +16,16 @@ use zepto_console::format::{bytes, counted};
 const WHAT: &str = "journal verify";
 
 /// What a node has found, or why that is unknown.
-type Found = Result<Verification, String>;
+type Found = Result<Verification, NotChecked>;
+
+/// Why the files of a member were not checked.
+#[derive(Debug, Error)]
+enum NotChecked {
+    #[error("it does not run; start it, or remove it from the cluster")]
+    Dead,
+    #[error(transparent)]
+    Request(#[from] ClientError),
+}
 
 /// Runs the command.
 pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
@@ -30,7 +40,7 @@ pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
     let mut unsound = Vec::new();
     for (MemberStatus { name, .. }, found) in members.iter().zip(&all) {
         let journal = found.as_ref().ok();
-        let error = found.as_ref().err();
+        let error = found.as_ref().err().map(ToString::to_string);
         nodes.push(json!({"name": name, "journal": journal, "error": error}));
         text.extend(lines(found).iter().map(|line| format!("node {name}: {line}")));
         unsound.extend((!journal.is_some_and(is_sound)).then_some(name.as_str()));
@@ -49,7 +59,8 @@ pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
     Err(Failure::failed(&cluster.doing(WHAT), why))
 }
 
-/// With history, has the running members mend each other before some copies are dropped.
+/// Before a cluster with history drops copies, its running members verify their files and repair
+/// them from each other. Otherwise the only undamaged copy might be dropped.
 pub(super) async fn before_fewer_copies(cluster: &ClusterArgs, copies: u8) -> Result<(), Failure> {
     let client = cluster.client()?;
     let mut status = cluster.status("copies").await?;
@@ -74,15 +85,18 @@ async fn verify_all(client: &Client, members: &[MemberStatus]) -> Vec<Found> {
     let bar = progress::bar(Some(0), progress::BYTES);
     let verify = async |member: &MemberStatus| -> Found {
         if member.state == MemberState::Dead {
-            return Err("it does not run; start it, or remove it from the cluster".into());
+            return Err(NotChecked::Dead);
         }
-        let mut shown = (0, 0);
+        // All members share the bar, so each adds what has changed since its last report.
+        let mut shown_done = 0;
+        let mut shown_total = 0;
         let found = client.verify_journal(&member.address, |now| {
-            bar.set_length(bar.length().unwrap_or(shown.1) + now.bytes - shown.1);
-            bar.set_position(bar.position() + now.done_bytes - shown.0);
-            shown = (now.done_bytes, now.bytes);
+            bar.set_length(bar.length().unwrap_or(shown_total) + now.bytes - shown_total);
+            bar.set_position(bar.position() + now.done_bytes - shown_done);
+            shown_done = now.done_bytes;
+            shown_total = now.bytes;
         });
-        found.await.map_err(|error| error.to_string())
+        Ok(found.await?)
     };
     let all = join_all(members.iter().map(verify)).await;
     bar.finish_and_clear();
@@ -116,11 +130,11 @@ fn missing(one: &MissingTicks) -> String {
     } else {
         "another copy may have them; start all nodes"
     };
-    format!("lacks up to {}: {advice}", which(one))
+    format!("lacks up to {}: {advice}", describe_ticks(one))
 }
 
 /// The number, the symbols and the times of some ticks.
-pub(super) fn which(one: &MissingTicks) -> String {
+pub(super) fn describe_ticks(one: &MissingTicks) -> String {
     let symbols = one.symbols.iter().map(|(table, name)| match table {
         0 => name.clone(),
         _ => format!("{name} in table {table}"),

@@ -1,11 +1,15 @@
 //! The plugin flags of a node. Each flag names its plugin, so their order does not matter.
 
+use std::io;
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 
 use clap::Args;
+use thiserror::Error;
 use zepto_core::limits::PLUGIN_CONFIG_BYTES_MAX;
 use zepto_plugin::config::{PluginConfig, named};
 
+use super::Cause;
 use zepto_console::failure::Failure;
 
 /// The plugins of a node, their configuration and their grants.
@@ -46,6 +50,25 @@ pub struct PluginFlags {
     pub expect: Option<u16>,
 }
 
+/// Why the value of a plugin flag cannot be used.
+#[derive(Debug, Error)]
+pub(super) enum FlagError {
+    #[error("write NAME{separator}... with the name of the plugin")]
+    Unnamed { separator: char },
+    #[error("there is no plugin; give --plugin")]
+    NoPlugins,
+    #[error("there is no plugin {name:?}; known plugins: {known}")]
+    UnknownPlugin { name: String, known: String },
+    #[error("{}: {source}", path.display())]
+    Unreadable { path: PathBuf, source: io::Error },
+    #[error("{}: {bytes} bytes, at most {PLUGIN_CONFIG_BYTES_MAX}", path.display())]
+    TooLarge { path: PathBuf, bytes: u64 },
+    #[error(transparent)]
+    NotJson(#[from] serde_json::Error),
+    #[error(transparent)]
+    Malformed(Cause),
+}
+
 impl PluginFlags {
     /// Applies the flags to the plugins of the configuration file.
     ///
@@ -53,7 +76,7 @@ impl PluginFlags {
     /// A flag names an unknown plugin, or has an invalid value.
     pub fn apply(self, plugins: &mut Vec<PluginConfig>) -> Result<(), Failure> {
         for text in &self.plugins {
-            let plugin = named(text).map_err(Failure::Usage)?;
+            let plugin = named(text).map_err(|why| Failure::Usage(why.to_string()))?;
             // The flag replaces the file of a plugin that is already configured.
             match plugins.iter_mut().find(|known| known.called() == plugin.called()) {
                 Some(known) => known.file = plugin.file,
@@ -66,23 +89,23 @@ impl PluginFlags {
         }
         apply_each(plugins, "--plugin-config", '=', &self.configs, |plugin, text| {
             let json = text_or_file(text)?;
-            plugin.config = serde_json::from_str(&json).map_err(|error| error.to_string())?;
+            plugin.config = serde_json::from_str(&json)?;
             Ok(())
         })?;
         apply_each(plugins, "--plugin-sha256", '=', &self.hashes, |plugin, text| {
-            plugin.sha256 = Some(text.parse()?);
+            plugin.sha256 = Some(parse(text)?);
             Ok(())
         })?;
         apply_each(plugins, "--grant", ':', &self.grants, |plugin, text| {
-            plugin.grants.push(text.parse()?);
+            plugin.grants.push(parse(text)?);
             Ok(())
         })?;
         apply_each(plugins, "--limit", ':', &self.limits, |plugin, text| {
-            plugin.limits = text.parse()?;
+            plugin.limits = parse(text)?;
             Ok(())
         })?;
         apply_each(plugins, "--on-failure", '=', &self.policies, |plugin, text| {
-            plugin.on_failure = text.parse()?;
+            plugin.on_failure = parse(text)?;
             Ok(())
         })
     }
@@ -94,38 +117,44 @@ fn apply_each(
     flag: &str,
     separator: char,
     texts: &[String],
-    act: impl Fn(&mut PluginConfig, &str) -> Result<(), String>,
+    act: impl Fn(&mut PluginConfig, &str) -> Result<(), FlagError>,
 ) -> Result<(), Failure> {
     for text in texts {
-        let usage = |why: String| Failure::Usage(format!("{flag} {text}: {why}"));
-        let (name, rest) = text.split_once(separator).ok_or_else(|| {
-            usage(format!("write NAME{separator}... with the name of the plugin"))
-        })?;
+        let usage = |why: FlagError| Failure::Usage(format!("{flag} {text}: {why}"));
+        let (name, rest) =
+            text.split_once(separator).ok_or_else(|| usage(FlagError::Unnamed { separator }))?;
         find(plugins, name).and_then(|plugin| act(plugin, rest)).map_err(usage)?;
     }
     Ok(())
 }
 
-fn find<'a>(plugins: &'a mut [PluginConfig], name: &str) -> Result<&'a mut PluginConfig, String> {
+fn parse<T: FromStr<Err: Into<Cause>>>(text: &str) -> Result<T, FlagError> {
+    T::from_str(text).map_err(|error| FlagError::Malformed(error.into()))
+}
+
+fn find<'a>(
+    plugins: &'a mut [PluginConfig],
+    name: &str,
+) -> Result<&'a mut PluginConfig, FlagError> {
     let known = plugins.iter().map(PluginConfig::called).collect::<Vec<_>>().join(", ");
     plugins.iter_mut().find(|plugin| plugin.called() == name).ok_or_else(|| match known.as_str() {
-        "" => "there is no plugin; give --plugin".to_owned(),
-        _ => format!("there is no plugin {name:?}; known plugins: {known}"),
+        "" => FlagError::NoPlugins,
+        _ => FlagError::UnknownPlugin { name: name.to_owned(), known },
     })
 }
 
 /// The argument itself, or the text of the file that it names as `@FILE`.
-pub(super) fn text_or_file(argument: &str) -> Result<String, String> {
+pub(super) fn text_or_file(argument: &str) -> Result<String, FlagError> {
     argument.strip_prefix('@').map_or_else(|| Ok(argument.to_owned()), |path| read(path.as_ref()))
 }
 
-fn read(path: &Path) -> Result<String, String> {
-    let failed = |text: String| format!("{}: {text}", path.display());
-    let bytes = std::fs::metadata(path).map_err(|error| failed(error.to_string()))?.len();
+fn read(path: &Path) -> Result<String, FlagError> {
+    let unreadable = |source| FlagError::Unreadable { path: path.to_owned(), source };
+    let bytes = std::fs::metadata(path).map_err(unreadable)?.len();
     if bytes > PLUGIN_CONFIG_BYTES_MAX as u64 {
-        return Err(failed(format!("{bytes} bytes, at most {PLUGIN_CONFIG_BYTES_MAX}")));
+        return Err(FlagError::TooLarge { path: path.to_owned(), bytes });
     }
-    std::fs::read_to_string(PathBuf::from(path)).map_err(|error| failed(error.to_string()))
+    std::fs::read_to_string(path).map_err(unreadable)
 }
 
 #[cfg(test)]
@@ -140,11 +169,11 @@ mod tests {
         flags: PluginFlags,
     }
 
-    fn apply(arguments: &[&str]) -> Result<Vec<PluginConfig>, String> {
-        let cli = Cli::try_parse_from([&["test"], arguments].concat());
+    fn apply(arguments: &[&str]) -> Result<Vec<PluginConfig>, Cause> {
+        let cli = Cli::try_parse_from([&["test"], arguments].concat())?;
         let mut plugins = Vec::new();
-        let applied = cli.map_err(|error| error.to_string())?.flags.apply(&mut plugins);
-        applied.map(|()| plugins).map_err(|failure| failure.to_string())
+        cli.flags.apply(&mut plugins)?;
+        Ok(plugins)
     }
 
     #[test]
@@ -192,7 +221,7 @@ mod tests {
             ),
             (&["--expect", "0"], "0 is not in"),
         ] {
-            let error = apply(arguments).unwrap_err();
+            let error = apply(arguments).unwrap_err().to_string();
             assert!(error.contains(text), "{error}");
         }
     }

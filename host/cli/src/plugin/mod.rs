@@ -20,6 +20,9 @@ pub use check::{CheckArgs, check};
 pub use flags::PluginFlags;
 pub use trial::{TrialArgs, try_plugin};
 
+/// An error of another crate, which these commands only show.
+type Cause = Box<dyn core::error::Error + Send + Sync>;
+
 /// Time for a node to compile a large module and put it into service.
 const RELOAD_WITHIN: core::time::Duration = core::time::Duration::from_secs(120);
 

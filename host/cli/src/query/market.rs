@@ -103,7 +103,7 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
         (book.is_some() && !has_book, "--book is only for book, quotes, --price and --with-quotes"),
         (args.kinds.is_some() && has_book, "books, quotes and their bars take no --kinds"),
         (
-            args.times.from.is_some() && is(QueryName::Book),
+            args.selection.times.from.is_some() && is(QueryName::Book),
             "a book has all ticks before its time; name that with --to",
         ),
         (
@@ -173,7 +173,7 @@ pub(super) async fn last(
     }
     let mut show = Pages::of_ticks(args, &series.symbol);
     ticks.chunks(LIMIT_DEFAULT as usize).try_for_each(|page| show.ticks(page))?;
-    show.end(("count", ticks.len().into()), None, &MissingNodes::default())
+    show.end("count", ticks.len().into(), None, &MissingNodes::default())
 }
 
 pub(super) async fn quotes(
@@ -196,7 +196,7 @@ pub(super) async fn quotes(
     note_beginning(quotes.has_beginning());
     let more =
         has_more.then(|| "more quotes follow; raise --limit or narrow --from and --to".into());
-    show.end(("more", has_more.into()), more, &MissingNodes::default())
+    show.end("more", has_more.into(), more, &MissingNodes::default())
 }
 
 pub(super) async fn book(args: &QueryArgs, client: &Client, series: Series) -> Result<(), Failure> {

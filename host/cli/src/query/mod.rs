@@ -10,6 +10,7 @@ pub(crate) mod show;
 mod summary;
 mod trades;
 
+use core::ops::Range;
 use core::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -21,12 +22,10 @@ use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
 use crate::gaps::GapArgs;
-use crate::times::{self, TimeArgs};
+use crate::selection::{SelectionArgs, with_help};
 use market::MarketArgs;
 use show::{MissingNodes, Pages};
-use zepto_console::argument::{
-    TableArgs, parse_interval, parse_kinds, parse_wait, parse_zone, show_time_in,
-};
+use zepto_console::argument::{parse_interval, parse_kinds, parse_wait, show_time_in};
 use zepto_console::failure::Failure;
 
 /// Query a cluster through any of its nodes
@@ -49,22 +48,20 @@ since 1970; seconds, milliseconds and microseconds since 1970 are refused. A ran
 but not --to. vwap, ohlcv and last use only trades unless --kinds is given. Ticks of size 0 count,
 but have no price. Prices and sizes in JSON are integers in units of 1e-9. An answer about several
 symbols is not a snapshot of one moment.")]
+#[command(mut_args = with_help(
+    "timezone",
+    "Time zone of times that are written without one, of bars, and of times in text output, such \
+     as America/New_York [default: UTC]"
+))]
 pub struct QueryArgs {
     /// The query
     #[arg(value_enum)]
     pub query: QueryName,
     /// Name of the symbol; without it, summary and count cover all symbols
     pub symbol: Option<String>,
-    /// The table
+    /// The table and the event times
     #[command(flatten)]
-    pub table: TableArgs,
-    /// The event times
-    #[command(flatten)]
-    pub times: TimeArgs,
-    /// Time zone of times that are written without one, of bars, and of times in text output, such
-    /// as America/New_York [default: UTC]
-    #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
-    pub timezone: Option<TimeZone>,
+    pub selection: SelectionArgs,
     /// Length of a bar, or time between quotes: 500ms, 1s, 1m, 1h, 1d, 1w (from Monday) [default:
     /// 1m for ohlcv; for quotes, each change]
     #[arg(long, value_name = "LENGTH")]
@@ -129,11 +126,11 @@ const INTERVAL_DEFAULT: BarLength = BarLength::Interval(60_000_000_000);
 
 impl QueryArgs {
     fn zone(&self) -> TimeZone {
-        self.timezone.clone().unwrap_or(TimeZone::UTC)
+        self.selection.zone()
     }
 
     fn times(&self) -> Result<TimeRange, Failure> {
-        times::range(self.times, &self.zone()).map_err(|why| usage(&why))
+        self.selection.times.range(&self.zone()).map_err(|why| usage(&why.to_string()))
     }
 
     fn calendar(&self) -> Result<Calendar, Failure> {
@@ -180,7 +177,7 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     check(&args)?;
     let client = args.cluster.client()?.within(args.timeout);
     let client = if args.partial { client.partial() } else { client };
-    let table = args.table.table;
+    let table = args.selection.table();
     let kinds = args.kinds;
     let series = args.symbol.clone().map(|symbol| Series { table, symbol, kinds });
     let answer = async {
@@ -199,8 +196,9 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
     if args.symbol.is_none() && !over_all {
         return refuse("this query is about one symbol; add its name");
     }
-    let selects = args.times.from.is_some() || args.times.to.is_some() || args.kinds.is_some();
-    if args.symbol.is_none() && (selects || args.timezone.is_some()) {
+    let SelectionArgs { times, timezone, .. } = &args.selection;
+    let selects = times.from.is_some() || times.to.is_some() || args.kinds.is_some();
+    if args.symbol.is_none() && (selects || timezone.is_some()) {
         return refuse(
             "--from, --to, --timezone and --kinds need a SYMBOL; without one, all ticks count",
         );
@@ -228,7 +226,7 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
 
 /// Queries a summary or a count of all symbols of the table.
 async fn all_symbols(args: &QueryArgs, client: &Client) -> Result<(), Failure> {
-    let table = args.table.table;
+    let table = args.selection.table();
     client.check_table(table).await.map_err(|error| args.failure(&error))?;
     let not_shown = |other: u16, symbols: u64| {
         if other != table && symbols > 0 {
@@ -263,7 +261,7 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
     match args.query {
         QueryName::Summary => {
             let (summary, missing) = args.result(client.summary(series, range).await)?;
-            let named = summary.map(|summary| (args.table.table, symbol.clone(), summary));
+            let named = summary.map(|summary| (args.selection.table(), symbol.clone(), summary));
             summary::show(args, named.as_slice(), &missing)
         }
         QueryName::Count => {
@@ -287,45 +285,65 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
         QueryName::Book => market::book(args, client, series).await,
         QueryName::Quotes => market::quotes(args, client, series).await,
         QueryName::Trades => trades::show(args, client, series).await,
-        QueryName::Ohlcv => {
-            let calendar = args.calendar()?;
-            let zone = args.zone();
-            let length = calendar.length_ns();
-            let mut show = Pages::of_bars(args, symbol, length);
-            let bars = client.bars_with(series.clone(), range, calendar, args.market.bars(limit));
-            let mut bars = bars.await.map_err(|error| market::failure(args, &error))?;
-            let mut has_ticks = false;
-            let missing = loop {
-                let page = match args.result(bars.next_page().await)? {
-                    (Some(Some(page)), _) => page,
-                    (_, missing) => break missing,
-                };
-                has_ticks |= page.iter().any(|bar| bar.aggregate.count > 0);
-                show.bars(&page)?;
-            };
-            market::note_beginning(bars.has_beginning());
-            if !has_ticks && missing.0.is_empty() && args.market.price.is_none() {
-                market::note_sizes(args, client, series).await?;
-            }
-            let more = bars.next_start_ns().map(|next| show_time_in(next, &zone)).map(|next| {
-                let hint = format!("continue with --from {next}, or raise --limit");
-                format!("more bars of {length} ns follow; {hint}")
-            });
-            show.end(("next_start_ns", bars.next_start_ns().into()), more, &missing)
-        }
-        QueryName::Range => {
-            let mut show = Pages::of_ticks(args, symbol);
-            let mut ticks = client.ticks(series, range).limit(limit);
-            let (has_more, missing) = loop {
-                match args.result(ticks.next_page().await)? {
-                    (Some(Some(page)), _) => show.ticks(&page)?,
-                    (page, missing) => break (page.is_some() && ticks.has_more(), missing),
-                }
-            };
-            let more = "more ticks follow; raise --limit or narrow --from and --to";
-            show.end(("more", has_more.into()), has_more.then(|| more.into()), &missing)
-        }
+        QueryName::Ohlcv => bars(args, client, series, range, limit).await,
+        QueryName::Range => ticks(args, client, series, range, limit).await,
     }
+}
+
+/// Prints up to `limit` bars, page by page.
+async fn bars(
+    args: &QueryArgs,
+    client: &Client,
+    series: Series,
+    range: Range<u64>,
+    limit: u64,
+) -> Result<(), Failure> {
+    let symbol = &series.symbol.clone();
+    let calendar = args.calendar()?;
+    let zone = args.zone();
+    let length = calendar.length_ns();
+    let mut show = Pages::of_bars(args, symbol, length);
+    let bars = client.bars_with(series.clone(), range, calendar, args.market.bars(limit));
+    let mut bars = bars.await.map_err(|error| market::failure(args, &error))?;
+    let mut has_ticks = false;
+    let missing = loop {
+        let page = match args.result(bars.next_page().await)? {
+            (Some(Some(page)), _) => page,
+            (_, missing) => break missing,
+        };
+        has_ticks |= page.iter().any(|bar| bar.aggregate.count > 0);
+        show.bars(&page)?;
+    };
+    market::note_beginning(bars.has_beginning());
+    if !has_ticks && missing.0.is_empty() && args.market.price.is_none() {
+        market::note_sizes(args, client, series).await?;
+    }
+    let more = bars.next_start_ns().map(|next| show_time_in(next, &zone)).map(|next| {
+        let hint = format!("continue with --from {next}, or raise --limit");
+        format!("more bars of {length} ns follow; {hint}")
+    });
+    show.end("next_start_ns", bars.next_start_ns().into(), more, &missing)
+}
+
+/// Prints up to `limit` ticks, page by page.
+async fn ticks(
+    args: &QueryArgs,
+    client: &Client,
+    series: Series,
+    range: Range<u64>,
+    limit: u64,
+) -> Result<(), Failure> {
+    let symbol = &series.symbol.clone();
+    let mut show = Pages::of_ticks(args, symbol);
+    let mut ticks = client.ticks(series, range).limit(limit);
+    let (has_more, missing) = loop {
+        match args.result(ticks.next_page().await)? {
+            (Some(Some(page)), _) => show.ticks(&page)?,
+            (page, missing) => break (page.is_some() && ticks.has_more(), missing),
+        }
+    };
+    let more = "more ticks follow; raise --limit or narrow --from and --to";
+    show.end("more", has_more.into(), has_more.then(|| more.into()), &missing)
 }
 
 #[cfg(test)]
@@ -340,10 +358,10 @@ mod tests {
         query: QueryArgs,
     }
 
-    fn args(line: &str) -> Result<QueryArgs, String> {
+    fn args(line: &str) -> Result<QueryArgs, Box<dyn core::error::Error>> {
         let words = ["query"].into_iter().chain(line.split(' '));
-        let line = Line::try_parse_from(words).map_err(|error| error.to_string())?;
-        check(&line.query).map_err(|error| error.to_string())?;
+        let line = Line::try_parse_from(words)?;
+        check(&line.query)?;
         Ok(line.query)
     }
 
@@ -380,7 +398,7 @@ mod tests {
             ("median A --at h:1", "vwap"),
         ];
         for (line, text) in cases {
-            let error = args(line).unwrap_err();
+            let error = args(line).unwrap_err().to_string();
             assert!(error.contains(text), "{line}: {error}");
         }
     }
@@ -392,7 +410,7 @@ mod tests {
             ("--to", "1723161360000", "milliseconds"),
             ("--to", "1723161360000000", "microseconds"),
         ] {
-            let error = args(&format!("vwap A --at h:1 {flag} {time}")).unwrap_err();
+            let error = args(&format!("vwap A --at h:1 {flag} {time}")).unwrap_err().to_string();
             let expected = format!("invalid value '{time}' for '{flag} <TIME>': is in {unit}");
             assert!(error.contains(&expected), "{error}");
         }

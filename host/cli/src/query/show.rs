@@ -187,10 +187,12 @@ impl<'a> Pages<'a> {
         format::print(&text)
     }
 
-    /// Ends the JSON object with this field, or else prints the hint that there is more.
+    /// Ends the output. JSON gets `key` and `value` as a further field. Text and CSV print the hint
+    /// `more` to standard error instead.
     pub(super) fn end(
         self,
-        (key, value): (&str, Value),
+        key: &str,
+        value: Value,
         more: Option<String>,
         missing: &MissingNodes,
     ) -> Result<(), Failure> {

@@ -36,7 +36,11 @@ pub struct JoinArgs {
 }
 
 /// A trade, and its quotes.
-type Row = (Tick, Vec<Quote>);
+struct Row {
+    trade: Tick,
+    /// With `--with-quotes`: the quote before the trade, and one for each time of `--after`.
+    quotes: Vec<Quote>,
+}
 
 /// Refuses flags that the query would ignore.
 pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
@@ -62,17 +66,19 @@ pub(super) async fn show(args: &QueryArgs, client: &Client, series: Series) -> R
     let mut show = Pages::new(args, &series.symbol, "\"trades\"", &header);
     while let Some(page) = trades.next_page().await.map_err(failed)? {
         let quotes = |at: usize| page.quotes.iter().map(|all| all[at]).collect();
-        let rows = Vec::from_iter(page.trades.iter().enumerate().map(|(at, it)| (*it, quotes(at))));
+        let rows = Vec::from_iter(
+            page.trades.iter().enumerate().map(|(at, it)| Row { trade: *it, quotes: quotes(at) }),
+        );
         let object = |row: &Row| object(row, &endings);
         show.page(&rows, object, lines, |rows, zone| table(rows, &endings, zone))?;
     }
     market::note_beginning(trades.has_beginning());
     let has_more = trades.next_ns().is_some();
     let more = "more trades follow; raise --limit or narrow --from and --to";
-    show.end(("more", has_more.into()), has_more.then(|| more.into()), &MissingNodes::default())
+    show.end("more", has_more.into(), has_more.then(|| more.into()), &MissingNodes::default())
 }
 
-fn object((trade, quotes): &Row, endings: &[String]) -> Value {
+fn object(Row { trade, quotes }: &Row, endings: &[String]) -> Value {
     let mut object = json!({
         "time_ns": trade.event_time_ns,
         "sequence": trade.sequence,
@@ -92,7 +98,7 @@ fn lines(symbol: &str, rows: &[Row]) -> String {
         let time = or_empty(quote.present().map(|it| show_time(it.time_ns)));
         format!(",{time},{}", csv::sides(quote))
     };
-    let line = |(trade, quotes): &Row| {
+    let line = |Row { trade, quotes }: &Row| {
         format!(
             "{},{},{},{},{},{}{}\n",
             field(symbol),
@@ -109,16 +115,16 @@ fn lines(symbol: &str, rows: &[Row]) -> String {
 
 fn table<'a>(rows: &'a [Row], endings: &[String], zone: &TimeZone) -> Table<&'a Row> {
     let mut table = Table::of(rows)
-        .left("TIME                          ", |row| show_time_in(row.0.event_time_ns, zone))
-        .right("PRICE", |row| price(price_of(&row.0)))
-        .right("SIZE", |row| size(row.0.size.into()))
-        .left("SIDE", |row| or_dash(side_of(&row.0)))
-        .right("ID", |row| or_dash(id_of(&row.0)));
+        .left("TIME                          ", |row| show_time_in(row.trade.event_time_ns, zone))
+        .right("PRICE", |row| price(price_of(&row.trade)))
+        .right("SIZE", |row| size(row.trade.size.into()))
+        .left("SIDE", |row| or_dash(side_of(&row.trade)))
+        .right("ID", |row| or_dash(id_of(&row.trade)));
     for (at, ending) in endings.iter().enumerate() {
         let ending = ending.replace('_', " +");
         table = table
-            .right(&format!("BID{ending}"), |row| price(row.1[at].bid.map(|it| it.0)))
-            .right(&format!("ASK{ending}"), |row| price(row.1[at].ask.map(|it| it.0)));
+            .right(&format!("BID{ending}"), |row| price(row.quotes[at].bid.map(|it| it.0)))
+            .right(&format!("ASK{ending}"), |row| price(row.quotes[at].ask.map(|it| it.0)));
     }
     table
 }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use zepto_client::subscriber::Gap;
 use zepto_console::format;
 
-/// A period begins with a gap.
+/// The time for which gaps are summed up, from the first gap on.
 const PERIOD: Duration = Duration::from_secs(2);
 /// Gaps of a period that are shown one by one.
 const SHOWN_MAX: usize = 5;
@@ -20,7 +20,7 @@ const SHOWN_MAX: usize = 5;
 pub(super) struct Missed {
     end: Option<Instant>,
     shown: usize,
-    /// The others, by their reason.
+    /// The number of gaps that were not shown, by their reason.
     counted: BTreeMap<String, u64>,
 }
 

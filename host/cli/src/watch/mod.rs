@@ -11,18 +11,17 @@ use futures_util::future::select_all;
 use jiff::tz::TimeZone;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
-use zepto_client::query::{KindSet, Series};
+use zepto_client::query::Series;
 use zepto_client::subscriber::Event;
 use zepto_client::{Client, ClientError, Refusal, Subscriber, SubscriberOptions};
-use zepto_console::argument::{
-    TableArgs, WrittenTime, parse_kinds, parse_time, parse_zone, show_time_in,
-};
+use zepto_console::argument::{TableArgs, WrittenTime, parse_time, parse_zone, show_time_in};
 use zepto_console::failure::Failure;
 use zepto_console::signal::Signals;
 
-use crate::cluster::{self, ClusterArgs};
+use crate::cluster::ClusterArgs;
 use crate::gaps::GapArgs;
-use crate::shown::{Shown, print};
+use crate::printer::{TickPrinter, print};
+use crate::selection::KindArgs;
 use crate::star::StarArgs;
 use crate::ucx::TransportArgs;
 use missed::Missed;
@@ -54,9 +53,9 @@ pub struct WatchArgs {
     /// The table
     #[command(flatten)]
     pub table: TableArgs,
-    /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254 [default: all]
-    #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
-    pub kinds: Option<KindSet>,
+    /// The kinds
+    #[command(flatten)]
+    pub kinds: KindArgs,
     /// Begin with the stored ticks from this event time on; 0 is all [default: only new ticks]
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub from: Option<WrittenTime>,
@@ -98,8 +97,7 @@ pub async fn run(args: WatchArgs) -> Result<(), Failure> {
     let cluster = &args.cluster;
     let doing = args.cluster.doing("watch");
     let watched = async {
-        let nodes = (&*cluster.at, &cluster.secret);
-        let client = cluster::connect(("watch", &doing), nodes, &mut signals).await?;
+        let client = cluster.connect("watch", &doing, &mut signals).await?;
         let client = args.transport.apply(client, &doing).await?;
         let stop = Notify::new();
         let interrupted = async {
@@ -112,7 +110,7 @@ pub async fn run(args: WatchArgs) -> Result<(), Failure> {
             Ok(())
         };
         tokio::select! {
-            end = watch(&args, &client, from_ns, zone, (file.as_ref(), &stop)) => end,
+            end = watch(&args, &client, from_ns, zone, file.as_ref(), &stop) => end,
             end = interrupted => end,
         }
     };
@@ -127,10 +125,11 @@ async fn watch(
     client: &Client,
     from_ns: Option<u64>,
     zone: TimeZone,
-    (file, stop): (Option<&PositionFile>, &Notify),
+    file: Option<&PositionFile>,
+    stop: &Notify,
 ) -> Result<(), Failure> {
     let table = args.table.table;
-    let kinds = args.kinds.unwrap_or(KindSet::ALL);
+    let kinds = args.kinds.selected();
     let selected =
         args.cluster.explain("watch", args.star.resolve(client, table, &args.symbols).await)?;
     let series = Series::only(table, &selected);
@@ -150,12 +149,20 @@ async fn watch(
         }
         opened => args.cluster.explain("watch", opened)?,
     };
-    let shown = show(args, client, subscribers, zone, (file, stop));
+    let shown = show(args, client, subscribers, zone, file, stop);
     if from_ns.is_none() {
         return shown.await;
     }
     let doing = args.cluster.doing("watch");
     args.gaps.check(client, series.as_ref(), &doing, "output", shown).await
+}
+
+/// The batch of ticks in which `--limit` was reached. The saved position must not skip its rest.
+struct LastBatch {
+    /// The index of its subscriber.
+    subscriber: usize,
+    /// How many of its ticks were printed.
+    printed: usize,
 }
 
 /// Prints ticks and events up to the limit, or until `stop`.
@@ -164,7 +171,8 @@ async fn show(
     client: &Client,
     mut subscribers: Vec<Subscriber>,
     zone: TimeZone,
-    (file, stop): (Option<&PositionFile>, &Notify),
+    file: Option<&PositionFile>,
+    stop: &Notify,
 ) -> Result<(), Failure> {
     let has_header = file.map_or(Ok(false), PositionFile::rewind_output)?;
     let save = |all: &[Subscriber]| {
@@ -172,36 +180,38 @@ async fn show(
     };
     save(&subscribers)?;
     eprintln!("zepto-host: watching; Ctrl-C ends it");
-    let mut shown = Shown::begin((args.csv, args.cluster.json), zone, has_header).await?;
+    let mut printer = TickPrinter::begin(args.csv, args.cluster.json, zone, has_header).await?;
     let mut left = args.limit.unwrap_or(u64::MAX);
     let mut behind = subscribers.len();
     let mut missed = Missed::default();
-    // When to save, and the subscriber whose ticks the limit has cut, with those that are shown.
-    let mut due = None;
-    let mut last = None;
+    let mut save_at = None;
+    let mut last_batch = None;
     while left > 0 {
-        if due.take_if(|due| *due <= Instant::now()).is_some() {
+        if save_at.take_if(|at| *at <= Instant::now()).is_some() {
             save(&subscribers)?;
         }
-        // Each is first in turn, so that a busy one does not starve the others.
+        // Rotate the subscribers, so that a busy one does not starve the others.
         subscribers.rotate_left(1);
         let next = subscribers.iter_mut().map(|subscriber| Box::pin(subscriber.next()));
         let (event, index, _) = tokio::select! {
             next = select_all(next) => next,
             () = missed.end_period() => continue,
-            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => continue,
+            () = sleep_until(save_at.unwrap_or_else(Instant::now)), if save_at.is_some() => {
+                continue;
+            }
             () = stop.notified() => break,
         };
-        due = due.or_else(|| file.map(|_| Instant::now() + SAVE_AFTER));
+        save_at = save_at.or_else(|| file.map(|_| Instant::now() + SAVE_AFTER));
         match event {
             Event::Ticks => {
                 let ticks = subscribers[index].ticks();
                 let ticks = &ticks[..left.min(ticks.len() as u64) as usize];
                 let ids = ticks.iter().map(|tick| tick.symbol);
-                args.cluster.explain("watch", shown.learn_names(client, ids).await)?;
-                print(shown.text(ticks)).await?;
+                args.cluster.explain("watch", printer.learn_names(client, ids).await)?;
+                print(printer.text(ticks)).await?;
                 left -= ticks.len() as u64;
-                last = (left == 0).then_some((index, ticks.len()));
+                last_batch =
+                    (left == 0).then_some(LastBatch { subscriber: index, printed: ticks.len() });
             }
             Event::CaughtUp if behind > 1 => behind -= 1,
             Event::CaughtUp => eprintln!("zepto-host: all stored ticks are shown; new ones follow"),
@@ -209,7 +219,7 @@ async fn show(
             Event::Gap(gap) if args.gaps.fail_on_loss => {
                 return Err(Failure::failed(
                     &args.cluster.doing("watch"),
-                    gap.describe(&shown.names),
+                    gap.describe(&printer.names),
                 ));
             }
             Event::Denied(why) => {
@@ -221,25 +231,32 @@ async fn show(
                 return Err(Failure::failed(&args.cluster.doing("watch"), why));
             }
             Event::Gap(gap) if missed.shows(&gap) => {
-                // The warning does not depend on the name.
-                drop(shown.learn_names(client, gap.symbol.into_iter()).await);
-                eprintln!("zepto-host: warning: {}", gap.describe(&shown.names));
+                // The warning is printed even if the name of the symbol cannot be found.
+                drop(printer.learn_names(client, gap.symbol.into_iter()).await);
+                eprintln!("zepto-host: warning: {}", gap.describe(&printer.names));
             }
-            Event::Interrupted(why) => eprintln!("zepto-host: waiting: {why}"),
-            Event::Deleted(deletion) => {
-                let text = deletion.describe(|time_ns| show_time_in(time_ns, &shown.zone));
-                eprintln!("zepto-host: warning: {text}");
-            }
-            Event::UnknownDeletions => {
-                eprintln!("zepto-host: warning: {}", Event::UNKNOWN_DELETIONS)
-            }
-            Event::Resumed => eprintln!("zepto-host: ticks arrive again"),
-            _ => {}
+            event => print_notice(&event, &printer.zone),
         }
     }
-    let positions = subscribers.iter().enumerate().map(|(index, subscriber)| match last {
-        Some((cut, shown)) if cut == index => subscriber.position_after(shown),
+    let positions = subscribers.iter().enumerate().map(|(index, subscriber)| match &last_batch {
+        Some(last) if last.subscriber == index => subscriber.position_after(last.printed),
         _ => subscriber.position(),
     });
     file.map_or(Ok(()), |file| file.save(positions, true))
+}
+
+/// Prints an event that needs no action to standard error.
+fn print_notice(event: &Event, zone: &TimeZone) {
+    match event {
+        Event::Interrupted(why) => eprintln!("zepto-host: waiting: {why}"),
+        Event::Deleted(deletion) => {
+            let text = deletion.describe(|time_ns| show_time_in(time_ns, zone));
+            eprintln!("zepto-host: warning: {text}");
+        }
+        Event::UnknownDeletions => {
+            eprintln!("zepto-host: warning: {}", Event::UNKNOWN_DELETIONS)
+        }
+        Event::Resumed => eprintln!("zepto-host: ticks arrive again"),
+        _ => {}
+    }
 }

@@ -20,7 +20,7 @@ use zepto_export::Output;
 #[derive(Default, Serialize, Deserialize)]
 struct Saved {
     positions: Vec<String>,
-    /// `None` for a stream, and after an orderly end.
+    /// The length of the output at these positions. `None` for a stream, and after an orderly end.
     output: Option<Length>,
 }
 
@@ -28,7 +28,8 @@ struct Saved {
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Length {
     bytes: u64,
-    /// Of the length and the identity of the file, so that no other one is ever cut.
+    /// A hash of the length, the inode and the creation time, so that no other file is ever
+    /// truncated.
     checksum: u64,
 }
 
@@ -107,7 +108,8 @@ impl PositionFile {
         Ok(kept > 0)
     }
 
-    /// Replaces the file at once, after the output is on its disk.
+    /// Syncs the output, and then replaces the position file atomically. With `is_last` it saves no
+    /// length, so the next run truncates nothing.
     pub fn save(
         &self,
         positions: impl Iterator<Item = Position>,

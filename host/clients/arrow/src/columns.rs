@@ -105,7 +105,9 @@ fn nulls(rows: usize, has_value: impl FnMut(usize) -> bool) -> Option<NullBuffer
 }
 
 fn symbols(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
-    if let ([one], true) = (&block.series[..], rows <= ONE_SYMBOL.len()) {
+    if let [one] = &block.series[..]
+        && rows <= ONE_SYMBOL.len()
+    {
         let name = Arc::new(StringArray::from_iter_values([&one.name]));
         return Ok(Arc::new(ONE_SYMBOL.slice(0, rows).with_values(name)));
     }
@@ -172,7 +174,8 @@ fn receive_times(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError>
     timestamps(or_zeros(times, rows), nulls, ZONE)
 }
 
-/// Late times become null. Zero is behind them, so a reader that ignores nulls sees no wrapped one.
+/// A column of times. Those after 2262 become null, with the value zero, so that a reader that
+/// ignores nulls sees no wrapped time.
 pub(crate) fn timestamps(
     mut times: ScalarBuffer<u64>,
     mut absent: Option<NullBuffer>,

@@ -14,7 +14,7 @@ pub struct LateTimes {
 }
 
 impl LateTimes {
-    /// Those in these columns of a block.
+    /// Counts the late times in these columns of a block.
     pub fn of_block(block: &Block, columns: ColumnSet) -> Self {
         let of = |column, times: &[u64]| {
             if columns.contains(column) { count(times.iter().copied()) } else { 0 }
@@ -25,7 +25,7 @@ impl LateTimes {
         }
     }
 
-    /// Those of some ticks.
+    /// Counts the late times of some ticks.
     pub fn of_ticks(ticks: &[Tick]) -> Self {
         Self {
             event: count(ticks.iter().map(|tick| tick.event_time_ns)),
@@ -33,12 +33,12 @@ impl LateTimes {
         }
     }
 
-    /// Those among some event times.
+    /// Counts the late ones among some event times.
     pub fn of_events(times_ns: impl Iterator<Item = u64>) -> Self {
         Self { event: count(times_ns), received: 0 }
     }
 
-    /// Those of both sorts.
+    /// Late event and receive times together.
     pub fn total(self) -> u64 {
         self.event + self.received
     }

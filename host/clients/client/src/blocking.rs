@@ -40,7 +40,8 @@ impl Blocking<'_> {
         })
     }
 
-    /// The same for calls that are harmless to repeat. They wait while nodes fail over or start.
+    /// As [`Self::wait`], for calls that are harmless to repeat. They are repeated while nodes fail
+    /// over or start.
     pub fn persist<T>(
         &self,
         calls: impl AsyncFn() -> Result<T, ClientError>,

@@ -67,7 +67,9 @@ pub struct Client {
     /// The only addresses to ask; `None` for all members.
     pub(crate) given: Option<Arc<[String]>>,
     pub(crate) timeout: Duration,
+    /// Set by [`Client::partial`].
     pub(crate) is_partial: bool,
+    /// Set by [`Client::unconfirmed`].
     pub(crate) is_unconfirmed: bool,
     /// Whether a request that may be repeated also waits for nodes that start.
     pub(crate) is_patient: bool,
@@ -79,20 +81,23 @@ pub struct Client {
 pub(crate) struct Inner {
     pub peers: Peers,
     pub runtime: Handle,
+    /// The identity of this machine for shared memory; empty if that is not to be used.
     pub host: Vec<u8>,
     pub views: Arc<ArcSwap<View>>,
     pub followed: Followed,
     pub seeds: Seeds,
     /// The last member that answered a request for any member. It is asked first next time.
     pub answered: Mutex<String>,
+    /// The number of symbol ids that are known to be issued.
     pub symbols: AtomicU32,
     pub ids: SymbolIds,
     pub direct: DirectConnections,
     /// Whether a node of another cluster has answered.
-    pub has_met_stranger: AtomicBool,
+    pub has_met_other_cluster: AtomicBool,
     pub forks: KnownForks,
     pub unsynced: Unsynced,
     pub liveness: Liveness,
+    /// The log index of the newest view. Tasks watch it to learn of new views.
     pub index: watch::Sender<u64>,
 }
 
@@ -136,7 +141,7 @@ impl Client {
             symbols: AtomicU32::new(0),
             ids: SymbolIds::default(),
             direct: DirectConnections::default(),
-            has_met_stranger: AtomicBool::new(false),
+            has_met_other_cluster: AtomicBool::new(false),
             forks: KnownForks::default(),
             unsynced: Unsynced::new(),
             liveness: Liveness::default(),

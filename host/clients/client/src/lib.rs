@@ -6,7 +6,8 @@
 //! use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Tick};
 //!
 //! fn main() -> Result<(), Box<dyn std::error::Error>> {
-//!     let (runtime, within) = (tokio::runtime::Runtime::new()?, Duration::from_secs(10));
+//!     let runtime = tokio::runtime::Runtime::new()?;
+//!     let within = Duration::from_secs(10);
 //!     let options = ClientOptions::new(["127.0.0.1:9000"]);
 //!     let client = runtime.block_on(Client::connect(options, within))?;
 //!
@@ -14,7 +15,9 @@
 //!     let mut producer = client.producer(ProducerOptions::default());
 //!     let symbol = producer.symbols(&["ES".to_owned()], within)?[0];
 //!     let event_time_ns = SystemTime::UNIX_EPOCH.elapsed()?.as_nanos() as u64;
-//!     let (kind, price, size) = (Kind::TRADE, 5_300_250_000_000, 2_000_000_000); // 2 at 5300.25
+//!     let kind = Kind::TRADE;
+//!     let price = 5_300_250_000_000; // 5300.25
+//!     let size = 2_000_000_000; // 2
 //!     let tick = Tick { event_time_ns, symbol, kind, price, size, ..Tick::default() };
 //!     producer.ingest_wait(&tick, within)?;
 //!     assert_eq!(producer.flush(within).settled, 1);
@@ -52,11 +55,11 @@ pub use client::{Client, ClientOptions};
 pub use connection::placement::NodeChange;
 pub use producer::connect::Connector;
 pub use producer::durability::Durability;
+#[doc(hidden)]
+pub use producer::lease;
 pub use producer::named::ProducerName;
 pub use producer::sending;
 pub use producer::tick_producer::{ProducerOptions, TickProducer};
-#[doc(hidden)]
-pub use producer::turn;
 pub use subscriber::series::Subscription;
 pub use subscriber::{Subscriber, SubscriberOptions};
 pub use symbols::patterns::{Resolved, Star};

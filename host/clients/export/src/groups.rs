@@ -121,7 +121,7 @@ impl Encoder<'_> {
         self.column(|column, block| column.int64(&block.event_times_ns, None, u64::cast_signed))?;
         self.column(|column, block| column.int32(&block.kinds))?;
         self.column(|column, block| {
-            column.prices((&block.prices, &block.sizes, &block.flags), is_long)
+            column.prices(&block.prices, &block.sizes, &block.flags, is_long)
         })?;
         self.column(|column, block| {
             if is_long {

@@ -70,8 +70,14 @@ impl Lines {
     }
 
     pub(crate) fn with(text: Text, extras: Extras) -> Self {
-        let (buffer, symbol, clocks) = Default::default();
-        Self { text, extras, buffer, len: 0, symbol, clocks }
+        Self {
+            text,
+            extras,
+            buffer: Vec::new(),
+            len: 0,
+            symbol: Vec::new(),
+            clocks: Default::default(),
+        }
     }
 
     /// The lines.

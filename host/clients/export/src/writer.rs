@@ -54,7 +54,7 @@ pub struct Writer {
     /// The blocks of the next job, and their ticks.
     blocks: Vec<Block>,
     rows: usize,
-    /// Each returns its buffer, if it makes text.
+    /// The running jobs, the oldest first. One that makes text returns its buffer for reuse.
     jobs: VecDeque<JoinHandle<Result<Option<Lines>, ExportError>>>,
     jobs_max: usize,
     jobs_begun: usize,
@@ -127,7 +127,8 @@ impl Writer {
         let format = self.format;
         let extras = self.extras;
         let blocks = core::mem::take(&mut self.blocks);
-        (self.rows, self.jobs_begun) = (0, self.jobs_begun + 1);
+        self.rows = 0;
+        self.jobs_begun += 1;
         self.jobs.push_back(spawn_blocking(move || {
             let mut lines = spare;
             let mut group = None;

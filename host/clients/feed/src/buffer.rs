@@ -65,7 +65,8 @@ impl Buffer {
         self.digest.update(&self.bytes[self.digested..self.start]);
         self.bytes.copy_within(self.start..self.end, 0);
         self.end -= self.start;
-        (self.start, self.digested) = (0, 0);
+        self.start = 0;
+        self.digested = 0;
         let bytes = read(&mut self.bytes[self.end..])?;
         self.end += bytes;
         self.ended = bytes == 0;

@@ -178,7 +178,7 @@ impl fmt::Display for Units {
             return f.pad(&format!("{sign}{whole}"));
         }
         let mut decimals = DECIMALS;
-        while part % 10 == 0 {
+        while part.is_multiple_of(10) {
             part /= 10;
             decimals -= 1;
         }
@@ -203,9 +203,7 @@ fn magnitude(text: &[u8]) -> Result<u64, DecimalFault> {
     if count == 0 || count > DIGITS_SAFE || part.len() > DECIMALS {
         return long_magnitude(whole, part);
     }
-    let (Some(high), Some(low)) = (digits(whole), digits(part)) else {
-        return Err(DecimalFault::NotANumber);
-    };
+    let (high, low) = digits(whole).zip(digits(part)).ok_or(DecimalFault::NotANumber)?;
     // At most nine digits, so the second product is below 1e9 and the sum does not wrap unseen.
     high.checked_mul(UNITS)
         .and_then(|units| units.checked_add(low * SCALE[part.len()]))

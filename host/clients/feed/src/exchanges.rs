@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use zepto_abi::{Kind, Tick};
 use zepto_market::word::{self, mark};
 
-use crate::error::clip;
+use crate::error::{UnclearError, clip};
 
 /// The upper 16 bits of every tag. The lower 32 are a checksum of the exchange's name.
 const TAG_MARK: u64 = 0xe7c4 << 32;
@@ -56,14 +56,14 @@ impl Exchanges {
             }
     }
 
-    /// Says that a symbol would have the ticks of two exchanges, and what to do.
-    pub fn conflict(&self, symbol: &str, exchange: &[u8], earlier: Option<&[u8]>) -> String {
-        let earlier = earlier.map_or("another one".to_owned(), |name| format!("`{}`", clip(name)));
-        format!(
-            "{symbol} is of the exchange `{}` here, but has ticks of {earlier} already; {}",
-            clip(exchange),
-            self.advice
-        )
+    /// The error for a symbol that would have the ticks of two exchanges.
+    pub fn conflict(&self, symbol: &str, exchange: &[u8], earlier: Option<&[u8]>) -> UnclearError {
+        UnclearError::SeveralExchanges {
+            symbol: symbol.into(),
+            exchange: clip(exchange),
+            earlier: earlier.map(clip),
+            advice: self.advice.clone(),
+        }
     }
 
     /// Notes the exchange of a symbol. Returns whether it had no other one.

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use super::error::{BadRow, Fault, FeedError, Place, Skipped, clip};
+use super::error::{BadRow, Fault, FeedError, Place, Skipped, UnclearError, clip};
 use super::names::{NameError, Names};
 use super::position::{Position, RowDigest};
 use super::source::Source;
@@ -20,8 +20,16 @@ pub struct FileFeed<F> {
     source: Option<Source>,
     failed: bool,
     format: F,
-    /// The rows so far, if the format has no positions and the caller wants some.
+    /// The checksum of the rows so far, for a format without positions in bytes. `None` if the
+    /// caller wants no positions.
     digest: Option<RowDigest>,
+}
+
+/// Progress in records, for an input whose bytes do not show it.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Share {
+    pub(crate) done: u64,
+    pub(crate) all: u64,
 }
 
 /// One format's reader.
@@ -56,7 +64,7 @@ pub trait Format: Send {
     fn reading(&self) -> u64;
 
     /// Rows so far, and in all, if the bytes that were read do not show the progress.
-    fn share(&self) -> Option<(u64, u64)> {
+    fn share(&self) -> Option<Share> {
         None
     }
 
@@ -143,12 +151,12 @@ impl<F: Format> Feed for FileFeed<F> {
 
     fn progress(&self) -> Progress {
         let Some(source) = &self.source else {
-            let (done, all) = self.format.share().unwrap_or_default();
+            let Share { done, all } = self.format.share().unwrap_or_default();
             return Progress { done, total: Some(all), unit: ProgressUnit::Rows };
         };
         let total = source.total_bytes;
         let done = match (self.format.share(), total) {
-            (Some((rows, all)), Some(total)) if rows < all => {
+            (Some(Share { done: rows, all }), Some(total)) if rows < all => {
                 (u128::from(total) * u128::from(rows) / u128::from(all)) as u64
             }
             (Some(_), Some(total)) => total,
@@ -245,8 +253,8 @@ impl Account {
     }
 
     #[cold]
-    pub(super) fn unclear(&self, place: Place, reason: String) -> FeedError {
-        FeedError::Unclear { file: self.file.clone(), place, reason }
+    pub(super) fn unclear(&self, place: Place, reason: UnclearError) -> FeedError {
+        FeedError::Unclear { file: self.file.clone(), place, reason: Box::new(reason) }
     }
 
     /// The index of a valid name.

@@ -1,4 +1,4 @@
-//! Readers that mend what old and odd programs write: lines that end with CR, zeros behind gzip.
+//! Readers that repair what old and odd programs write: lines that end with CR, zeros behind gzip.
 
 use std::io::{self, BufRead, Read};
 
@@ -24,7 +24,8 @@ impl<R: Read> Read for LineEnds<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let bytes = match (buffer.first_mut(), self.ahead) {
             (Some(first), Some(ahead)) => {
-                (*first, self.ahead) = (ahead, None);
+                *first = ahead;
+                self.ahead = None;
                 1
             }
             _ => self.inner.read(buffer)?,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use walkdir::{DirEntry, WalkDir};
 
-use super::error::FeedError;
+use super::error::{FeedError, HeaderError};
 
 /// Folders that say which files of a table are current. The others have deleted or doubled rows.
 const TABLE_LOGS: [&str; 2] = ["_delta_log", ".hoodie"];
@@ -19,10 +19,7 @@ pub fn files(path: &Path) -> Result<Vec<PathBuf>, FeedError> {
     if path.as_os_str() == "-" || !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
-    let refused = |path: &Path, reason: &str| FeedError::Header {
-        file: path.display().to_string(),
-        reason: reason.to_owned(),
-    };
+    let refused = |path: &Path, reason| FeedError::header(path.display().to_string(), reason);
     let is_shown = |entry: &DirEntry| {
         entry.depth() == 0 || !matches!(entry.file_name().as_encoded_bytes(), [b'.' | b'_', ..])
     };
@@ -40,12 +37,11 @@ pub fn files(path: &Path) -> Result<Vec<PathBuf>, FeedError> {
         if entry.file_type().is_file() {
             files.push(entry.into_path());
         } else if TABLE_LOGS.iter().any(|log| entry.path().join(log).exists()) {
-            let reason = "is a table with a log, whose files may be outdated; copy its rows to \
-                          plain Parquet files first";
+            let reason = HeaderError::TableWithLog;
             return Err(refused(entry.path(), reason));
         }
     }
-    if files.is_empty() { Err(refused(path, "the folder has no files")) } else { Ok(files) }
+    if files.is_empty() { Err(refused(path, HeaderError::EmptyFolder)) } else { Ok(files) }
 }
 
 /// Orders numbers in names by their value: `part-2` is before `part-10`.

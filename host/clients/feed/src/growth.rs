@@ -47,7 +47,8 @@ impl Growth {
     #[cold]
     pub(crate) fn holds_back(&mut self, line: u64) -> bool {
         if let (Some(file), None) = (&self.file, self.unfinished) {
-            // The writer first: one that ends meanwhile leaves a new length.
+            // Look for a writer before the length: one that writes and exits in between still shows
+            // in the length.
             let has_writer = has_writer(file);
             let is_held = has_writer || grows(file, self.bytes);
             self.unfinished = is_held.then_some(Unfinished { line, has_writer });
@@ -59,7 +60,8 @@ impl Growth {
 /// Whether a file that was read to its end has grown since it had so many bytes, or does so soon.
 #[expect(clippy::disallowed_methods, reason = "a writer on another machine wakes nobody")]
 fn grows(mut file: &File, bytes: Option<u64>) -> bool {
-    let (Ok(read), Ok(meta)) = (file.stream_position(), file.metadata()) else { return false };
+    let Ok(read) = file.stream_position() else { return false };
+    let Ok(meta) = file.metadata() else { return false };
     if meta.len() != read || bytes.is_some_and(|bytes| bytes != read) {
         return true;
     }
@@ -74,7 +76,8 @@ fn grows(mut file: &File, bytes: Option<u64>) -> bool {
 /// Whether one of the processes that this user may look at has the file open for writing. This
 /// one counts, too: a feed only reads, but a program in Python may record and feed at once.
 fn has_writer(file: &File) -> bool {
-    let (Ok(own), Ok(processes)) = (file.metadata(), fs::read_dir("/proc")) else { return false };
+    let Ok(own) = file.metadata() else { return false };
+    let Ok(processes) = fs::read_dir("/proc") else { return false };
     let descriptors =
         processes.flatten().filter_map(|one| fs::read_dir(one.path().join("fd")).ok());
     descriptors.flatten().flatten().any(|link| {

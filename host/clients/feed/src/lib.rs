@@ -37,7 +37,7 @@ mod position;
 mod source;
 mod table;
 
-pub use error::{BadRow, Fault, FeedError, Place, Skipped};
+pub use error::{BadRow, Fault, FeedError, HeaderError, Place, Skipped, UnclearError};
 pub use exchanges::Exchanges;
 pub use file::Fact;
 pub use flag::Flag;
@@ -46,7 +46,9 @@ pub use frame::Frame;
 pub use generate::GeneratedFeed;
 pub use growth::{SETTLES_AFTER, Unfinished};
 pub use notes::Notes;
-pub use options::{Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, Vendor};
+pub use options::{
+    Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, UnknownRole, Vendor,
+};
 pub use origin::Origin;
 pub use pipe::PipeCopy;
 pub use position::{Found, Position};
@@ -160,7 +162,7 @@ pub trait Feed: Send {
     }
 
     /// A number that its positions have in their checksums, so that they fit only a feed that makes
-    /// the same rows of the same bytes. It is zero if these are the rows of the first edition.
+    /// the same rows of the same bytes. It is zero if these are the rows of the legacy rules.
     fn reading(&self) -> u64 {
         0
     }

@@ -52,22 +52,22 @@ pub struct Options {
     pub depth: bool,
     /// Makes exactly the rows of the releases up to `b4bf8ba`, to continue a feed that one of them
     /// has begun. They lack ids, marks and some sides, and have a trade before its quote.
-    pub is_first_edition: bool,
+    pub has_legacy_rules: bool,
     /// A quote that repeats the one before it makes a row that is no tick, but shows its time.
     pub marks_repeats: bool,
 }
 
 impl Options {
-    /// The same for the first edition.
+    /// These options with the legacy rules.
     #[must_use]
-    pub fn in_first_edition(&self) -> Self {
-        Self { is_first_edition: true, depth: false, ..self.clone() }
+    pub fn with_legacy_rules(&self) -> Self {
+        Self { has_legacy_rules: true, depth: false, ..self.clone() }
     }
 
-    /// As [`Feed::reading`](crate::Feed::reading), for a file whose rows depend on the edition.
-    /// The cluster keeps these numbers, so they stay the same in later versions.
+    /// As [`Feed::reading`](crate::Feed::reading), for a file whose rows differ with the legacy
+    /// rules. The cluster keeps these numbers, so they stay the same in later versions.
     pub(super) fn reading(&self, may_have_levels: bool) -> u64 {
-        if self.is_first_edition { 0 } else { 1 + u64::from(self.depth && may_have_levels) }
+        if self.has_legacy_rules { 0 } else { 1 + u64::from(self.depth && may_have_levels) }
     }
 
     /// A flag that was given and has no meaning for DBN files.
@@ -256,15 +256,19 @@ impl fmt::Display for Role {
     }
 }
 
-impl FromStr for Role {
-    type Err = String;
+/// A text that names no [`Role`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text:?} is not one of {}", Role::ALL.map(|(_, name)| name).join(", "))]
+pub struct UnknownRole {
+    text: String,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Role {
+    type Err = UnknownRole;
+
+    fn from_str(text: &str) -> Result<Self, UnknownRole> {
         let known = Self::ALL.iter().find(|(_, name)| text.eq_ignore_ascii_case(name));
-        known.map(|(role, _)| *role).ok_or_else(|| {
-            let names: Vec<&str> = Self::ALL.iter().map(|(_, name)| *name).collect();
-            format!("{text:?} is not one of {}", names.join(", "))
-        })
+        known.map(|(role, _)| *role).ok_or_else(|| UnknownRole { text: text.into() })
     }
 }
 

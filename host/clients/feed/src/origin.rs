@@ -23,42 +23,43 @@ pub trait Origin: Send + Sync {
         Ok(None)
     }
 
-    /// The furthest of some positions that it begins with: for each edition, one of those that
+    /// The furthest of some positions that it begins with: for each set of rules, one of those that
     /// count rows, and one of those that count bytes.
     fn furthest(&self, options: &Options, positions: &[Position]) -> Result<Vec<Found>, FeedError> {
         if positions.is_empty() {
             return Ok(Vec::new());
         }
         let reading = self.open(options)?.reading();
-        let mut all = furthest_of(self, (options, reading), positions)?;
-        let first = options.in_first_edition();
+        let mut all = furthest_of(self, options, reading, positions)?;
+        let first = options.with_legacy_rules();
         // No earlier feed has the levels that `depth` asks for, or began a file that it refuses.
         if reading == options.reading(false) && reading != 0 && self.open(&first).is_ok() {
-            let earlier = furthest_of(self, (&first, 0), positions)?;
-            all.extend(earlier.into_iter().map(|at| Found { is_first_edition: true, ..at }));
+            let earlier = furthest_of(self, &first, 0, positions)?;
+            all.extend(earlier.into_iter().map(|at| Found { has_legacy_rules: true, ..at }));
         }
         Ok(all)
     }
 
     /// A checksum of the first row; `None` if there is none, or if it is malformed. It names the
-    /// input in the cluster, so it is that of the first edition if that reads the input.
+    /// input in the cluster, so it is that of the legacy rules if they read the input.
     fn first_row(&self, options: &Options) -> Result<Option<u64>, FeedError> {
         let of = |mut feed: Box<dyn Feed>| {
             let mut rows = Vec::new();
             feed.next_batch(&mut rows, 1).ok()?;
             rows.first().map(|row| row.checksum(feed.names()))
         };
-        match self.open(&options.in_first_edition()).ok().and_then(of) {
+        match self.open(&options.with_legacy_rules()).ok().and_then(of) {
             None => self.open(options).map(of),
             found => Ok(found),
         }
     }
 }
 
-/// [`Origin::furthest`] for one edition.
+/// [`Origin::furthest`] for one set of rules.
 fn furthest_of(
     origin: &(impl Origin + ?Sized),
-    (options, reading): (&Options, u64),
+    options: &Options,
+    reading: u64,
     positions: &[Position],
 ) -> Result<Vec<Found>, FeedError> {
     let (in_rows, in_bytes): (Vec<_>, Vec<_>) =

@@ -129,13 +129,13 @@ pub struct Found {
     pub position: Position,
     /// Whether a line goes on behind it: its end was missing when its row was stored.
     pub is_inside_line: bool,
-    /// Whether its feed continues in the [first edition](crate::Options::is_first_edition).
-    pub is_first_edition: bool,
+    /// Whether its feed continues with the [legacy rules](crate::Options::has_legacy_rules).
+    pub has_legacy_rules: bool,
 }
 
 impl Found {
     fn at(position: Position) -> Self {
-        Self { position, is_inside_line: false, is_first_edition: false }
+        Self { position, is_inside_line: false, has_legacy_rules: false }
     }
 }
 

@@ -7,7 +7,7 @@ use zepto_core::symbols::for_cluster;
 
 /// Times are grouped by their bits above these: about 20 hours.
 const PERIOD_BITS: u32 = 46;
-/// Groups whose selectors are remembered. With more, it begins again.
+/// The most groups whose selectors are cached. With more, the cache is cleared.
 const GROUPS_MAX: usize = 1 << 16;
 
 /// Some deletions. There may be thousands, of which few concern one series on one day.
@@ -16,7 +16,8 @@ pub(crate) struct Deleted {
     selectors: Vec<Selector>,
     /// By table, symbol and period: the indexes of the selectors that concern it.
     groups: BTreeMap<(u16, u32, u64), Vec<usize>>,
-    /// The selectors of single ticks that have taken theirs, or others that have spared a tick.
+    /// The indexes of selectors that no longer apply: for [`Self::takes`], deletions of a single
+    /// tick that have matched one; for [`Self::into_later`], deletions that cover a stored tick.
     spent: BTreeSet<usize>,
 }
 
@@ -46,7 +47,8 @@ impl Deleted {
         is_taken
     }
 
-    /// Notes a tick that the cluster has: the deletions of its times were before it came.
+    /// Notes a tick that the cluster has. A deletion of a range that covers it must be older than
+    /// it.
     pub fn note_stored(&mut self, tick: &Tick) {
         let mut spent = core::mem::take(&mut self.spent);
         self.any(tick, |index, selector| {
@@ -56,7 +58,7 @@ impl Deleted {
         self.spent = spent;
     }
 
-    /// The deletions that may have been later than those ticks.
+    /// The deletions that [`Self::note_stored`] has not shown to be older than the ticks.
     pub fn into_later(self) -> impl Iterator<Item = Selector> {
         let all = self.selectors.into_iter().enumerate();
         all.filter(move |(index, _)| !self.spent.contains(index)).map(|(_, selector)| selector)

@@ -14,7 +14,8 @@ const AT_ONCE: usize = 16;
 pub(crate) fn check(
     sending: &mut Sending<'_>,
     table: u16,
-    (exchanges, names): (&Exchanges, &[String]),
+    exchanges: &Exchanges,
+    names: &[String],
     from: usize,
 ) -> Result<(), PumpError> {
     let named: Vec<_> =
@@ -28,7 +29,8 @@ pub(crate) fn check(
         });
         for ((at, exchange), last) in some.iter().zip(last.map_err(PumpError::LastTicks)?) {
             if last.is_some_and(|tick| exchanges.contradicts(*at, &tick)) {
-                return Err(PumpError::Exchange(exchanges.conflict(&names[*at], exchange, None)));
+                let conflict = exchanges.conflict(&names[*at], exchange, None);
+                return Err(PumpError::Exchange(Box::new(conflict)));
             }
         }
     }

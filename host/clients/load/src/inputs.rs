@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use zepto_feed::{Direction, Feed, FeedError, Options, Origin, PipeCopy, Place, Row};
+use zepto_feed::{Direction, Feed, FeedError, Options, Origin, PipeCopy, Place, Row, UnclearError};
 
 use crate::overlap::Overlap;
 use crate::pump::BATCH_ROWS;
@@ -21,12 +21,12 @@ pub struct Input {
 
 /// The rows of an input.
 pub enum Rows {
-    /// The cluster remembers how far they got, so each is stored once. Files are closed until their
-    /// turn.
+    /// The cluster remembers how far they got, so each is stored once. A file stays closed until it
+    /// is fed.
     Remembered(Box<dyn Origin>),
-    /// All are sent.
+    /// The cluster keeps no position for them.
     Unremembered(Box<dyn Origin>),
-    /// The same for a pipe, which can be opened only once.
+    /// An unremembered pipe. It stays open, because it can be opened only once.
     Open(Box<dyn Feed>),
 }
 
@@ -83,7 +83,7 @@ pub fn check(
             feed => feed?,
         };
         if is_file {
-            // Other errors come in their turn, behind the rows before them.
+            // The feed reports other errors later, after it has sent the rows before them.
             if let Err(error @ FeedError::Unclear { .. }) = feed.next_batch(&mut Vec::new(), 1) {
                 return Err(error);
             }
@@ -107,7 +107,7 @@ pub fn check(
 /// Reads all rows, unless `is_stopped` ends that early.
 ///
 /// # Errors
-/// That which would end the feed.
+/// The first error that would end the feed.
 pub fn check_rows(
     origin: &dyn Origin,
     options: &Options,
@@ -116,7 +116,7 @@ pub fn check_rows(
     read_rows(&mut *origin.open(&forward(options))?, is_stopped, &mut |_| ())
 }
 
-/// The same for an open feed, whose rows go to `each`.
+/// Gives all rows of an open feed to `each`, unless `is_stopped` ends that early.
 pub(crate) fn read_rows(
     feed: &mut dyn Feed,
     is_stopped: &dyn Fn() -> bool,
@@ -138,13 +138,16 @@ pub(crate) fn forward(options: &Options) -> Options {
 }
 
 /// Adds the exchanges of a feed's symbols to those of earlier feeds.
-fn note_exchanges(feed: &dyn Feed, earlier: &mut BTreeMap<String, Vec<u8>>) -> Result<(), String> {
+fn note_exchanges(
+    feed: &dyn Feed,
+    earlier: &mut BTreeMap<String, Vec<u8>>,
+) -> Result<(), Box<UnclearError>> {
     let Some(exchanges) = feed.exchanges() else { return Ok(()) };
     for (index, name) in feed.names().iter().enumerate() {
         let Some(exchange) = exchanges.of(index) else { continue };
         let first = earlier.entry(name.clone()).or_insert_with(|| exchange.to_vec());
         if !first.eq_ignore_ascii_case(exchange) {
-            return Err(exchanges.conflict(name, exchange, Some(first)));
+            return Err(exchanges.conflict(name, exchange, Some(first)).into());
         }
     }
     Ok(())

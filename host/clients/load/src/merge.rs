@@ -56,9 +56,9 @@ pub struct Merge<'a> {
     cluster: Blocking<'a>,
     sending: Sending<'a>,
     deletions: KnownDeletions,
-    /// The index of the log up to which the source has carried them out, if that is known.
-    deleted: Option<u64>,
-    /// The deletions after that.
+    /// The log index up to which the source has applied deletions, if that is known.
+    applied_index: Option<u64>,
+    /// The deletions after `applied_index`; all of them if it is unknown.
     later: Deleted,
     /// Whether ticks of the source are [`Merged::undecided`] or [`Merged::without_room`].
     has_rest: bool,
@@ -73,23 +73,23 @@ impl<'a> Merge<'a> {
     pub fn new(client: &'a Client, deletions: KnownDeletions, gauges: &'a Gauges) -> Self {
         let sending =
             Sending::new(client.producer(ProducerOptions::default()), None, (0, 0), gauges);
-        let (deleted, later, names, ticks, merged) = Default::default();
         Self {
             cluster: Blocking { client, gauges },
             sending,
             deletions,
-            deleted,
-            later,
+            applied_index: None,
+            later: Deleted::default(),
             has_rest: false,
-            names,
-            ticks,
-            merged,
+            names: Vec::new(),
+            ticks: Vec::new(),
+            merged: Merged::default(),
         }
     }
 
     /// Begins a source that has carried out the deletions up to an index of the log, if known.
     pub fn begin_source(&mut self, deleted: Option<u64>) {
-        (self.deleted, self.has_rest) = (deleted, false);
+        self.applied_index = deleted;
+        self.has_rest = false;
         let later = self.deletions.list.iter().filter(|(at, _)| *at > deleted.unwrap_or(0));
         self.later = Deleted::new(later.map(|(_, selector)| selector.clone()));
     }
@@ -119,10 +119,11 @@ impl<'a> Merge<'a> {
         Ok(())
     }
 
-    /// The same for a source whose series are in order of time, and may exceed the memory.
+    /// As [`Self::push`], for a source whose series are in order of time and may exceed the memory.
+    /// A batch may then end within a series, between two times.
     ///
     /// # Errors
-    /// As there.
+    /// As for [`Self::push`].
     pub fn push_in_order(&mut self, name: &str, tick: Tick) -> Result<(), MergeError> {
         if self.ticks.len() >= BATCH_TICKS
             && self.ticks.last().is_some_and(|last| last.event_time_ns != tick.event_time_ns)
@@ -135,7 +136,7 @@ impl<'a> Merge<'a> {
     /// Waits until all ticks are on the disks of the cluster, also those that it had.
     ///
     /// # Errors
-    /// They may not be.
+    /// Some ticks may not be stored or synced.
     pub fn finish(mut self) -> Result<Merged, MergeError> {
         self.send_batch()?;
         self.sending.finish()?;
@@ -148,7 +149,7 @@ impl<'a> Merge<'a> {
         }
         self.sending.take(tick)?;
         self.merged.sent += 1;
-        self.merged.may_undelete |= self.deleted.unwrap_or(0) < self.deletions.forgotten;
+        self.merged.may_undelete |= self.applied_index.unwrap_or(0) < self.deletions.forgotten;
         Ok(())
     }
 
@@ -165,7 +166,7 @@ impl<'a> Merge<'a> {
         self.merged.present += (count - missing.len()) as u64;
         let mut room = Room::new(self.cluster)?;
         for (sequence, tick) in (0..).zip(missing) {
-            match (self.later.takes(&names.resolve(&tick)), self.deleted) {
+            match (self.later.takes(&names.resolve(&tick)), self.applied_index) {
                 (true, Some(_)) => self.merged.deleted += 1,
                 (true, None) => {
                     self.merged.undecided += 1;

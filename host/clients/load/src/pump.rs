@@ -11,7 +11,7 @@ use zepto_client::producer::Account;
 use zepto_client::sending::{STALLED_AFTER, Sending};
 use zepto_client::{ClientError, FeedPosition, Tick, TickProducer};
 use zepto_core::time::Nanos;
-use zepto_feed::{Exchanges, Feed, FeedError, Position, Row};
+use zepto_feed::{Exchanges, Feed, FeedError, Position, Row, UnclearError};
 
 use crate::exchanges;
 use crate::overlap::{Gate, Names, OverlapError};
@@ -67,7 +67,7 @@ pub enum PumpError {
     Symbols(#[source] ClientError),
     /// A symbol has ticks of another exchange. Rows before its first one were sent.
     #[error("{0}")]
-    Exchange(String),
+    Exchange(Box<UnclearError>),
     /// The cluster does not tell the exchange of a symbol. Rows before its first one were sent.
     #[error("the exchanges of the stored symbols are unknown: {0}")]
     LastTicks(#[source] ClientError),
@@ -108,8 +108,14 @@ pub struct Pumped {
 impl Pumped {
     /// The result for a feed that sends nothing, because so many rows were stored before.
     pub fn nothing(rows: u64, end: Result<(), PumpError>) -> Self {
-        let (account, ids, elapsed) = Default::default();
-        Self { account, not_sent: 0, ids, rows, elapsed, end }
+        Self {
+            account: Account::default(),
+            not_sent: 0,
+            ids: Vec::new(),
+            rows,
+            elapsed: Duration::ZERO,
+            end,
+        }
     }
 
     /// Rows that were sent and have no outcome: they may be stored.
@@ -130,7 +136,7 @@ pub fn pump(
     gauges: &Gauges,
     sent: &mut dyn FnMut(Sent<'_>),
 ) -> Pumped {
-    if target.from.is_none() && gate.record.is_none() {
+    if target.from.is_none() && !gate.has_record() {
         feed.forgo_positions();
     }
     let started = producer.now();
@@ -140,8 +146,8 @@ pub fn pump(
         return Pumped::nothing(0, Err(error.into()));
     }
     let mut pump = Pump { sending, target, rows: 0, ids: Vec::new(), tags: Vec::new() };
-    let mut first = None;
-    let mut fed = pump.feed(feed, gate, &mut first, sent);
+    let mut first_batch_at = None;
+    let mut fed = pump.feed(feed, gate, &mut first_batch_at, sent);
     if matches!(fed, Ok(()) | Err(PumpError::Feed(_))) {
         let names = Names { texts: feed.names(), ids: &pump.ids };
         fed = gate.release(&mut pump.sending, names).map_err(PumpError::from).and(fed);
@@ -153,16 +159,17 @@ pub fn pump(
         Err(_) => pump.sending.settle(FAILED_SETTLES_WITHIN),
     };
     let Pump { mut sending, ids, rows, .. } = pump;
-    feed.last_quote_ns().into_iter().for_each(|time_ns| gate.include(target.table, time_ns));
-    if let (Some(record), Some(Position { bytes, checksum })) = (&mut gate.record, feed.position())
-    {
-        *record = FeedPosition { bytes, checksum, rows, ..*record };
+    if let Some(time_ns) = feed.last_quote_ns() {
+        gate.include(target.table, time_ns);
+    }
+    if let Some(position) = feed.position() {
+        gate.advance_record(position, rows);
     }
     if target.from.is_some() && rows > 0 {
         keep_position(&mut sending, feed);
     }
     let end = fed.and_then(|()| Ok(settled.and_then(|()| sending.insist_on_position())?));
-    let elapsed = sending.producer.now().since(first.unwrap_or(started));
+    let elapsed = sending.producer.now().since(first_batch_at.unwrap_or(started));
     let account = sending.producer.account();
     let not_sent = sending.producer.never_sent();
     Pumped { account, not_sent, ids, rows, elapsed, end }
@@ -215,26 +222,25 @@ impl Pump<'_> {
         &mut self,
         feed: &mut dyn Feed,
         gate: &mut Gate<'_>,
-        first: &mut Option<Nanos>,
+        first_batch_at: &mut Option<Nanos>,
         sent: &mut dyn FnMut(Sent<'_>),
     ) -> Result<(), PumpError> {
         let batch_rows = batch_rows(self.target.rows_per_s);
         let mut rows = Vec::with_capacity(batch_rows);
         loop {
             rows.clear();
-            self.await_turn(*first)?;
+            self.pace(*first_batch_at)?;
             let read = feed.next_batch(&mut rows, batch_rows);
-            gate.rows_read += rows.len() as u64;
-            self.learn(feed)?;
-            first.get_or_insert(self.sending.producer.now());
+            gate.add_rows_read(rows.len() as u64);
+            self.intern_new_names(feed)?;
+            first_batch_at.get_or_insert(self.sending.producer.now());
             if !rows.is_empty() && self.sending.is_keep_due() {
-                // Before these rows are sent. After a kill, only the same rows continue the feed.
+                // The position covers the bytes of this batch before it is sent. So after a kill,
+                // only an input with the same rows continues the feed.
                 self.sending.prepare_position()?;
                 keep_position(&mut self.sending, feed);
                 self.sending.check_known()?;
-                if core::mem::take(&mut gate.is_first) {
-                    self.sending.check_alone()?;
-                }
+                gate.check_alone(&mut self.sending)?;
             }
             let before = self.rows;
             let names = Names { texts: feed.names(), ids: &self.ids };
@@ -243,6 +249,7 @@ impl Pump<'_> {
                 let tick = tick_of(row, self.target.table, self.target.first_row + self.rows, tag);
                 gate.take(&mut self.sending, names, &tick).map(|()| self.rows += 1)
             });
+            gate.check();
             let rows = &rows[..(self.rows - before) as usize];
             sent(Sent { names: feed.names(), ids: &self.ids, rows });
             let reported = self.sending.report(feed.progress().done);
@@ -261,12 +268,13 @@ impl Pump<'_> {
     }
 
     /// With a rate limit, waits until the next batch is due.
-    fn await_turn(&mut self, first: Option<Nanos>) -> Result<(), PumpError> {
-        let (Some(rate), Some(first)) = (self.target.rows_per_s, first) else { return Ok(()) };
+    fn pace(&mut self, first_batch_at: Option<Nanos>) -> Result<(), PumpError> {
+        let Some(rate) = self.target.rows_per_s else { return Ok(()) };
+        let Some(first_batch_at) = first_batch_at else { return Ok(()) };
         let due_ns = u128::from(self.rows) * 1_000_000_000;
         let due = Duration::from_nanos((due_ns / u128::from(rate.max(1))) as u64);
         loop {
-            let left = due.saturating_sub(self.sending.producer.now().since(first));
+            let left = due.saturating_sub(self.sending.producer.now().since(first_batch_at));
             if left.is_zero() {
                 return Ok(());
             }
@@ -275,7 +283,7 @@ impl Pump<'_> {
     }
 
     /// Asks for the ids of names that are new.
-    fn learn(&mut self, feed: &dyn Feed) -> Result<(), PumpError> {
+    fn intern_new_names(&mut self, feed: &dyn Feed) -> Result<(), PumpError> {
         let known = self.ids.len();
         let new = feed.names().get(known..).unwrap_or_default();
         if new.is_empty() {
@@ -284,7 +292,7 @@ impl Pump<'_> {
         let ids = self.sending.symbols(new, INTERN_WITHIN).map_err(PumpError::Symbols)?;
         let has_exchange = |all: &&Exchanges| (known..known + new.len()).any(|at| all.tag(at) != 0);
         if let Some(all) = feed.exchanges().filter(has_exchange) {
-            exchanges::check(&mut self.sending, self.target.table, (all, feed.names()), known)?;
+            exchanges::check(&mut self.sending, self.target.table, all, feed.names(), known)?;
             self.tags.extend((self.tags.len()..feed.names().len()).map(|at| all.tag(at)));
         }
         self.ids.extend(ids);

@@ -6,7 +6,7 @@
 
 use crate::inputs::Rows;
 use crate::overlap::record::{self, Mark};
-use crate::overlap::{Counts, Gate, Overlap};
+use crate::overlap::{Gate, Overlap};
 use crate::start::{self, Start, StartError};
 use crate::survey::{Reading, Survey};
 use core::ops::RangeInclusive;
@@ -66,7 +66,7 @@ pub struct Route<'a> {
     pub from: Option<FeedPosition>,
     /// What earlier feeds have left.
     pub earlier: Earlier,
-    /// Whether that is all: the feed is at its end, and nothing is to be sent.
+    /// Whether earlier feeds have sent all rows: the feed is at its end, and nothing is to be sent.
     pub is_complete: bool,
     /// The last stored row came from a line without an end, which has more characters now.
     pub is_inside_line: bool,
@@ -80,10 +80,14 @@ impl<'a> Route<'a> {
     /// No row can be sent.
     pub fn find(cluster: Blocking<'a>, rows: Rows, choices: &Choices) -> Result<Self, StartError> {
         if let (Rows::Remembered(file), 0) = (&rows, choices.skip_rows) {
-            let input = (&**file, &choices.options);
-            let start =
-                cluster.wait(start::find(cluster.client, input, choices.table, choices.again));
-            // Otherwise a node runs a program that keeps no positions.
+            let start = cluster.wait(start::find(
+                cluster.client,
+                &**file,
+                &choices.options,
+                choices.table,
+                choices.again,
+            ));
+            // If a node is too old to keep positions, the file is sent like a pipe, below.
             if !matches!(start, Err(StartError::Positions(ClientError::Unsupported(_)))) {
                 return match start
                     .and_then(|start| Planner::new(cluster, &**file, choices, start).route())
@@ -96,7 +100,7 @@ impl<'a> Route<'a> {
             }
         }
         let mut route = Self::new(rows.open(&choices.options)?, Gate::open(cluster));
-        route.gate.passed = choices.first_row + choices.skip_rows;
+        route.gate.pass_rows_below(choices.first_row + choices.skip_rows);
         if choices.overlap == Overlap::Skip {
             route.gate.skip_stored(cluster);
         }
@@ -116,7 +120,7 @@ impl<'a> Route<'a> {
 
     /// Whether the same command completes the input after an interruption.
     pub fn is_remembered(&self) -> bool {
-        self.from.is_some() || self.gate.record.is_some()
+        self.from.is_some() || self.gate.has_record()
     }
 }
 
@@ -140,8 +144,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         // A replacement continues nothing, and must get the rows for which it was planned.
         if choices.overlap != Overlap::Replace {
             options.direction = start.direction;
-            if start.is_first_edition {
-                options = options.in_first_edition();
+            if start.has_legacy_rules {
+                options = options.with_legacy_rules();
             }
         }
         Self { cluster, file, choices, options, start }
@@ -180,12 +184,16 @@ impl<'a, 'b> Planner<'a, 'b> {
             Some(from) if can_scan()? => self.continued(from),
             from => {
                 let mut gate = Gate::open(*cluster);
-                gate.is_first = start.kept.is_empty() && !choices.again;
+                if start.kept.is_empty() && !choices.again {
+                    gate.note_first_feed();
+                }
                 Ok(self.numbered(self.open()?, gate, from.unwrap_or_else(|| self.new_feed())))
             }
         }
     }
 
+    /// The route of a file that fits a saved position: by numbers if a survey confirms them, and
+    /// otherwise by comparison.
     fn continued(&self, mut from: FeedPosition) -> Result<Route<'a>, StartError> {
         let Self { cluster, choices, start, .. } = self;
         let mut gate = Gate::open(*cluster);
@@ -203,7 +211,7 @@ impl<'a, 'b> Planner<'a, 'b> {
             return self.changed(gate);
         }
         if was_interrupted {
-            gate.suspected = survey.deleted_since();
+            gate.suspect_deletions(survey.deleted_since());
         }
         let Some(found) = findings.found.clone() else { return self.unsure(gate, &survey) };
         // Retention may overtake this scan. Then nothing confirms the numbers of an edited file.
@@ -214,21 +222,21 @@ impl<'a, 'b> Planner<'a, 'b> {
         {
             return self.changed(gate);
         }
-        gate.found = found;
-        let unchecked = failure.map(|error| error.to_string()).or(gate.counts.unchecked);
-        gate.counts = Counts { unchecked, ..findings.counts };
+        gate.pass_further_rows(found);
+        gate.adopt_counts(findings.counts, failure);
         if !has_more && !has_failed {
             if start.needs_tagged_copy {
                 self.keep_copy(from);
             }
-            // The cluster forgets the positions first that were written longest ago.
-            gate.record = Some(from);
+            // Write the position again, because the cluster forgets the oldest ones first.
+            gate.record_at_close(from);
             return Ok(Route { is_complete: true, ..self.numbered(feed, gate, from) });
         }
         if record::is_record(&from) {
             from.feed = self.new_feed().feed;
         } else if has_more && from.rows > 0 && (start.kept.len() == 1 || start.needs_tagged_copy) {
-            // This may be a month, and the position that of its first day.
+            // The file may be a month that begins with the file of a day. This feed overwrites the
+            // day's position, so a copy is kept for that file.
             self.keep_copy(from);
         }
         Ok(self.numbered(self.open()?, gate, from))
@@ -257,7 +265,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(survey.begins_with_stored_rows(&mut *self.open()?)?)
     }
 
-    /// It keeps no mark, so a repetition after an interruption comes here again.
+    /// The route of a file whose position the cluster may have dropped. It keeps no mark, so a
+    /// repetition after an interruption comes here again.
     fn forgotten(&self) -> Result<Route<'a>, StartError> {
         let view = self.cluster.client.view();
         let survey = Survey::new(self.cluster, &view, self.new_feed(), self.choices.first_row)?;
@@ -269,19 +278,20 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(Route { earlier: Earlier::Forgotten, ..self.unnumbered(gate, None)? })
     }
 
+    /// The route of a file whose position fits, but whose row numbers cannot be trusted.
     fn unsure(&self, mut gate: Gate<'a>, survey: &Survey<'_>) -> Result<Route<'a>, StartError> {
-        gate.fed_before = Some(survey.fed_before(&mut *self.open()?)?);
+        gate.note_fed_before(survey.fed_before(&mut *self.open()?)?);
         self.compared(gate, Earlier::Unsure)
     }
 
     fn numbered(&self, feed: Box<dyn Feed>, mut gate: Gate<'a>, from: FeedPosition) -> Route<'a> {
-        gate.passed = self.choices.first_row + from.rows;
-        gate.counts.stored_before = from.rows.saturating_sub(gate.counts.left_out());
+        gate.continue_at(&from, self.choices.first_row);
         let earlier = if from.rows > 0 { Earlier::Stored(from.rows) } else { Earlier::Nothing };
         let is_inside_line = self.start.is_inside_line;
         Route { from: Some(from), earlier, is_inside_line, ..Route::new(feed, gate) }
     }
 
+    /// The route of a file of which another version was fed.
     fn changed(&self, mut gate: Gate<'a>) -> Result<Route<'a>, StartError> {
         if self.choices.is_once {
             return Err(StartError::Changed);
@@ -291,7 +301,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         let unlisted = FeedPosition { since: Epoch(0), ..self.new_feed() };
         let first = earlier.min_by_key(|kept| kept.since).unwrap_or(&unlisted);
         let view = self.cluster.client.view();
-        gate.suspected = Survey::new(self.cluster, &view, *first, 0)?.deleted_since();
+        gate.suspect_deletions(Survey::new(self.cluster, &view, *first, 0)?.deleted_since());
         self.compared(gate, Earlier::Changed)
     }
 
@@ -302,6 +312,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(Route { earlier, ..self.unnumbered(gate, mark)? })
     }
 
+    /// A route whose sender keeps no positions. The cluster keeps `mark` now, and the position when
+    /// the gate closes.
     fn unnumbered(&self, mut gate: Gate<'a>, mark: Option<Mark>) -> Result<Route<'a>, StartError> {
         let Start { kept, from, first_row, tag, .. } = &self.start;
         if *first_row == 0 {
@@ -317,7 +329,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         if let Some(mark) = mark {
             record::keep(self.cluster, &mark.on(position))?;
         }
-        gate.record = Some(position);
+        gate.record_at_close(position);
         Ok(Route::new(self.open()?, gate))
     }
 

@@ -21,7 +21,7 @@ pub(crate) struct Start {
     pub first_row: u64,
     /// The positions of all files that begin with this row.
     pub kept: Vec<FeedPosition>,
-    /// There are none, but the cluster may have dropped one to make room.
+    /// `kept` is empty, but the cluster may have dropped a position to make room.
     pub may_be_forgotten: bool,
     /// The tag for its new positions.
     pub tag: Option<PathTag>,
@@ -35,10 +35,10 @@ pub(crate) struct Start {
     pub from: Option<FeedPosition>,
     /// The last stored row came from a line without an end, which has more characters now.
     pub is_inside_line: bool,
-    /// The direction in which the file is read, if it is not for its rows to show.
+    /// The direction in which the file is read; `None` detects it from the rows.
     pub direction: Option<Direction>,
     /// Whether an earlier release has begun the feed, and made other rows of the file.
-    pub is_first_edition: bool,
+    pub has_legacy_rules: bool,
 }
 
 /// Why the start of a feed is unknown.
@@ -97,40 +97,43 @@ pub enum StartError {
 /// earlier releases knew no other way, and rows are known by their numbers.
 pub(crate) async fn find(
     client: &Client,
-    (file, options): (&dyn Origin, &Options),
+    file: &dyn Origin,
+    options: &Options,
     table: u16,
     again: bool,
 ) -> Result<Start, StartError> {
     let kept = client.feed_positions(POSITIONS_WITHIN).await.map_err(StartError::Positions)?;
     if options.direction.is_none() {
         let forward = crate::inputs::forward(options);
-        let start = find_among(client, &kept, (file, &forward), (table, again)).await?;
+        let start = find_among(client, &kept, file, &forward, table, again).await?;
         // An interrupted feed may have stored rows beyond its first position, too.
         if start.from.is_some() {
             return Ok(start);
         }
     }
-    find_among(client, &kept, (file, options), (table, again)).await
+    find_among(client, &kept, file, options, table, again).await
 }
 
 async fn find_among(
     client: &Client,
     all: &[FeedPosition],
-    (file, options): (&dyn Origin, &Options),
-    (table, again): (u16, bool),
+    file: &dyn Origin,
+    options: &Options,
+    table: u16,
+    again: bool,
 ) -> Result<Start, StartError> {
     let first_row = file.first_row(options)?;
     let is_of_file =
         |kept: &&FeedPosition| kept.table == table && Some(kept.first_row) == first_row;
     let mut kept: Vec<_> = all.iter().filter(is_of_file).copied().collect();
     if again {
-        forget(client, (file, options), core::mem::take(&mut kept)).await?;
+        forget(client, file, options, core::mem::take(&mut kept)).await?;
     }
     let found = file.furthest(options, &kept.iter().map(as_read).collect::<Vec<_>>())?;
     let place = |kept: &FeedPosition| found.iter().find(|at| at.position == as_read(kept));
     // Unlike its copy, a position has the id by which owners know the later rows.
     let fitting = kept.iter().filter_map(|kept| Some((*kept, *place(kept)?)));
-    let best = fitting.max_by_key(|(kept, at)| (kept.rows, !at.is_first_edition, !is_record(kept)));
+    let best = fitting.max_by_key(|(kept, at)| (kept.rows, !at.has_legacy_rules, !is_record(kept)));
     let (from, at) = best.unzip();
     let first_row = first_row.unwrap_or_default();
     let may_be_forgotten = kept.is_empty() && !again && all.len() >= FEED_POSITIONS_MAX;
@@ -149,7 +152,7 @@ async fn find_among(
         may_be_forgotten,
         from,
         is_inside_line: at.is_some_and(|at| at.is_inside_line),
-        is_first_edition: at.is_some_and(|at| at.is_first_edition),
+        has_legacy_rules: at.is_some_and(|at| at.has_legacy_rules),
         direction: options.direction,
     })
 }
@@ -162,7 +165,8 @@ fn as_read(kept: &FeedPosition) -> Position {
 /// with `again` would continue behind the rows of an earlier one, which may be deleted.
 async fn forget(
     client: &Client,
-    (file, options): (&dyn Origin, &Options),
+    file: &dyn Origin,
+    options: &Options,
     mut kept: Vec<FeedPosition>,
 ) -> Result<(), StartError> {
     let mut fitting: Vec<_> = kept.extract_if(.., |one| Mark::of(one).is_some()).collect();

@@ -31,7 +31,7 @@ pub(crate) struct Survey<'a> {
     deletions: KnownDeletions,
 }
 
-/// What a reading has shown.
+/// What one pass over the file has shown.
 #[derive(Default)]
 pub(crate) struct Reading {
     ids: Vec<u32>,
@@ -148,7 +148,7 @@ impl<'a> Survey<'a> {
                 }
                 Ok(())
             })?;
-            // They may be rows that were edited since, or that had other numbers.
+            // Other stored ticks may be rows that were edited since, or that had other numbers.
             can_continue &= others == 0 || !reading.was_interrupted;
         }
         Ok(Findings {

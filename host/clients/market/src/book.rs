@@ -44,7 +44,7 @@ pub enum BookError {
     /// The ticks are those of several kinds of book.
     #[error("the symbol has more than one of best prices, levels and orders")]
     Mixed,
-    /// Its later events cannot be found.
+    /// An order has no id, so its later events cannot be matched with it.
     #[error(
         "an order is stored without its id: that had more than 48 bits, or an earlier release fed \
          it from another format than DBN; then replace the ticks of that file"
@@ -104,7 +104,7 @@ pub struct Book {
     wanted: Option<BookKind>,
     /// What its bids and asks are, once that is known.
     prices: Option<BookKind>,
-    /// A side is in one of these two.
+    /// By side: the best price, in a book of best prices. Other books use `sides`.
     best: [Option<(i64, u128)>; 2],
     sides: [Levels; 2],
     orders: HashMap<u64, Order, FixedState>,
@@ -177,7 +177,8 @@ impl Book {
     }
 
     pub(crate) fn lose_beginning(&mut self) {
-        (self.is_known, self.may_lack_side) = ([false; 2], false);
+        self.is_known = [false; 2];
+        self.may_lack_side = false;
     }
 
     /// What a tick does to this book.
@@ -244,7 +245,10 @@ impl Book {
         let best = &mut self.best[side as usize];
         let levels = &mut self.sides[side as usize];
         let given = price_of(tick).map(|price| (price, u128::from(tick.size)));
-        if let (None, Some((price, size)), false) = (kind, given, self.has_orders) {
+        if kind.is_none()
+            && let Some((price, size)) = given
+            && !self.has_orders
+        {
             let mut others = levels.iter().map(|it| it.price).chain(best.map(|(price, _)| price));
             if size == 0 || others.any(|other| other != price) {
                 return Err(BookError::TopOrLevels);
@@ -300,7 +304,8 @@ impl Book {
                 (Some(old), new)
             }
         };
-        // In this order, a level that stays is never removed.
+        // Add before removing, so that a level whose only order changes is not dropped and built
+        // again.
         if new.has_price && new.size > 0 {
             self.sides[new.side as usize].add_order(new.price, new.size);
         }

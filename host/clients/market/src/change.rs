@@ -44,7 +44,8 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// Trades and fills are none: a cancellation follows them.
+    /// The change that a tick makes, if any. Trades and fills make none, because a cancellation
+    /// follows them.
     #[inline(always)]
     pub fn of(tick: &Tick) -> Option<Self> {
         let (mark, side, _) = word::parts(tick.user[1]);

@@ -45,7 +45,7 @@ impl Hole {
 /// Follows the ticks of a book through its holes.
 #[derive(Debug)]
 pub(crate) struct Holes {
-    /// The latest first. The book has reached all from the place `ahead` on.
+    /// All holes, the latest start first. The book has reached those from the index `ahead` on.
     all: Vec<Hole>,
     ahead: usize,
     /// Those that the book has reached and not left, and the highest of their sequences.
@@ -54,8 +54,10 @@ pub(crate) struct Holes {
     /// Those that are continued, and whose end is still to come; the latest end first.
     continued: Vec<Hole>,
     /// The time and the sequence of the last tick.
-    last: (u64, u64),
-    /// No order of the last snapshot is known to be older.
+    last_ns: u64,
+    last_sequence: u64,
+    /// The earliest time that an order of the last snapshot may have: that of its clear, or zero
+    /// once an older order was seen.
     snapshot_from_ns: u64,
 }
 
@@ -64,7 +66,6 @@ impl Holes {
     pub fn new(mut all: Vec<Hole>) -> Option<Self> {
         all.sort_unstable_by_key(|hole| Reverse(hole.first_ns));
         let ahead = all.len();
-        let last = (0, NO_TICK);
         let mut continued = Vec::from_iter(all.iter().copied().filter(|hole| hole.is_continued));
         continued.sort_unstable_by_key(|hole| Reverse(hole.last_ns));
         (ahead > 0).then_some(Self {
@@ -73,14 +74,16 @@ impl Holes {
             open: Vec::new(),
             continued,
             open_sequence: 0,
-            last,
+            last_ns: 0,
+            last_sequence: NO_TICK,
             snapshot_from_ns: 0,
         })
     }
 
     /// Takes the next tick. Returns whether ticks between it and the one before may be deleted.
     pub fn precede(&mut self, time_ns: u64, tick: &Tick, book: Option<BookKind>) -> bool {
-        let (before_ns, before) = core::mem::replace(&mut self.last, (time_ns, tick.sequence));
+        let before_ns = core::mem::replace(&mut self.last_ns, time_ns);
+        let before = core::mem::replace(&mut self.last_sequence, tick.sequence);
         let mut is_broken = false;
         while let Some(&hole) = self.all[..self.ahead].last().filter(|it| it.first_ns <= time_ns) {
             // New ticks around times that are still empty may be a copy of the old ones.
@@ -101,11 +104,12 @@ impl Holes {
         is_broken
     }
 
-    /// Whether the book of the last tick is no longer that of a time, though no tick has come.
+    /// Whether the book loses its beginning between its last tick and a time, because a
+    /// [continued](Hole::is_continued) hole ends there.
     pub fn end_before(&mut self, time_ns: u64) -> bool {
-        let (last_ns, last) = self.last;
+        let Self { last_ns, last_sequence, .. } = *self;
         let ended = core::iter::from_fn(|| self.continued.pop_if(|hole| hole.last_ns < time_ns));
-        ended.filter(|hole| last_ns <= hole.last_ns && hole.breaks_after(last)).count() > 0
+        ended.filter(|hole| last_ns <= hole.last_ns && hole.breaks_after(last_sequence)).count() > 0
     }
 
     /// Whether a tick shows that its snapshot may have lost orders, which keep their old times.

@@ -85,16 +85,31 @@ pub struct Join {
     times: TimeRange,
     tolerance_ns: u64,
     after_ns: Vec<u64>,
-    /// The time of the last tick, the quote before it, and whether that had a beginning.
+    /// The time of the last tick, and the quote before that time.
     now_ns: u64,
-    before: (Quote, bool),
+    before: BookQuote,
     /// The trades of that time, and the best prices that precede any of them.
     present: Vec<Tick>,
     /// Earlier trades, with the quotes that they have so far.
     waiting: TradePage,
-    /// When the next of them gets a quote, and which of `after_ns` that is.
-    due: Option<(u64, usize)>,
+    /// The next quote that one of these trades gets.
+    due: Option<Markout>,
     has_beginning: bool,
+}
+
+/// A quote, and whether its book had its beginning.
+#[derive(Clone, Copy, Debug)]
+struct BookQuote {
+    quote: Quote,
+    has_beginning: bool,
+}
+
+/// A later quote that a trade waits for. The earliest sorts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Markout {
+    due_ns: u64,
+    /// Its index in [`JoinOptions::after`].
+    index: usize,
 }
 
 fn nanos(length: Duration) -> u64 {
@@ -118,7 +133,7 @@ impl Join {
             tolerance_ns: tolerance.map_or(u64::MAX, nanos),
             after_ns: after.iter().copied().map(nanos).collect(),
             now_ns: 0,
-            before: (Quote::default(), true),
+            before: BookQuote { quote: Quote::default(), has_beginning: true },
             present: Vec::new(),
             waiting: TradePage { trades: Vec::new(), quotes: vec![Vec::new(); 1 + after.len()] },
             due: None,
@@ -145,7 +160,8 @@ impl Join {
     pub fn add(&mut self, tick: &Tick) -> Result<(), BookError> {
         if tick.event_time_ns != self.now_ns {
             self.advance(tick.event_time_ns)?;
-            (self.now_ns, self.before) = (tick.event_time_ns, self.quote_at(tick.event_time_ns)?);
+            self.before = self.quote_at(tick.event_time_ns)?;
+            self.now_ns = tick.event_time_ns;
         }
         let is_kept = match tick.kind {
             Kind::TRADE => self.times.contains(tick.event_time_ns),
@@ -167,11 +183,11 @@ impl Join {
     /// Too many trades wait.
     pub fn take(&mut self) -> Result<TradePage, BookError> {
         let TradePage { trades, quotes } = &mut self.waiting;
-        let whole = quotes.iter().map(Vec::len).min().unwrap_or(0);
-        if (trades.len() - whole + self.present.len()) * quotes.len() > WAITING_MAX {
+        let complete = quotes.iter().map(Vec::len).min().unwrap_or(0);
+        if (trades.len() - complete + self.present.len()) * quotes.len() > WAITING_MAX {
             return Err(BookError::TooManyWaiting(WAITING_MAX / quotes.len()));
         }
-        let count = if 4 * whole >= trades.len() { whole } else { 0 };
+        let count = if 4 * complete >= trades.len() { complete } else { 0 };
         let quotes = quotes.iter_mut().map(|quotes| first(quotes, count)).collect();
         Ok(TradePage { trades: first(trades, count), quotes })
     }
@@ -185,14 +201,14 @@ impl Join {
         self.take()
     }
 
-    /// All ticks before a time have come.
+    /// Gives trades the quotes that are due by a time. All ticks before that time must have come.
     #[inline]
     fn advance(&mut self, time_ns: u64) -> Result<(), BookError> {
         if !self.present.is_empty() {
             self.quote_present();
         }
-        while let Some((due_ns, index)) = self.due.filter(|(due_ns, _)| *due_ns <= time_ns) {
-            let (quote, has_beginning) = self.quote_at(due_ns)?;
+        while let Some(Markout { due_ns, index }) = self.due.filter(|it| it.due_ns <= time_ns) {
+            let BookQuote { quote, has_beginning } = self.quote_at(due_ns)?;
             self.has_beginning &= has_beginning;
             let quote = self.unless_stale(quote, due_ns);
             self.waiting.quotes[1 + index].push(quote);
@@ -203,7 +219,7 @@ impl Join {
 
     /// Gives the trades of the last time the quotes before them.
     fn quote_present(&mut self) {
-        let (mut quote, has_beginning) = self.before;
+        let BookQuote { mut quote, has_beginning } = self.before;
         let precedes_all = |tick: &&Tick| mark_of(tick) == mark::BEST_BEFORE_TRADES;
         let quotes = self.present.iter().filter(|tick| tick.kind != Kind::TRADE);
         quotes.filter(precedes_all).for_each(|tick| change(&mut quote, tick));
@@ -226,17 +242,20 @@ impl Join {
         let TradePage { trades, quotes } = &self.waiting;
         let due = |(index, after_ns): (usize, &u64)| {
             let next = trades.get(quotes[1 + index].len())?;
-            Some((next.event_time_ns.saturating_add(*after_ns), index))
+            Some(Markout { due_ns: next.event_time_ns.saturating_add(*after_ns), index })
         };
         self.due = self.after_ns.iter().enumerate().filter_map(due).min();
     }
 
     #[inline(always)]
-    fn quote_at(&mut self, time_ns: u64) -> Result<(Quote, bool), BookError> {
+    fn quote_at(&mut self, time_ns: u64) -> Result<BookQuote, BookError> {
         self.builder.release_before(time_ns, &mut |_| ())?;
         self.builder.pass_holes(time_ns.saturating_sub(1));
         let book = self.builder.book();
-        Ok((book.quote(), book.has_beginning() || book.changed_ns().is_none()))
+        Ok(BookQuote {
+            quote: book.quote(),
+            has_beginning: book.has_beginning() || book.changed_ns().is_none(),
+        })
     }
 
     #[inline]

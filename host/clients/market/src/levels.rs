@@ -23,7 +23,8 @@ struct Offered {
     orders: u64,
 }
 
-/// Most ticks change a level that stays. They find it by its hash, and leave the tree alone.
+/// The levels in a hash map, and their order in a tree. Most ticks only change the size of a level,
+/// and so need no search in the tree.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Levels {
     offered: HashMap<i64, Offered, FixedState>,
@@ -43,13 +44,13 @@ impl Levels {
         })
     }
 
-    /// The price and size of the lowest one.
+    /// The price and size of the lowest level.
     #[inline]
     pub fn lowest(&self) -> Option<(i64, u128)> {
         self.prices.first().map(|price| (*price, self.offered[price].size))
     }
 
-    /// Those of the highest one.
+    /// The price and size of the highest level.
     #[inline]
     pub fn highest(&self) -> Option<(i64, u128)> {
         self.prices.last().map(|price| (*price, self.offered[price].size))

@@ -21,7 +21,8 @@ pub mod mark {
     pub const TRADE: u8 = b'T';
     /// A trade with its id.
     pub const TRADE_WITH_ID: u8 = b'I';
-    /// All marks from this one on say the same. Their other bits are of the tag of an exchange.
+    /// Every mark from this value on is also a trade with its id. The lower seven bits are part of
+    /// the tag of its exchange.
     pub const TRADE_WITH_TAG: u8 = 0x80;
     /// A best price.
     pub const BEST: u8 = b'Q';

@@ -1,7 +1,7 @@
 //! What only clusters and logs of earlier releases need.
 
+mod auto_restores;
 mod restores;
-mod returns;
 
 pub use restores::{expected_before_returns, next_before_returns};
 

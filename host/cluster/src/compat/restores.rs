@@ -2,9 +2,9 @@
 
 use crate::recovery::files::Saved;
 use crate::recovery::restore::{Inputs, next};
+use crate::topology::auto_restores::{AutoRestoreStep, AutoRestores, Awaited};
 use crate::topology::jobs::JobId;
 use crate::topology::restores::{Restore, RestoreEnd, RestorePart, RestoreStep, Restores};
-use crate::topology::returns::{Awaited, ReturnStep, Returns};
 use crate::topology::{Event, Member, Placement, Refused, Topology};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use zepto_core::partitions::Partitions;
 /// one part at most, and the log does not tell what the leader waits for.
 pub fn next_before_returns(input: &Inputs<'_>, restores: &Restores) -> Option<RestoreStep> {
     let placement = inherited(input.placement, restores);
-    let ReturnStep::Assign { at_ms, sources, .. } =
+    let AutoRestoreStep::Assign { at_ms, sources, .. } =
         next(&Inputs { placement: &placement, ..*input })?
     else {
         return None;
@@ -39,11 +39,14 @@ pub fn expected_before_returns(input: &Inputs<'_>, restores: &Restores) -> Parti
         };
         input.all_saved().any(is_earlier) && input.may_get_part(*partition, awaited)
     };
-    placement.returns.awaited().filter(is_expected).map(|(partition, _)| partition).collect()
+    placement.auto_restores.awaited().filter(is_expected).map(|(partition, _)| partition).collect()
 }
 
 fn inherited(placement: &Placement, restores: &Restores) -> Placement {
-    Placement { returns: Arc::new(Returns::inherited(placement, restores)), ..placement.clone() }
+    Placement {
+        auto_restores: Arc::new(AutoRestores::inherited(placement, restores)),
+        ..placement.clone()
+    }
 }
 
 impl Topology {

@@ -126,7 +126,9 @@ impl Planner {
             self.begun_ms.entry(job.id).or_insert(now_ms);
         }
         if core::mem::replace(&mut self.changed, jobs.changed) != jobs.changed {
-            (self.choice, self.sequel, self.has_failed) = (None, None, None);
+            self.choice = None;
+            self.sequel = None;
+            self.has_failed = None;
         }
         let is_over = |job: &&Job| job.purpose != Purpose::Balance && job.left(placement) == 0;
         if let Some(job) = jobs.running().find(is_over) {
@@ -156,7 +158,7 @@ impl Planner {
         }
         self.questions.begin(jobs.changed, plugin).then(|| match is_open {
             true => Effect::Ask(Reason::Changed(jobs.trigger)),
-            false if self.questions.is_new_edition() => Effect::Ask(Reason::Renewed),
+            false if self.questions.is_new_revision() => Effect::Ask(Reason::Renewed),
             false => Effect::Ask(Reason::Again),
         })
     }
@@ -212,12 +214,12 @@ impl Planner {
     }
 
     /// Whether an answer is carried out. It is not if the shares have changed meanwhile. And what
-    /// an operator has decided holds, unless the strategy has a timer or is another edition.
+    /// an operator has decided holds, unless the strategy has a timer or is another revision.
     fn counts(&self, answer: &Answer, input: &Inputs<'_>) -> bool {
         let last = input.jobs.iter().rfind(|job| job.has_moves());
         let holds = last.is_some_and(|job| is_of_operator(job) && job.changed == self.changed);
         input.jobs.changed == self.changed
-            && (!holds || answer.ask_again_ns > 0 || self.questions.is_new_edition())
+            && (!holds || answer.ask_again_ns > 0 || self.questions.is_new_revision())
     }
 
     /// What the strategy has decided about the last change of the shares, at any leader.
@@ -227,7 +229,7 @@ impl Planner {
 
     /// The choice that an answer adds to.
     fn earlier<'a>(&'a self, input: &Inputs<'a>) -> Option<&'a Choice> {
-        self.choice(input).filter(|_| !self.questions.is_new_edition())
+        self.choice(input).filter(|_| !self.questions.is_new_revision())
     }
 
     /// Plans the next moves of the built-in policy, or ends its job.
@@ -283,7 +285,8 @@ impl Planner {
             }
             Some(_) => None,
             None => {
-                (self.settled, self.sequel) = (changed, None);
+                self.settled = changed;
+                self.sequel = None;
                 None
             }
         }
@@ -311,21 +314,10 @@ mod tests {
         apply(&mut topology, &Command::Bootstrap { cluster: 7, bits: 4, copies: 1 });
         apply(&mut topology, &Command::Upgrade { version: Version::JOBS });
         for (name, node) in [("a", NodeId(1)), ("b", NodeId(2))] {
-            apply(&mut topology, &join(name));
+            apply(&mut topology, &Command::test_join(name));
             apply(&mut topology, &Command::Activate { node, incarnation: Incarnation(1) });
         }
         topology
-    }
-
-    fn join(name: &str) -> Command {
-        Command::Join {
-            name: name.into(),
-            incarnation: Incarnation(1),
-            address: "h:1".into(),
-            shards: 1,
-            weight: 100,
-            zone: String::new(),
-        }
     }
 
     fn apply(topology: &mut Topology, command: &Command) {
@@ -378,7 +370,7 @@ mod tests {
             // For one entry, the copies that are being filled count as missing.
             topology.placement.copies = 2;
             let name = format!("n{}", topology.placement.index);
-            apply(topology, &join(&name));
+            apply(topology, &Command::test_join(&name));
             topology.placement.copies = 1;
             assert_eq!(topology.jobs.iter().next_back().unwrap().purpose, Purpose::Refill);
         });

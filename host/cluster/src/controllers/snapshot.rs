@@ -99,7 +99,7 @@ pub fn next(
     {
         return vec![Effect::Abort(format!("partition {partition} has lost its ticks"))];
     }
-    if placement.returns.closed().next().is_some() {
+    if placement.auto_restores.closed().next().is_some() {
         return vec![Effect::Abort(RETURNING.into())];
     }
     let holders = holders(placement);
@@ -311,7 +311,8 @@ mod tests {
                     assert!(partitions.iter().all(|partition| holds(&partition)));
                     let part = self.parts.get_mut(node).unwrap();
                     part.partitions = part.partitions.iter().chain(partitions.iter()).collect();
-                    (part.stage, part.files) = (PartStage::Written, part.files + 1);
+                    part.stage = PartStage::Written;
+                    part.files += 1;
                 }
                 Effect::Seal(node, round) => {
                     let folder = self.parts[node].folder.clone();

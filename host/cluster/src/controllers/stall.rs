@@ -69,12 +69,19 @@ mod tests {
 
     #[test]
     fn snapshot_of_history_goes_on_while_it_makes_progress() {
-        let (name, directory, asked_by, begun_ms, feeds) = Default::default();
         let id = JobId(1);
         let stage = Stage::Preparing;
         let deadline_ms = deadline_ms(0, USUAL_MS, true);
-        let snapshot =
-            Snapshot { id, name, directory, asked_by, begun_ms, deadline_ms, stage, feeds };
+        let snapshot = Snapshot {
+            id,
+            name: String::new(),
+            directory: String::new(),
+            asked_by: String::new(),
+            begun_ms: 0,
+            deadline_ms,
+            stage,
+            feeds: Default::default(),
+        };
         let mut watch = Watch::default();
         let mut ends = |answer, minutes: u64| {
             watch.check(&snapshot, &[(NodeId(1), answer)].into(), minutes * 60_000).is_some()

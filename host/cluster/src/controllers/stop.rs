@@ -4,7 +4,7 @@
 //! as a copy of others, and deletes nothing.
 
 use crate::recovery::files::{Unsaved, Writer};
-use crate::topology::returns::FeedNumbers;
+use crate::topology::auto_restores::FeedNumbers;
 use crate::topology::{FeedPosition, FeedPositions, Placement};
 use zepto_abi::{Incarnation, NodeId, PartitionId, ProducerId};
 use zepto_core::limits::{FEED_NUMBERS_MAX, FEEDS_COUNTED_MAX};
@@ -54,7 +54,8 @@ pub fn counted(feeds: &FeedPositions) -> Vec<ProducerId> {
 pub fn plan(
     placement: &Placement,
     feeds: &FeedPositions,
-    (node, incarnation): (NodeId, Incarnation),
+    node: NodeId,
+    incarnation: Incarnation,
     mut all: Vec<Last>,
 ) -> Plan {
     let generation = placement.assignments.iter().map(|one| one.base_epoch.0).max().unwrap_or(0);

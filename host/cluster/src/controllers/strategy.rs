@@ -25,7 +25,7 @@ pub struct Plugin {
     /// That time.
     pub now: Nanos,
     /// Grows with each other version and each other configuration.
-    pub edition: u64,
+    pub revision: u64,
     /// Grows with each restart.
     pub restarts: u64,
 }
@@ -111,8 +111,8 @@ pub enum Outcome {
 pub(super) struct Questions {
     /// The change of the shares, and the plugin, at the last question.
     last: Option<(u64, Plugin)>,
-    /// The edition that has answered last; before that, the one that was asked first.
-    edition: u64,
+    /// The revision that has answered last; before that, the one that was asked first.
+    revision: u64,
     /// When to ask even if nothing changes.
     due: Option<Nanos>,
     /// Failures in a row.
@@ -123,15 +123,16 @@ impl Questions {
     /// Whether to ask now.
     pub fn begin(&mut self, changed: u64, plugin: Plugin) -> bool {
         match self.last {
-            None => self.edition = plugin.edition,
-            Some((_, last)) if last.edition != plugin.edition => self.failures = 0,
+            None => self.revision = plugin.revision,
+            Some((_, last)) if last.revision != plugin.revision => self.failures = 0,
             Some((last, _)) if last != changed => {}
             // A question that fails may be the cause of the restart, so its pause holds.
             Some((_, last)) if last.restarts != plugin.restarts && self.failures == 0 => {}
             Some(_) if self.due.is_some_and(|due| due <= plugin.now) => {}
             Some(_) => return false,
         }
-        (self.last, self.due) = (Some((changed, plugin)), None);
+        self.last = Some((changed, plugin));
+        self.due = None;
         true
     }
 
@@ -140,7 +141,7 @@ impl Questions {
         self.due = match outcome {
             Outcome::Decided(Answer { ask_again_ns, .. }) => {
                 self.failures = 0;
-                self.edition = self.last.map_or(self.edition, |(_, plugin)| plugin.edition);
+                self.revision = self.last.map_or(self.revision, |(_, plugin)| plugin.revision);
                 (*ask_again_ns > 0).then(|| Nanos(now.0.saturating_add(*ask_again_ns)))
             }
             Outcome::Failed { .. } => {
@@ -152,9 +153,9 @@ impl Questions {
         };
     }
 
-    /// Whether the last question went to an edition that has not answered before.
-    pub fn is_new_edition(&self) -> bool {
-        self.last.is_some_and(|(_, plugin)| plugin.edition != self.edition)
+    /// Whether the last question went to a revision that has not answered before.
+    pub fn is_new_revision(&self) -> bool {
+        self.last.is_some_and(|(_, plugin)| plugin.revision != self.revision)
     }
 }
 

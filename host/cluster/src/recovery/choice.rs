@@ -11,7 +11,7 @@
 //! All holders had the same acknowledged ticks, and a journal loses only its end. So among equals
 //! the longest copy is the best one. No other copy is trusted beyond its settled ticks.
 //!
-//! A copy with [holes](super::holes) is mended before it leads. If some stay, it is damaged.
+//! A copy with [holes](super::holes) is repaired before it leads. If some stay, it is damaged.
 
 use crate::topology::copies::{Tally, count};
 use crate::topology::journals::{Condition, Shortened};
@@ -32,6 +32,20 @@ pub(crate) enum Absent {
     GivenUp,
 }
 
+/// How well a holder would lead a partition. The fields are compared in order; greater is better.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Merit {
+    condition: Condition,
+    /// Whether the copy lacks nothing, and so can lead at once.
+    is_ready: bool,
+    end: u64,
+    /// Whether the copy has no hole that awaits a repair.
+    is_sound: bool,
+    /// The partitions that the node has got in this entry. Preferring few spreads the owners.
+    owns: Reverse<Option<usize>>,
+    node: NodeId,
+}
+
 impl Placement {
     /// Gives the partitions without a running copy to eligible holders, where possible. `back` has
     /// just been activated: the partitions that waited for it are among them.
@@ -46,36 +60,30 @@ impl Placement {
         let mut owned = Vec::new();
         let mut refuted = BTreeMap::<NodeId, Vec<PartitionId>>::new();
         let mut all =
-            BTreeMap::from_iter(self.journals.holes.mending.keys().map(|id| (*id, Vec::new())));
+            BTreeMap::from_iter(self.journals.holes.repairing.keys().map(|id| (*id, Vec::new())));
         all.extend(self.journals.eligible.clone());
         for (partition, holders) in all {
             let old = self.assignments[partition.0 as usize];
             let is_running = |node| self.member(node).is_some_and(Member::takes_part);
             let has_owner = is_running(old.copies[0]);
-            let mending = self.journals.holes.mending.get(&partition).map(|(_, absent)| *absent);
-            if has_owner && back != old.owner() && mending.is_none() {
+            let repairing =
+                self.journals.holes.repairing.get(&partition).map(|(_, absent)| *absent);
+            if has_owner && back != old.owner() && repairing.is_none() {
                 continue;
             }
-            let absent = mending.unwrap_or(absent);
+            let absent = repairing.unwrap_or(absent);
             let missing = holders.iter().map(|(node, _)| *node).find(|node| !is_running(*node));
-            let running = holders.iter().filter(|(node, _)| is_running(*node));
-            let offers = running.filter_map(|holder| {
-                let (condition, end) = self.rank(partition, *holder)?;
-                let owns = owned.iter().find(|(node, _)| *node == holder.0).map(|(_, owns)| *owns);
-                let is_sound = !self.may_mend(partition, holder.0);
-                let is_ready = is_sound && condition == Condition::Whole;
-                Some((condition, is_ready, end, is_sound, Reverse(owns), holder.0))
-            });
             let waits = missing.filter(|_| absent == Absent::Awaited);
-            let best = offers.max().map(|(condition, .., node)| (condition, node));
+            let best = self.best_holder(partition, &holders, &owned);
+            let best = best.map(|best| (best.condition, best.node));
             let outdated = || Some((Condition::Damaged, self.longest_offered(partition)?));
             let chosen = best.or_else(outdated);
             let mender =
-                chosen.map(|(_, node)| node).filter(|node| self.may_mend(partition, *node));
+                chosen.map(|(_, node)| node).filter(|node| self.may_repair(partition, *node));
             if let (Some(node), None) = (mender, waits) {
-                if mending.is_none() || !self.may_mend(partition, old.copies[0]) {
+                if repairing.is_none() || !self.may_repair(partition, old.copies[0]) {
                     self.give_to(epoch, partition, node);
-                    self.holes_mut().mending.insert(partition, (epoch, absent));
+                    self.holes_mut().repairing.insert(partition, (epoch, absent));
                 }
                 continue;
             }
@@ -101,16 +109,36 @@ impl Placement {
             };
             count(&mut owned, leader);
             let condition = best.map_or(Condition::Damaged, |(condition, _)| condition);
-            if self.note_resumed(epoch, partition, (leader, condition), holders) {
+            if self.note_resumed(epoch, partition, leader, condition, holders) {
                 refuted.entry(leader).or_default().push(partition);
             }
             self.give_to(epoch, partition, leader);
             self.lead(epoch, partition, leader);
         }
-        refuted.into_iter().for_each(|(leader, all)| self.refute((epoch, leader), all));
+        refuted.into_iter().for_each(|(leader, all)| self.refute(epoch, leader, all));
         let whole = whole.into_iter().map(|(node, partitions)| Event::Resumed { node, partitions });
         let short = short.into_iter();
         whole.chain(short.map(|(node, partitions)| Event::Shortened { node, partitions })).collect()
+    }
+
+    /// The running holder with the best copy. `owned` counts the partitions that each node has got
+    /// so far.
+    fn best_holder(
+        &self,
+        partition: PartitionId,
+        holders: &[(NodeId, Incarnation)],
+        owned: &[(NodeId, usize)],
+    ) -> Option<Merit> {
+        let is_running = |node| self.member(node).is_some_and(Member::takes_part);
+        let running = holders.iter().filter(|(node, _)| is_running(*node));
+        let merits = running.filter_map(|&(node, incarnation)| {
+            let (condition, end) = self.rank(partition, node, incarnation)?;
+            let owns = owned.iter().find(|(owner, _)| *owner == node).map(|(_, owns)| *owns);
+            let is_sound = !self.may_repair(partition, node);
+            let is_ready = is_sound && condition == Condition::Whole;
+            Some(Merit { condition, is_ready, end, is_sound, owns: Reverse(owns), node })
+        });
+        merits.max()
     }
 
     /// The condition and the end of a holder's copy; `None` if its journal is not the one of that
@@ -118,7 +146,8 @@ impl Placement {
     fn rank(
         &self,
         partition: PartitionId,
-        (node, incarnation): (NodeId, Incarnation),
+        node: NodeId,
+        incarnation: Incarnation,
     ) -> Option<(Condition, u64)> {
         let offer = self.journals.offers.get(&node)?;
         let copy = offer.copy(partition).filter(|copy| copy.base_epoch >= self.began(partition));
@@ -130,7 +159,7 @@ impl Placement {
         Some(
             match self
                 .holed(partition, node)
-                .filter(|_| copy.is_some() && !self.may_mend(partition, node))
+                .filter(|_| copy.is_some() && !self.may_repair(partition, node))
             {
                 Some(holed) => (Condition::Damaged, end.saturating_sub(holed.ticks)),
                 None => (condition, end),
@@ -149,20 +178,18 @@ impl Placement {
 
     /// Makes a member the only holder of a partition, which keeps its ticks.
     pub(super) fn give_to(&mut self, epoch: Epoch, partition: PartitionId, node: NodeId) {
-        self.holes_mut().end_mending(partition);
+        self.holes_mut().end_repair(partition);
         let slot = &mut self.assignments[partition.0 as usize];
         *slot = Assignment { base_epoch: slot.base_epoch, ..Assignment::of(epoch, &[node]) };
     }
 
     /// The leader is in sync now. The other holders stay eligible until it releases them.
     pub(super) fn lead(&mut self, epoch: Epoch, partition: PartitionId, leader: NodeId) {
-        let eligible = &mut Arc::make_mut(&mut self.journals).eligible;
-        let mut others = eligible.remove(&partition).unwrap_or_default();
-        others.retain(|(node, _)| *node != leader);
-        eligible.extend((!others.is_empty()).then_some((partition, others)));
+        Arc::make_mut(&mut self.journals).remove_eligible(leader, partition);
         self.note_served(epoch, partition.0 as usize, None);
     }
 
+    /// Gives a partition a new base epoch, because it goes on from a copy that may lack ticks.
     pub(super) fn shorten(&mut self, epoch: Epoch, partition: PartitionId, has_synced: bool) {
         let began = self.began(partition);
         let slot = &mut self.assignments[partition.0 as usize];

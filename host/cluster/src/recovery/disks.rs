@@ -21,7 +21,7 @@ pub struct DiskReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DiskState {
-    /// It does.
+    /// The disk takes ticks.
     Sound,
     /// It has no room for the share of its node.
     Full,

@@ -21,7 +21,8 @@ pub enum Fate {
 /// deletions up to the index `deleted`.
 pub fn fate(
     placement: &Placement,
-    (node, own): (NodeId, Incarnation),
+    node: NodeId,
+    own: Incarnation,
     copy: &OfferedCopy,
     deleted: u64,
 ) -> Fate {
@@ -47,7 +48,7 @@ pub fn fate(
     let lacking = placement.lacking_from(node, copy).and_then(aside);
     match (is_owner, can_delete) {
         _ if base_epoch < placement.began(partition) => Fate::Dropped(aside(1)),
-        (_, true) if assignment.is_some() && placement.is_mending(partition) => {
+        (_, true) if assignment.is_some() && placement.is_repairing(partition) => {
             Fate::Stays(lacking)
         }
         (true, true) => Fate::Leads,

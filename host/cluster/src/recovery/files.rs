@@ -132,7 +132,7 @@ impl Receipts {
     /// A data directory that was put back from a copy uses indices and sequences a second time, for
     /// other ticks. It has no receipt for the stops since the copy, and its own next stops seem to
     /// be earlier than those.
-    pub fn without_forks(&self, (cluster, node): (u128, NodeId), saved: &[Saved]) -> Vec<Saved> {
+    pub fn without_forks(&self, cluster: u128, node: NodeId, saved: &[Saved]) -> Vec<Saved> {
         let is_unknown = |one: &&Saved| {
             one.is_stop_of(cluster, node) && !self.saved.iter().any(|own| own.offer == one.offer)
         };
@@ -175,7 +175,7 @@ pub fn replaced<'a>(placement: &Placement, saved: &'a [Saved]) -> Vec<&'a Saved>
             return stops().any(|other| other.offer.index > index);
         }
         one.offer.partitions.iter().all(|partition| {
-            placement.returns.history(partition).is_some_and(|history| {
+            placement.auto_restores.history(partition).is_some_and(|history| {
                 let is_earlier = history.source.is_some_and(|source| index < source);
                 history.awaited.is_none() && history.origin <= index && is_earlier
             })
@@ -195,7 +195,7 @@ pub fn rotated<'a>(placement: &Placement, found: &'a [Saved], keep: usize) -> Ve
     own.retain(|one| one.offer.index >= origin);
     own.sort_by_key(|one| one.offer.index);
     let has_all = own.last().is_some_and(|newest| newest.offer.index >= began);
-    if !has_all || placement.returns.is_running() {
+    if !has_all || placement.auto_restores.is_running() {
         return Vec::new();
     }
     own.truncate(own.len().saturating_sub(keep.max(1)));

@@ -11,7 +11,8 @@ use std::sync::Arc;
 use zepto_abi::NodeId;
 use zepto_core::partitions::Partitions;
 
-/// One such place. Indexes and symbol ids from there on may have had another meaning.
+/// The place at which a survivor went on alone. The lost majority may have given later indexes and
+/// symbol ids another meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fork {
     /// The first entry that the survivor has decided alone.

@@ -58,12 +58,14 @@ impl Placement {
             let leader = self
                 .shortened_to(partition, base_epochs[1])
                 .filter(|it| self.journals.has_history && it.base_epoch < base_epochs[1])?;
-            (base_epochs[1], below) = (leader.base_epoch, below.min(leader.settled));
+            base_epochs[1] = leader.base_epoch;
+            below = below.min(leader.settled);
         }
         Some(below)
     }
 
-    /// The same for a member's copy from before its partition was shortened.
+    /// The sequence below which a member's copy from an earlier base epoch agrees with the
+    /// partition. `None` if no tick does, or if the copy has the current base epoch.
     pub(crate) fn outlasts_below(&self, node: NodeId, copy: &OfferedCopy) -> Option<u64> {
         self.assignment(copy.partition).filter(|it| it.base_epoch != copy.base_epoch)?;
         let shared = self.shared_below(copy.partition, copy.base_epoch)?;

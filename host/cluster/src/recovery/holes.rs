@@ -1,6 +1,6 @@
 //! Offered copies that lack the ticks of damaged chunks. Part of `apply`.
 //!
-//! If such a copy would lead, its partition is *being mended* first. The node is its owner, but
+//! If such a copy would lead, its partition is *being repaired* first. The node is its owner, but
 //! serves nothing, and all holders stay eligible. It fetches what the other copies have of its
 //! holes, and reports what is left. Then the leader is chosen again.
 
@@ -18,18 +18,19 @@ pub use zepto_core::journaled::HoledCopy;
 /// What the log knows about holes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holes {
-    /// Each with whether its node has tried to mend it.
+    /// The offered copies with holes, each with whether its node has tried to repair it.
     copies: BTreeMap<(PartitionId, NodeId), (HoledCopy, bool)>,
-    /// Since when partitions are being mended, and whether missing holders end that.
-    pub(super) mending: BTreeMap<PartitionId, (Epoch, Absent)>,
+    /// The partitions under repair: since when, and whether they wait for missing holders.
+    pub(super) repairing: BTreeMap<PartitionId, (Epoch, Absent)>,
 }
 
-/// The disk of a node has all that other copies could give to one of its own.
+/// A node's report that it has repaired a copy as far as the other copies allow, and has saved the
+/// result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mended {
+pub struct Repaired {
     /// The partition.
     pub partition: PartitionId,
-    /// See [`Placement::mending_since`].
+    /// See [`Placement::repairing_since`].
     pub since: Epoch,
     /// The first sequence of the holes that are left, and the most ticks that they lack.
     pub left: Option<(u64, u64)>,
@@ -48,7 +49,7 @@ pub struct Source {
 
 impl Holes {
     pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
-        self.copies.keys().map(|(partition, _)| *partition).chain(self.mending.keys().copied())
+        self.copies.keys().map(|(partition, _)| *partition).chain(self.repairing.keys().copied())
     }
 
     pub(crate) fn add(&mut self, node: NodeId, all: &[HoledCopy]) {
@@ -61,9 +62,9 @@ impl Holes {
             .retain(|(id, node), _| offers.get(node).is_some_and(|it| it.copy(*id).is_some()));
     }
 
-    /// Returns whether the partition was being mended.
-    pub(crate) fn end_mending(&mut self, partition: PartitionId) -> bool {
-        self.mending.remove(&partition).is_some()
+    /// Returns whether the partition was being repaired.
+    pub(crate) fn end_repair(&mut self, partition: PartitionId) -> bool {
+        self.repairing.remove(&partition).is_some()
     }
 }
 
@@ -72,23 +73,23 @@ impl Placement {
         &mut Arc::make_mut(&mut self.journals).holes
     }
 
-    /// Whether the owner of a partition is mending its copy, and so does not serve it yet.
-    pub fn is_mending(&self, partition: PartitionId) -> bool {
-        self.mending_since(partition).is_some()
+    /// Whether the owner of a partition is repairing its copy, and so does not serve it yet.
+    pub fn is_repairing(&self, partition: PartitionId) -> bool {
+        self.repairing_since(partition).is_some()
     }
 
     /// Why the partitions of a running owner may not have answered.
     pub fn why_unserved(&self, owner: NodeId) -> &'static str {
-        if self.owned_by(owner).any(|partition| self.is_mending(partition)) {
+        if self.owned_by(owner).any(|partition| self.is_repairing(partition)) {
             "it is mending damaged files from other copies, which needs room on its disk"
         } else {
             "its partitions kept moving during the query"
         }
     }
 
-    /// The entry with which the mending of a partition began.
-    pub fn mending_since(&self, partition: PartitionId) -> Option<Epoch> {
-        Some(self.journals.holes.mending.get(&partition)?.0)
+    /// The entry with which the repair of a partition began.
+    pub fn repairing_since(&self, partition: PartitionId) -> Option<Epoch> {
+        Some(self.journals.holes.repairing.get(&partition)?.0)
     }
 
     /// The offered copy of a member, if it has holes.
@@ -99,17 +100,17 @@ impl Placement {
             .filter(|copy| copy.ticks > 0 && !Defect::HoledCopyLeads.planted())
     }
 
-    /// Whether it lacks ticks or the numbers of its producers.
+    /// Whether the offered copy of a member lacks ticks, or the numbers of its producers.
     pub(super) fn is_incomplete(&self, partition: PartitionId, node: NodeId) -> bool {
         self.journals.holes.copies.contains_key(&(partition, node))
     }
 
-    /// Whether it has holes which its node has not tried to mend.
-    pub(super) fn may_mend(&self, partition: PartitionId, node: NodeId) -> bool {
+    /// Whether the offered copy of a member has holes that it has not tried to repair yet.
+    pub(super) fn may_repair(&self, partition: PartitionId, node: NodeId) -> bool {
         self.holed(partition, node).is_some() && !self.journals.holes.copies[&(partition, node)].1
     }
 
-    /// The copies of running members from which a member may mend its own.
+    /// The copies of running members from which a member may repair its own.
     pub fn sources(&self, partition: PartitionId, mender: NodeId) -> impl Iterator<Item = Source> {
         let describe = move |node| {
             let copy = self.journals.offered(node, partition)?;
@@ -130,7 +131,7 @@ impl Placement {
             let own = describe(mender)?;
             let (base_epoch, right_below) = describe(member.id)?;
             let same_below = match own.0 == base_epoch {
-                _ if Defect::MendMixesHistories.planted() => u64::MAX,
+                _ if Defect::RepairMixesHistories.planted() => u64::MAX,
                 true => own.1.min(right_below),
                 false => 1,
             };
@@ -139,9 +140,9 @@ impl Placement {
     }
 
     /// Follows the reports of a node. Those that come late or twice are skipped.
-    pub(crate) fn note_mended(&mut self, epoch: Epoch, all: &[Mended]) -> Vec<Event> {
-        for &Mended { partition, since, left } in all {
-            if self.mending_since(partition) != Some(since) {
+    pub(crate) fn note_repaired(&mut self, epoch: Epoch, all: &[Repaired]) -> Vec<Event> {
+        for &Repaired { partition, since, left } in all {
+            if self.repairing_since(partition) != Some(since) {
                 continue;
             }
             let node = self.assignments[partition.0 as usize].copies[0];

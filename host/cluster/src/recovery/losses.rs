@@ -1,8 +1,8 @@
 //! The record of losses in a cluster with journals. A loss ends when all its ticks are known to be
 //! back, or when an operator clears it.
 
+use crate::topology::auto_restores::AutoRestores;
 use crate::topology::restores::Restores;
-use crate::topology::returns::Returns;
 use crate::topology::{Event, Placement};
 use core::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub struct Loss {
     pub ticks: Option<u64>,
 }
 
-/// The record.
+/// The losses that have not ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Losses {
     /// The oldest first.
@@ -98,7 +98,7 @@ impl Losses {
         }
     }
 
-    /// A partition has all ticks again that it has lost with some entries.
+    /// Removes a partition from the losses of some entries, because their ticks are back.
     pub(super) fn end(&mut self, entries: RangeInclusive<u64>, partition: PartitionId) {
         for loss in self.list.iter_mut().filter(|loss| entries.contains(&loss.index)) {
             if loss.partitions.remove(partition) {
@@ -110,7 +110,8 @@ impl Losses {
 
     pub(super) fn describe(&mut self, index: u64, at_ms: u64, ticks: Option<u64>) {
         for loss in self.list.iter_mut().filter(|loss| (loss.index, loss.at_ms) == (index, 0)) {
-            (loss.at_ms, loss.ticks) = (at_ms, ticks.filter(|_| !loss.is_shortened));
+            loss.at_ms = at_ms;
+            loss.ticks = ticks.filter(|_| !loss.is_shortened);
         }
     }
 
@@ -136,12 +137,14 @@ impl Placement {
     }
 
     /// Ends the losses of the partitions that awaited ticks `before`, and have all of them now.
-    pub(crate) fn forget_returned(&mut self, before: &Returns, restores: &Restores) {
+    pub(crate) fn forget_returned(&mut self, before: &AutoRestores, restores: &Restores) {
         if self.recovery.losses.list.is_empty() {
             return;
         }
         for (partition, awaited) in before.awaited() {
-            if self.returns.awaits(partition).is_none() && restores.has_all(partition, awaited.to) {
+            if self.auto_restores.awaits(partition).is_none()
+                && restores.has_all(partition, awaited.to)
+            {
                 Arc::make_mut(&mut self.recovery).losses.end(awaited.to..=u64::MAX, partition);
             }
         }

@@ -13,6 +13,24 @@
 //!
 //! [`fate`] tells a shard what becomes of the copies in its journal, and [`files`] and [`rotation`]
 //! tell a node which snapshots it may delete.
+//!
+//! # Example: all copies crash
+//!
+//! 1. Node a owns a partition, and b is its replica. Both have written the acknowledged ticks up to
+//!    100 to their journals, and synced those up to 90.
+//! 2. The machine of a loses power, and the process of b is killed. When the log learns that these
+//!    incarnations have ended, it notes both as *eligible holders*.
+//! 3. Node a starts first, and offers its journal, which ends with tick 90. Its condition is
+//!    `Short`, because the machine has booted. Node b may have more, so the partition stays
+//!    offline.
+//! 4. Node b starts. The kernel has kept its writes, so its condition is `Whole`: b becomes the
+//!    owner, and no acknowledged tick is lost.
+//! 5. Node b *releases* a before it takes a tick or begins a fill. Otherwise a could become the
+//!    owner after the next crash, without the new ticks.
+//! 6. Node a keeps the ticks that its journal calls settled, and gets the later ones from b.
+//!
+//! If an operator gives up b after step 3, the partition is *shortened*: it goes on from a with a
+//! new base epoch, because the sequences from 91 on are used again. The log records a loss.
 
 pub(crate) mod choice;
 pub mod disks;
@@ -52,7 +70,8 @@ pub struct Recovery {
     pub restored: u64,
     /// The disks that need an operator.
     pub disks: BTreeMap<NodeId, DiskReport>,
-    /// The oldest first. Snapshots of the log have them in a later part.
+    /// Where the log has gone on without a lost majority, the oldest first. Snapshots of the log
+    /// store this field separately.
     #[serde(skip)]
     pub forks: Vec<Fork>,
 }
@@ -151,7 +170,7 @@ impl Placement {
         Ok(Vec::new())
     }
 
-    /// A member was removed.
+    /// Forgets all about the disk of a member that was removed.
     pub(crate) fn forget_disk(&mut self, node: NodeId) {
         let recovery = Arc::make_mut(&mut self.recovery);
         recovery.disks.remove(&node);

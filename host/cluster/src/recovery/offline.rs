@@ -39,7 +39,7 @@ impl Placement {
     /// Whether a partition has fewer whole copies than declared.
     pub fn is_short_of_copies(&self, partition: PartitionId) -> bool {
         self.assignment(partition).is_some_and(|it| it.in_sync().count() < usize::from(self.copies))
-            || self.is_mending(partition)
+            || self.is_repairing(partition)
     }
 
     /// Offline partitions: the owner is gone, and no other member was in sync.

@@ -26,17 +26,20 @@ pub(super) struct Evidence {
     absent: BTreeMap<NodeId, (Epoch, Incarnation)>,
     /// Members whose next offer comes without its control log.
     new_logs: BTreeSet<NodeId>,
-    /// What absent members have missed, and the last ones that were not whole; the oldest first.
+    /// By partition, the oldest first: the resumptions that absent members have missed, and the
+    /// last ones from incomplete journals.
     resumed: BTreeMap<PartitionId, Vec<Resumption>>,
     /// Partitions that may have used sequences twice under one base epoch.
     forked: BTreeSet<PartitionId>,
-    /// Each stays until the copy is known to be gone: a node may end before it has set it aside.
+    /// The copies with a surplus. An entry stays until its copy is known to be gone, because the
+    /// node may crash before it has set the ticks aside.
     surplus: BTreeMap<(PartitionId, NodeId), Surplus>,
 }
 
 /// A partition has gone on from a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Resumption {
+    /// The entry with which the partition resumed.
     at: Epoch,
     leader: NodeId,
     /// What the journal was taken for.
@@ -79,7 +82,8 @@ impl Resumption {
         }
     }
 
-    /// Whether it lacks all that a later one lacks.
+    /// Whether this resumption lacks every tick that a later one lacks. The later one then reveals
+    /// no further surplus.
     fn covers(&self, later: &Self) -> bool {
         self.condition <= later.condition
             && self.copy.end <= later.copy.end
@@ -110,7 +114,8 @@ impl Evidence {
         self.end_absence(node);
     }
 
-    /// Also forgets the resumptions that tell the other absent members nothing.
+    /// Ends the absence of a member, and forgets the resumptions that are not needed to weigh the
+    /// journals of the other absent members.
     fn end_absence(&mut self, node: NodeId) {
         self.new_logs.remove(&node);
         if self.absent.remove(&node).is_none() {
@@ -144,7 +149,8 @@ impl Placement {
         &mut Arc::make_mut(&mut self.recovery).evidence
     }
 
-    /// An incarnation is over.
+    /// Notes that an incarnation has ended. Its journal will be weighed against the resumptions
+    /// from now on.
     pub(crate) fn note_absent(&mut self, ended: &Member) {
         let is_weighed = ended.takes_part() || self.journals.offers.contains_key(&ended.id);
         if is_weighed && self.records_since().is_some() {
@@ -153,7 +159,8 @@ impl Placement {
         }
     }
 
-    /// A member takes part, so its claims count. No earlier answer of an owner may apply to them.
+    /// Notes that a member takes part again, so that its claims count. The claimed partitions get a
+    /// new epoch, which voids what their owners proposed before they knew of the claims.
     pub(crate) fn note_back(&mut self, epoch: Epoch, node: NodeId) {
         self.evidence().end_absence(node);
         let own = self.claimed().filter(|it| self.claims(*it).any(|(other, _)| other == node));
@@ -192,19 +199,22 @@ impl Placement {
             }
             let missed = resumed.get(&copy.partition).into_iter().flatten();
             for one in missed.filter(|one| one.at >= since) {
-                if self.weigh((node, offer), copy, one, is_last) {
+                if self.weigh(node, offer, copy, one, is_last) {
                     refuted.entry((one.at, one.leader)).or_default().push(copy.partition);
                 }
             }
         }
-        refuted.into_iter().for_each(|(of, partitions)| self.refute(of, partitions));
+        refuted
+            .into_iter()
+            .for_each(|((at, leader), partitions)| self.refute(at, leader, partitions));
         self.evidence().end_absence(node);
     }
 
     /// Notes the surplus of a copy. Returns whether it shows a loss that nobody knew of.
     fn weigh(
         &mut self,
-        (node, offer): (NodeId, &Offer),
+        node: NodeId,
+        offer: &Offer,
         copy: &OfferedCopy,
         resumed: &Resumption,
         may_claim: bool,
@@ -221,8 +231,9 @@ impl Placement {
         is_new && resumed.is_whole()
     }
 
-    /// Records that a journal which was taken for whole was not.
-    pub(super) fn refute(&mut self, (at, leader): (Epoch, NodeId), partitions: Vec<PartitionId>) {
+    /// Records a loss: the journal of `leader` counted as complete at the entry `at`, but another
+    /// one has settled ticks that it lacked.
+    pub(super) fn refute(&mut self, at: Epoch, leader: NodeId, partitions: Vec<PartitionId>) {
         let epoch = Epoch(self.index + 1);
         partitions.iter().for_each(|partition| self.note_shortened(epoch, *partition));
         self.evidence().forked.extend(&partitions);
@@ -237,7 +248,8 @@ impl Placement {
         &mut self,
         at: Epoch,
         partition: PartitionId,
-        (leader, condition): (NodeId, Condition),
+        leader: NodeId,
+        condition: Condition,
         holders: Vec<(NodeId, Incarnation)>,
     ) -> bool {
         if self.records_since().is_none() {
@@ -263,7 +275,7 @@ impl Placement {
             // A fill may have changed any other copy since it was offered.
             let is_untouched = resumed.holders.iter().any(|(holder, _)| *holder == node)
                 || !self.member(node).is_some_and(Member::takes_part);
-            is_refuted |= self.weigh((node, offer), copy, &resumed, is_untouched);
+            is_refuted |= self.weigh(node, offer, copy, &resumed, is_untouched);
         }
         if !self.recovery.evidence.absent.is_empty() || !resumed.is_whole() {
             self.evidence().resumed.entry(partition).or_default().push(resumed);
@@ -333,7 +345,7 @@ impl Placement {
         surplus.is_some_and(|it| it.from == 1 && it.copy.settled == 1)
     }
 
-    /// The copy of a member is that of the partition now.
+    /// Forgets the surplus of a member's copy, which agrees with the partition now.
     pub(crate) fn forget_surplus(&mut self, partition: PartitionId, node: NodeId) {
         if self.has_surplus(partition, node) {
             self.evidence().surplus.remove(&(partition, node));
@@ -351,7 +363,7 @@ impl Placement {
                 || self.deletions.forgotten > 0 && claim.condition == Condition::Damaged;
             let counts = self.member(node)?.takes_part()
                 && copy.base_epoch >= self.began(partition)
-                && self.returns.awaits(partition).is_none()
+                && self.auto_restores.awaits(partition).is_none()
                 && !self.is_incomplete(partition, node)
                 && !has_deleted;
             counts.then_some((node, claim))
@@ -370,13 +382,14 @@ impl Placement {
             || !self.recovery.evidence.surplus.is_empty() && self.claims(partition).next().is_some()
     }
 
-    /// All such partitions.
+    /// All [unreleased](Self::is_unreleased) partitions.
     pub fn unreleased(&self) -> BTreeSet<PartitionId> {
         self.journals.with_eligible().chain(self.claimed()).collect()
     }
 
-    /// What the owner of such a partition proposes. Its ticks end at `end`, and another one may be
-    /// waiting. Holders stay eligible as long as that costs nothing.
+    /// What the owner of an unreleased partition proposes. Its ticks end at `end`, and `waits` says
+    /// whether something waits for the release. Holders stay eligible as long as that costs
+    /// nothing.
     pub fn to_release(&self, partition: PartitionId, end: u64, waits: bool) -> Option<ChangeKind> {
         let length = |node| self.journals.offered(node, partition).map(|copy| copy.end);
         let rank = |(node, it): &(NodeId, Claim)| (it.end == end, length(*node), it.condition);
@@ -415,8 +428,8 @@ impl Placement {
         self.release(partition);
         // Readers may have seen unsettled ticks of the old owner.
         self.shorten(epoch, partition, claim.condition > Condition::Damaged);
-        if self.note_resumed(epoch, partition, (to, claim.condition), Vec::new()) {
-            self.refute((epoch, to), vec![partition]);
+        if self.note_resumed(epoch, partition, to, claim.condition, Vec::new()) {
+            self.refute(epoch, to, vec![partition]);
         }
         self.give_to(epoch, partition, to);
         self.lead(epoch, partition, to);

@@ -30,7 +30,7 @@ impl Placement {
         Arc::make_mut(&mut self.journals).unfinished.0 = Some(Ends::new());
     }
 
-    /// A partition with these copies goes offline.
+    /// Remembers the copies that are being filled when a partition goes offline.
     pub(crate) fn note_unfinished(&mut self, partition: PartitionId, old: &Assignment) {
         self.change_unfinished(|ends| {
             for node in old.filling() {
@@ -39,20 +39,21 @@ impl Placement {
         });
     }
 
-    /// A partition goes on from a journal, at a sequence.
+    /// Trusts the unfinished copies of a partition only below `end`, where it goes on from a
+    /// journal.
     pub(super) fn limit_unfinished(&mut self, partition: PartitionId, end: u64) {
         let all = (partition, NodeId(0))..=(partition, NodeId(u32::MAX));
         self.change_unfinished(|ends| ends.range_mut(all).for_each(|(_, it)| *it = end.min(*it)));
     }
 
-    /// A copy is in sync.
+    /// Lifts the limit of a copy that is in sync now.
     pub(crate) fn note_finished(&mut self, partition: PartitionId, node: NodeId) {
         self.change_unfinished(|ends| {
             ends.remove(&(partition, node));
         });
     }
 
-    /// A member was removed.
+    /// Forgets the unfinished copies of a member that was removed.
     pub(super) fn forget_unfinished(&mut self, node: NodeId) {
         self.change_unfinished(|ends| ends.retain(|(_, holder), _| *holder != node));
     }

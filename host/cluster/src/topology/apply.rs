@@ -159,7 +159,7 @@ impl Topology {
             }
             Command::Plan(plan) => self.plan(epoch, plan),
             Command::EndJob { job, begun_ms, at_ms, changed } => {
-                self.end_job(*job, (*begun_ms, *at_ms), *changed)
+                self.end_job(*job, *begun_ms, *at_ms, *changed)
             }
             Command::CancelJob { job, at_ms } => self.cancel_job(epoch, *job, *at_ms),
             Command::LimitBalancing { bytes_per_s } => {
@@ -167,9 +167,9 @@ impl Topology {
                 Ok(vec![Event::BalancingLimited(*bytes_per_s)])
             }
             Command::Snapshot(step) => self.snapshot(epoch.0, step),
-            Command::Return(step) => {
-                let before = Arc::clone(&placement.returns);
-                let events = self.step_return(epoch, step)?;
+            Command::AutoRestore(step) => {
+                let before = Arc::clone(&placement.auto_restores);
+                let events = self.step_auto_restore(epoch, step)?;
                 self.placement.forget_returned(&before, &self.snapshots.restores);
                 Ok(events)
             }
@@ -252,7 +252,9 @@ impl Placement {
         if !(1..=COPIES_MAX).contains(&usize::from(copies)) {
             return Err(invalid("a partition has 1 to 4 copies"));
         }
-        (self.cluster, self.bits, self.copies) = (cluster, bits, copies);
+        self.cluster = cluster;
+        self.bits = bits;
+        self.copies = copies;
         self.assignments = vec![Assignment::NOBODY; 1 << bits];
         Ok(vec![Event::Bootstrapped { cluster }])
     }

@@ -27,7 +27,7 @@ impl Topology {
         }
         let jobs = self.jobs.check(&self.placement);
         let all = jobs.and_then(|()| self.snapshots.check(&self.placement));
-        let all = all.and_then(|()| self.placement.returns.check(&self.placement));
+        let all = all.and_then(|()| self.placement.auto_restores.check(&self.placement));
         let all = all.and_then(|()| self.placement.journals.check(&self.placement));
         let all = all.and_then(|()| self.placement.deletions.check(&self.placement));
         all.map_err(|rule| Violation(rule.into()))

@@ -1,4 +1,4 @@
-//! To which identity a feed, a named producer or a turn belongs: the first one that has used it.
+//! To which identity a feed, a named producer or a lease belongs: the first one that has used it.
 
 use super::{Refused, Topology};
 use serde::{Deserialize, Serialize};

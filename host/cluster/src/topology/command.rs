@@ -1,12 +1,12 @@
 //! What can be proposed to the control log, and why it may be refused.
 
 use super::FeedPosition;
+use super::auto_restores::AutoRestoreStep;
 use super::deletions::Deletion;
 use super::deploys::DeployStep;
 use super::history::HistoryStep;
 use super::jobs::{JobId, Obstacle, Plan};
 use super::journals::JournalStep;
-use super::returns::ReturnStep;
 use super::snapshots::SnapshotStep;
 use super::strategy;
 use super::writers::WriterStep;
@@ -180,8 +180,8 @@ pub enum Command {
         /// are two once a second member can hold them.
         copies: u8,
     },
-    /// Advances or ends the return of ticks from snapshots.
-    Return(Box<ReturnStep>),
+    /// Advances or ends the automatic restore of ticks from snapshots.
+    AutoRestore(Box<AutoRestoreStep>),
     /// Switches the journals on, or tells what one has.
     Journal(Box<JournalStep>),
     /// Deletes ticks.
@@ -248,7 +248,7 @@ impl Command {
             Self::Snapshot(_) => Version::SNAPSHOTS,
             Self::Writer { .. } => Version::WRITERS,
             Self::Claim { .. } => Version::ROLES,
-            Self::Return(_) => Version::RETURNS,
+            Self::AutoRestore(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
             Self::Recovery(step) if matches!(**step, RecoveryStep::Alone(_)) => Version::CHECKS,
             Self::Recovery(_) | Self::KeepDrain { .. } => Version::DISKS,
@@ -444,5 +444,20 @@ impl Refused {
     /// A name is not a valid symbol.
     pub fn symbol(name: &str, error: SymbolError) -> Self {
         Self::Symbol { name: name.into(), error: error.to_string() }
+    }
+}
+
+#[cfg(test)]
+impl Command {
+    /// The first join of a node with one shard, and without a zone.
+    pub(crate) fn test_join(name: &str) -> Self {
+        Self::Join {
+            name: name.into(),
+            incarnation: Incarnation(1),
+            address: "h:1".into(),
+            shards: 1,
+            weight: 100,
+            zone: String::new(),
+        }
     }
 }

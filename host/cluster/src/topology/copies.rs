@@ -138,7 +138,7 @@ impl Placement {
             } else {
                 count(&mut tally.dropped, node);
             }
-            self.replenish(partition, &mut new, (&candidates, &ring), &mut shares, tally);
+            self.replenish(partition, &mut new, &candidates, &ring, &mut shares, tally);
             self.assignments[partition] = new;
         }
     }
@@ -160,7 +160,8 @@ impl Placement {
         &self,
         partition: usize,
         new: &mut Assignment,
-        (candidates, ring): (&[Candidate], &Ring),
+        candidates: &[Candidate],
+        ring: &Ring,
         shares: &mut Shares,
         tally: &mut Tally,
     ) {
@@ -191,7 +192,8 @@ impl Placement {
     fn trim(
         &self,
         new: &mut Assignment,
-        (keep, earlier_owner): (NodeId, NodeId),
+        keep: NodeId,
+        earlier_owner: NodeId,
         version: Version,
         shares: &mut Shares,
         tally: &mut Tally,
@@ -260,7 +262,7 @@ impl Placement {
             if self.member(owner).is_some_and(Member::takes_part) {
                 self.release(PartitionId(partition as u32));
                 let mut new = Assignment::of(epoch, &[owner]);
-                self.replenish(partition, &mut new, (&candidates, &ring), &mut shares, tally);
+                self.replenish(partition, &mut new, &candidates, &ring, &mut shares, tally);
                 self.assignments[partition] = new;
                 self.note_served(epoch, partition, None);
             }
@@ -288,7 +290,7 @@ impl Placement {
             let there = old.owner().and_then(|owner| self.member(owner));
             if old.count() < usize::from(self.copies) && there.is_some_and(Member::takes_part) {
                 let mut new = old;
-                self.replenish(partition, &mut new, (&candidates, &ring), &mut shares, tally);
+                self.replenish(partition, &mut new, &candidates, &ring, &mut shares, tally);
                 if new != old {
                     self.assignments[partition] = Assignment { epoch, ..new };
                 }
@@ -337,7 +339,7 @@ impl Placement {
             for node in old.filling().filter(|node| *node != old.target).take(surplus) {
                 self.drop_copy(&mut new, node, &mut shares, tally);
             }
-            self.trim(&mut new, (NodeId(0), NodeId(0)), version, &mut shares, tally);
+            self.trim(&mut new, NodeId(0), NodeId(0), version, &mut shares, tally);
             if new != old {
                 self.assignments[partition] = Assignment { epoch, ..new };
             }
@@ -391,9 +393,8 @@ impl Placement {
                     }
                     _ => self.withdraw(copy, change.partition, version),
                 }
-                let candidates = candidates.get_or_insert_with(|| self.candidates());
-                let from = (&candidates.0[..], &candidates.1);
-                self.replenish(partition, &mut new, from, &mut shares, &mut tally);
+                let (candidates, ring) = candidates.get_or_insert_with(|| self.candidates());
+                self.replenish(partition, &mut new, candidates, ring, &mut shares, &mut tally);
             }
             // A dropped copy may be wanted again at once. The new epoch tells the owner that this
             // was decided, and the owner starts another backfill.
@@ -466,7 +467,7 @@ impl Placement {
                 count(&mut tally.filled, node);
                 // The next owner needs a copy for now. Its switch decides which one is surplus.
                 if new.target != node || !version.keeps_jobs() {
-                    self.trim(new, (node, NodeId(0)), version, shares, tally);
+                    self.trim(new, node, NodeId(0), version, shares, tally);
                 }
                 true
             }
@@ -496,7 +497,7 @@ impl Placement {
                 promote(new, node);
                 new.target = NodeId(0);
                 tally.moved(old, node);
-                self.trim(new, (NodeId(0), old), version, shares, tally);
+                self.trim(new, NodeId(0), old, version, shares, tally);
                 true
             }
             ChangeKind::GiveUp(node, _) => {

@@ -122,7 +122,7 @@ impl Placement {
     /// that is being sent, could have other ticks below the cut.
     pub fn hinders_deletion(&self, partition: PartitionId) -> Option<String> {
         let owner = self.member(self.assignment(partition)?.owner()?)?;
-        if self.returns.awaits(partition).is_some() {
+        if self.auto_restores.awaits(partition).is_some() {
             Some(RETURNING.into())
         } else if !owner.takes_part() {
             Some(format!("partition {partition} is offline; start node {}", owner.name))
@@ -148,7 +148,7 @@ impl Placement {
                 return Err(Refused::Changed { partition, epoch: assignment.epoch });
             }
         }
-        if self.returns.is_running() {
+        if self.auto_restores.is_running() {
             // The ticks of a part are numbered without the deleted ones.
             return Err(Refused::Invalid(RETURNING.into()));
         }
@@ -161,7 +161,8 @@ impl Placement {
         let mut words: usize = deletions.list.iter().map(|(_, one)| one.words()).sum();
         while deletions.list.len() > DELETIONS_KEPT_MAX || words > DELETION_WORDS_MAX {
             let Some((index, oldest)) = deletions.list.pop_front() else { break };
-            (deletions.forgotten, words) = (index, words - oldest.words());
+            deletions.forgotten = index;
+            words -= oldest.words();
         }
         Ok(vec![Event::Deleted(deletion.ticks)])
     }

@@ -108,12 +108,12 @@ pub enum Event {
     RestoreBegan(usize),
     /// A node has sent what it had of a snapshot.
     RestoreEnded(NodeId, String, RestoreEnd),
-    /// The return of ticks waits for this.
-    ReturnWaits(String),
-    /// This operator has cancelled the return of ticks.
-    ReturnCancelled(String),
-    /// The return of ticks has ended.
-    ReturnEnded,
+    /// The automatic restore of ticks waits for this.
+    AutoRestoreWaits(String),
+    /// This operator has cancelled the automatic restore of ticks.
+    AutoRestoreCancelled(String),
+    /// The automatic restore of ticks has ended.
+    AutoRestoreEnded,
     /// The members keep journals from now on.
     JournalOn,
     /// Partitions without a running copy go on from a journal that has all their ticks.
@@ -153,9 +153,10 @@ pub enum Event {
 }
 
 impl Event {
-    /// The events of a return that waits for something, or for nothing if the text is empty.
+    /// The events of an automatic restore that waits for something, or for nothing if the text is
+    /// empty.
     pub(super) fn return_waits(why: String) -> Vec<Self> {
-        if why.is_empty() { Vec::new() } else { vec![Self::ReturnWaits(why)] }
+        if why.is_empty() { Vec::new() } else { vec![Self::AutoRestoreWaits(why)] }
     }
 
     /// The event in words, for the program's log. `placement` has the names of the members.
@@ -249,9 +250,9 @@ impl Event {
             Self::RestoreEnded(node, snapshot, RestoreEnd::Failed(why)) => {
                 format!("ticks cannot return from snapshot {snapshot} on {}: {why}", name(*node))
             }
-            Self::ReturnWaits(why) => format!("the return of ticks waits for {why}"),
-            Self::ReturnCancelled(by) => format!("{by} has cancelled the return of ticks"),
-            Self::ReturnEnded => "the return of ticks has ended".to_owned(),
+            Self::AutoRestoreWaits(why) => format!("the return of ticks waits for {why}"),
+            Self::AutoRestoreCancelled(by) => format!("{by} has cancelled the return of ticks"),
+            Self::AutoRestoreEnded => "the return of ticks has ended".to_owned(),
             Self::JournalOn => "the nodes keep journals".to_owned(),
             Self::Resumed { node, partitions } => {
                 format!("{} has {} back from its journal", name(*node), count(*partitions))

@@ -58,7 +58,7 @@ impl FeedPositions {
             if known.is_some_and(|known| known.is_whole(placement)) {
                 continue;
             }
-            // The other partitions may have got their rows back with an earlier return.
+            // The other partitions may have got their rows back with an earlier automatic restore.
             let renewed = known.filter(|known| placement.has_histories() && emptied <= known.since);
             let back = match renewed {
                 _ if emptied <= position.since => *position,

@@ -85,7 +85,7 @@ impl Keep {
         self.tables.values().flatten().copied().chain(self.age_ns).min()
     }
 
-    /// The longest one.
+    /// The longest age of any table; `None` if some ticks are kept forever.
     #[must_use]
     pub fn longest_ns(&self) -> Option<u64> {
         self.tables.values().try_fold(self.age_ns?, |longest, age| Some(longest.max((*age)?)))
@@ -186,7 +186,7 @@ impl Placement {
         Ok(Vec::new())
     }
 
-    /// Does what their owners would, if they found that all replicas differ.
+    /// Drops all replicas, with the changes that their owners would propose for copies that differ.
     fn drop_replicas(&mut self, epoch: Epoch, version: Version) -> Vec<Event> {
         let before = self.clone();
         let mut events = Vec::new();
@@ -216,7 +216,7 @@ impl Placement {
         (age_ns, tables) == (&seen.age_ns, &seen.tables)
     }
 
-    /// A member is back, or gone for good.
+    /// Stops expecting a member: it is back, or gone for good.
     pub(super) fn end_restart(&mut self, node: NodeId) {
         if self.is_restarting(node) {
             self.history_mut().restarting.remove(&node);

@@ -5,6 +5,7 @@
 //! heartbeats reveals any difference. Opinions are not part of it: SUSPECT is one observer's.
 
 mod apply;
+pub mod auto_restores;
 mod blank;
 mod check;
 pub mod claims;
@@ -19,7 +20,6 @@ pub mod history;
 pub mod jobs;
 pub mod journals;
 pub mod restores;
-pub mod returns;
 pub mod snapshots;
 pub mod strategy;
 pub mod unkept;
@@ -32,11 +32,11 @@ pub use event::Event;
 pub use feeds::{FeedPosition, FeedPositions};
 
 use crate::recovery::Recovery;
+use auto_restores::AutoRestores;
 use deletions::Deletions;
 use deploys::Deploys;
 use jobs::Jobs;
 use journals::Journals;
-use returns::Returns;
 use serde::{Deserialize, Serialize};
 use snapshots::Snapshots;
 use std::collections::{BTreeMap, BTreeSet};
@@ -197,7 +197,7 @@ pub struct Placement {
     /// The partitions that wait for ticks from snapshots. Shards need it in the same view as the
     /// assignments. Clients do not get it.
     #[serde(skip)]
-    pub returns: Arc<Returns>,
+    pub auto_restores: Arc<AutoRestores>,
     /// The holders that may come back with their journals. Clients do not get it.
     #[serde(skip)]
     pub journals: Arc<Journals>,
@@ -299,7 +299,7 @@ impl Topology {
             members: Vec::new(),
             assignments: Vec::new(),
             pins: BTreeMap::new(),
-            returns: Arc::default(),
+            auto_restores: Arc::default(),
             journals: Arc::default(),
             deletions: Arc::default(),
             recovery: Arc::default(),

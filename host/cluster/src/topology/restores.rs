@@ -1,12 +1,12 @@
 //! The ticks that have returned from snapshots by themselves.
 //!
-//! A [return](super::returns) is added here when it ends. Clusters of an older version have no
-//! other record: their restores are here from the beginning, and [`RestoreStep`] advances them.
+//! A [return](super::auto_restores) is added here when it ends. Clusters of an older version have
+//! no other record: their restores are here from the beginning, and [`RestoreStep`] advances them.
 
 use super::Placement;
+use super::auto_restores::Source;
 use super::feeds::FeedPosition;
 use super::jobs::JobId;
-use super::returns::Source;
 use serde::{Deserialize, Serialize};
 use zepto_abi::{NodeId, PartitionId};
 use zepto_core::limits::RESTORES_KEPT_MAX;

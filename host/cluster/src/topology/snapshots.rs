@@ -14,7 +14,7 @@ use zepto_abi::PartitionId;
 use zepto_core::limits::{JOB_TEXT_BYTES_MAX, SNAPSHOTS_KEPT_MAX};
 use zepto_core::snapshots::Header;
 
-/// Why no snapshot is made during a return.
+/// Why no snapshot is made during an automatic restore.
 pub const RETURNING: &str = "ticks are returning, and a snapshot would lack them; \
                              `zepto-host status` shows how far they are";
 
@@ -226,7 +226,7 @@ impl Topology {
                         running.name
                     )));
                 }
-                if self.placement.returns.closed().next().is_some() {
+                if self.placement.auto_restores.closed().next().is_some() {
                     return invalid(RETURNING);
                 }
                 if snapshots.named(name).is_some() {
@@ -304,11 +304,11 @@ mod tests {
     use crate::topology::{Applied, Command};
     use zepto_core::version::Version;
 
-    fn apply(topology: &mut Topology, step: SnapshotStep) -> Result<(), String> {
+    fn apply(topology: &mut Topology, step: SnapshotStep) -> Result<(), Refused> {
         let command = Command::Snapshot(Box::new(step));
         match topology.apply(topology.placement.index + 1, 1, &command) {
             Applied::Changed(_) => Ok(()),
-            Applied::Refused(why) => Err(why.to_string()),
+            Applied::Refused(why) => Err(why),
         }
     }
 
@@ -330,18 +330,30 @@ mod tests {
         topology.apply(2, 0, &Command::Upgrade { version: Version::SNAPSHOTS });
         apply(&mut topology, begin("x")).unwrap();
         let id = JobId(topology.placement.index);
-        let busy = apply(&mut topology, begin("y")).unwrap_err();
+        let busy = apply(&mut topology, begin("y")).unwrap_err().to_string();
         assert!(busy.contains("snapshot x is being written"), "{busy}");
         let commit = SnapshotStep::Commit { id, at_ms: 3, ticks: 5, bytes: 6 };
-        assert!(apply(&mut topology, commit.clone()).unwrap_err().contains("no cut yet"));
+        assert!(
+            apply(&mut topology, commit.clone()).unwrap_err().to_string().contains("no cut yet")
+        );
         let cut = |ends| SnapshotStep::Cut { id, at_ms: 2, is_long: false, ends };
-        assert!(apply(&mut topology, cut(vec![1])).unwrap_err().contains("number of partitions"));
+        assert!(
+            apply(&mut topology, cut(vec![1]))
+                .unwrap_err()
+                .to_string()
+                .contains("number of partitions")
+        );
         apply(&mut topology, cut(vec![1, 8])).unwrap();
-        assert!(apply(&mut topology, cut(vec![1, 9])).unwrap_err().contains("a cut already"));
+        assert!(
+            apply(&mut topology, cut(vec![1, 9]))
+                .unwrap_err()
+                .to_string()
+                .contains("a cut already")
+        );
         assert_eq!(topology.check(), Ok(()));
         apply(&mut topology, commit.clone()).unwrap();
-        assert!(apply(&mut topology, commit).unwrap_err().contains("not running"));
-        assert!(apply(&mut topology, begin("x")).unwrap_err().contains("already"));
+        assert!(apply(&mut topology, commit).unwrap_err().to_string().contains("not running"));
+        assert!(apply(&mut topology, begin("x")).unwrap_err().to_string().contains("already"));
         apply(&mut topology, begin("y")).unwrap();
         let last = JobId(topology.placement.index);
         let abort = |id| SnapshotStep::Abort { id, at_ms: 4, why: "w".into() };

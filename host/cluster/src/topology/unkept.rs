@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use zepto_abi::{Epoch, ProducerId};
 
-/// Positions after which a holder has passed the ticks of the one before it. That one was ahead of
-/// its position by about one of them.
+/// A new holder of a name is assumed to have replayed all ticks of its predecessor once it has kept
+/// so many positions. The predecessor was about one position ahead of its last kept one.
 const REPLAY_POSITIONS: u8 = 32;
 
-/// By the id of a name.
+/// For each named producer, by its id: how old its ticks after the kept position may be.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unkept(BTreeMap<ProducerId, Age>);
 

@@ -22,15 +22,16 @@ pub type Tokens = BTreeMap<Epoch, ProducerId>;
 pub enum Scope {
     /// The name of a producer. It stays until it is forgotten.
     Name(String),
-    /// The turn to compare with a table, or with all. Its holder has to renew it.
-    Turn(Option<u16>),
+    /// The lease to compare rows with one table, or with all tables. Its holder has to renew it.
+    #[serde(rename = "Turn")]
+    Lease(Option<u16>),
 }
 
 impl Scope {
     /// Whether two writers exclude each other.
     pub fn excludes(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Turn(None), Self::Turn(_)) | (Self::Turn(_), Self::Turn(None)) => true,
+            (Self::Lease(None), Self::Lease(_)) | (Self::Lease(_), Self::Lease(None)) => true,
             _ => self == other,
         }
     }
@@ -50,7 +51,7 @@ impl Scope {
                      control characters"
                 )))
             }
-            Self::Turn(Some(TABLES_MAX..)) => {
+            Self::Lease(Some(TABLES_MAX..)) => {
                 Err(Refused::Invalid(format!("a table is a number below {TABLES_MAX}")))
             }
             _ => Ok(()),
@@ -67,7 +68,7 @@ pub struct Writer {
     pub holder: u64,
     /// Its fencing token.
     pub token: Epoch,
-    /// The index at which it was admitted, or has last renewed its turn.
+    /// The index at which it was admitted, or has last renewed its lease.
     pub renewed: Epoch,
     /// The id under which all holders of a name send.
     pub producer: ProducerId,
@@ -97,7 +98,7 @@ pub enum WriterStep {
         /// The numbers that have changed since the last one.
         numbers: Numbers,
     },
-    /// Ends a turn, or forgets a name.
+    /// Ends a lease, or forgets a name.
     End,
 }
 
@@ -128,7 +129,7 @@ impl Writers {
         self.0.iter().find(|(writer, _)| writer.scope == *scope)
     }
 
-    /// What shards need to know.
+    /// The valid fencing tokens, which shards get with the view.
     pub fn tokens(&self) -> Arc<Tokens> {
         Arc::new(self.iter().map(|writer| (writer.token, writer.producer)).collect())
     }
@@ -219,9 +220,9 @@ impl Writers {
                  partitions; remove old ones with `zepto-host producers --forget NAME`"
             )));
         }
-        let is_whole =
+        let is_complete =
             |it: &PartitionId| placement.assignments[it.0 as usize].base_epoch <= writer.token;
-        if position > writer.position && changed.keys().all(is_whole) {
+        if position > writer.position && changed.keys().all(is_complete) {
             writer.position = position;
             numbers.extend(changed);
         }
@@ -304,14 +305,15 @@ mod tests {
     }
 
     #[test]
-    fn turn_that_was_renewed_is_not_taken() {
-        let turn = |table, seen| WriterStep::Take { scope: Scope::Turn(table), seen: Epoch(seen) };
+    fn lease_that_was_renewed_is_not_taken() {
+        let lease =
+            |table, seen| WriterStep::Take { scope: Scope::Lease(table), seen: Epoch(seen) };
         let mut log = Log::new();
-        assert_eq!(log.step(1, turn(Some(0), 0)), Ok(Some(0)));
-        assert_eq!(log.step(2, turn(Some(1), 0)), Ok(Some(0)));
+        assert_eq!(log.step(1, lease(Some(0), 0)), Ok(Some(0)));
+        assert_eq!(log.step(2, lease(Some(1), 0)), Ok(Some(0)));
         assert_eq!(log.step(1, WriterStep::Renew), Ok(Some(0)));
-        assert_eq!(log.step(3, turn(None, 3)), Ok(None));
-        assert_eq!(log.step(3, turn(None, 4)), Ok(Some(0)));
+        assert_eq!(log.step(3, lease(None, 3)), Ok(None));
+        assert_eq!(log.step(3, lease(None, 4)), Ok(Some(0)));
         assert_eq!(log.0.placement.tokens.len(), 1);
     }
 

@@ -7,12 +7,12 @@ use std::path::PathBuf;
 
 use tokio::runtime::Handle;
 use zepto_client::blocking::Blocking;
-use zepto_client::turn::Turn;
+use zepto_client::lease::Lease;
 use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCERS_PER_SHARD_MAX};
 use zepto_feed::{Feed, FeedError, Flag};
 use zepto_load::inputs::{self, Input};
-use zepto_load::overlap::{Gate, Overlap, OverlapError, Replacement};
+use zepto_load::overlap::{Counts, Gate, Overlap, OverlapError, Replacement};
 use zepto_load::pump::{self, BATCH_ROWS, Pumped, SendError, Target};
 use zepto_load::retention::Watch;
 use zepto_load::route::{Choices, Earlier, Route};
@@ -20,7 +20,7 @@ use zepto_load::start::StartError;
 
 use crate::failure::Failure;
 use crate::format;
-use crate::overlap::{WAITS_FOR_TURN, check_again, warnings};
+use crate::overlap::{FlagConflict, WAITS_FOR_LEASE, check_again, warnings};
 use crate::pumped::unacknowledged;
 use outcome::HALF_REPLACED;
 pub use outcome::{Outcome, unfinished};
@@ -39,10 +39,13 @@ pub struct Plan {
     pub choices: Choices,
     /// When a row is acknowledged.
     pub durability: Durability,
-    /// Whether the rows after an error are read and counted, as those of a frame in memory.
+    /// Whether the rows after an error are still read, to count them as not sent. It is for an
+    /// input that is in memory anyway, such as a data frame.
     pub counts_rest: bool,
+    /// With `--overlap replace`: begun by the first input, and finished by the last one.
     replacement: Option<Replacement>,
-    turn: Option<Turn>,
+    /// Keeps other commands from comparing or replacing ticks of the table meanwhile.
+    lease: Option<Lease>,
 }
 
 /// The failure of a feed whose input cannot be read.
@@ -52,17 +55,17 @@ pub fn unreadable(error: FeedError) -> Failure {
 
 impl Plan {
     /// The plan for some choices, unless they contradict each other.
-    pub fn new(choices: Choices) -> Result<Self, &'static str> {
+    pub fn new(choices: Choices) -> Result<Self, FlagConflict> {
         check_again(choices.overlap, choices.again)?;
         if choices.skip_rows > 0 && choices.overlap != Overlap::Append {
-            return Err("--overlap skip and replace need all rows; leave out --skip-rows");
+            return Err(FlagConflict::SkipRows);
         }
         Ok(Self {
             choices,
             durability: Durability::default(),
             counts_rest: false,
             replacement: None,
-            turn: None,
+            lease: None,
         })
     }
 
@@ -92,9 +95,9 @@ impl Plan {
         inputs::check(files, &self.choices, empty).map_err(unreadable)
     }
 
-    /// Sends an input, on a thread that may block, and goes on to the `later` ones. With the first
-    /// one, a replacement checks them all, and with the last one it deletes the old ticks. An error
-    /// means that no row of this input was sent.
+    /// Sends one input. It blocks, so it needs a thread of its own. `later` has the inputs that the
+    /// caller sends afterwards: a replacement checks them all before the first one, and deletes the
+    /// old ticks after the last one. An error means that no row of this input was sent.
     pub fn send(
         &mut self,
         cluster: Blocking<'_>,
@@ -103,12 +106,12 @@ impl Plan {
         say: &impl Fn(String),
     ) -> Result<Outcome, Failure> {
         let sent = self.send_input(cluster, input, later, say);
-        let is_whole = |it: &Outcome| is_acknowledged(&it.pumped) && it.closed.is_ok();
-        let goes_on = !later.is_empty()
+        let is_complete = |it: &Outcome| is_acknowledged(&it.pumped) && it.closed.is_ok();
+        let keeps_lease = !later.is_empty()
             && self.choices.overlap != Overlap::Append
-            && sent.as_ref().is_ok_and(is_whole);
-        if !goes_on {
-            self.end_turn(cluster);
+            && sent.as_ref().is_ok_and(is_complete);
+        if !keeps_lease {
+            self.release_lease(cluster);
         }
         sent
     }
@@ -125,18 +128,7 @@ impl Plan {
         let begun = self.begin(cluster, input, later, say).map_err(|error| match error {
             _ if cluster.gauges.is_stopped() => Failure::Interrupted,
             _ if follows_another => Failure::Failed(format!("{error}; {HALF_REPLACED}")),
-            StartError::Feed(error) => unreadable(error),
-            StartError::Positions(error) => {
-                Failure::of_client("positions of earlier feeds", &error)
-            }
-            StartError::Cluster(error) => Failure::from(&error),
-            StartError::Changed | StartError::Forgotten | StartError::PerhapsDeleted { .. } => {
-                Failure::Usage(format!("{name}: {error}"))
-            }
-            StartError::Overlap(OverlapError::UnclearPeriod { .. }) => {
-                Failure::Failed(error.to_string())
-            }
-            error => Failure::Failed(format!("{name}: {error}")),
+            error => start_failure(&name, error),
         });
         let (route, producer) = begun?;
         explain(&name, &route, say);
@@ -145,7 +137,7 @@ impl Plan {
         let Route { mut feed, mut gate, from, .. } = route;
         let target = Target { table, first_row, skip_rows, from, rows_per_s: None };
         let mut watch = Handle::current().block_on(Watch::begin(cluster.client, &target));
-        // A pipe may never end.
+        // A pipe may never end, so the warning about retention cannot wait for its end.
         let reports_early = feed.progress().total.is_none();
         let pumped = match producer {
             None if cluster.gauges.is_stopped() => {
@@ -165,8 +157,8 @@ impl Plan {
         if is_acknowledged(&pumped) {
             closed = self.close(cluster, &mut gate, feed.names(), later.is_empty());
         } else if self.counts_rest && !cluster.gauges.is_stopped() {
-            let known = pumped.account.accepted + gate.counts.left_out();
-            unread = (gate.rows_read + count_rest(&mut *feed)).saturating_sub(known);
+            let known = pumped.account.accepted + gate.counts().left_out();
+            unread = (gate.rows_read() + count_rest(&mut *feed)).saturating_sub(known);
         }
         if matches!(pumped.end, Err(pump::PumpError::Feed(_)))
             && unacknowledged(&pumped).is_none()
@@ -174,14 +166,9 @@ impl Plan {
         {
             gate.abandon(cluster, feed.names());
         }
-        watch.gone = gate.counts.gone;
-        unfinished(&name, &*feed, say);
-        if pumped.account.accepted > 0 {
-            names::warning(&name, feed.names()).into_iter().for_each(say);
-        }
-        retention::report(&watch, say);
-        let counts = gate.counts;
-        warnings(&name, &counts, overlap).into_iter().for_each(say);
+        watch.gone = gate.counts().gone;
+        let counts = gate.counts().clone();
+        self.warn(&name, &*feed, &pumped, &watch, &counts, say);
         self.choices.first_row += pumped.rows;
         self.choices.skip_rows = 0;
         let is_stopped = cluster.gauges.is_stopped();
@@ -203,6 +190,24 @@ impl Plan {
         })
     }
 
+    /// Says what the user should know about an input that was sent.
+    fn warn(
+        &self,
+        name: &str,
+        feed: &dyn Feed,
+        pumped: &Pumped,
+        watch: &Watch,
+        counts: &Counts,
+        say: &impl Fn(String),
+    ) {
+        unfinished(name, feed, say);
+        if pumped.account.accepted > 0 {
+            names::warning(name, feed.names()).into_iter().for_each(say);
+        }
+        retention::report(watch, say);
+        warnings(name, counts, self.choices.overlap).into_iter().for_each(say);
+    }
+
     /// The route of an input, and its producer if it has rows to send.
     fn begin<'a>(
         &mut self,
@@ -214,8 +219,8 @@ impl Plan {
         match self.choices.overlap {
             Overlap::Append => {}
             // A pipe may never end, and would keep all other commands waiting.
-            Overlap::Skip if input.length.is_none() => self.end_turn(cluster),
-            Overlap::Skip | Overlap::Replace => self.take_turn(cluster, say)?,
+            Overlap::Skip if input.length.is_none() => self.release_lease(cluster),
+            Overlap::Skip | Overlap::Replace => self.acquire_lease(cluster, say)?,
         }
         if self.choices.overlap == Overlap::Replace && self.replacement.is_none() {
             let all = [&input].into_iter().chain(later);
@@ -224,7 +229,7 @@ impl Plan {
         let mut route = Route::find(cluster, input.rows, &self.choices)?;
         self.replacement.iter().for_each(|replacement| route.gate.replace(cluster, replacement));
         if matches!(route.earlier, Earlier::Changed | Earlier::Unsure | Earlier::Forgotten) {
-            self.take_turn(cluster, say)?;
+            self.acquire_lease(cluster, say)?;
             route.gate.begin_now(cluster);
         }
         let open = || cluster.wait(self.producer(cluster.client, route.from));
@@ -232,25 +237,27 @@ impl Plan {
         Ok((route, if cluster.gauges.is_stopped() { None } else { producer? }))
     }
 
-    fn take_turn(
+    fn acquire_lease(
         &mut self,
         cluster: Blocking<'_>,
         say: &impl Fn(String),
     ) -> Result<(), ClientError> {
-        if self.turn.is_none() {
-            let waits = || say(WAITS_FOR_TURN.into());
-            self.turn =
-                cluster.wait(Turn::take(cluster.client, Some(self.choices.table), waits))?;
+        if self.lease.is_none() {
+            let waits = || say(WAITS_FOR_LEASE.into());
+            self.lease =
+                cluster.wait(Lease::take(cluster.client, Some(self.choices.table), waits))?;
         }
         Ok(())
     }
 
-    fn end_turn(&mut self, cluster: Blocking<'_>) {
-        if let Some(turn) = self.turn.take().filter(|_| !cluster.gauges.is_abandoned()) {
-            Handle::current().block_on(turn.end());
+    fn release_lease(&mut self, cluster: Blocking<'_>) {
+        if let Some(lease) = self.lease.take().filter(|_| !cluster.gauges.is_abandoned()) {
+            Handle::current().block_on(lease.end());
         }
     }
 
+    /// Closes the gate of an input whose rows are all acknowledged. After the last input, a
+    /// replacement deletes the old ticks.
     fn close(
         &mut self,
         cluster: Blocking<'_>,
@@ -260,7 +267,7 @@ impl Plan {
     ) -> Result<(), ClientError> {
         gate.close(cluster, names, self.replacement.as_mut())?;
         if let Some(replacement) = self.replacement.take_if(|_| is_last) {
-            replacement.finish(cluster, &mut gate.counts)?;
+            gate.finish_replacement(cluster, replacement)?;
         }
         Ok(())
     }
@@ -277,8 +284,24 @@ impl Plan {
         };
         let options = ProducerOptions { feed, ..Default::default() };
         let mut producer = client.producer_for(level, options).await?;
-        self.turn.iter().for_each(|turn| turn.bind(&mut producer));
+        self.lease.iter().for_each(|lease| lease.bind(&mut producer));
         Ok(producer)
+    }
+}
+
+/// The failure of the input `name`, of which no row was sent.
+fn start_failure(name: &str, error: StartError) -> Failure {
+    match error {
+        StartError::Feed(error) => unreadable(error),
+        StartError::Positions(error) => Failure::of_client("positions of earlier feeds", &error),
+        StartError::Cluster(error) => Failure::from(&error),
+        StartError::Changed | StartError::Forgotten | StartError::PerhapsDeleted { .. } => {
+            Failure::Usage(format!("{name}: {error}"))
+        }
+        StartError::Overlap(OverlapError::UnclearPeriod { .. }) => {
+            Failure::Failed(error.to_string())
+        }
+        error => Failure::Failed(format!("{name}: {error}")),
     }
 }
 
@@ -286,7 +309,7 @@ fn is_acknowledged(pumped: &Pumped) -> bool {
     pumped.end.is_ok() && unacknowledged(pumped).is_none()
 }
 
-/// Says what earlier feeds of an input have left.
+/// Tells the user how earlier feeds of this input affect which rows are sent.
 fn explain(name: &str, route: &Route<'_>, say: &impl Fn(String)) {
     match route.earlier {
         Earlier::Nothing | Earlier::Forgotten => {}

@@ -14,7 +14,7 @@ pub(super) fn warning(input: &str, names: &[String]) -> Option<String> {
 }
 
 fn oddity(name: &str) -> Option<&'static str> {
-    // Rust escapes what Unicode does not print.
+    // `escape_debug` writes unprintable characters as Unicode escapes, which reveals them.
     let has_hidden = !name.is_ascii() && name.escape_debug().to_string().contains("\\u{");
     if has_hidden {
         return Some("has a character that does not show");

@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::pumped::{explain_refusals, unacknowledged};
 use crate::{format, overlap};
 
-/// What an error during a replacement means.
+/// Added to the error of a replacement, which deletes the old ticks only at its end.
 pub(super) const HALF_REPLACED: &str =
     "old ticks may still be stored beside the new ones; repeat the command to replace them all";
 
@@ -29,14 +29,14 @@ pub fn unfinished(file: &str, feed: &dyn Feed, say: &impl Fn(String)) {
 
 /// An input that was sent.
 pub struct Outcome {
-    /// What messages call it.
+    /// The name of the input in messages.
     pub name: String,
     /// The outcome of every row.
     pub pumped: Pumped,
     /// The feed at its end.
     pub feed: Box<dyn Feed>,
     pub(super) counts: Counts,
-    /// Rows that an error has kept from the producer, if they were counted.
+    /// Rows that never reached the producer because of an error; 0 without `Plan::counts_rest`.
     pub(super) unread: u64,
     /// The result of the steps after the last row.
     pub(super) closed: Result<(), ClientError>,

@@ -15,11 +15,10 @@ pub fn identity() -> Vec<u8> {
     std::fs::metadata("/proc/self").map_or(Vec::new(), |own| identity_as(own.uid()))
 }
 
-/// That of a process beside this one that runs as a user.
+/// The [`identity`] of a process with the same kernel and network namespace that runs as `user`.
 pub fn identity_as(user: u32) -> Vec<u8> {
-    let boot = std::fs::read("/proc/sys/kernel/random/boot_id");
-    let namespace = std::fs::metadata("/proc/self/ns/net");
-    let (Ok(boot), Ok(namespace)) = (boot, namespace) else {
+    let Ok(boot) = std::fs::read("/proc/sys/kernel/random/boot_id") else { return Vec::new() };
+    let Ok(namespace) = std::fs::metadata("/proc/self/ns/net") else {
         return Vec::new();
     };
     let place = mix(namespace.ino() ^ mix(namespace.dev() ^ mix(u64::from(user))));

@@ -34,4 +34,4 @@ pub use secure::{Authentication, ClusterSecret, HeartbeatKeys, KeyId, SecretErro
 pub use server::Server;
 pub use server::bind::{BindError, Bound, bind, bind_tcp};
 pub use server::drain::DrainReport;
-pub use server::handler::{Admission, Handler, HandlerError, PeerInfo};
+pub use server::handler::{Admission, Handler, HandlerError, PeerInfo, Rejection};

@@ -208,9 +208,8 @@ fn run(transport: &str) -> Result<(), Failure> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args([transport, ECHO]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.spawn()?;
-    let (Some(stdin), Some(stdout)) = (child.stdin.take(), child.stdout.take()) else {
-        return Err("no pipes".into());
-    };
+    let stdin = child.stdin.take().ok_or("no pipes")?;
+    let stdout = child.stdout.take().ok_or("no pipes")?;
     let done = measure(transport, stdin, stdout);
     child.kill()?;
     child.wait()?;
@@ -241,7 +240,9 @@ fn main() -> Result<(), Failure> {
         ["serve", address] => connected(TcpListener::bind(address)?.accept()?.0, false)?.echo(),
         ["ucx", address] => {
             let mut end = connected(TcpStream::connect(address)?, true)?;
-            let way = Path::new(end.tx.regions()).ok_or("the lane is not open")?.way_out();
+            let way = Path::new(end.tx.region(), end.tx.remote())
+                .ok_or("the lane is not open")?
+                .way_out();
             end.measure(&format!("{way:?}").to_lowercase(), 20_000)
         }
         [transport @ ("shm" | "ucx")] => {

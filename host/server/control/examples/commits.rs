@@ -36,7 +36,7 @@ impl Switch {
     async fn start(&self, directory: &Path, name: &str, times: Times) -> Arc<Raft> {
         let path = directory.join(name);
         let events = Box::new(|_, _, _| {});
-        let (log, worker) = Raft::open(&path, (name, name), self.clone(), times, events).unwrap();
+        let (log, worker) = Raft::open(&path, name, name, self.clone(), times, events).unwrap();
         run(worker);
         let raft = log.start().await.unwrap();
         self.0.lock().unwrap().insert(name.into(), Arc::clone(&raft));

@@ -116,7 +116,7 @@ impl Subject {
             | Command::LimitBalancing { .. } => vec![Self::Cluster],
             // Their entries name the state that they follow, so late ones are refused.
             Command::Snapshot(_)
-            | Command::Return(_)
+            | Command::AutoRestore(_)
             | Command::Journal(_)
             | Command::Delete(_)
             | Command::Deploy(_)

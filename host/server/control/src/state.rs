@@ -325,8 +325,8 @@ impl Applier {
             let applied = topology.apply(index, entry::digest(bytes), &command);
             let position = Position::of(&topology);
             let ends_blank = was_blank && !topology.placement.is_blank;
-            let is_placed = ends_blank || !command.leaves_placement();
-            if is_placed && matches!(applied, Applied::Changed(_)) {
+            let changes_view = ends_blank || !command.leaves_placement();
+            if changes_view && matches!(applied, Applied::Changed(_)) {
                 self.changed = Some(position);
                 self.state.view_index.store(index, Ordering::Relaxed);
             }

@@ -52,7 +52,7 @@ impl Tap {
         let path = directory.join(name);
         let events = Box::new(|_, _, _| {});
         let (log, worker) =
-            Raft::open(&path, (name, name), self.clone(), Times::FAST, events).unwrap();
+            Raft::open(&path, name, name, self.clone(), Times::FAST, events).unwrap();
         drop(tokio::spawn(worker.run_here(|| core::future::ready(()))));
         let log = log.with_compaction(Compaction { every: 50, keep: 5 });
         let raft = log.start().await.unwrap();

@@ -61,7 +61,7 @@ fn child_proposes_until_killed() {
 #[expect(clippy::disallowed_methods, reason = "the test runs the threads of the node crate")]
 async fn start(path: &Path) -> (Arc<Raft>, JoinHandle<()>) {
     let events = Box::new(|_, _, _| {});
-    let (unstarted, worker) = Raft::open(path, ("a", "h:1"), NoPeers, Times::FAST, events).unwrap();
+    let (unstarted, worker) = Raft::open(path, "a", "h:1", NoPeers, Times::FAST, events).unwrap();
     let worker = std::thread::spawn(move || worker.run().unwrap());
     (unstarted.start().await.unwrap(), worker)
 }

@@ -24,11 +24,13 @@ mod service;
 mod shards;
 mod snapshots;
 mod start_error;
+mod storage;
 mod tasks;
 #[cfg(test)]
 mod testing;
 mod transport;
 
+pub use journal::error::{OfflineError, OpenError};
 pub use journal::offline::{OfflineJournal, OfflineReport};
 pub use machine::cores::CoreSet;
 pub use membership::leave::{Abandoned, Cause};

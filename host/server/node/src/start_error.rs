@@ -1,8 +1,12 @@
 //! Errors of a starting node.
 
+use crate::access::AccessError;
 use crate::config::ConfigError;
+use crate::journal::error::OpenError;
 use std::net::SocketAddr;
 use zepto_control::datadir::DataDirError;
+use zepto_control::raft::CONTRADICTED;
+use zepto_control::state::WaitError;
 use zepto_rpc::{BindError, SecretError};
 
 /// Why a node did not start. Nothing is left running.
@@ -19,8 +23,8 @@ pub enum StartError {
     #[error(transparent)]
     Secret(#[from] SecretError),
     /// The access file or the audit log cannot be used.
-    #[error("{0}")]
-    Access(String),
+    #[error(transparent)]
+    Access(#[from] AccessError),
     /// The sockets cannot be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
@@ -57,9 +61,15 @@ pub enum StartError {
     /// The control log failed.
     #[error("control log: {0}")]
     Log(String),
+    /// The control log has another history than that of the cluster.
+    #[error("control log: {CONTRADICTED}")]
+    Forked,
+    /// Consensus has ended while the control log caught up, which a fork may cause.
+    #[error("control log: {0}; if the next start fails, too, {CONTRADICTED}")]
+    CatchUp(#[source] WaitError),
     /// The journal cannot be used. Its files are as they were.
-    #[error("{0}")]
-    Journal(String),
+    #[error(transparent)]
+    Journal(#[from] OpenError),
     /// No seed answered in time, or none led to the leader. A retry may help.
     #[error("cannot join: {0}")]
     Join(String),

@@ -83,7 +83,9 @@ fn write_buffer(
     context: &mut Context,
     memory: &mut impl Memory,
     bytes: &[u8],
-    (buffer, capacity, length): (u64, u32, u64),
+    buffer: u64,
+    capacity: u32,
+    length: u64,
 ) -> CallResult {
     let len = u32::try_from(bytes.len()).map_err(|_| PluginStatus::TooBig)?;
     write(context, memory, length, &len.to_le_bytes())?;
@@ -121,7 +123,7 @@ calls! {
     /// `zp_info`.
     info(context, memory, what: u32, buffer: u64, capacity: u32, length: u64) {
         let bytes = context.info(what)?;
-        write_buffer(context, memory, &bytes, (buffer, capacity, length))
+        write_buffer(context, memory, &bytes, buffer, capacity, length)
     }
     /// `zp_clock`.
     clock(context, memory, id: u32, out: u64) {
@@ -176,7 +178,7 @@ calls! {
     kv_get(context, memory, k: u64, kn: u32, buffer: u64, capacity: u32, length: u64) {
         let key = read(context, memory, k, kn)?;
         let value = context.kv_get(&key)?;
-        write_buffer(context, memory, &value, (buffer, capacity, length))
+        write_buffer(context, memory, &value, buffer, capacity, length)
     }
     /// `zp_kv_put`.
     kv_put(context, memory, k: u64, kn: u32, v: u64, vn: u32) {

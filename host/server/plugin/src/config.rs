@@ -17,6 +17,75 @@ use zepto_core::limits::{
 };
 use zepto_core::size::Size;
 
+/// Why the configuration of a plugin is invalid.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PluginConfigError {
+    /// The value of `--plugin` is empty.
+    #[error("--plugin needs a file")]
+    NoFile,
+    /// The name is empty, is too long, or has a forbidden character.
+    #[error(
+        "{name:?} is not a plugin name (1 to {PLUGIN_NAME_BYTES_MAX} letters, digits, - and _); \
+         set a name with --plugin NAME={file}"
+    )]
+    Name {
+        /// The rejected name.
+        name: String,
+        /// The plugin's file.
+        file: PathBuf,
+    },
+    /// The plugin of this name has too many grants.
+    #[error("{0}: at most {PLUGIN_GRANTS_MAX} grants")]
+    TooManyGrants(String),
+    /// The plugin's own configuration exceeds the size limit.
+    #[error("{name}: the configuration has {bytes} bytes, at most {PLUGIN_CONFIG_BYTES_MAX}")]
+    TooLarge {
+        /// The plugin's name.
+        name: String,
+        /// The size of the JSON.
+        bytes: usize,
+    },
+    /// A limit is out of range.
+    #[error("{name}: {source}")]
+    Limits {
+        /// The plugin's name.
+        name: String,
+        /// The limit and its range.
+        source: SettingError,
+    },
+}
+
+/// Why [`Limits`] or an [`OnFailure`] policy are invalid.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SettingError {
+    /// This part of the limits is malformed or unknown.
+    #[error("limit {0:?}: write mem=8MiB,event=50ms,msg=4MiB,nodes=10000")]
+    Limit(String),
+    /// A limit is too low or too high.
+    #[error("limit {key}={value}{unit}: use {least}{unit} to {most}{unit}")]
+    OutOfRange {
+        /// The name of the limit.
+        key: &'static str,
+        /// The configured value.
+        value: u64,
+        /// The lowest valid value.
+        least: u64,
+        /// The highest valid value.
+        most: u64,
+        /// The suffix of all three numbers.
+        unit: &'static str,
+    },
+    /// This part of the policy is malformed or unknown.
+    #[error("on-failure {0:?}: write max=5/10m;backoff=1s..60s;then=keep-last|abort")]
+    Policy(String),
+    /// A duration is malformed or too long.
+    #[error("{0:?} is not a duration of at most one day; write 50ms, 30s or 10m")]
+    Duration(String),
+    /// A size is malformed.
+    #[error("{0}")]
+    Size(<Size as FromStr>::Err),
+}
+
 /// One plugin of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -94,26 +163,20 @@ impl PluginConfig {
     ///
     /// # Errors
     /// The first value that is wrong.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), PluginConfigError> {
         let name = self.called();
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         if name.is_empty() || name.len() > PLUGIN_NAME_BYTES_MAX || !name.chars().all(plain) {
-            return Err(format!(
-                "{name:?} is not a plugin name (1 to {PLUGIN_NAME_BYTES_MAX} letters, digits, - \
-                                                   and _); set a name with --plugin NAME={}",
-                self.file.display()
-            ));
+            return Err(PluginConfigError::Name { name, file: self.file.clone() });
         }
         if self.grants.len() > PLUGIN_GRANTS_MAX {
-            return Err(format!("{name}: at most {PLUGIN_GRANTS_MAX} grants"));
+            return Err(PluginConfigError::TooManyGrants(name));
         }
         let bytes = self.json().len();
         if bytes > PLUGIN_CONFIG_BYTES_MAX {
-            return Err(format!(
-                "{name}: the configuration has {bytes} bytes, at most {PLUGIN_CONFIG_BYTES_MAX}"
-            ));
+            return Err(PluginConfigError::TooLarge { name, bytes });
         }
-        self.limits.check().map_err(|text| format!("{name}: {text}"))
+        self.limits.check().map_err(|source| PluginConfigError::Limits { name, source })
     }
 }
 
@@ -147,11 +210,13 @@ impl Limits {
         Duration::from_millis(PLUGIN_OPEN_MS).max(self.event)
     }
 
-    fn check(&self) -> Result<(), String> {
-        let within = |key: &str, value: u64, least: u64, most: u64, unit: &str| {
-            let holds = (least..=most).contains(&value);
-            let text = || format!("limit {key}={value}{unit}: use {least}{unit} to {most}{unit}");
-            if holds { Ok(()) } else { Err(text()) }
+    fn check(&self) -> Result<(), SettingError> {
+        let within = |key, value: u64, least: u64, most: u64, unit| {
+            if (least..=most).contains(&value) {
+                Ok(())
+            } else {
+                Err(SettingError::OutOfRange { key, value, least, most, unit })
+            }
         };
         within("mem", self.memory.0, PLUGIN_MEMORY_MIN, PLUGIN_MEMORY_MAX, "")?;
         within("event", self.event.as_millis() as u64, 1, PLUGIN_EVENT_MS_MAX, "ms")?;
@@ -161,18 +226,17 @@ impl Limits {
 }
 
 impl FromStr for Limits {
-    type Err = String;
+    type Err = SettingError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, SettingError> {
         let mut limits = Self::default();
         for part in text.split(',').filter(|part| !part.is_empty()) {
-            let wrong =
-                || format!("limit {part:?}: write mem=8MiB,event=50ms,msg=4MiB,nodes=10000");
+            let wrong = || SettingError::Limit(part.into());
             let (key, value) = part.split_once('=').ok_or_else(wrong)?;
             match key {
-                "mem" => limits.memory = value.parse()?,
+                "mem" => limits.memory = value.parse().map_err(SettingError::Size)?,
                 "event" => limits.event = duration(value)?,
-                "msg" => limits.message = value.parse()?,
+                "msg" => limits.message = value.parse().map_err(SettingError::Size)?,
                 "nodes" => limits.nodes = value.parse().map_err(|_| wrong())?,
                 _ => return Err(wrong()),
             }
@@ -205,8 +269,10 @@ pub struct OnFailure {
     pub restarts: u32,
     /// The time over which restarts are counted.
     pub window: Duration,
-    /// First and longest pause before a restart.
-    pub backoff: (Duration, Duration),
+    /// The pause before the first restart.
+    pub backoff_min: Duration,
+    /// The longest pause before a restart.
+    pub backoff_max: Duration,
     /// What happens after too many restarts.
     pub then: Then,
 }
@@ -217,21 +283,20 @@ impl Default for OnFailure {
         Self {
             restarts: PLUGIN_RESTARTS_MAX as u32,
             window: ms(PLUGIN_RESTART_WINDOW_MS),
-            backoff: (ms(PLUGIN_RESTART_MS_MIN), ms(PLUGIN_RESTART_MS_MAX)),
+            backoff_min: ms(PLUGIN_RESTART_MS_MIN),
+            backoff_max: ms(PLUGIN_RESTART_MS_MAX),
             then: Then::KeepLast,
         }
     }
 }
 
 impl FromStr for OnFailure {
-    type Err = String;
+    type Err = SettingError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, SettingError> {
         let mut policy = Self::default();
         for part in text.split(';').filter(|part| !part.is_empty()) {
-            let wrong = || {
-                format!("on-failure {part:?}: write max=5/10m;backoff=1s..60s;then=keep-last|abort")
-            };
+            let wrong = || SettingError::Policy(part.into());
             match part.split_once('=') {
                 Some(("max", value)) => {
                     let (count, window) = value.split_once('/').ok_or_else(wrong)?;
@@ -240,8 +305,9 @@ impl FromStr for OnFailure {
                 }
                 Some(("backoff", value)) => {
                     let (first, longest) = value.split_once("..").ok_or_else(wrong)?;
-                    policy.backoff = (duration(first)?, duration(longest)?);
-                    if policy.backoff.0.is_zero() || policy.backoff.0 > policy.backoff.1 {
+                    policy.backoff_min = duration(first)?;
+                    policy.backoff_max = duration(longest)?;
+                    if policy.backoff_min.is_zero() || policy.backoff_min > policy.backoff_max {
                         return Err(wrong());
                     }
                 }
@@ -260,14 +326,13 @@ impl fmt::Display for OnFailure {
             Then::KeepLast => "keep-last",
             Then::Abort => "abort",
         };
-        let (first, longest) = self.backoff;
         write!(
             f,
             "max={}/{}ms;backoff={}ms..{}ms;then={then}",
             self.restarts,
             self.window.as_millis(),
-            first.as_millis(),
-            longest.as_millis()
+            self.backoff_min.as_millis(),
+            self.backoff_max.as_millis()
         )
     }
 }
@@ -276,8 +341,8 @@ impl fmt::Display for OnFailure {
 const LONGEST: Duration = Duration::from_secs(86_400);
 
 /// Reads a duration such as `50ms`, `30s` or `10m`.
-fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is not a duration of at most one day; write 50ms, 30s or 10m");
+fn duration(text: &str) -> Result<Duration, SettingError> {
+    let wrong = || SettingError::Duration(text.into());
     let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
     let (digits, unit) = text.split_at(split);
     let number: u32 = digits.parse().map_err(|_| wrong())?;
@@ -296,12 +361,12 @@ crate::text::as_text! { Limits OnFailure }
 ///
 /// # Errors
 /// When the value is empty.
-pub fn named(text: &str) -> Result<PluginConfig, String> {
+pub fn named(text: &str) -> Result<PluginConfig, PluginConfigError> {
     match text.split_once('=') {
         Some((name, file)) if !name.contains('/') && !file.is_empty() => {
             Ok(PluginConfig::of(name.into(), file.into()))
         }
-        _ if text.is_empty() => Err("--plugin needs a file".into()),
+        _ if text.is_empty() => Err(PluginConfigError::NoFile),
         _ => Ok(PluginConfig::of(PluginFile::stem(Path::new(text)), text.into())),
     }
 }
@@ -351,7 +416,7 @@ mod tests {
         assert_eq!(of("a=/opt/k8s.wasm"), Ok(("a".into(), "/opt/k8s.wasm".into())));
         assert_eq!(of("/opt/x=y.wasm").map(|(_, file)| file), Ok("/opt/x=y.wasm".into()));
         assert!(named("").is_err());
-        let wrong = named("/opt/my plugin.wasm").unwrap().check().unwrap_err();
+        let wrong = named("/opt/my plugin.wasm").unwrap().check().unwrap_err().to_string();
         assert!(wrong.contains("--plugin NAME=/opt/my plugin.wasm"), "{wrong}");
     }
 }

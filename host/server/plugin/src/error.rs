@@ -1,5 +1,7 @@
-//! Errors from loading a plugin. Each error has a code that scripts may compare.
+//! Errors from loading a plugin, each with a code that scripts may compare, and from commands to a
+//! running plugin.
 
+use crate::manager::NoReply;
 use std::path::PathBuf;
 
 /// An error from loading a plugin. Nothing was changed.
@@ -56,12 +58,64 @@ pub enum LoadError {
 
 impl LoadError {
     /// Whether the file itself is the cause, so that it would fail again.
-    pub(crate) fn is_of_the_file(&self) -> bool {
+    pub(crate) fn is_caused_by_file(&self) -> bool {
         matches!(
             self,
             Self::NotAPlugin(_) | Self::Version(_) | Self::Kind(_) | Self::Link(_) | Self::Open(_)
         )
     }
+}
+
+/// Why a running plugin was not replaced or configured, or its answer not confirmed.
+#[derive(Debug, thiserror::Error)]
+pub enum CommandError {
+    /// The node runs no plugin at all.
+    #[error("this node has no plugins")]
+    NoPlugins,
+    /// The node runs only plugins with other names.
+    #[error("no plugin is named {name:?}; this node has {}", known.join(", "))]
+    UnknownPlugin {
+        /// The requested name.
+        name: String,
+        /// The names of the node's plugins.
+        known: Vec<String>,
+    },
+    /// The command is for discovery, which the node does not use.
+    #[error("this node has no discovery plugin")]
+    NoDiscovery,
+    /// The plugin was added to the configuration after the node's start.
+    #[error("a new plugin needs a restart")]
+    NotStarted,
+    /// A reload must not replace the deployed version of this plugin.
+    #[error(
+        "{0} runs a deployed version; replace it with `zepto-host plugin deploy`, or end that \
+         with `zepto-host plugin deploy --undo {0}`"
+    )]
+    Deployed(String),
+    /// The requested version does not load or open.
+    #[error(transparent)]
+    Load(#[from] LoadError),
+    /// The task that compiles the module panicked or was cancelled.
+    #[error(transparent)]
+    Compiler(#[from] tokio::task::JoinError),
+    /// The new version failed at its first event, for this reason.
+    #[error("rolled back at once: {0}")]
+    RolledBack(String),
+    /// The earlier version did not stay in service; with the plugin's last error.
+    #[error("it failed at once: {0}")]
+    EarlierVersionFailed(String),
+    /// The plugin takes a configuration only when it opens.
+    #[error("it does not handle ZP_EV_CONFIG; restart the node")]
+    NotConfigurable,
+    /// The plugin is down, or did not accept the configuration.
+    #[error(transparent)]
+    NoReply(#[from] NoReply),
+    /// The manager ended before it answered the command.
+    #[error("the plugin is stopping")]
+    Stopping,
+    /// The manager had ended before the command was sent.
+    #[error("the plugin has been stopped")]
+    Stopped,
 }
 
 /// An error with its cause. Those of hyper and of the dynamic linker name only the step that has

@@ -51,11 +51,18 @@ impl fmt::Debug for Sha256 {
     }
 }
 
-impl FromStr for Sha256 {
-    type Err = String;
+/// A text does not parse as a [`Sha256`].
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text:?} is not a SHA-256 hash (64 hexadecimal digits)")]
+pub struct InvalidSha256 {
+    text: String,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not a SHA-256 hash (64 hexadecimal digits)");
+impl FromStr for Sha256 {
+    type Err = InvalidSha256;
+
+    fn from_str(text: &str) -> Result<Self, InvalidSha256> {
+        let wrong = || InvalidSha256 { text: text.into() };
         let digits = text.as_bytes();
         let mut bytes = [0; 32];
         if digits.len() != 64 {
@@ -119,7 +126,7 @@ impl PluginFile {
         let mut options = OpenOptions::new();
         let opened = options.read(true).custom_flags(nonblocking).open(path);
         let mut file = opened.map_err(unreadable)?;
-        // Of the open file: the path may name another file by now.
+        // Ask the open file for its metadata: the path may name another file by now.
         let meta = file.metadata().map_err(unreadable)?;
         let refuse = |text: String| LoadError::Unreadable { path: path.to_owned(), text };
         if !meta.is_file() {
@@ -198,12 +205,12 @@ mod tests {
         let write = |bytes: &[u8], mode| {
             fs::write(&path, bytes).unwrap();
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
-            PluginFile::read(&path).map(|file| file.target).map_err(|error| error.to_string())
+            PluginFile::read(&path).map(|file| file.target)
         };
-        assert_eq!(write(b"\0asm\x01\0\0\0", 0o644), Ok(Target::Wasm));
-        assert_eq!(write(b"\x7fELF\x02\x01\x01\0", 0o600), Ok(Target::Native));
-        let refused = |result: Result<Target, String>, text: &str| {
-            let error = result.unwrap_err();
+        assert_eq!(write(b"\0asm\x01\0\0\0", 0o644).unwrap(), Target::Wasm);
+        assert_eq!(write(b"\x7fELF\x02\x01\x01\0", 0o600).unwrap(), Target::Native);
+        let refused = |result: Result<Target, LoadError>, text: &str| {
+            let error = result.unwrap_err().to_string();
             assert!(error.contains(text), "{error}");
         };
         refused(write(b"\0asm\x01\0\0\0", 0o664), "chmod go-w");

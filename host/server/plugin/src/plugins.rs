@@ -2,7 +2,7 @@
 
 use crate::config::PluginConfig;
 use crate::context::{Partitions, Setting};
-use crate::error::LoadError;
+use crate::error::{CommandError, LoadError};
 use crate::file::PluginFile;
 use crate::grant::Grants;
 use crate::loader::Loader;
@@ -61,7 +61,7 @@ pub struct Deployed {
 }
 
 /// Receives the version in service after a replacement, or why there was none.
-type Replaced = oneshot::Sender<Result<String, String>>;
+type Replaced = oneshot::Sender<Result<String, CommandError>>;
 
 /// The plugins of a node.
 pub struct Plugins {
@@ -255,14 +255,13 @@ impl Plugins {
         all.map(|(name, handle)| (name.as_str(), handle))
     }
 
-    fn handle(&self, name: &str) -> Result<&Handle, String> {
+    fn handle(&self, name: &str) -> Result<&Handle, CommandError> {
         self.handles.get(name).ok_or_else(|| {
-            let names: Vec<&str> = self.handles.keys().map(String::as_str).collect();
-            if names.is_empty() {
-                "this node has no plugins".to_owned()
-            } else {
-                format!("no plugin is named {name:?}; this node has {}", names.join(", "))
+            if self.handles.is_empty() {
+                return CommandError::NoPlugins;
             }
+            let known = self.handles.keys().cloned().collect();
+            CommandError::UnknownPlugin { name: name.into(), known }
         })
     }
 
@@ -271,14 +270,11 @@ impl Plugins {
     ///
     /// # Errors
     /// The reason why the new version is refused. The old version stays in service.
-    pub async fn reload(&self, name: &str, path: &Path) -> Result<String, String> {
+    pub async fn reload(&self, name: &str, path: &Path) -> Result<String, CommandError> {
         self.handle(name)?;
-        let file = read(path).await.map_err(|error| error.to_string())?;
+        let file = read(path).await?;
         if self.is_deployed(name) {
-            return Err(format!(
-                "{name} runs a deployed version; replace it with `zepto-host plugin deploy`, or \
-                 end that with `zepto-host plugin deploy --undo {name}`"
-            ));
+            return Err(CommandError::Deployed(name.into()));
         }
         let reloaded = self.replace(name, Command::Reload, file).await?;
         self.files.locked().insert(name.to_owned(), path.to_owned());
@@ -289,13 +285,12 @@ impl Plugins {
     ///
     /// # Errors
     /// As for [`Self::reload`].
-    pub async fn deploy(&self, name: &str, file: PluginFile) -> Result<String, String> {
+    pub async fn deploy(&self, name: &str, file: PluginFile) -> Result<String, CommandError> {
         // A large module takes many seconds to compile, and the version in service gets no events
         // while its manager loads one. This way, the manager finds it in the cache.
         let loader = Arc::clone(&self.loader);
         let module = file.clone();
-        let compiled = tokio::task::spawn_blocking(move || loader.engines().load(&module)).await;
-        compiled.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+        tokio::task::spawn_blocking(move || loader.engines().load(&module)).await??;
         self.replace(name, Command::Reload, file).await
     }
 
@@ -304,10 +299,10 @@ impl Plugins {
         name: &str,
         command: impl FnOnce(Box<PluginFile>, Replaced) -> Command,
         file: PluginFile,
-    ) -> Result<String, String> {
+    ) -> Result<String, CommandError> {
         let (reply, answer) = oneshot::channel();
         send(&self.handle(name)?.commands, command(Box::new(file), reply)).await?;
-        answer.await.unwrap_or_else(|_| Err("the plugin is stopping".into()))
+        answer.await.unwrap_or(Err(CommandError::Stopping))
     }
 
     /// Returns a plugin to an earlier version, or with `None` to its own file. There is no
@@ -315,11 +310,15 @@ impl Plugins {
     ///
     /// # Errors
     /// As for [`Self::reload`].
-    pub async fn go_back(&self, name: &str, file: Option<PluginFile>) -> Result<String, String> {
+    pub async fn go_back(
+        &self,
+        name: &str,
+        file: Option<PluginFile>,
+    ) -> Result<String, CommandError> {
         let path = self.files.locked().get(name).cloned().unwrap_or_default();
         let file = match file {
             Some(file) => file,
-            None => read(&path).await.map_err(|error| error.to_string())?,
+            None => read(&path).await?,
         };
         self.replace(name, Command::GoBack, file).await
     }
@@ -360,22 +359,26 @@ impl Plugins {
         for (name, path) in files.iter().filter(|(name, _)| !self.is_deployed(name)) {
             match self.reload(name, path).await {
                 Ok(text) => tracing::info!(plugin = name, text, "reloaded"),
-                Err(error) => tracing::error!(plugin = name, error, "not reloaded"),
+                Err(error) => {
+                    let error = error.to_string();
+                    tracing::error!(plugin = name, error, "not reloaded");
+                }
             }
         }
         for config in configs {
             if let Err(error) = self.configure(config).await {
                 let plugin = config.called();
+                let error = error.to_string();
                 tracing::error!(plugin, error, "the old configuration stays in force");
             }
         }
     }
 
-    async fn configure(&self, config: &PluginConfig) -> Result<(), String> {
-        let handle = self.handles.get(&config.called()).ok_or("a new plugin needs a restart")?;
+    async fn configure(&self, config: &PluginConfig) -> Result<(), CommandError> {
+        let handle = self.handles.get(&config.called()).ok_or(CommandError::NotStarted)?;
         let (reply, answer) = oneshot::channel();
         send(&handle.commands, Command::Configure(config.json(), reply)).await?;
-        answer.await.unwrap_or_else(|_| Err("the plugin is stopping".into()))
+        answer.await.unwrap_or(Err(CommandError::Stopping))
     }
 
     /// Applies the answer that discovery holds back and returns a summary of the changes. `None` if
@@ -383,11 +386,11 @@ impl Plugins {
     ///
     /// # Errors
     /// When there is no discovery plugin.
-    pub async fn confirm(&self) -> Result<Option<String>, String> {
-        let handle = self.discovery().ok_or("this node has no discovery plugin")?;
+    pub async fn confirm(&self) -> Result<Option<String>, CommandError> {
+        let handle = self.discovery().ok_or(CommandError::NoDiscovery)?;
         let (reply, answer) = oneshot::channel();
         send(&handle.commands, Command::Confirm(reply)).await?;
-        answer.await.map_err(|_| "the plugin is stopping".into())
+        answer.await.map_err(|_| CommandError::Stopping)
     }
 
     /// Stops all plugins at the same time and waits until they have stopped.
@@ -407,6 +410,6 @@ impl Plugins {
     }
 }
 
-async fn send(commands: &mpsc::Sender<Command>, command: Command) -> Result<(), String> {
-    commands.send(command).await.map_err(|_| "the plugin has been stopped".into())
+async fn send(commands: &mpsc::Sender<Command>, command: Command) -> Result<(), CommandError> {
+    commands.send(command).await.map_err(|_| CommandError::Stopped)
 }

@@ -271,7 +271,7 @@ impl Runner {
             return Ok(self.done(None, None, now));
         }
         if delivery.is_last {
-            // Before the handler runs, which may set the same timer again.
+            // Forget the token first, since the handler may set the same timer again.
             context.forget(delivery.token);
         }
         context.begin_event();
@@ -331,7 +331,7 @@ impl Runner {
     fn done(&mut self, status: Option<i32>, question: Option<u64>, begun_ns: u64) -> Delivered {
         let context = self.instance.context();
         let took_ns = context.setting().env.now().0.saturating_sub(begun_ns);
-        // The values are behind a lock.
+        // Without a grant for stored values, do not take their lock.
         let kv_file = context.setting().grants.kv_bytes.and_then(|_| context.kv().take_changes());
         let effects = context.take_effects();
         let error = context.last_error().to_owned();
@@ -367,7 +367,7 @@ impl Runner {
 
     /// Closes the instance, unless it has already ended.
     pub fn close(mut self, within: Duration) {
-        // An instance that has ended is broken, and its fault is known.
+        // `Broken` needs no warning: the instance had ended before, and its fault is known.
         if let Err(fault) = self.instance.close(within)
             && fault.kind != FaultKind::Broken
         {

@@ -144,7 +144,8 @@ mod tests {
     #[test]
     fn optional_capabilities_need_no_grant() {
         let mut info = info();
-        (info.caps, info.optional_caps) = (CAP_KV, CAP_HTTP);
+        info.caps = CAP_KV;
+        info.optional_caps = CAP_HTTP;
         // Built with a newer header, but for hosts from this version on.
         info.abi_minor = 7;
         judge(&info, Target::Native, "k8s", CAP_KV).unwrap();

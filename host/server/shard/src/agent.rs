@@ -38,7 +38,7 @@ impl Agent {
     }
 
     pub fn do_work(&mut self, now: Nanos, wall_ns: u64, started: Started) -> usize {
-        self.0.ledger.store.set_clock_jump(|age| started.margin_ns(now, wall_ns, age));
+        self.0.ledger.set_clock_jump(|age| started.margin_ns(now, wall_ns, age));
         self.0.do_work(now, wall_ns)
     }
 

@@ -1,14 +1,14 @@
 //! What the rest of the node asks of a shard. Commands come over a bounded queue and are obeyed
 //! between two batches.
 
-use crate::Shard;
 use crate::contents::Uncounted;
-use crate::fetch::{Draft, Errands, Fetched, PageSize};
+use crate::fetch::{Draft, Errands, Fetched, PageSize, Request};
 use crate::guard::Guard;
 use crate::ingest::lane::IngestLane;
 use crate::replicate::barriers::Barrier;
 use crate::replicate::receive::ReceiveLane;
 use crate::terms::{IngestLaneTerms, LaneOrigin, ReceiveLaneTerms};
+use crate::{Shard, stop};
 use std::sync::mpsc::SyncSender;
 use zepto_cluster::controllers::stop::Last;
 use zepto_cluster::topology::writers::Numbers;
@@ -132,10 +132,10 @@ impl<T: Transport> Shard<T> {
         match command {
             // A lane beyond the limit is dropped, and its sender notices that the receiver is gone.
             ShardCommand::IngestLane(..) if self.ingest_lanes.count() >= LANES_PER_SHARD_MAX => {
-                self.ledger.counters.refused_lanes += 1;
+                self.ledger.counters_mut().refused_lanes += 1;
             }
             ShardCommand::ReceiveLane(..) if self.receive_lanes.len() >= LANES_PER_SHARD_MAX => {
-                self.ledger.counters.refused_lanes += 1;
+                self.ledger.counters_mut().refused_lanes += 1;
             }
             ShardCommand::IngestLane(receiver, terms, guard) => {
                 let number = self.next_number();
@@ -144,13 +144,13 @@ impl<T: Transport> Shard<T> {
             ShardCommand::ReceiveLane(receiver, ReceiveLaneTerms { node, incarnation }) => {
                 let from = LaneOrigin { number: self.next_number(), node, incarnation };
                 let mut lane = ReceiveLane::new(from, receiver);
-                self.ledger.view.iter().for_each(|view| lane.install(view));
+                self.ledger.view().iter().for_each(|view| lane.install(view));
                 self.receive_lanes.push(lane);
             }
             ShardCommand::SendLane(opened) => self.send_lanes.attach(opened, &self.ledger),
             ShardCommand::Subscriber(sender, terms, guard) => {
                 let partitions = self.view.load().partitions();
-                self.subscribers.add(sender, (terms, guard), &mut self.ledger, partitions);
+                self.subscribers.add(sender, terms, guard, &mut self.ledger, partitions);
             }
             ShardCommand::Freeze(partitions, answer) => {
                 self.barriers.begin(Barrier::Freeze(partitions, answer), &mut self.ledger);
@@ -159,7 +159,7 @@ impl<T: Transport> Shard<T> {
                 self.barriers.begin(Barrier::Confirm(partitions, answer), &mut self.ledger);
             }
             ShardCommand::Contents(of, answer) => {
-                answer(of.iter().map(|of| self.ledger.contents(of)).collect())
+                answer(of.iter().map(|of| Uncounted::new(&self.ledger, of)).collect())
             }
             ShardCommand::ProducerNumbers(producer, answer) => {
                 self.install();
@@ -180,8 +180,10 @@ impl<T: Transport> Shard<T> {
             ShardCommand::Save(Save { partitions, feeds, is_last }, answer) => {
                 let is_copy = |(partition, _): &(PartitionId, Epoch)| !self.ledger.owns(*partition);
                 self.is_saved = is_last || partitions.iter().any(is_copy);
-                let view = self.ledger.view.clone();
-                let last = view.map(|view| self.ledger.last(&partitions, &feeds, view.placement()));
+                let view = self.ledger.view().cloned();
+                let last = view.map(|view| {
+                    stop::show_all(&mut self.ledger, &partitions, &feeds, view.placement())
+                });
                 if answer.send(last.unwrap_or_default()).is_err() {
                     tracing::debug!("nobody waits for saved partitions any more");
                 }
@@ -190,7 +192,7 @@ impl<T: Transport> Shard<T> {
             ShardCommand::AskForRoom => self.send_lanes.begin_asking(),
             ShardCommand::FillWithPages => self.send_lanes.pages = Some(self.fetcher.size),
             ShardCommand::SyncApart => self.send_lanes.sync = Control::SyncApart,
-            ShardCommand::RememberMoreProducers => self.ledger.producers.widen(),
+            ShardCommand::RememberMoreProducers => self.ledger.producers_mut().widen(),
             ShardCommand::RestLanes => self.ingest_lanes.may_rest = true,
             ShardCommand::RouseLanes => self.ingest_lanes.rouse_ended(),
             ShardCommand::Thaw(partitions) => self.ledger.thaw(&partitions),
@@ -198,14 +200,15 @@ impl<T: Transport> Shard<T> {
             ShardCommand::Journal(recorder) => self.ledger.begin_journal(*recorder),
             ShardCommand::Sync(index, answer) => self.syncs.ask(index, answer),
             ShardCommand::Errands(errands, size) => {
-                (self.fetcher.errands, self.fetcher.size) = (Some(errands), size)
+                self.fetcher.errands = Some(errands);
+                self.fetcher.size = size;
             }
             ShardCommand::Draft(fetch, answer) => answer(self.draft(fetch)),
             ShardCommand::Fetched(node, fetch, answer) => {
-                self.fetcher.take((node, fetch), answer, &mut self.ledger)
+                self.fetcher.take(Request { node, fetch }, answer, &mut self.ledger)
             }
             ShardCommand::Wake => {}
-            ShardCommand::EvictBeyond(bytes) => self.ledger.store.evict_beyond(bytes),
+            ShardCommand::EvictBeyond(bytes) => self.ledger.evict_beyond(bytes),
             ShardCommand::Unmended(answer) => answer(self.unmended()),
             ShardCommand::Discard(holes) => self.discard(&holes),
         }

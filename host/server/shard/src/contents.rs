@@ -15,6 +15,26 @@ pub struct Uncounted {
 }
 
 impl Uncounted {
+    /// The contents of a partition. `None` if this shard does not hold all of them now.
+    pub(crate) fn new(ledger: &Ledger, of: &ContentsOf) -> Option<Self> {
+        let partition = of.partition;
+        if !ledger.is_complete(partition) || ledger.has_undeleted(partition) {
+            return None;
+        }
+        let (from, to) = match of.range {
+            Some(range) => range,
+            None => {
+                let end = ledger.owns(partition).then(|| ledger.unsettled(partition))?;
+                let kept = ledger.store().kept_from(partition)?;
+                // Retention goes on, so the oldest ticks would soon be missing.
+                let safe = if kept <= 1 { kept } else { kept + end.saturating_sub(kept) / 2 };
+                (safe.max(end.saturating_sub(of.newest)).min(end), end)
+            }
+        };
+        let image = ledger.store().image(partition, false)?;
+        (from <= to && to <= image.end).then_some(Self { image, from, to })
+    }
+
     /// Reads all ticks. `None` if retention has dropped some, or cold ones cannot be read.
     pub fn count(self) -> Option<Contents> {
         let Self { image, from, to } = self;
@@ -32,27 +52,5 @@ impl Uncounted {
             });
         }
         (from == to || kept_from <= from.max(1)).then_some(Contents { from, to, ticks, checksum })
-    }
-}
-
-impl Ledger {
-    /// The contents of a partition. `None` if this shard does not hold all of them now.
-    pub fn contents(&self, of: &ContentsOf) -> Option<Uncounted> {
-        let partition = of.partition;
-        if !self.is_complete(partition) || self.has_undeleted(partition) {
-            return None;
-        }
-        let (from, to) = match of.range {
-            Some(range) => range,
-            None => {
-                let end = self.owns(partition).then(|| self.unsettled(partition))?;
-                let kept = self.store.kept_from(partition)?;
-                // Retention goes on, so the oldest ticks would soon be missing.
-                let safe = if kept <= 1 { kept } else { kept + end.saturating_sub(kept) / 2 };
-                (safe.max(end.saturating_sub(of.newest)).min(end), end)
-            }
-        };
-        let image = self.store.image(partition, false)?;
-        (from <= to && to <= image.end).then_some(Uncounted { image, from, to })
     }
 }

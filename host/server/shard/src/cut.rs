@@ -87,7 +87,8 @@ pub fn with_base_epochs(view: &View, ends: &[(PartitionId, u64)]) -> Vec<End> {
 pub fn read<'a>(
     view: &View,
     me: NodeId,
-    (step, visible): (&Step, Visible<'_>),
+    step: &Step,
+    visible: Visible<'_>,
     reader_of: impl Fn(PartitionId) -> &'a StoreReader,
 ) -> Result<Result<Page, StepError>, ReadError> {
     let placement = view.placement();

@@ -39,7 +39,7 @@ impl Default for Verdicts {
 impl Verdicts {
     /// The place of a series, and what is there if the series is allowed.
     #[inline(always)]
-    fn place(&self, (table, symbol): (u16, u32)) -> (&AtomicU64, u64) {
+    fn place(&self, table: u16, symbol: u32) -> (&AtomicU64, u64) {
         (&self.0[symbol as usize % PLACES], u64::from(table) << 32 | u64::from(symbol))
     }
 }
@@ -54,14 +54,14 @@ pub struct Guard {
 
 impl Guard {
     /// As [`Rights::has_series`].
-    pub(super) fn has_series(&self, series: (u16, u32)) -> Option<bool> {
+    pub(super) fn has_series(&self, table: u16, symbol: u32) -> Option<bool> {
         let Some(verdicts) = &self.verdicts else { return Some(true) };
-        let (place, allowed) = verdicts.place(series);
+        let (place, allowed) = verdicts.place(table, symbol);
         let known = place.load(Relaxed);
         if known & !DENIED == allowed {
             return Some(known == allowed);
         }
-        let has = self.rights.has_series(series.0, series.1)?;
+        let has = self.rights.has_series(table, symbol)?;
         place.store(if has { allowed } else { allowed | DENIED }, Relaxed);
         Some(has)
     }
@@ -71,14 +71,16 @@ impl Guard {
     pub(super) fn admit(&mut self, slots: &[Slot]) -> Result<usize, Refusal> {
         let Some(verdicts) = &self.verdicts else { return Ok(slots.len()) };
         let differences = slots.iter().fold(0, |all, slot| {
-            let (place, allowed) = verdicts.place(slot::series_of(slot));
+            let (table, symbol) = slot::series_of(slot);
+            let (place, allowed) = verdicts.place(table, symbol);
             all | place.load(Relaxed) ^ allowed
         });
         if differences == 0 {
             return Ok(slots.len());
         }
         for (at, tick) in slots.iter().enumerate().filter(|(_, it)| !slot::is_control(it)) {
-            match self.has_series(slot::series_of(tick)) {
+            let (table, symbol) = slot::series_of(tick);
+            match self.has_series(table, symbol) {
                 Some(true) => {}
                 _ if at > 0 => return Ok(at),
                 Some(false) => return Err(self.rights.deny()),

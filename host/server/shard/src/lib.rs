@@ -11,7 +11,7 @@
 //! * [`fetch`]: gets ticks from other copies, as chunks.
 //! * [`syncs`]: questions that are answered once the journal has synced everything.
 //! * [`contents`]: count and checksum of a partition, to compare its copies.
-//! * [`cut`]: what snapshots and scans read.
+//! * [`cut`]: what snapshots and scans read. [`stop`]: what a node saves when it stops.
 //!
 //! What happens when...
 //! * *the view changes*: between two batches the shard compares the view with what it holds. It
@@ -34,6 +34,7 @@ mod ingest;
 mod ledger;
 mod replicate;
 mod run;
+mod stop;
 mod subscribers;
 mod syncs;
 mod terms;
@@ -48,8 +49,8 @@ use arc_swap::{ArcSwap, Cache};
 use core::time::Duration;
 use fetch::Fetcher;
 use ingest::IngestLanes;
-use ingest::lane::IngestLane;
-use ledger::Ledger;
+use ingest::lane::{IngestLane, Progress};
+use ledger::{Ledger, Retention};
 use replicate::barriers::Barriers;
 use replicate::receive::ReceiveLane;
 use replicate::send::SendLanes;
@@ -59,6 +60,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver as Commands;
 use subscribers::Subscribers;
+use subscribers::discards::Discards;
 use syncs::Syncs;
 use zepto_cluster::topology::AssignmentChange;
 use zepto_cluster::view::{Destination, View};
@@ -75,11 +77,6 @@ use zepto_transport::Transport;
 /// Time between two runs of retention. Each one visits only a few series, and a shard may have
 /// millions.
 const EXPIRE_EVERY: Duration = Duration::from_millis(10);
-/// Replicated ticks after which more copies note their settled ticks. By the clock alone, ticks at
-/// full speed would fill the memory before retention may drop them.
-const SETTLE_EVERY_TICKS: u64 = 1024;
-/// Pause after a round that could drop none of the surplus ticks, because they are unsettled.
-const SURPLUS_AGAIN_AFTER: Duration = Duration::from_millis(1);
 /// Time between two checks whether commit watermarks are still needed.
 const WATERMARKS_EVERY: Duration = Duration::from_millis(10);
 /// Time between two rounds in which replicas learn which producers have ended.
@@ -87,9 +84,10 @@ const RELEASE_EVERY: Duration = Duration::from_secs(1);
 /// Time between two records of how far partitions are settled. A copy that returns gets the ticks
 /// of about this time again.
 const RECORD_SETTLED_EVERY: Duration = Duration::from_secs(1);
-/// With history, copies evict only ticks with such a record. So one also comes after so many
-/// ticks, and after this part of the memory.
+/// With history, a copy evicts only ticks that are recorded as settled. So that record is also
+/// written after so many appended ticks.
 const RECORD_SETTLED_TICKS: u64 = 1 << 17;
+/// It is written, too, once the store has grown by one part in so many of its room.
 const RECORD_SETTLED_PART: u64 = 32;
 /// Longest sleep while a lane may have work that nobody wakes the shard for.
 const POLL_EVERY: Duration = Duration::from_millis(1);
@@ -127,24 +125,33 @@ pub struct Shard<T: Transport> {
     /// Lanes to this shard so far. A lane keeps its number, so the numbers give their order.
     lanes_seen: u32,
     subscribers: Subscribers<T>,
+    discards: Discards,
+    retention: Retention,
     barriers: Barriers,
     syncs: Syncs,
     fetcher: Fetcher,
     commands: Commands<ShardCommand<T>>,
+    /// When the work of [`EXPIRE_EVERY`] last ran.
     expired: Nanos,
+    /// When replicas last learned which producers have ended.
     released: Nanos,
-    /// When the last round found no surplus ticks to drop.
-    no_surplus: Nanos,
-    /// The number of replicated ticks at the last step of [`SETTLE_EVERY_TICKS`].
-    settled_at: u64,
     watermarks_checked: Nanos,
-    /// The time of the last records of settled ticks, and the appended ticks and grown bytes by
-    /// then.
-    settled_recorded: (Nanos, u64, u64),
-    /// Whether the node saves its copies. A tick that it confirmed now would be in no file of it.
+    settled_recorded: SettledRecorded,
+    /// Whether the node has saved its replicas for a stop. The shard then confirms no more ticks to
+    /// owners, because the saved files would lack them.
     is_saved: bool,
     /// Work so far that another thread or process handed over, rather than the clock.
     handed_over: u64,
+}
+
+/// When the journal last recorded how far the owned partitions are settled.
+#[derive(Clone, Copy, Default)]
+struct SettledRecorded {
+    at: Nanos,
+    /// The ticks that the shard had appended by then.
+    appended: u64,
+    /// The bytes by which the store had grown by then.
+    grown: u64,
 }
 
 impl<T: Transport> Shard<T> {
@@ -165,16 +172,16 @@ impl<T: Transport> Shard<T> {
             receive_lanes: Vec::new(),
             lanes_seen: 0,
             subscribers: Subscribers::new(),
+            discards: Discards::default(),
+            retention: Retention::default(),
             barriers: Barriers::default(),
             syncs: Syncs::default(),
             fetcher: Fetcher::default(),
             commands,
             expired: Nanos(0),
             released: Nanos(0),
-            no_surplus: Nanos(0),
-            settled_at: 0,
             watermarks_checked: Nanos(0),
-            settled_recorded: (Nanos(0), 0, 0),
+            settled_recorded: SettledRecorded::default(),
             is_saved: false,
             handed_over: 0,
         }
@@ -190,7 +197,7 @@ impl<T: Transport> Shard<T> {
     pub fn do_work(&mut self, now: Nanos, wall_ns: u64) -> usize {
         let mut work = self.take_commands();
         work += self.install();
-        work += usize::from(self.ledger.journal.as_mut().is_some_and(Recorder::poll));
+        work += usize::from(self.ledger.journal_mut().is_some_and(Recorder::poll));
         work += usize::from(self.ledger.evict(now));
         work += self.send_lanes.send_watermarks(&self.ledger);
         if self.is_saved {
@@ -206,40 +213,32 @@ impl<T: Transport> Shard<T> {
             now,
         );
         self.ledger.hand_over();
-        let filled = self.send_lanes.fill(&mut self.ledger, now);
+        let filled = self.send_lanes.fill(&mut self.ledger, self.fetcher.unchecked(), now);
         work += usize::from(self.send_lanes.poll(&mut self.ledger, now));
         self.handed_over += work as u64;
         work += filled + self.settle(now);
-        work +=
-            self.subscribers.deliver(&mut self.ledger, &self.send_lanes, &mut self.fetcher.errands);
+        work += self.subscribers.deliver(
+            &mut self.ledger,
+            &self.send_lanes,
+            &self.discards,
+            &mut self.fetcher.errands,
+        );
         work += self.barriers.advance(&mut self.ledger, &mut self.send_lanes, now);
         work += self.fetcher.advance(&mut self.ledger, now);
         work += self.fetcher.tend_cold(&mut self.ledger, now);
         work += usize::from(self.ledger.delete_next());
         let lanes = &self.ingest_lanes.awake;
         work += self.syncs.advance(&mut self.ledger, || lanes.iter().any(IngestLane::hides_ticks));
-        self.keep_journal(now);
-        if self.ledger.counters.replicated - self.settled_at >= SETTLE_EVERY_TICKS
-            && self.ledger.store.has_retention()
-        {
-            self.settled_at = self.ledger.counters.replicated;
-            self.ledger.settle_copies();
-        }
-        if now.since(self.no_surplus) >= SURPLUS_AGAIN_AFTER {
-            match self.ledger.expire_surplus() {
-                None => self.no_surplus = now,
-                Some(ticks) => work += usize::from(ticks > 0),
-            }
-        }
+        self.tend_journal(now);
+        work += usize::from(self.retention.expire_surplus(&mut self.ledger, now));
         if now.since(self.expired) >= EXPIRE_EVERY {
             self.expired = now;
-            if let Some(view) = self.ledger.view.clone() {
+            if let Some(view) = self.ledger.view().cloned() {
                 self.ledger.keep_senders(view.placement(), now);
             }
             self.release_producers(now);
             self.ingest_lanes.rest_quiet();
-            self.ledger.settle_copies();
-            work += usize::from(self.ledger.expire(wall_ns) > 0);
+            work += usize::from(self.retention.expire(&mut self.ledger, wall_ns));
         }
         work
     }
@@ -257,22 +256,24 @@ impl<T: Transport> Shard<T> {
         }
     }
 
-    /// Acknowledges to owners what the journal has, and gives it the rest of a round.
-    fn keep_journal(&mut self, now: Nanos) {
-        if self.ledger.journal.is_none() {
+    /// Acknowledges to owners what the journal has written, records how far partitions are settled
+    /// if that is due, and hands the records of this round to the writer.
+    fn tend_journal(&mut self, now: Nanos) {
+        if self.ledger.journal().is_none() {
             return;
         }
         for lane in &mut self.receive_lanes {
             lane.settle(&self.ledger);
         }
-        let Ledger { store, counters, .. } = &self.ledger;
-        let (at, ticks, bytes) = self.settled_recorded;
+        let store = self.ledger.store();
+        let appended = self.ledger.counters().appended;
+        let last = self.settled_recorded;
         let is_needed = store.has_history()
-            && (counters.appended - ticks >= RECORD_SETTLED_TICKS
-                || store.is_tight() && now.since(at) >= WATERMARKS_EVERY
-                || store.grown().abs_diff(bytes) > store.hot_room() / RECORD_SETTLED_PART);
-        if is_needed || now.since(at) >= RECORD_SETTLED_EVERY {
-            self.settled_recorded = (now, counters.appended, store.grown());
+            && (appended - last.appended >= RECORD_SETTLED_TICKS
+                || store.is_tight() && now.since(last.at) >= WATERMARKS_EVERY
+                || store.grown().abs_diff(last.grown) > store.hot_room() / RECORD_SETTLED_PART);
+        if is_needed || now.since(last.at) >= RECORD_SETTLED_EVERY {
+            self.settled_recorded = SettledRecorded { at: now, appended, grown: store.grown() };
             self.send_lanes.queue_watermarks(&self.ledger.record_all_settled());
             self.send_lanes.send_watermarks(&self.ledger);
         }
@@ -303,11 +304,11 @@ impl<T: Transport> Shard<T> {
     pub fn sleep_max(&self) -> Duration {
         if self.needs_polling() {
             POLL_EVERY
-        } else if self.ledger.store.has_retention()
-            || self.ledger.store.is_tight()
+        } else if self.ledger.store().has_retention()
+            || self.ledger.store().is_tight()
             || !self.barriers.is_empty()
             || !self.fetcher.is_idle()
-            || !self.ledger.unchecked.is_empty()
+            || !self.fetcher.unchecked().is_empty()
             || self.subscribers.holds_ticks()
         {
             EXPIRE_EVERY
@@ -323,11 +324,23 @@ impl<T: Transport> Shard<T> {
 
     /// What the shard needs, if that may have changed since the last call.
     pub fn requests(&mut self) -> Option<ShardRequests> {
-        let has_demand = core::mem::take(&mut self.ledger.has_new_demand);
+        let has_demand = self.ledger.take_new_demand();
         (self.send_lanes.take_changed() || has_demand).then(|| ShardRequests {
             wanted: self.send_lanes.missing().collect(),
             changes: [self.ledger.releases(), self.send_lanes.changes(&self.ledger)].concat(),
         })
+    }
+
+    /// Checks the invariants of the ledger and of its journal. The simulator calls it after every
+    /// round.
+    ///
+    /// # Panics
+    /// If one is broken.
+    pub fn check(&self) {
+        self.ledger.check();
+        if let Some(journal) = self.ledger.journal() {
+            journal.check();
+        }
     }
 
     /// The state in words, for the report of a failed simulation.
@@ -349,9 +362,11 @@ impl<T: Transport> Shard<T> {
         let mut counters = ShardCounters {
             lanes: self.ingest_lanes.count() as u64,
             view_index: self.view_index(),
-            ..self.ledger.counters
+            ..*self.ledger.counters()
         };
-        for (published, taken, settled) in self.ingest_lanes.all().map(IngestLane::progress) {
+        for Progress { published, taken, settled } in
+            self.ingest_lanes.all().map(IngestLane::progress)
+        {
             counters.slots_taken += taken;
             counters.slots_settled += settled;
             counters.slots_open += published - settled;
@@ -361,7 +376,7 @@ impl<T: Transport> Shard<T> {
 
     /// The index of the view that the shard works by.
     pub fn view_index(&self) -> u64 {
-        self.ledger.view.as_ref().map_or(0, |view| view.index())
+        self.ledger.view().map_or(0, |view| view.index())
     }
 
     /// Whether the shard has carried out the deletions up to an index of the log.
@@ -371,7 +386,7 @@ impl<T: Transport> Shard<T> {
 
     /// The store, with the ticks that readers do not see yet.
     pub fn store(&self) -> &Store {
-        &self.ledger.store
+        self.ledger.store()
     }
 
     /// The first sequence of a partition that may be unsettled, if this shard owns it.
@@ -391,19 +406,21 @@ impl<T: Transport> Shard<T> {
     /// Compares the published view with what the shard holds, and acts on the difference.
     fn install(&mut self) -> usize {
         let view = self.view.load();
-        if self.ledger.view.as_ref().is_some_and(|installed| installed.index() == view.index()) {
+        if self.ledger.view().is_some_and(|installed| installed.index() == view.index()) {
             return 0;
         }
         let view = Arc::clone(view);
-        let changes = view.changes_since(self.ledger.view.as_deref());
+        let changes = view.changes_since(self.ledger.view().map(Arc::as_ref));
         self.ledger.install(self.identity, &view, &changes);
+        self.retention.install(view.placement(), &self.ledger);
+        self.discards.install(view.placement(), &self.ledger);
         self.send_lanes.install(&view, changes, &self.ledger);
         self.recheck();
         self.receive_lanes.iter_mut().for_each(|lane| lane.install(&view));
         self.ingest_lanes.install(&view);
         self.subscribers.install(&mut self.ledger);
-        self.fetcher.install(self.identity, view.placement(), &mut self.ledger);
-        self.ledger.view = Some(view);
+        self.fetcher.install(self.identity, view.placement(), &self.ledger);
+        self.ledger.finish_install(view);
         1
     }
 

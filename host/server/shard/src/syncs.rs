@@ -45,14 +45,14 @@ impl Syncs {
 
 impl Waiting {
     fn is_over(&mut self, ledger: &mut Ledger) -> bool {
-        let Some(view) = ledger.view.as_ref().filter(|view| view.index() >= self.index) else {
+        let Some(view) = ledger.view().filter(|view| view.index() >= self.index) else {
             return false;
         };
         let needs_journal = view.placement().journals.is_on();
         if self.block.is_none() && !ledger.has_deleted_all() {
             return false;
         }
-        let Some(journal) = &mut ledger.journal else { return !needs_journal };
+        let Some(journal) = ledger.journal_mut() else { return !needs_journal };
         let block = *self.block.get_or_insert_with(|| journal.want_sync());
         journal.is_complete() && journal.synced() >= block
     }

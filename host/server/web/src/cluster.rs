@@ -53,7 +53,7 @@ impl ClusterView {
         );
         for Answers { status, activity, .. } in answers.iter().flatten() {
             if let Some((at_ms, activity)) = activity {
-                self.rates.insert((status.node, status.incarnation), *at_ms, activity);
+                self.rates.insert(status.node, status.incarnation, *at_ms, activity);
             }
         }
         let members = Vec::from_iter(status.members.iter().zip(answers));
@@ -101,11 +101,18 @@ async fn jobs(client: &Client) -> Result<JobsReport, ClientError> {
 
 /// The last list in which nothing ran, with its time and the index of the log.
 #[derive(Debug, Default)]
-struct SnapshotCache(Option<(Instant, u64, SnapshotList)>);
+struct SnapshotCache(Option<CachedList>);
+
+#[derive(Debug)]
+struct CachedList {
+    at: Instant,
+    index: u64,
+    list: SnapshotList,
+}
 
 impl SnapshotCache {
     async fn get(&mut self, client: &Client, index: u64) -> Result<SnapshotList, ClientError> {
-        if let Some((at, known, list)) = &self.0
+        if let Some(CachedList { at, index: known, list }) = &self.0
             && *known == index
             && at.elapsed() < SNAPSHOTS_KEPT_FOR
         {
@@ -116,7 +123,7 @@ impl SnapshotCache {
         let is_still = restores.is_empty() && snapshots.iter().all(|it| it.of.is_none());
         let snapshots = snapshots.into_iter().rev().take(ROWS).collect();
         let list = SnapshotList { snapshots, restores };
-        self.0 = is_still.then(|| (Instant::now(), index, list.clone()));
+        self.0 = is_still.then(|| CachedList { at: Instant::now(), index, list: list.clone() });
         Ok(list)
     }
 }

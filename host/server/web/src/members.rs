@@ -62,7 +62,7 @@ impl Answers {
             "uptime_ms": status.uptime_ms,
             "memory": [status.store.bytes, status.store_limit_bytes],
             "disk": disk.map(|it| [it.disk_bytes, it.disk_bytes.saturating_add(it.free_bytes)]),
-            "rate": activity.and(rates.last_of((status.node, status.incarnation), end_ms)),
+            "rate": activity.and(rates.last_of(status.node, status.incarnation, end_ms)),
             "refusals": activity.map(|it| &it.refusals),
             "plugins": Vec::from_iter(status.plugins.iter().map(plugin)),
         })

@@ -13,12 +13,25 @@ const STEPS: i64 = Activity::SAMPLES as i64;
 /// The last samples of each process, with the time of their arrival. Those of a process that has
 /// ended stay, so that the past does not drop by its share.
 #[derive(Debug, Default)]
-pub(crate) struct Rates(BTreeMap<(NodeId, Incarnation), (i64, Vec<ActivitySample>)>);
+pub(crate) struct Rates(BTreeMap<(NodeId, Incarnation), Received>);
+
+#[derive(Debug)]
+struct Received {
+    /// When the samples arrived. Their ages count back from this time.
+    at_ms: i64,
+    samples: Vec<ActivitySample>,
+}
 
 impl Rates {
-    pub fn insert(&mut self, process: (NodeId, Incarnation), at_ms: i64, activity: &Activity) {
-        self.0.retain(|_, (earlier_ms, _)| (at_ms - *earlier_ms).abs() < STEPS * STEP_MS);
-        self.0.insert(process, (at_ms, activity.samples.clone()));
+    pub fn insert(
+        &mut self,
+        node: NodeId,
+        incarnation: Incarnation,
+        at_ms: i64,
+        activity: &Activity,
+    ) {
+        self.0.retain(|_, earlier| (at_ms - earlier.at_ms).abs() < STEPS * STEP_MS);
+        self.0.insert((node, incarnation), Received { at_ms, samples: activity.samples.clone() });
     }
 
     /// The columns of the chart, up to the last whole step before a time. A step for which no node
@@ -35,13 +48,13 @@ impl Rates {
     }
 
     /// The share of one process in the last stored rate of [`Self::columns`].
-    pub fn last_of(&self, process: (NodeId, Incarnation), end_ms: i64) -> Option<f64> {
-        let (at_ms, samples) = self.0.get(&process)?;
+    pub fn last_of(&self, node: NodeId, incarnation: Incarnation, end_ms: i64) -> Option<f64> {
+        let Received { at_ms, samples } = self.0.get(&(node, incarnation))?;
         rate(samples, at_ms - end_ms / STEP_MS * STEP_MS, |sample| sample.appended)
     }
 
     fn rate(&self, end_ms: i64, count: Count) -> Option<f64> {
-        let rates = self.0.values().filter_map(|(at_ms, all)| rate(all, at_ms - end_ms, count));
+        let rates = self.0.values().filter_map(|one| rate(&one.samples, one.at_ms - end_ms, count));
         rates.reduce(|sum, rate| sum + rate)
     }
 }
@@ -76,9 +89,9 @@ mod tests {
     #[test]
     fn rates_add_up_across_uneven_samples_and_a_restart() {
         let mut rates = Rates::default();
-        rates.insert((NodeId(1), Incarnation(1)), 990_000, &steady(2000));
-        rates.insert((NodeId(2), Incarnation(1)), 1_000_500, &steady(2700));
-        rates.insert((NodeId(1), Incarnation(2)), 1_016_000, &steady(1900));
+        rates.insert(NodeId(1), Incarnation(1), 990_000, &steady(2000));
+        rates.insert(NodeId(2), Incarnation(1), 1_000_500, &steady(2700));
+        rates.insert(NodeId(1), Incarnation(2), 1_016_000, &steady(1900));
         let stored = |end_s: i64| rates.rate(end_s * 1000, |it| it.appended).map(f64::round);
         assert_eq!([972, 990, 994, 1000].map(stored), [1e3, 2e3, 1e3, 2e3].map(Some));
         assert_eq!([970, 1020].map(stored), [None, None]);

@@ -9,6 +9,7 @@ use zepto_client::scan::TimeRange;
 use zepto_client::{Client, ClientError, Kind, Tick};
 use zepto_feed::decimal::Units;
 
+/// How many bars, ticks, and levels of each side the page shows.
 const BARS: u64 = 120;
 const TICKS: usize = 20;
 const DEPTH: usize = 10;
@@ -83,9 +84,7 @@ impl SymbolQuery {
             options.book = Some(BookKind::Top);
         }
         let Some(last) = last else {
-            return Ok(
-                json!({ "note": "Bars need trades with a size, or ticks that are best prices." }),
-            );
+            return Ok(note("Bars need trades with a size, or ticks that are best prices."));
         };
         let length_ns = calendar.length_ns();
         let from_ns = last.event_time_ns.saturating_sub(length_ns.saturating_mul(BARS - 1));
@@ -112,8 +111,8 @@ impl SymbolQuery {
         let book = client.bounded_book(series, ..u64::MAX, kind, BOOK_ENTRIES_MAX).await;
         or_note(book.map(|book| {
             json!({
-                "bids": Vec::from_iter(book.bids().take(DEPTH).map(level)),
-                "asks": Vec::from_iter(book.asks().take(DEPTH).map(level)),
+                "bids": best_levels(book.bids()),
+                "asks": best_levels(book.asks()),
                 "changed": book.changed_ns().map(time),
                 "has_beginning": book.has_beginning(),
             })
@@ -123,7 +122,7 @@ impl SymbolQuery {
 
 /// Ticks that give no book are an answer, not a failure of the cluster.
 fn or_note(answer: Result<Value, MarketError>) -> Result<Value, ClientError> {
-    let note = match answer {
+    let text = match answer {
         Ok(answer) => return Ok(answer),
         Err(MarketError::Client(error)) => return Err(error),
         Err(MarketError::Book(why @ (BookError::TopOrLevels | BookError::Mixed))) => {
@@ -131,7 +130,12 @@ fn or_note(answer: Result<Value, MarketError>) -> Result<Value, ClientError> {
         }
         Err(why) => format!("There is no book: {why}."),
     };
-    Ok(json!({ "note": note }))
+    Ok(note(&text))
+}
+
+/// An answer that has an explanation in place of data.
+fn note(text: &str) -> Value {
+    json!({ "note": text })
 }
 
 fn decimal(units: impl TryInto<i128>) -> Option<String> {
@@ -142,15 +146,20 @@ fn time(time_ns: u64) -> String {
     format!("{:.9}", Timestamp::from_nanosecond(time_ns.into()).unwrap_or(Timestamp::MAX))
 }
 
-fn tick(tick: &Tick) -> Value {
-    let kind = match (tick.kind, BookKind::of(tick), word::parts(tick.user[1]).0) {
-        (Kind::OTHER, Some(BookKind::Orders), word::mark::ADD) => "add".into(),
-        (Kind::OTHER, Some(BookKind::Orders), word::mark::MODIFY) => "modify".into(),
-        (Kind::OTHER, Some(BookKind::Orders), word::mark::CANCEL) => "cancel".into(),
+/// The kind of a tick. The events of orders share one kind, so their marks name them.
+fn kind_name(tick: &Tick) -> String {
+    let is_order_event = tick.kind == Kind::OTHER && BookKind::of(tick) == Some(BookKind::Orders);
+    match is_order_event.then(|| word::parts(tick.user[1]).0) {
+        Some(word::mark::ADD) => "add".into(),
+        Some(word::mark::MODIFY) => "modify".into(),
+        Some(word::mark::CANCEL) => "cancel".into(),
         _ => show_kind(tick.kind),
-    };
+    }
+}
+
+fn tick(tick: &Tick) -> Value {
     json!({
-        "time": time(tick.event_time_ns), "kind": kind, "side": word::side_of(tick),
+        "time": time(tick.event_time_ns), "kind": kind_name(tick), "side": word::side_of(tick),
         "price": price_of(tick).and_then(decimal), "size": decimal(tick.size),
     })
 }
@@ -161,6 +170,10 @@ fn bar(Bar { start_ns, aggregate: all }: &Bar) -> Option<Value> {
         "open": decimal(all.first?.price), "high": decimal(all.high?), "low": decimal(all.low?),
         "close": decimal(all.last?.price), "volume": decimal(all.size),
     }))
+}
+
+fn best_levels(side: impl Iterator<Item = Level>) -> Vec<Value> {
+    side.take(DEPTH).map(level).collect()
 }
 
 fn level(level: Level) -> Value {

@@ -6,6 +6,7 @@ use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::Tick;
 use zepto_core::defect::Defect;
+use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::CHUNK_TICKS_MAX;
 use zepto_store::SequencedColumns;
 use zepto_store::cold::Decoded;
@@ -30,7 +31,7 @@ pub enum ChunkError {
     Unfaithful,
 }
 
-/// Ticks in order of table, symbol and sequence. Use it again: it has large buffers.
+/// Ticks in order of table, symbol and sequence. Reuse the value: it has large buffers.
 #[derive(Default)]
 pub struct Chunk {
     /// In the order of [`values_of`].
@@ -38,11 +39,11 @@ pub struct Chunk {
     codec: Box<Codec>,
 }
 
-fn series_word((table, symbol): (u16, u32)) -> u64 {
+fn series_word((table, symbol): SeriesKey) -> u64 {
     u64::from(table) << 32 | u64::from(symbol)
 }
 
-pub(crate) fn series_of(word: u64) -> (u16, u32) {
+pub(crate) fn series_of(word: u64) -> SeriesKey {
     ((word >> 32) as u16, word as u32)
 }
 
@@ -123,8 +124,9 @@ impl Chunk {
             if !is_next || !sequences[rows.clone()].is_sorted_by(|a, b| a < b) {
                 return Err(ChunkError::Malformed);
             }
-            (base, last, start) =
-                (base.min(sequences[start]), last.max(sequences[rows.end - 1]), rows.end);
+            base = base.min(sequences[start]);
+            last = last.max(sequences[rows.end - 1]);
+            start = rows.end;
             series.push((key, rows));
         }
         u32::try_from(last.saturating_sub(base)).or(Err(ChunkError::Malformed))?;
@@ -156,7 +158,7 @@ impl Chunk {
     }
 
     /// Adds some rows of a series.
-    pub(crate) fn extend(&mut self, key: (u16, u32), from: &SequencedColumns, rows: Range<usize>) {
+    pub(crate) fn extend(&mut self, key: SeriesKey, from: &SequencedColumns, rows: Range<usize>) {
         fn add<T: Copy + Into<u64>>(to: &mut Vec<u64>, from: Option<&[T]>, rows: &Range<usize>) {
             match from {
                 Some(from) => to.extend(from[rows.clone()].iter().map(|value| (*value).into())),
@@ -213,7 +215,7 @@ pub(crate) fn take_checked<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     checked.get(4..).filter(|_| xxh3_64(checked) == u64::from_le_bytes(*sum))
 }
 
-/// The number of ticks in such bytes, and their columns.
+/// Splits the result of [`take_checked`] into the number of ticks and the bytes of the columns.
 pub(crate) fn take_count(body: &[u8]) -> Option<(usize, &[u8])> {
     let (count, rest) = body.split_first_chunk()?;
     Some((u16::from_le_bytes(*count).into(), rest)).filter(|(count, _)| *count <= CHUNK_TICKS_MAX)

@@ -119,7 +119,8 @@ impl Codec {
         let (head, rest) = values.split_first_mut()?;
         let count = usize::from(form >> FLAG_BITS);
         let has_steps = form & HAS_STEPS != 0;
-        (*bytes, *head) = (after, first);
+        *bytes = after;
+        *head = first;
         if count == 0 {
             let (mut value, step) = if has_steps { (first, usual) } else { (usual, 0) };
             rest.fill_with(|| {

@@ -7,7 +7,8 @@ use zepto_core::Tick;
 use zepto_core::limits::CHUNK_TICKS_MAX;
 use zepto_store::{SeriesRows, with_new_instructions};
 
-/// A series with this part of a chunk shares none, so that its chunks have summaries.
+/// A series that fills a quarter of a chunk gets chunks of its own, because only a chunk of one
+/// series has a summary.
 const LARGE_PART: usize = 4;
 
 /// A series is *scattered* if more of its chunks than this would have the same time, on average.
@@ -15,7 +16,7 @@ const OVERLAP_MAX: u128 = 3;
 /// Chunks whose ticks are sorted together: 8 MiB.
 const SORTED_CHUNKS: usize = 128;
 
-/// Encodes chunks. Use it again: it has large buffers.
+/// Encodes chunks. Reuse the encoder: it has large buffers.
 pub struct Encoder {
     /// Whether a scattered series is cut into chunks by time, so that their sequences overlap. A
     /// few late ticks would otherwise make a query for any time decode all chunks.
@@ -23,19 +24,19 @@ pub struct Encoder {
     ticks_max: usize,
     chunk: Chunk,
     bytes: Vec<u8>,
+    /// Each column is decoded into this buffer again, to verify it.
     back: Vec<u64>,
 }
 
 impl Encoder {
     /// For chunks of up to so many ticks. Only tests want fewer than [`CHUNK_TICKS_MAX`].
     pub fn new(ticks_max: usize) -> Self {
-        let (chunk, bytes, back) = Default::default();
         Self {
             cuts_by_time: false,
             ticks_max: ticks_max.clamp(1, CHUNK_TICKS_MAX),
-            chunk,
-            bytes,
-            back,
+            chunk: Chunk::default(),
+            bytes: Vec::new(),
+            back: Vec::new(),
         }
     }
 
@@ -93,8 +94,9 @@ impl Encoder {
                 #[inline(always)]
                 || extremes(times),
             );
-            (first, last, covered) =
-                (first.min(low), last.max(high), covered + u128::from(high - low));
+            first = first.min(low);
+            last = last.max(high);
+            covered += u128::from(high - low);
         }
         covered > OVERLAP_MAX * u128::from(last.saturating_sub(first))
     }

@@ -44,7 +44,8 @@ impl Chunk {
         for kind in kinds {
             bids += u64::from(*kind == Kind::BID as u64);
             asks += u64::from(*kind == Kind::ASK as u64);
-            (low_kinds, kind_bits) = (low_kinds | 1 << (kind % 64), kind_bits | kind);
+            low_kinds |= 1 << (kind % 64);
+            kind_bits |= kind;
         }
         let mut trades = Aggregate::default();
         for (first, group) in (0..).step_by(64).zip(kinds.chunks(64)) {

@@ -6,6 +6,7 @@ use crate::cold::Patch;
 use crate::format::record::Record;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_core::fetch::SeriesKey;
 use zepto_core::hash::partition_of;
 use zepto_core::kinds::KindSet;
 use zepto_core::{Epoch, PartitionId};
@@ -35,13 +36,13 @@ pub(crate) struct Copies {
     pub all: BTreeMap<PartitionId, CopyState>,
     /// No list is empty.
     pub holes: Holes,
-    /// Since the last checkpoint.
+    /// The cuts and deletions that the next image passes to the checkpointer.
     pub changes: Changes,
     pub patches: BTreeMap<PartitionId, Vec<Patch>>,
     /// With history: the cluster has 2^bits partitions.
     pub history_bits: Option<u8>,
     /// The series of the next deletion, and its first sequence and kinds.
-    selected: BTreeSet<(u16, u32)>,
+    selected: BTreeSet<SeriesKey>,
     narrowed: Option<(u64, KindSet)>,
 }
 
@@ -99,7 +100,8 @@ impl Copies {
             }
             (Record::Close { .. }, _) => drop(self.all.remove(&partition)),
             (Record::Fill { from, .. }, Some(copy)) => {
-                (copy.settled, copy.is_filling) = (copy.settled.min(from), true);
+                copy.settled = copy.settled.min(from);
+                copy.is_filling = true;
             }
             (Record::Filled { .. }, Some(copy)) => copy.is_filling = false,
             (Record::Settled { end, .. }, Some(copy)) => copy.settled = end,
@@ -110,7 +112,7 @@ impl Copies {
     }
 }
 
-/// A sequence, or the first one of an earlier hole of a copy.
+/// Lowers a sequence to the start of the first hole of a copy, if that is earlier.
 pub(crate) fn before_holes(holes: &Holes, partition: PartitionId, sequence: u64) -> u64 {
     holes
         .get(&partition)

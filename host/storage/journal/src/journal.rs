@@ -1,4 +1,5 @@
-//! The journal of a running node: how it goes on from what was found, and how it ends.
+//! The journal of a running node: how it continues from the files that a start has found, and how
+//! it ends.
 
 use crate::checkpoint::Checkpointer;
 use crate::checkpoint::inventory::Inventory;
@@ -6,12 +7,11 @@ use crate::cold::Evictor;
 use crate::disk::{Disk, Stamp};
 use crate::error::{JournalError, Result};
 use crate::format::block::LogFile;
-use crate::format::manifest::Manifest;
 use crate::format::names::{Format, Kind, Stream};
 use crate::format::position::Positions;
 use crate::format::root::Root;
 use crate::read::next_root::{judged_incarnations, next_root};
-use crate::read::recover::{Found, Recovered};
+use crate::read::recover::{Found, Recovered, ResumePoint};
 use crate::repair::aside::AsideFile;
 use crate::repair::scrub::{Findings, Pace};
 use crate::shared::{Counters, Log, Shared, Unsynced, Worker};
@@ -67,7 +67,30 @@ pub struct Journal {
     is_copy: bool,
 }
 
-/// Those who work on the journal of one shard. Each belongs on a thread of its own.
+/// Whether a journal has room for new ticks. Unless it has, the shards refuse them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskState {
+    /// New ticks are accepted.
+    HasRoom,
+    /// The free space has fallen below [`Setup::reserve`], or a block has found no room.
+    Full,
+    /// The checkpoints have reached [`Setup::history_bytes_max`].
+    AtHistoryLimit,
+}
+
+/// The write that has failed at its last attempt. If it has found no room, it is tried again.
+///
+/// This is independent of the [`DiskState`]. Writes continue into the reserve of a full disk, and a
+/// quota may refuse a write although the disk reports free space.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Blocked {
+    /// A checkpoint. The logs are still written.
+    Checkpoint,
+    /// A block of a log, so later records of its shard wait. Checkpoints may have failed, too.
+    Log,
+}
+
+/// The workers on the journal of one shard. Each belongs on a thread of its own.
 pub struct Parts {
     /// For the shard.
     pub recorder: Recorder,
@@ -82,7 +105,7 @@ pub struct Parts {
 }
 
 impl Journal {
-    /// Goes on with a journal, or begins one. `shards` has what each shard has recovered.
+    /// Continues a journal, or begins one. `shards` has what each shard has recovered.
     ///
     /// A journal that is new, has a damaged log or manifest, or has another number of shards is not
     /// [complete](Self::is_complete) until every shard has written a checkpoint. Its earlier files
@@ -99,14 +122,16 @@ impl Journal {
         let disk = Arc::clone(&found.disk);
         let of_shards = shards.iter().flat_map(|shard| &shard.damage);
         let damage: BTreeSet<String> = found.damage.iter().chain(of_shards).cloned().collect();
-        let goes_on = shards.iter().all(|shard| shard.log.is_some() && shard.damaged.is_empty());
-        let root = next_root(found, setup, &shards, goes_on);
+        let keeps_generation =
+            shards.iter().all(|shard| shard.log.is_some() && shard.damaged.is_empty());
+        let root = next_root(found, setup, &shards, keeps_generation);
         if found.root.is_none() {
             // From now on, files without a root are damage.
             Root { shards: 0, incarnations: Vec::new(), ..root.clone() }.write(&*disk)?;
         }
-        if let Some(old) = found.root.as_ref().filter(|_| goes_on) {
-            // The positions that have shown this are replaced next.
+        if let Some(old) = found.root.as_ref().filter(|_| keeps_generation) {
+            // Record the condition of the earlier incarnations first: the evidence for it is in the
+            // files of positions, which `begin_log` replaces.
             let incarnations = judged_incarnations(old, &shards);
             if (&incarnations, root.format) != (&old.incarnations, old.format) {
                 Root { incarnations, format: root.format, ..old.clone() }.write(&*disk)?;
@@ -116,43 +141,19 @@ impl Journal {
         let mut starts = Vec::new();
         for (shard, recovered) in (0..).zip(&shards) {
             let stream = Stream { generation: root.generation, shard };
-            let saved = recovered.log.as_ref().filter(|_| goes_on);
-            starts.push(begin_log(found, (stream, root.format), saved)?);
+            let saved = recovered.log.as_ref().filter(|_| keeps_generation);
+            starts.push(begin_log(found, stream, root.format, saved)?);
         }
-        if goes_on {
+        if keeps_generation {
             root.write(&*disk)?;
             root.tidy(&*disk)?;
         }
         let (logs, files): (Vec<Log>, Vec<_>) = starts.into_iter().unzip();
-        let shared = Arc::new(Shared {
-            disk,
-            is_converting: (root.format == Format::Two).into(),
-            grain: setup.grain,
-            bits: setup.bits,
-            root: Mutex::new(root),
-            shards_pending: if goes_on { 0 } else { logs.len() }.into(),
-            names: Arc::clone(&setup.names),
-            symbols: Mutex::default(),
-            logs,
-            is_complete: goes_on.into(),
-            is_full: false.into(),
-            spare: 0.into(),
-            has_erred: false.into(),
-            is_stopping: false.into(),
-            failure: Default::default(),
-            is_given_up: false.into(),
-            reserve: setup.reserve,
-            history_bytes_max: setup.history_bytes_max,
-            scrub_bytes_per_s: setup.scrub_bytes_per_s,
-            interval: setup.interval.max(1),
-            syncs: 0.into(),
-            checkpoints: 0.into(),
-            checkpoints_failed: 0.into(),
-        });
+        let shared = Arc::new(Shared::new(disk, setup, root, logs, keeps_generation));
         shared.look_at_space()?;
         let each = shards.into_iter().zip(files).enumerate();
         let parts =
-            each.map(|(shard, (recovered, file))| Parts::new((&shared, shard), recovered, file));
+            each.map(|(shard, (recovered, file))| Parts::new(&shared, shard, recovered, file));
         let parts = parts.collect::<Result<_>>()?;
         Ok((Self { shared, damage: damage.into_iter().collect(), is_copy }, parts))
     }
@@ -182,15 +183,21 @@ impl Journal {
         self.shared.is_complete()
     }
 
-    /// Whether ticks are refused for lack of room on the disk.
+    /// Whether ticks are refused for lack of room. [`Self::disk_state`] tells the reason.
     pub fn is_full(&self) -> bool {
         self.shared.is_full.load(Relaxed)
     }
 
-    /// Whether that is because of [`Setup::history_bytes_max`].
+    /// Whether there was room for new ticks at the last look, and why not.
     #[must_use]
-    pub fn is_at_limit(&self) -> bool {
-        self.shared.allowed() == 0
+    pub fn disk_state(&self) -> DiskState {
+        if !self.is_full() {
+            DiskState::HasRoom
+        } else if self.shared.history_bytes_left() == 0 {
+            DiskState::AtHistoryLimit
+        } else {
+            DiskState::Full
+        }
     }
 
     /// Whether the checkpoints of all shards have history.
@@ -230,7 +237,7 @@ impl Journal {
             return shared.fail_unless_full(&error);
         }
         *root = marked;
-        shared.is_converting.store(true, Release);
+        shared.allows_format_two.store(true, Release);
         shared.logs.iter().for_each(|log| log.wake(Worker::Checkpointer));
     }
 
@@ -255,7 +262,7 @@ impl Journal {
         let logs = &self.shared.logs;
         let ends = Vec::from_iter(logs.iter().map(|log| log.written.load(Relaxed)));
         move || {
-            let can_write = self.failure().is_none() && !self.is_full() && !self.lacks_room();
+            let can_write = self.failure().is_none() && !self.is_full() && self.blocked().is_none();
             let mut is_coming = false;
             for (log, end) in logs.iter().zip(&ends) {
                 if can_write
@@ -314,17 +321,19 @@ impl Journal {
         self.is_complete()
             && !self.is_rewriting()
             && !is_hung
-            && !self.shared.has_erred.load(Relaxed)
+            && !self.shared.has_disk_error.load(Relaxed)
     }
 
-    /// Whether records wait because the disk has no room at all.
-    pub fn is_stuck(&self) -> bool {
-        self.shared.logs.iter().any(|log| log.is_stuck.load(Relaxed))
-    }
-
-    /// Whether the last checkpoint of a shard has found no room.
-    pub fn lacks_room(&self) -> bool {
-        self.is_stuck() || self.shared.logs.iter().any(|log| log.has_failed.load(Relaxed))
+    /// The most urgent write that a shard could not complete, if any.
+    pub fn blocked(&self) -> Option<Blocked> {
+        let logs = &self.shared.logs;
+        if logs.iter().any(|log| log.is_stuck.load(Relaxed)) {
+            Some(Blocked::Log)
+        } else if logs.iter().any(|log| log.has_checkpoint_failed.load(Relaxed)) {
+            Some(Blocked::Checkpoint)
+        } else {
+            None
+        }
     }
 
     /// The room of the journal at the last look.
@@ -332,7 +341,7 @@ impl Journal {
         let counters = self.counters();
         let spare = self.shared.spare.load(Relaxed);
         Space {
-            is_full: self.is_full() || self.is_stuck(),
+            is_full: self.is_full() || self.blocked() == Some(Blocked::Log),
             used: counters.log_bytes + counters.checkpoint_bytes,
             spare,
         }
@@ -360,7 +369,7 @@ impl Journal {
         calls.map(|calls| Some(calls.load(Relaxed)).filter(|call| call % 2 == 1)).collect()
     }
 
-    /// The numbers of the journal.
+    /// The counters of the journal, summed over its shards.
     pub fn counters(&self) -> Counters {
         self.shared.counters()
     }
@@ -370,8 +379,8 @@ impl Journal {
         self.shared.is_stopping.store(true, Relaxed);
     }
 
-    /// Syncs everything and notes a clean stop, so that the journal is whole after a restart of the
-    /// machine. Call it after the last step of all workers.
+    /// Syncs everything and notes a clean stop, so that the journal is known to lack nothing after
+    /// a restart of the machine. Call it after the last step of all workers.
     ///
     /// # Errors
     /// The system refuses to write. The next start finds the journal as after a crash.
@@ -394,15 +403,21 @@ impl Journal {
 /// Begins the next file of a log, at the end of what was replayed.
 fn begin_log(
     found: &Found,
-    (stream, format): (Stream, Format),
-    saved: Option<&(Manifest, u64)>,
+    stream: Stream,
+    format: Format,
+    saved: Option<&ResumePoint>,
 ) -> Result<(Log, LogFile)> {
     let disk: &(dyn Disk + 'static) = &*found.disk;
-    let end = saved.map_or(0, |(_, end)| *end);
+    let end = saved.map_or(0, |saved| saved.log_end);
+    assert!(
+        saved.is_none_or(|saved| saved.manifest.position <= end),
+        "a log is cut only after its checkpoint"
+    );
     let inventory = Inventory::default();
     for (name, kind) in stream.files(&found.names) {
         match kind {
-            // It follows a torn end. Nothing in it was synced, or the journal would be damaged.
+            // This file follows the last intact block. Nothing in it was synced, or the replay
+            // would have reported damage.
             Kind::Log(start, _) if start >= end => disk.delete(name)?,
             Kind::Position => {}
             _ if name == stream.name(kind) => inventory.add(kind, disk.stamp(name)?),
@@ -433,18 +448,21 @@ fn begin_log(
         is_checkpoint_owed: saved.is_none().into(),
         limit: u64::MAX.into(),
         is_stuck: false.into(),
-        has_failed: false.into(),
+        has_checkpoint_failed: false.into(),
         unsynced: Mutex::new(Unsynced { position: end, ..Unsynced::default() }),
         calls: Default::default(),
         wakers: Default::default(),
     };
-    saved.iter().for_each(|(manifest, _)| log.note_manifest(manifest));
+    if let Some(saved) = saved {
+        log.note_manifest(&saved.manifest);
+    }
     Ok((log, LogFile { start: end, format, file }))
 }
 
 impl Parts {
     fn new(
-        (shared, shard): (&Arc<Shared>, usize),
+        shared: &Arc<Shared>,
+        shard: usize,
         Recovered { producers, copies, log, records, damage, flawed, cold, .. }: Recovered,
         file: LogFile,
     ) -> Result<Self> {
@@ -459,18 +477,14 @@ impl Parts {
             evictor.holed.extend(copies.all.keys());
         }
         shared.logs[shard].findings.locked().note_holes(&copies.holes, &[]);
-        let mut recorder = Recorder::new(
-            (shared.clone(), shard),
-            (blocks, buffers),
-            (copies, evictor),
-            &producers,
-        );
+        let mut recorder =
+            Recorder::new(shared.clone(), shard, blocks, buffers, copies, evictor, &producers);
         if !is_first {
             records.into_iter().for_each(|record| recorder.record(record));
             flawed.into_iter().for_each(|kind| shared.logs[shard].inventory.add_lost(kind));
         }
         if !damage.is_empty() {
-            // It replaces a manifest of which one copy is damaged.
+            // One of the two copies in the manifest may be damaged. A checkpoint writes both again.
             recorder.want_checkpoint();
         }
         let writer = Writer {
@@ -483,10 +497,22 @@ impl Parts {
             waiting: None,
             bytes: Vec::new(),
         };
-        let manifest = log.filter(|_| !is_first).map(|(manifest, _)| manifest);
-        let checkpointer = Checkpointer::new((shared.clone(), shard), (received, news), manifest)?;
+        let manifest = log.filter(|_| !is_first).map(|saved| saved.manifest);
+        let checkpointer = Checkpointer::new(shared.clone(), shard, received, news, manifest)?;
         let syncer = Syncer { shared: shared.clone(), shard, due: None };
         Ok(Self { recorder, producers, writer, syncer, checkpointer })
+    }
+
+    /// Asserts the invariants of the recorder, the log, the writer and the manifest. They also hold
+    /// after damage, on a full disk and after a failure. Tests call it between two steps, while no
+    /// worker runs. It makes no call to the disk.
+    ///
+    /// # Panics
+    /// If an invariant is broken.
+    pub fn check(&self) {
+        self.recorder.check();
+        self.writer.check();
+        self.checkpointer.check();
     }
 
     /// Writes the first checkpoint of a shard that does not run yet, if it needs one.
@@ -501,7 +527,8 @@ impl Parts {
         self.writer.step();
         self.checkpointer.try_step(Nanos(0))?;
         self.recorder.poll();
-        // The files that the replay has given to the store are about to go.
+        // The store still refers to the files of the old generation, which are removed once the
+        // journal is complete. Give it the new slices.
         while self.recorder.evict(store) {}
         if self.checkpointer.is_first {
             Err(JournalError::disk("begin", "the log")(io::ErrorKind::StorageFull.into()))

@@ -7,10 +7,11 @@ use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::format::block::LogFile;
 use crate::format::manifest::Manifest;
-use crate::format::names::{Format, Stream};
+use crate::format::names::{Format, Kind, Stream};
 use crate::format::position::Positions;
 use crate::format::root::Root;
 use crate::format::symbols::SymbolFiles;
+use crate::journal::Setup;
 use crate::repair::scrub::Findings;
 use crate::slices::Grain;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
@@ -18,7 +19,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, OnceLock};
 use zepto_core::lock::Lock;
 
-/// Those who work on the journal of a shard, and wake each other.
+/// The workers on the journal of a shard. They wake each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Worker {
     /// The shard with its [`Recorder`](crate::Recorder).
@@ -31,7 +32,7 @@ pub enum Worker {
     Checkpointer,
 }
 
-/// The numbers of a journal, over all shards.
+/// The counters of a journal, over all shards.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Bytes written to the logs since the start.
@@ -67,20 +68,21 @@ pub(crate) struct Shared {
     /// Whether the root on the disk has this incarnation. Until then, no block counts as synced.
     pub is_complete: AtomicBool,
     /// Whether files of format 2 may be written.
-    pub is_converting: AtomicBool,
+    pub allows_format_two: AtomicBool,
     pub is_full: AtomicBool,
-    /// Free bytes at the last look, beyond those that end a full disk.
+    /// The bytes that could still be used at the last look: those beyond 9/8 of the reserve, as far
+    /// as the limit of the history allows.
     pub spare: AtomicU64,
     pub is_stopping: AtomicBool,
     /// Why nothing is written any more.
     pub failure: OnceLock<String>,
     /// Whether the disk has failed a call, and was not only slow.
-    pub has_erred: AtomicBool,
+    pub has_disk_error: AtomicBool,
     /// Whether the node goes on although nothing is written.
     pub is_given_up: AtomicBool,
     /// Free bytes below which the disk counts as full.
     pub reserve: u64,
-    /// See [`Setup`](crate::Setup).
+    /// See [`Setup::history_bytes_max`].
     pub history_bytes_max: u64,
     pub scrub_bytes_per_s: u64,
     /// Bytes of one log after which a checkpoint is due.
@@ -96,9 +98,9 @@ pub(crate) struct Log {
     pub stream: Stream,
     pub positions: Positions,
     pub inventory: Inventory,
-    /// Once its store has history.
+    /// The files from which the store reads cold ticks. Set once it has history.
     pub cold: OnceLock<Arc<ColdFiles>>,
-    /// The position at the start.
+    /// The position at which this incarnation began to write.
     pub first: u64,
     pub written: AtomicU64,
     pub synced: AtomicU64,
@@ -107,11 +109,11 @@ pub(crate) struct Log {
     /// The position of the last checkpoint.
     pub checkpoint: AtomicU64,
     pub checkpoint_bytes: AtomicU64,
-    /// Whether it has format 2.
+    /// Whether the last checkpoint has format 2.
     pub is_converted: AtomicBool,
     pub has_history: AtomicBool,
     pub saved_ticks: AtomicU64,
-    /// The number of its image.
+    /// The number of the image that the last checkpoint has saved.
     pub saved_image: AtomicU64,
     /// The name of an obsolete log that the writer may use again.
     pub spare: Mutex<Option<String>>,
@@ -123,11 +125,12 @@ pub(crate) struct Log {
     /// The position at which the writer waits for the running checkpoint, or `u64::MAX`.
     pub limit: AtomicU64,
     /// Whether the last checkpoint has found no room.
-    pub has_failed: AtomicBool,
+    pub has_checkpoint_failed: AtomicBool,
     /// Whether the last block could not be written.
     pub is_stuck: AtomicBool,
     pub unsynced: Mutex<Unsynced>,
-    /// Of the writer and the syncer: odd while it is in calls to the disk.
+    /// A counter each for the writer and the syncer. It is odd while that worker is in a call to
+    /// the disk, so one that keeps an odd value shows a hung disk.
     pub calls: [AtomicU64; 2],
     pub wakers: [OnceLock<Box<dyn Fn() + Send + Sync>>; 4],
 }
@@ -141,18 +144,41 @@ pub(crate) struct Unsynced {
     /// The files that were written to.
     pub files: Vec<LogFile>,
     pub has_new_file: bool,
-    /// Whether a shard waits, or much was written.
+    /// Whether to sync at once, because the shard waits or much was written.
     pub is_wanted: bool,
 }
 
 impl Log {
+    /// Asserts the order of the positions. No worker may be within a step.
+    ///
+    /// A checkpoint may be ahead of `synced`, because it writes its ticks from memory.
+    pub fn check(&self) {
+        let written = self.written.load(Relaxed);
+        let synced = self.synced.load(Relaxed);
+        let unsynced = self.unsynced.locked();
+        assert!(self.first <= synced, "what a start has replayed is synced");
+        assert!(synced <= written, "only written bytes are synced");
+        assert!(
+            self.synced_block.load(Relaxed) <= unsynced.block,
+            "only written blocks are synced"
+        );
+        assert_eq!(unsynced.position, written, "the next sync covers all written bytes");
+        assert!(self.checkpoint.load(Relaxed) <= written, "a checkpoint is within the log");
+    }
+
+    /// Whether a file is a part of this log that begins before the last checkpoint.
+    pub fn precedes_checkpoint(&self, name: &str) -> bool {
+        let Some((stream, Kind::Log(start, _))) = Stream::of(name) else { return false };
+        stream == self.stream && start < self.checkpoint.load(Relaxed)
+    }
+
     pub fn wake(&self, worker: Worker) {
         if let Some(wake) = self.wakers[worker as usize].get() {
             wake();
         }
     }
 
-    /// A manifest is the one on the disk.
+    /// Publishes the position and the sizes of a committed manifest to the other workers.
     pub fn note_manifest(&self, manifest: &Manifest) {
         self.findings.locked().cold_holes =
             manifest.history.as_ref().map(listed).unwrap_or_default();
@@ -182,9 +208,44 @@ impl Log {
 }
 
 impl Shared {
+    /// Unless the journal `is_complete`, each shard still has to write its first checkpoint.
+    pub fn new(
+        disk: Arc<dyn Disk>,
+        setup: &Setup,
+        root: Root,
+        logs: Vec<Log>,
+        is_complete: bool,
+    ) -> Self {
+        Self {
+            disk,
+            allows_format_two: (root.format == Format::Two).into(),
+            grain: setup.grain,
+            bits: setup.bits,
+            root: Mutex::new(root),
+            shards_pending: if is_complete { 0 } else { logs.len() }.into(),
+            names: Arc::clone(&setup.names),
+            symbols: Mutex::default(),
+            logs,
+            is_complete: is_complete.into(),
+            is_full: false.into(),
+            spare: 0.into(),
+            has_disk_error: false.into(),
+            is_stopping: false.into(),
+            failure: Default::default(),
+            is_given_up: false.into(),
+            reserve: setup.reserve,
+            history_bytes_max: setup.history_bytes_max,
+            scrub_bytes_per_s: setup.scrub_bytes_per_s,
+            interval: setup.interval.max(1),
+            syncs: 0.into(),
+            checkpoints: 0.into(),
+            checkpoints_failed: 0.into(),
+        }
+    }
+
     /// The newest format that may be written.
     pub fn format(&self) -> Format {
-        if self.is_converting.load(Acquire) { Format::Two } else { Format::One }
+        if self.allows_format_two.load(Acquire) { Format::Two } else { Format::One }
     }
 
     /// The files that the store of a shard reads.
@@ -205,7 +266,7 @@ impl Shared {
     pub fn remove_spare(&self, log: &Log) -> Result<()> {
         let spare = log.spare.locked().take();
         match spare.map_or(Ok(()), |name| self.disk.delete(&name)) {
-            // The next checkpoint removes it.
+            // The spare log is obsolete, so the next checkpoint finds it again.
             Err(error) if error.is_no_room() => Ok(()),
             removed => removed,
         }
@@ -219,7 +280,7 @@ impl Shared {
     /// Ends all writing. After a failed sync, the system may have dropped bytes and call the next
     /// one a success, so nothing is tried again.
     pub fn fail(&self, why: &impl ToString) {
-        self.has_erred.store(true, Relaxed);
+        self.has_disk_error.store(true, Relaxed);
         self.failure.get_or_init(|| why.to_string());
     }
 
@@ -236,8 +297,8 @@ impl Shared {
             free = self.free()?;
         }
         let least = if self.is_full.load(Relaxed) { enough } else { self.reserve };
-        self.is_full.store(free < least || self.allowed() == 0, Relaxed);
-        self.spare.store(free.saturating_sub(enough).min(self.allowed()), Relaxed);
+        self.is_full.store(free < least || self.history_bytes_left() == 0, Relaxed);
+        self.spare.store(free.saturating_sub(enough).min(self.history_bytes_left()), Relaxed);
         Ok(())
     }
 
@@ -246,7 +307,7 @@ impl Shared {
     }
 
     /// The bytes by which the configuration lets the checkpoints grow.
-    pub fn allowed(&self) -> u64 {
+    pub fn history_bytes_left(&self) -> u64 {
         if self.has_history() {
             self.history_bytes_max.saturating_sub(self.counters().checkpoint_bytes)
         } else {
@@ -284,7 +345,10 @@ impl Shared {
     /// A shard has written its first checkpoint. With the last one, the journal is complete.
     pub fn note_first_checkpoint(&self) -> Result<()> {
         let root = self.root.locked();
-        if self.shards_pending.load(Relaxed) == 1 {
+        let pending = self.shards_pending.load(Relaxed);
+        // A shard that is counted twice would have the old generation removed too early.
+        assert!(pending > 0, "each shard has one first checkpoint");
+        if pending == 1 {
             root.write(&*self.disk)?;
             self.is_complete.store(true, Release);
             self.logs.iter().for_each(|log| log.wake(Worker::Shard));

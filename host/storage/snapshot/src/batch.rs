@@ -133,7 +133,7 @@ impl Batch {
         next(&|column| column.int32(&self.kinds))?;
         let Numbers { is_long, has_nulls } = numbers;
         next(&|column| match (has_nulls, is_long) {
-            (true, _) => column.prices((&self.prices, &self.sizes, &self.flags), is_long),
+            (true, _) => column.prices(&self.prices, &self.sizes, &self.flags, is_long),
             (false, true) => column.long_decimal(&self.prices, None),
             (false, false) => column.int64(&self.prices, None, |price| price),
         })?;

@@ -265,8 +265,8 @@ mod tests {
         Manifest { name, folder, cut_ms, parts: vec![part], stop, ..own_folders() }
     }
 
-    fn chosen(paths: &[PathBuf]) -> Result<Vec<String>, String> {
-        let choice = choose(paths, &Selection::default()).map_err(|error| error.to_string())?;
+    fn chosen(paths: &[PathBuf]) -> Result<Vec<String>, SnapshotError> {
+        let choice = choose(paths, &Selection::default())?;
         Ok(choice.sources.iter().map(|s| format!("{} {}", s.part.node, s.partitions)).collect())
     }
 
@@ -280,10 +280,10 @@ mod tests {
         let paths = three(base.path());
         assert_eq!(chosen(&paths).unwrap(), ["a 0-3", "b 4-5"]);
         assert_eq!(chosen(&paths[1..]).unwrap(), ["b 2-5", "c 0-1"]);
-        let one = chosen(&paths[..1]).unwrap_err();
+        let one = chosen(&paths[..1]).unwrap_err().to_string();
         assert!(one.contains("2 of its 6 partitions") && one.contains("(b, c)"), "{one}");
         Manifest { name: "m".into(), ..own_folders() }.write(&paths[2]).unwrap();
-        let mixed = chosen(&paths).unwrap_err();
+        let mixed = chosen(&paths).unwrap_err().to_string();
         assert!(mixed.ends_with("it is snapshot m, not n"), "{mixed}");
     }
 
@@ -293,11 +293,11 @@ mod tests {
         let paths = three(base.path());
         damage(&paths[0]);
         assert_eq!(chosen(&paths).unwrap(), ["b 2-5", "c 0-1"]);
-        let none = chosen(&paths[..2]).unwrap_err();
+        let none = chosen(&paths[..2]).unwrap_err().to_string();
         assert!(none.contains("0/symbols/1-0-1.parquet") && none.contains("of 2 part"), "{none}");
         fs::write(paths[0].join(FILE), "{").unwrap();
         assert_eq!(choose(&paths, &Selection::default()).unwrap().damaged.len(), 1);
-        assert!(chosen(&paths[..2]).unwrap_err().contains("0/manifest.json"));
+        assert!(chosen(&paths[..2]).unwrap_err().to_string().contains("0/manifest.json"));
     }
 
     #[test]
@@ -308,7 +308,7 @@ mod tests {
         assert_eq!(chosen(&paths).unwrap(), ["a 0,3", "b 1-2,4"]);
         assert_eq!(choose(&paths, &Selection::default()).unwrap().missing.to_string(), "5");
         damage(&paths[1]);
-        let shorter = chosen(&paths).unwrap_err();
+        let shorter = chosen(&paths).unwrap_err().to_string();
         assert!(shorter.contains("of 2 partitions"), "only partition 1 has a full copy: {shorter}");
     }
 
@@ -319,7 +319,7 @@ mod tests {
         for other in [next_night, stop("a", 5_100, "2-5", [1; 4]), own_folders()] {
             let base = tempfile::tempdir().unwrap();
             let mut paths = written(base.path(), [first.clone(), other]);
-            assert!(chosen(&paths).unwrap_err().contains("same stop"));
+            assert!(chosen(&paths).unwrap_err().to_string().contains("same stop"));
             paths.reverse();
             assert!(chosen(&paths).is_err());
         }

@@ -77,7 +77,9 @@ impl<'a> Column<'a> {
     /// if all are zero.
     pub fn prices(
         &mut self,
-        (prices, sizes, flags): (&[i64], &[u64], &[u8]),
+        prices: &[i64],
+        sizes: &[u64],
+        flags: &[u8],
         is_long: bool,
     ) -> Result<()> {
         let mut levels = vec![1; prices.len()];

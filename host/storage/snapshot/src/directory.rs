@@ -135,7 +135,7 @@ pub fn seal(base: &Path, manifest: &Manifest) -> Result<(), SnapshotError> {
 /// Removes the files of a hidden snapshot that do not belong to it.
 fn clean(directory: &Path) -> Result<(), SnapshotError> {
     let manifest = Manifest::read(directory)?;
-    for path in strangers(directory, &manifest)? {
+    for path in unlisted_files(directory, &manifest)? {
         found(&path, fs::remove_file(&path))?;
         path.parent().map_or(Ok(()), sync_directory)?;
     }
@@ -144,7 +144,7 @@ fn clean(directory: &Path) -> Result<(), SnapshotError> {
 }
 
 /// The files among the ticks and totals of a snapshot that its manifest does not name.
-pub(crate) fn strangers(
+pub(crate) fn unlisted_files(
     directory: &Path,
     manifest: &Manifest,
 ) -> Result<Vec<PathBuf>, SnapshotError> {
@@ -320,7 +320,8 @@ mod tests {
     #[test]
     fn failed_system_call_is_not_absence() {
         let top = tempfile::tempdir().unwrap();
-        let (top, failing) = (top.path(), top.path().join("failing"));
+        let top = top.path();
+        let failing = top.join("failing");
         make_fail(&failing);
         make_fail(&partial(top, "n"));
         let is_failure = |error| matches!(error, SnapshotError::File { .. });

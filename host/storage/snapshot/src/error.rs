@@ -47,9 +47,12 @@ pub enum SnapshotError {
     #[error(transparent)]
     Cold(#[from] zepto_store::ReadError),
     /// The caller has stopped the work.
-    #[error("{0}")]
-    Stopped(String),
+    #[error(transparent)]
+    Stopped(StopCause),
 }
+
+/// The error with which a caller stops a writer.
+pub type StopCause = Box<dyn core::error::Error + Send + Sync>;
 
 impl SnapshotError {
     /// The system's error for a path.

@@ -90,7 +90,7 @@ pub(crate) fn open_checked(directory: &Path, entry: &FileEntry) -> Result<File, 
     open_checked_in_steps(directory, entry, &mut || Ok(()))
 }
 
-/// The same, with a call of `step` after each read. Its error stops the work.
+/// Like [`open_checked`], with a call of `step` after each read. Its error stops the work.
 pub(crate) fn open_checked_in_steps(
     directory: &Path,
     entry: &FileEntry,

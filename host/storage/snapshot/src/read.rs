@@ -90,8 +90,8 @@ impl Selection {
 /// The ticks of a snapshot.
 pub struct Ticks {
     selection: Selection,
-    /// The files that were not opened yet, with their snapshot and what to leave out.
-    files: VecDeque<(PathBuf, FileEntry, Arc<Excluded>)>,
+    /// The files that were not opened yet.
+    files: VecDeque<UnopenedFile>,
     open: Option<OpenFile>,
     names: Vec<String>,
     ids: BTreeMap<String, u32>,
@@ -99,6 +99,13 @@ pub struct Ticks {
 
 /// Series of a part that are read from another one.
 type Excluded = BTreeSet<(String, u16)>;
+
+struct UnopenedFile {
+    /// The directory of its snapshot.
+    directory: PathBuf,
+    entry: FileEntry,
+    excluded: Arc<Excluded>,
+}
 
 struct OpenFile {
     path: PathBuf,
@@ -121,7 +128,11 @@ impl Ticks {
             for file in
                 source.part.tick_files().filter(|file| selection.needs(file) && source.needs(file))
             {
-                files.push_back((source.directory.clone(), file.clone(), Arc::clone(&excluded)));
+                files.push_back(UnopenedFile {
+                    directory: source.directory.clone(),
+                    entry: file.clone(),
+                    excluded: Arc::clone(&excluded),
+                });
             }
         }
         Ok(Self { selection, files, open: None, names: Vec::new(), ids: BTreeMap::new() })
@@ -141,8 +152,8 @@ impl Ticks {
             let mut file = match self.open.take() {
                 Some(file) => file,
                 None => match self.files.pop_front() {
-                    Some((directory, file, excluded)) => {
-                        OpenFile::open(&directory, &file, excluded)?
+                    Some(UnopenedFile { directory, entry, excluded }) => {
+                        OpenFile::open(&directory, &entry, excluded)?
                     }
                     None => return Ok(false),
                 },
@@ -282,9 +293,9 @@ impl GroupColumns {
             None,
             &mut read.names,
         )?;
-        read.tables = read_values::<Int32Type, _>(group, (1, rows), |n| narrow(n, "table_id"))?;
-        read.kinds = read_values::<Int32Type, _>(group, (3, rows), |n| narrow(n, "kind"))?;
-        read.flags = read_values::<Int32Type, _>(group, (6, rows), |n| narrow(n, "flags"))?;
+        read.tables = read_values::<Int32Type, _>(group, 1, rows, |n| narrow(n, "table_id"))?;
+        read.kinds = read_values::<Int32Type, _>(group, 3, rows, |n| narrow(n, "kind"))?;
+        read.flags = read_values::<Int32Type, _>(group, 6, rows, |n| narrow(n, "flags"))?;
         read.times = read_longs(group, 2, rows, i64::cast_unsigned)?;
         if is_long {
             read.prices = read_decimals(group, 4, rows, |value| i64::try_from(value).ok())?;
@@ -308,7 +319,8 @@ impl GroupColumns {
 /// The values of a column. A missing one is a zero.
 fn read_values<D: DataType, T: Default>(
     group: &dyn RowGroupReader,
-    (number, rows): (usize, usize),
+    number: usize,
+    rows: usize,
     convert: impl Fn(D::T) -> ParquetResult<T>,
 ) -> ParquetResult<Vec<T>> {
     let mut values = Vec::new();
@@ -330,7 +342,7 @@ fn read_longs<T: Default>(
     rows: usize,
     convert: impl Fn(i64) -> T,
 ) -> ParquetResult<Vec<T>> {
-    read_values::<Int64Type, T>(group, (number, rows), |value| Ok(convert(value)))
+    read_values::<Int64Type, T>(group, number, rows, |value| Ok(convert(value)))
 }
 
 fn read_decimals<T: Default>(
@@ -339,7 +351,7 @@ fn read_decimals<T: Default>(
     rows: usize,
     convert: impl Fn(i128) -> Option<T>,
 ) -> ParquetResult<Vec<T>> {
-    read_values::<FixedLenByteArrayType, T>(group, (number, rows), |value| {
+    read_values::<FixedLenByteArrayType, T>(group, number, rows, |value| {
         let bytes = value.data();
         let is_negative = bytes.first().is_some_and(|first| *first >= 0x80);
         let start = if is_negative { -1i128 } else { 0 };

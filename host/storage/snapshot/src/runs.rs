@@ -47,7 +47,7 @@ pub fn names<'a, W: Write + Send>(
         names.iter().copied().reduce(choose).map(|name| ByteArray::from(name.to_vec()))
     };
     let statistics = Statistics::byte_array(extreme(min), extreme(max), None, Some(0), false);
-    append(group, column, (values, names.len()), &rows, statistics)
+    append(group, column, values, names.len(), &rows, statistics)
 }
 
 /// Writes the next column of a row group: a required integer that is the same in all rows.
@@ -64,7 +64,7 @@ pub fn constant<W: Write + Send>(
         _ => (8, Statistics::int64(long, long, None, Some(0), false)),
     };
     let value = u64::from(value).to_le_bytes()[..bytes].to_vec();
-    append(group, column, (value, 1), &[(0, rows)], statistics)
+    append(group, column, value, 1, &[(0, rows)], statistics)
 }
 
 /// The bits of an index, then for each run its length and its index in the dictionary.
@@ -99,7 +99,8 @@ fn put_varint(bytes: &mut Vec<u8>, mut value: usize) {
 fn append<W: Write + Send>(
     group: &mut SerializedRowGroupWriter<'_, W>,
     column: ColumnDescPtr,
-    (values, count): (Vec<u8>, usize),
+    values: Vec<u8>,
+    count: usize,
     runs: &[(usize, usize)],
     statistics: Statistics,
 ) -> Result<()> {

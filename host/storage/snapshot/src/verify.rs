@@ -1,7 +1,7 @@
 //! Checks a snapshot without a cluster: sizes, checksums, and the totals of every symbol.
 
 use crate::SnapshotError;
-use crate::directory::strangers;
+use crate::directory::unlisted_files;
 use crate::file::open_checked;
 use crate::manifest::{Manifest, Source};
 use crate::read::{Selection, Ticks};
@@ -35,7 +35,7 @@ pub fn check(source: &Source) -> Result<(), SnapshotError> {
     check_selected(source, &Selection::default())
 }
 
-/// The same for the files that a selection needs.
+/// Like [`check`], for the files that a selection needs.
 pub(crate) fn check_selected(source: &Source, selection: &Selection) -> Result<(), SnapshotError> {
     let mut files =
         source.part.files.iter().filter(|file| selection.needs(file) && source.needs(file));
@@ -82,7 +82,7 @@ pub fn verify(directory: &Path, manifest: &Manifest) -> Result<Verified, Snapsho
         }
     }
     let is_parquet = |path: &&PathBuf| path.extension().is_some_and(|end| end == "parquet");
-    if let Some(path) = strangers(directory, manifest)?.iter().find(is_parquet) {
+    if let Some(path) = unlisted_files(directory, manifest)?.iter().find(is_parquet) {
         let why =
             "it does not belong to the snapshot, but other programs would read it; move it away";
         return Err(SnapshotError::damaged(path, why));
@@ -119,8 +119,8 @@ fn summarize(source: &Source) -> Result<(Summaries, u64), SnapshotError> {
             }
             let times = || same.iter().map(|tick| tick.event_time_ns);
             let first = summary.first_time_ns.into_iter().chain(times().min()).min();
-            (summary.first_time_ns, summary.last_time_ns) =
-                (first, summary.last_time_ns.max(times().max()));
+            summary.first_time_ns = first;
+            summary.last_time_ns = summary.last_time_ns.max(times().max());
             for tick in same.iter().filter(|tick| tick.kind == Kind::TRADE) {
                 let edge = Edge { time_ns: tick.event_time_ns, sequence: 0, price: tick.price };
                 summary.trades.add(edge, tick.size);

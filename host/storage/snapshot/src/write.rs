@@ -3,6 +3,7 @@
 use crate::SnapshotError;
 use crate::batch::Batch;
 use crate::disk::sync_directory;
+use crate::error::StopCause;
 use crate::file::ParquetFile;
 use crate::manifest::FileEntry;
 use crate::schema::{self, GROUP_ROWS, Numbers};
@@ -79,7 +80,7 @@ pub struct Progress {
 pub fn write(
     mut target: Target<'_>,
     mut sources: Vec<Source>,
-    step: &mut dyn FnMut(Progress) -> Result<(), String>,
+    step: &mut dyn FnMut(Progress) -> Result<(), StopCause>,
     give_way: &dyn Fn(),
 ) -> Result<Written, SnapshotError> {
     sources.sort_by(|a, b| (&a.symbol, a.held.table()).cmp(&(&b.symbol, b.held.table())));
@@ -142,7 +143,6 @@ impl Series {
     fn write_day(
         &mut self,
         day: u64,
-
         writer: &mut Writer<'_>,
     ) -> Result<Option<u64>, SnapshotError> {
         let Some(held) = &self.held else { return Ok(None) };
@@ -151,7 +151,7 @@ impl Series {
         let ticks = held.ticks();
         // The totals come from the code that answers queries.
         self.summary.merge(&ticks.summary(range)?);
-        ticks.read(range, |run| writer.take(day, (&self.symbol, self.table), &run))?;
+        ticks.read(range, |run| writer.take(day, &self.symbol, self.table, &run))?;
         let next = end_ns.map_or(Ok(None), |end_ns| ticks.next_time(end_ns))?;
         if next.is_none() {
             self.held = None;
@@ -169,7 +169,7 @@ impl Series {
 /// The files of a part. It takes the ticks of one day at a time.
 pub(crate) struct Writer<'a> {
     pub target: Target<'a>,
-    step: &'a mut dyn FnMut(Progress) -> Result<(), String>,
+    step: &'a mut dyn FnMut(Progress) -> Result<(), StopCause>,
     pub give_way: &'a dyn Fn(),
     pub written: Written,
     /// Without the bytes of the open file.
@@ -211,14 +211,21 @@ pub(crate) fn started_ms(path: &str) -> Option<u64> {
 impl<'a> Writer<'a> {
     pub fn new(
         target: Target<'a>,
-        step: &'a mut dyn FnMut(Progress) -> Result<(), String>,
+        step: &'a mut dyn FnMut(Progress) -> Result<(), StopCause>,
         give_way: &'a dyn Fn(),
     ) -> Self {
-        let (written, progress, batch, file) = Default::default();
-        Self { target, step, give_way, written, progress, batch, file }
+        Self {
+            target,
+            step,
+            give_way,
+            written: Written::default(),
+            progress: Progress::default(),
+            batch: Batch::default(),
+            file: None,
+        }
     }
 
-    /// Tells the caller how far it is, who may stop it.
+    /// Reports the progress to the caller, which may stop the work.
     pub fn report(&mut self) -> Result<(), SnapshotError> {
         let bytes = self.progress.bytes + self.file.as_ref().map_or(0, ParquetFile::bytes);
         (self.step)(Progress { bytes, ..self.progress }).map_err(SnapshotError::Stopped)
@@ -258,7 +265,8 @@ impl<'a> Writer<'a> {
     pub fn take(
         &mut self,
         day: u64,
-        (symbol, table): (&ByteArray, u16),
+        symbol: &ByteArray,
+        table: u16,
         run: &Run<'_>,
     ) -> Result<(), SnapshotError> {
         let rows = match run {

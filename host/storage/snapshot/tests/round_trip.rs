@@ -297,7 +297,8 @@ fn times_after_2262_come_back_and_are_counted() {
     let base = tempfile::tempdir().unwrap();
     let mut all = ticks(4, 1);
     all[2].receive_time_ns = u64::MAX;
-    (all[0].event_time_ns, all[1].event_time_ns) = (1 << 63, u64::MAX - 1);
+    all[0].event_time_ns = 1 << 63;
+    all[1].event_time_ns = u64::MAX - 1;
     let (directory, manifest) = snapshot_of(base.path(), &all);
     assert_eq!(verify(&directory, &manifest).unwrap().symbols_after_2262, 3);
     assert_eq!(read(&[directory], Selection::default()), expected(&all));
@@ -337,8 +338,12 @@ fn missing_price_is_null_and_both_formats_come_back() {
         let base = tempfile::tempdir().unwrap();
         let mut all = ticks(9, 1);
         // Only the first has no price.
-        (all[0].price, all[0].size, all[0].flags) = (0, 0, NO_PRICE);
-        (all[3].price, all[3].size, all[3].flags) = (0, 0, 0);
+        all[0].price = 0;
+        all[0].size = 0;
+        all[0].flags = NO_PRICE;
+        all[3].price = 0;
+        all[3].size = 0;
+        all[3].flags = 0;
         let (mut store, reader) = store();
         all.iter().for_each(|tick| append(&mut store, tick));
         store.publish();

@@ -19,7 +19,7 @@ use zepto_core::fetch::SeriesKey;
 
 use crate::ReadError;
 use crate::cold::walk::{ALL_SERIES, ColdView, Patience};
-use crate::cold::{Cold, Outline};
+use crate::cold::{Cold, Outline, SeriesBounds};
 use crate::partition::SeriesList;
 use crate::query::{KindSet, NO_PRICE, Summary, TimeRange, price_of};
 use crate::read::merge::{self, Piece};
@@ -103,7 +103,7 @@ impl HeldPartition {
     }
 
     /// The cold ticks of some series.
-    fn cold(&self, series: (SeriesKey, SeriesKey)) -> Option<ColdView> {
+    fn cold(&self, series: SeriesBounds) -> Option<ColdView> {
         let saved = self.saved.as_ref()?;
         ColdView::of(&saved.cold, series, saved.sequences.clone(), &saved.patience)
     }
@@ -248,14 +248,13 @@ impl HeldTicks {
         mut give: impl FnMut(Run<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut given = Ok(());
-        let read =
-            merge::in_order(&self.0, (range, KindSet::ALL), None, &mut |piece: Piece<'_>| {
-                given = give(match piece {
-                    Piece::Rows(rows) => Run::Columns(rows.columns()),
-                    Piece::Staged(tick) => Run::Ticks(core::slice::from_ref(tick)),
-                });
-                if given.is_ok() { Continue(()) } else { Break(()) }
+        let read = merge::in_order(&self.0, range, KindSet::ALL, None, &mut |piece: Piece<'_>| {
+            given = give(match piece {
+                Piece::Rows(rows) => Run::Columns(rows.columns()),
+                Piece::Staged(tick) => Run::Ticks(core::slice::from_ref(tick)),
             });
+            if given.is_ok() { Continue(()) } else { Break(()) }
+        });
         read.map_err(E::from).and(given)
     }
 }

@@ -13,8 +13,8 @@ use zepto_core::defect::Defect;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::hash::mix64;
 
-use crate::cold::Cold;
 use crate::cold::walk::{ColdView, Patience};
+use crate::cold::{Cold, SeriesBounds};
 use crate::memory::budget::Budget;
 use crate::series::{ReadView, Series};
 use crate::{ReadError, StoreError};
@@ -62,7 +62,7 @@ impl Partition {
         self.series.load().iter().cloned().collect()
     }
 
-    /// The series of now, which a removal or a replacement does not change.
+    /// The current series, in a list that a later removal or a replacement does not change.
     pub(crate) fn series_list(&self) -> SeriesList {
         let table = self.series.load_full();
         SeriesList { cold: table.cold.load_full(), table }
@@ -74,12 +74,13 @@ impl Partition {
         table.view(table.cold.load().as_ref(), key, watermark, patience)
     }
 
-    /// Its saved ticks. Others than the writer need a [`SeriesList`], whose series fit them.
+    /// The saved ticks (writer only). Readers take a [`SeriesList`], because an eviction changes
+    /// the border and the series together.
     pub(crate) fn cold(&self) -> Option<Arc<Cold>> {
         self.series.load().cold.load_full()
     }
 
-    /// Replaces them, while the series stay as they are (writer only).
+    /// Replaces the saved ticks, while the series stay as they are (writer only).
     pub(crate) fn set_cold(&self, cold: Option<Arc<Cold>>) {
         self.series.load().cold.store(cold);
     }
@@ -102,7 +103,7 @@ impl Partition {
         self.replace(all.into_iter().collect(), self.cold())
     }
 
-    /// The same, and the saved ticks at the same instant.
+    /// Sets all series and the saved ticks in one step, so that readers see each tick once.
     pub(crate) fn replace(
         &self,
         all: Vec<Arc<Series>>,
@@ -152,7 +153,7 @@ impl SeriesList {
     /// The first `limit` series from a lowest to a highest one, in memory or not, in order.
     pub(crate) fn keys(
         &self,
-        (low, high): (SeriesKey, SeriesKey),
+        (low, high): SeriesBounds,
         limit: usize,
         patience: &Patience,
     ) -> Result<Vec<SeriesKey>, ReadError> {

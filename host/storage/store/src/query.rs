@@ -51,7 +51,9 @@ impl TimeRange {
         bounds: impl FnOnce() -> Option<(u64, u64)>,
     ) -> Result<(), Contradiction> {
         let ticks = (self != Self::ALL).then(bounds).flatten();
-        ticks.and_then(|ticks| contradiction((self.from_ns, self.to_ns), ticks)).map_or(Ok(()), Err)
+        ticks
+            .and_then(|(first, last)| contradiction(self.from_ns..=self.to_ns, first..=last))
+            .map_or(Ok(()), Err)
     }
 }
 

@@ -420,7 +420,7 @@ impl Reading {
         let Question { times, kinds, .. } = self.question;
         let mut sink =
             SeriesSink { page: self, symbol: view.symbol, last: None, picked: Vec::new() };
-        let read = merge::in_order(view, (times, kinds), after, &mut sink)?;
+        let read = merge::in_order(view, times, kinds, after, &mut sink)?;
         Ok(sink
             .last
             .filter(|_| read.is_break())
@@ -438,8 +438,8 @@ struct SeriesSink<'a> {
 
 impl SeriesSink<'_> {
     fn advance(&mut self, position: Position, looks: usize) -> ControlFlow<()> {
-        (self.last, self.page.looks_left) =
-            (Some(position), self.page.looks_left.saturating_sub(looks));
+        self.last = Some(position);
+        self.page.looks_left = self.page.looks_left.saturating_sub(looks);
         if self.page.takes_rows() { Continue(()) } else { Break(()) }
     }
 

@@ -198,11 +198,7 @@ impl ColdPast {
 
 impl Store {
     /// The read of what a subscriber wants next below `end`, if that has left the memory.
-    pub fn cold_past(
-        &self,
-        (interest, cursor): (&Interest, &Cursor),
-        end: u64,
-    ) -> Option<ColdPast> {
+    pub fn cold_past(&self, interest: &Interest, cursor: &Cursor, end: u64) -> Option<ColdPast> {
         let series = ((interest.table, 0), (interest.table, u32::MAX));
         let view = ColdView::of(
             &self.cold(cursor.partition)?,
@@ -219,9 +215,11 @@ impl Store {
     /// `rows_max`, to make up for them. Of a [cold past](Self::cold_past), it has no ticks.
     pub fn read_past(
         &self,
-        (interest, cursor): (&Interest, &Cursor),
+        interest: &Interest,
+        cursor: &Cursor,
         end: u64,
-        (rows, rows_max): (usize, usize),
+        rows: usize,
+        rows_max: usize,
         slots: &mut Vec<Slot>,
     ) -> Past {
         slots.clear();

@@ -10,7 +10,7 @@ use zepto_console::argument::show_time;
 use zepto_console::failure::Failure;
 use zepto_console::format::counted;
 
-/// The units of an age, with their seconds. `m` is none: it could be taken for months.
+/// The units of an age, with their seconds. Minutes are `min`, because `m` could mean months.
 const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1)];
 
 /// How long ticks are kept; `None` is forever.

@@ -16,7 +16,7 @@ use zepto_core::limits::TABLES_MAX;
 
 pub(crate) use status::history_line;
 
-/// What the nodes of a cluster without history say.
+/// The state of history in messages, if the cluster has none.
 const OFF: &str =
     "off, so a node holds no more than its memory; `zepto-host history on` changes that";
 
@@ -117,7 +117,7 @@ async fn switch_on(
     for one in cluster.explain(what, client.histories(false).await)?.iter().filter(|_| !was_on) {
         let name = &one.member.name;
         match &one.history {
-            // Its retention would drop ticks when it starts.
+            // A member that gives no answer may have [retention], and drop ticks when it starts.
             Err(why) => {
                 return failed(format!("node {name}: {why}; all members must run this release"));
             }
@@ -161,14 +161,15 @@ async fn discard(ChangeArgs { yes, timeout, cluster }: &ChangeArgs) -> Result<()
     let mut nodes = Vec::new();
     let mut text = String::new();
     members.retain(|member| member.state != MemberState::Dead);
-    // A copy that has given its ticks up would tell the others that there never were any.
+    // All members count before any discards: a copy that has given up its ticks would tell the
+    // others that there never were any.
     for member in &members {
         let (ticks, missing) =
             cluster.explain(what, client.discard_damaged(&member.address, true).await)?;
         if ticks > 0 {
             text +=
                 &format!("node {} lacks up to {}\n", member.name, format::counted(ticks, "tick"));
-            let lines = missing.iter().map(super::verify::which);
+            let lines = missing.iter().map(super::verify::describe_ticks);
             text.extend(lines.map(|which| format!("  up to {which}\n")));
         }
         nodes.push(json!({"name": member.name, "missing_ticks": ticks, "missing": missing}));

@@ -17,8 +17,8 @@ const ONLY_EVICTS: &str = "[retention] drops no ticks: `bytes` only evicts them 
 pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
     let all = cluster.explain("history status", cluster.client()?.histories(true).await)?;
     let nodes = all.iter().map(|MemberHistory { member, history, .. }| {
-        let (history, error) =
-            (history.as_ref().ok(), history.as_ref().err().map(ToString::to_string));
+        let error = history.as_ref().err().map(ToString::to_string);
+        let history = history.as_ref().ok();
         json!({"name": member.name, "history": history, "error": error})
     });
     cluster.print(&json!({"nodes": Vec::from_iter(nodes)}), text(&all).trim_end())

@@ -96,7 +96,7 @@ pub struct LimitArgs {
     pub cluster: ClusterArgs,
 }
 
-fn parse_limit(text: &str) -> Result<Size, String> {
+fn parse_limit(text: &str) -> Result<Size, Box<dyn core::error::Error + Send + Sync>> {
     match text.strip_suffix("/s").unwrap_or(text) {
         "none" => Ok(Size(0)),
         size => match size.parse()? {
@@ -167,11 +167,11 @@ mod tests {
 
     #[test]
     fn limit_is_a_size_or_none() {
-        let cases = [("100MiB", Ok(100 << 20)), ("100MiB/s", Ok(100 << 20)), ("none", Ok(0))];
+        let cases = [("100MiB", 100 << 20), ("100MiB/s", 100 << 20), ("none", 0)];
         for (text, limit) in cases {
-            assert_eq!(parse_limit(text).map(|size| size.0), limit);
+            assert_eq!(parse_limit(text).unwrap().0, limit);
         }
-        assert!(parse_limit("0").unwrap_err().contains("use pause"));
+        assert!(parse_limit("0").unwrap_err().to_string().contains("use pause"));
         assert!(parse_limit("fast").is_err());
     }
 }

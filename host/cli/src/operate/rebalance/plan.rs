@@ -74,7 +74,8 @@ pub(super) async fn plan(args: &PlanArgs) -> Result<(), Failure> {
     let Plan { named, forecast, loads, cost, sizes, shortage, .. } = plan;
     if cluster.json {
         let mut object = forecast_json(&forecast, cost);
-        (object["plan"], object["seconds"]) = (json!(named), json!(cost.map(|cost| cost.seconds)));
+        object["plan"] = json!(named);
+        object["seconds"] = json!(cost.map(|cost| cost.seconds));
         object["fits"] = json!(shortage.as_ref().is_none_or(|shortage| !shortage.is_final));
         object["shortage"] = json!(shortage.map(|shortage| shortage.text));
         object["memory"] = memory_json(&forecast, &sizes);

@@ -8,7 +8,7 @@ use serde_json::json;
 use zepto_client::message::{Operation, SnapshotReport};
 
 use super::{CreateArgs, LIST_WITHIN, operator};
-use crate::progress;
+use crate::{gaps, progress};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::signal::Signals;
@@ -29,14 +29,9 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     let goes_on = "zepto-host: the snapshot goes on; `zepto-host snapshot cancel` gives it up";
     let report =
         cluster.explain("snapshot create", waited.inspect_err(|_| eprintln!("{goes_on}"))?)?;
-    match client.check_gaps(None).await.map(|check| check.known) {
-        Ok(None) => {}
-        Ok(Some(why)) => eprintln!("zepto-host: warning: the snapshot may be incomplete: {why}"),
-        Err(error) => eprintln!("zepto-host: warning: the check for lost ticks failed: {error}"),
-    }
-    let seconds =
-        report.begun_ms.zip(report.ended_ms).map(|(begun, end)| end.saturating_sub(begun));
-    let seconds = Duration::from_millis(seconds.unwrap_or_default());
+    gaps::warn_afterwards(&client, "snapshot").await;
+    let millis = report.begun_ms.zip(report.ended_ms).map(|(begun, end)| end.saturating_sub(begun));
+    let seconds = Duration::from_millis(millis.unwrap_or_default());
     let object = json!({
         "id": id,
         "name": report.name,

@@ -155,7 +155,7 @@ async fn cancel_return(cluster: &ClusterArgs) -> Result<(), Failure> {
     cluster.print_result(index, json!({}), sentence)
 }
 
-/// All snapshots of the cluster, the oldest first, and what has returned by itself.
+/// All snapshots of the cluster, the oldest first, and its automatic restores.
 pub(super) async fn snapshots(cluster: &ClusterArgs, what: &str) -> Result<SnapshotList, Failure> {
     cluster.explain(what, cluster.client()?.snapshots(LIST_WITHIN).await)
 }

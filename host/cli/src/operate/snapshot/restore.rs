@@ -6,14 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::Client;
 use zepto_client::blocking::Blocking;
+use zepto_client::lease::Lease;
 use zepto_client::message::Role;
 use zepto_client::sending::{Gauges, SendError};
-use zepto_client::turn::Turn;
 use zepto_core::limits::TABLES_MAX;
 use zepto_load::overlap::{Counts, Overlap};
 use zepto_load::restore::{Begin, Import, ImportError, RestoreError, Restored};
@@ -22,7 +21,7 @@ use zepto_snapshot::read::Selection;
 
 use crate::cluster::{self, ClusterArgs, DECIDE_WITHIN};
 use crate::progress;
-use crate::times::{self, TimeArgs};
+use crate::selection::TimeArgs;
 use zepto_console::argument::{WrittenTime, parse_time};
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -78,7 +77,7 @@ pub struct RestoreArgs {
 
 impl RestoreArgs {
     fn selection(&self) -> Result<Selection, Failure> {
-        let range = times::selected(TimeArgs { from: self.from, to: self.to }, &TimeZone::UTC);
+        let range = TimeArgs { from: self.from, to: self.to }.nonempty_range(&TimeZone::UTC);
         let range = range.map_err(|why| Failure::Usage(format!("snapshot restore: {why}")))?;
         let symbols: BTreeSet<String> = self.symbol.iter().cloned().collect();
         Ok(Selection { table: self.table, symbols, range })
@@ -87,8 +86,29 @@ impl RestoreArgs {
 
 pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let doing = args.cluster.doing("snapshot restore");
-    let selection = args.selection()?;
     let asked = args.overlap.overlap.or(args.add.then_some(Overlap::Append));
+    let import = Arc::new(open_snapshot(&args, asked)?);
+    let mut signals = Signals::listen()?;
+    let client = args.cluster.connect("restore", &doing, &mut signals).await?;
+    args.cluster.explain("snapshot restore", client.check_role(Role::Operator).await)?;
+    cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
+    let waits = || eprintln!("zepto-host: {}", overlap::WAITS_FOR_LEASE);
+    let lease = if args.dry_run {
+        Ok(None)
+    } else {
+        signals.unless_interrupted(Lease::take(&client, args.table, waits)).await?
+    };
+    let lease = lease.map_err(|error| Failure::of_client(&doing, &error))?.map(Arc::new);
+    let restored = restore_under_lease(args, asked, client, lease.clone(), import, signals).await;
+    if let Some(lease) = lease.and_then(Arc::into_inner) {
+        lease.end().await;
+    }
+    restored
+}
+
+/// Checks the flags and chooses the files, before the command connects to the cluster.
+fn open_snapshot(args: &RestoreArgs, asked: Option<Overlap>) -> Result<Import, Failure> {
+    let selection = args.selection()?;
     let checked = overlap::check_again(asked.unwrap_or_default(), args.again);
     checked.map_err(|why| Failure::Usage(format!("snapshot restore: {why}")))?;
     let replaced_times =
@@ -107,35 +127,20 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     warn(&choice);
     let mut import = Import::new(choice, selection).map_err(failed)?;
     import.replaced_times = replaced_times;
-    let import = Arc::new(import);
     if import.totals.is_empty() {
         let text = format!("snapshot {} has no such ticks", import.choice.manifest.name);
         return Err(Failure::failed("snapshot restore", text));
     }
     warn_of_absent(&args.symbol, &import);
-    let mut signals = Signals::listen()?;
-    let ClusterArgs { at, secret, .. } = &args.cluster;
-    let client = cluster::connect(("restore", &doing), (at, secret), &mut signals).await?;
-    args.cluster.explain("snapshot restore", client.check_role(Role::Operator).await)?;
-    cluster::wait_for_return(&client, &doing, &mut signals).await?;
-    let waits = || eprintln!("zepto-host: {}", overlap::WAITS_FOR_TURN);
-    let turn = if args.dry_run {
-        Ok(None)
-    } else {
-        signals.unless_interrupted(Turn::take(&client, args.table, waits)).await?
-    };
-    let turn = turn.map_err(|error| Failure::of_client(&doing, &error))?.map(Arc::new);
-    let restored = restore_in_turn(args, asked, (client, turn.clone()), import, signals).await;
-    if let Some(turn) = turn.and_then(Arc::into_inner) {
-        turn.end().await;
-    }
-    restored
+    Ok(import)
 }
 
-async fn restore_in_turn(
+/// Compares the snapshot with the cluster, sends its ticks and reports. A dry run has no lease.
+async fn restore_under_lease(
     args: RestoreArgs,
     asked: Option<Overlap>,
-    (client, turn): (Client, Option<Arc<Turn>>),
+    client: Client,
+    lease: Option<Arc<Lease>>,
     import: Arc<Import>,
     mut signals: Signals,
 ) -> Result<(), Failure> {
@@ -169,10 +174,10 @@ async fn restore_in_turn(
     let sender = client.clone();
     let send = move |gauges: &Gauges| {
         let cluster = Blocking { client: &sender, gauges };
-        (inside.run(cluster, &mut begin, turn.as_deref()), begin.overlap, gauges.is_stopped())
+        (inside.run(cluster, &mut begin, lease.as_deref()), begin.overlap, gauges.is_stopped())
     };
     let (restored, overlap, is_stopped) =
-        progress::while_sending((&bar, |_| String::new()), &mut signals, send).await?;
+        progress::while_sending(&bar, |_| String::new(), &mut signals, send).await?;
     let unless_stopped = |failure| if is_stopped { Failure::Interrupted } else { failure };
     let (restored, counts) = restored.map_err(|error| unless_stopped(failure(error)))?;
     if (asked, overlap) == (Some(Overlap::Append), Overlap::Skip) {
@@ -189,7 +194,7 @@ async fn restore_in_turn(
     explain_refusals(&client, &restored.account, reported).await?;
     let kept = import.restore.keep_feeds(&client, DECIDE_WITHIN).await;
     kept.map_err(|error| Failure::of_client(&doing, &error))?;
-    check_whole(&args, &import)
+    check_complete(&args, &import)
 }
 
 /// Says which files are not used, and what the directories lack.
@@ -211,8 +216,8 @@ fn describe_missing(choice: &Choice) -> Option<String> {
 }
 
 /// Fails if a selected tick may be in a missing partition. A symbol of a table has one partition,
-/// so it is whole if any of its ticks is there.
-fn check_whole(args: &RestoreArgs, import: &Import) -> Result<(), Failure> {
+/// so it is complete if any of its ticks is there.
+fn check_complete(args: &RestoreArgs, import: &Import) -> Result<(), Failure> {
     let names_series = args.table.is_some() && !args.symbol.is_empty();
     match describe_missing(&import.choice) {
         None => Ok(()),
@@ -262,7 +267,7 @@ async fn count_replaced(
             counted => counted.map_err(|error| Failure::failed("snapshot restore", error)),
         }
     };
-    progress::while_sending((&ProgressBar::hidden(), |_| String::new()), signals, work).await?
+    progress::without_bar(signals, work).await?
 }
 
 /// Counts what would be restored.

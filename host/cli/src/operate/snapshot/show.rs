@@ -36,13 +36,13 @@ pub(super) async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
         text += &format!("{}: {}\n", report.name, report.error);
     }
     if !restores.is_empty() {
-        text += &format!("\n{}", returned(&restores));
+        text += &format!("\n{}", restore_table(&restores));
     }
     format::print(&text)
 }
 
-/// The ticks that have returned by themselves.
-fn returned(restores: &[RestoreReport]) -> String {
+/// The table of automatic restores.
+fn restore_table(restores: &[RestoreReport]) -> String {
     let missing = |one: &RestoreReport| match one.is_whole {
         true if one.error.is_empty() => "nothing".to_owned(),
         true => one.error.clone(),

@@ -26,7 +26,7 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Says that a snapshot may lack ticks although its files are whole.
+/// Warns that a snapshot may lack ticks although its files are undamaged.
 pub(super) fn warn_of_loss(manifest: &Manifest) {
     if manifest.follows_loss {
         eprintln!(

@@ -72,7 +72,7 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
             SDK.iter().map(|(path, text)| (format!("zepto/{path}"), (*text).to_owned())).collect(),
         ),
     };
-    // The first two have some of the later words in them.
+    // @ABOUT@ and @BUILD@ are replaced first, because their texts contain other placeholders.
     let words = [
         ("@ABOUT@", of_kind.about),
         ("@BUILD@", build),

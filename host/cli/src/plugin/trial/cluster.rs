@@ -12,6 +12,8 @@ use zepto_message::{
     Copy, Details, NodeLoad, Partition, PartitionDetails, PlanRequest, SymbolLoad,
 };
 
+use super::error::TrialError;
+
 /// The partition of each table and name.
 pub(super) type PartitionsBySymbol = BTreeMap<(u16, String), u32>;
 
@@ -21,7 +23,7 @@ pub(super) type PartitionsBySymbol = BTreeMap<(u16, String), u32>;
 pub(super) struct Cluster {
     #[serde(default)]
     reason: Reason,
-    #[serde(default = "many")]
+    #[serde(default = "default_max_moves")]
     max_moves: u32,
     nodes: Vec<Node>,
     partitions: Vec<Part>,
@@ -55,7 +57,7 @@ struct Node {
     zone: String,
     #[serde(default)]
     state: State,
-    #[serde(default = "ordinary")]
+    #[serde(default = "default_weight")]
     weight: u32,
     #[serde(default)]
     used_bytes: u64,
@@ -92,11 +94,11 @@ struct Busy {
     table: u16,
 }
 
-fn many() -> u32 {
+fn default_max_moves() -> u32 {
     1000
 }
 
-fn ordinary() -> u32 {
+fn default_weight() -> u32 {
     100
 }
 
@@ -106,25 +108,24 @@ fn unlimited() -> u64 {
 
 impl Cluster {
     /// Reads a file, or else the example.
-    pub fn read(path: Option<&Path>) -> Result<Self, String> {
+    pub fn read(path: Option<&Path>) -> Result<Self, TrialError> {
         let Some(path) = path else {
             return serde_json::from_str(include_str!("example.json"))
-                .map_err(|error| error.to_string());
+                .map_err(TrialError::MalformedExample);
         };
         let text = std::fs::read_to_string(path);
-        let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
-        serde_json::from_str(&text).map_err(|error| {
-            format!("{}: {error}; `plugin try --help` has an example", path.display())
-        })
+        let text = text.map_err(|error| TrialError::of_file(path, error))?;
+        serde_json::from_str(&text)
+            .map_err(|source| TrialError::MalformedCluster { path: path.to_owned(), source })
     }
 
     /// What `zp_partition_of` answers.
-    pub fn partitions_by_symbol(&self) -> Result<PartitionsBySymbol, String> {
+    pub fn partitions_by_symbol(&self) -> Result<PartitionsBySymbol, TrialError> {
         let mut all = BTreeMap::new();
         for part in &self.partitions {
             for busy in &part.symbols {
-                let id = u32::try_from(part.id)
-                    .map_err(|_| format!("no cluster has a partition {}", part.id))?;
+                let id =
+                    u32::try_from(part.id).map_err(|_| TrialError::ImpossiblePartition(part.id))?;
                 all.entry((busy.table, busy.name.clone())).or_insert(id);
             }
         }
@@ -132,10 +133,10 @@ impl Cluster {
     }
 
     /// The request that the plugin gets.
-    pub fn request(&self) -> Result<(PlanRequest<'_>, Details<'_>), String> {
+    pub fn request(&self) -> Result<(PlanRequest<'_>, Details<'_>), TrialError> {
         let index = |name: &String| {
             let at = self.nodes.iter().position(|node| node.id == *name);
-            at.map(|at| at as u32).ok_or_else(|| format!("there is no node {name:?} in the event"))
+            at.map(|at| at as u32).ok_or_else(|| TrialError::UnknownNode(name.clone()))
         };
         let mut partitions = Vec::new();
         let mut more = Vec::new();
@@ -153,7 +154,7 @@ impl Cluster {
             let copies = part.copies.iter().map(|name| Ok(Copy { node: index(name)?, flags: 0 }));
             let symbols = part.symbols.iter();
             more.push(PartitionDetails {
-                copies: copies.collect::<Result<_, String>>()?,
+                copies: copies.collect::<Result<_, TrialError>>()?,
                 symbols: symbols
                     .map(|busy| SymbolLoad {
                         name: &busy.name,

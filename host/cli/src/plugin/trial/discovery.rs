@@ -7,6 +7,7 @@ use zepto_plugin::manager::Report;
 use zepto_plugin::vet::Discovered;
 
 use super::Shown;
+use super::error::TrialError;
 use super::running::Running;
 use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
@@ -18,20 +19,17 @@ fn has_answered(report: &Report) -> bool {
     report.discovery.as_ref().is_some_and(|found| found.answered.is_some() || found.held.is_some())
 }
 
-pub(super) async fn run(running: &Running, wait: Option<Duration>) -> Result<Shown, String> {
+pub(super) async fn run(running: &Running, wait: Option<Duration>) -> Result<Shown, TrialError> {
     let time = wait.unwrap_or(ANSWER_WITHIN);
     running.within(time, |report| wait.is_none() && has_answered(report)).await?;
     running.settled().await?;
     let report = running.report();
     if !has_answered(&report) {
-        let why = match report.last_error.as_str() {
-            "" => "--wait gives it more time".to_owned(),
-            error => format!("its last error: {error}"),
-        };
-        return Err(format!(
-            "as discovery, it has not answered within {}; {why}",
-            format::seconds(time)
-        ));
+        return Err(if report.last_error.is_empty() {
+            TrialError::DiscoverySilent { within: time }
+        } else {
+            TrialError::DiscoveryFailed { within: time, last_error: report.last_error }
+        });
     }
     let nodes = running.handle.nodes.borrow().clone();
     let table = Table::of(nodes.iter())
@@ -43,7 +41,7 @@ pub(super) async fn run(running: &Running, wait: Option<Duration>) -> Result<Sho
         "{}; a node would accept the answer\n",
         format::counted(nodes.len() as u64, "node")
     );
-    let held = report.discovery.and_then(|found| found.held).map(|(removes, ..)| removes);
+    let held = report.discovery.and_then(|found| found.held).map(|held| held.removes);
     if let Some(removes) = held {
         text += &format!("it would hold back a later answer, which removes {removes} of them\n");
     }

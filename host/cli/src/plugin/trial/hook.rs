@@ -15,10 +15,10 @@ use zepto_plugin::manager::NoReply;
 use zepto_plugin::runner::Delivery;
 use zepto_plugin::vet::vet_veto;
 
+use super::error::TrialError;
 use super::running::Running;
 use super::snapshot::Snapshot;
 use super::{Shown, TrialArgs};
-use zepto_console::format;
 use zepto_console::table::Table;
 
 /// The time for the requests and the uploads of a complete snapshot.
@@ -36,7 +36,7 @@ struct Messages {
 }
 
 impl Messages {
-    /// Each has a part of what the body of `EV_SNAP_KEPT` has.
+    /// Derives all messages from the body of `EV_SNAP_KEPT`, which has the fields of the others.
     fn of(kept: &[u8]) -> Result<Self, Malformed> {
         let snap = Snap::read(kept)?;
         let details = SnapDetails::read(kept)?;
@@ -53,12 +53,21 @@ impl Messages {
     }
 }
 
+/// How a hook has answered an event.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Answer {
+    Ok,
+    Veto,
+    /// The plugin does not know the question.
+    Ignored,
+}
+
 /// An event, and what the plugin made of it.
 #[derive(Serialize)]
 struct Step {
     event: &'static str,
-    /// `ok`, `veto`, or `ignored` if it does not know the question.
-    answer: &'static str,
+    answer: Answer,
     why: String,
     /// The time in a veto, or 0.
     again_ns: u64,
@@ -67,17 +76,18 @@ struct Step {
 }
 
 impl Step {
-    fn plain(event: &'static str, answer: &'static str) -> Self {
+    fn plain(event: &'static str, answer: Answer) -> Self {
         Self { event, answer, why: String::new(), again_ns: 0, status: 0 }
     }
 
     fn text(&self) -> String {
         match (self.answer, Timestamp::from_nanosecond(self.again_ns.into())) {
-            ("veto", Ok(again)) if self.again_ns != 0 => {
+            (Answer::Veto, Ok(again)) if self.again_ns != 0 => {
                 format!("veto until {again}: {}", self.why)
             }
-            ("veto", _) => format!("veto: {}", self.why),
-            (answer, _) => answer.to_owned(),
+            (Answer::Veto, _) => format!("veto: {}", self.why),
+            (Answer::Ok, _) => "ok".to_owned(),
+            (Answer::Ignored, _) => "ignored".to_owned(),
         }
     }
 }
@@ -87,18 +97,18 @@ async fn ask(
     event: &'static str,
     kind: u32,
     body: &[u8],
-) -> Result<Step, String> {
+) -> Result<Step, TrialError> {
     let answer = running.handle.ask(Delivery::question(kind, body.into())).await;
-    running.settled().await.map_err(|error| format!("{event}: {error}"))?;
+    running.settled().await.map_err(|error| error.during(event))?;
     match answer {
-        Ok(_) => Ok(Step::plain(event, "ok")),
-        Err(NoReply::Unsupported(_)) => Ok(Step::plain(event, "ignored")),
+        Ok(_) => Ok(Step::plain(event, Answer::Ok)),
+        Err(NoReply::Unsupported(_)) => Ok(Step::plain(event, Answer::Ignored)),
         Err(NoReply::Refused { status, why, bytes }) => {
             let time = vet_veto(&bytes);
-            let time = time.map_err(|error| format!("{event}: its veto is malformed: {error}"))?;
-            Ok(Step { event, answer: "veto", why, again_ns: time.again_ns, status })
+            let time = time.map_err(|source| TrialError::MalformedVeto { event, source })?;
+            Ok(Step { event, answer: Answer::Veto, why, again_ns: time.again_ns, status })
         }
-        Err(error) => Err(format!("{event}: {error}")),
+        Err(source) => Err(TrialError::NoAnswer { event, source }),
     }
 }
 
@@ -108,27 +118,30 @@ async fn tell(
     event: &'static str,
     kind: u32,
     body: &[u8],
-) -> Result<Step, String> {
+) -> Result<Step, TrialError> {
     let status = if kind == EV_SNAP_ABORT { PluginStatus::Canceled } else { PluginStatus::Ok };
     let errors = running.report().errors;
     running.handle.notify(Delivery::notice(kind, 0, status.code(), body.into())).await;
     while running.handle.is_requesting().await {
         sleep(PAUSE).await;
     }
-    running.settled().await.map_err(|error| format!("{event}: {error}"))?;
+    running.settled().await.map_err(|error| error.during(event))?;
     match running.report() {
-        report if report.errors > errors => Err(format!("{event}: {}", report.last_error)),
-        _ => Ok(Step::plain(event, "ok")),
+        report if report.errors > errors => {
+            Err(TrialError::HookFailed { event, last_error: report.last_error })
+        }
+        _ => Ok(Step::plain(event, Answer::Ok)),
     }
 }
 
-/// What follows the question whether the snapshot may begin.
+/// Delivers the events after `begin`: `abort` after a veto, and otherwise `prepared`, `commit` and
+/// `kept`. The question `kept` is repeated while the plugin answers that it is busy.
 async fn finish(
     running: &Running,
     messages: &Messages,
     steps: &mut Vec<Step>,
-) -> Result<(), String> {
-    if steps.iter().any(|step| step.answer == "veto") {
+) -> Result<(), TrialError> {
+    if steps.iter().any(|step| step.answer == Answer::Veto) {
         steps.push(tell(running, "abort", EV_SNAP_ABORT, &messages.begun).await?);
         return Ok(());
     }
@@ -137,8 +150,8 @@ async fn finish(
     loop {
         let step = ask(running, "kept", EV_SNAP_KEPT, &messages.kept).await?;
         if step.status != PluginStatus::Busy.code() {
-            if step.answer == "veto" {
-                return Err(format!("kept: {}", step.why));
+            if step.answer == Answer::Veto {
+                return Err(TrialError::NotKept { why: step.why });
             }
             steps.push(step);
             return Ok(());
@@ -151,16 +164,16 @@ pub(super) async fn run(
     running: &Running,
     snapshot: &Snapshot,
     args: &TrialArgs,
-) -> Result<Shown, String> {
+) -> Result<Shown, TrialError> {
     let Snapshot { manifest, directory } = snapshot;
     let kept = zepto_node::kept_message(manifest, directory, &args.node_id, args.limit.message.0);
-    let kept = kept.map_err(|error| format!("{}: {error}", directory.display()))?;
-    let messages = Messages::of(&kept).map_err(|error| error.to_string())?;
+    let kept = kept.map_err(|error| TrialError::of_file(directory, error))?;
+    let messages = Messages::of(&kept).map_err(|error| TrialError::Snapshot(error.into()))?;
     let mut steps = vec![ask(running, "begin", EV_SNAP_BEGIN, &messages.begun).await?];
     let time = args.wait.unwrap_or(WORK_WITHIN);
-    timeout(time, finish(running, &messages, &mut steps)).await.map_err(|_| {
-        format!("it still works after {}; --wait gives it more time", format::seconds(time))
-    })??;
+    timeout(time, finish(running, &messages, &mut steps))
+        .await
+        .map_err(|_| TrialError::StillWorking { within: time })??;
     steps.push(ask(running, "delete", EV_SNAP_DELETE, &messages.without_files).await?);
     steps.push(ask(running, "restore", EV_SNAP_RESTORE, &messages.without_files).await?);
     let table =

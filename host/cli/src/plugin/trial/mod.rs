@@ -3,6 +3,7 @@
 
 mod cluster;
 mod discovery;
+mod error;
 mod hook;
 mod running;
 mod snapshot;
@@ -17,10 +18,10 @@ use serde_json::Value;
 use zepto_abi::plugin::{KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT};
 use zepto_plugin::config::Limits;
 use zepto_plugin::grant::Grant;
-use zepto_plugin::manager::AT_STOP;
 
 use super::new::Kind;
-use running::{Running, Workplace};
+use error::TrialError;
+use running::{Running, TrialHost};
 use snapshot::Snapshot;
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
@@ -90,7 +91,7 @@ pub struct TrialArgs {
 }
 
 /// Reads a value, which may have the plugin's name and a colon before it, as for a node.
-fn unnamed<T: FromStr<Err = String>>(text: &str) -> Result<T, String> {
+fn unnamed<T: FromStr>(text: &str) -> Result<T, T::Err> {
     let named = text.split_once(':').filter(|(name, _)| !name.contains('='));
     named.map_or(text, |(_, value)| value).parse()
 }
@@ -112,31 +113,31 @@ pub async fn try_plugin(args: TrialArgs) -> Result<(), Failure> {
     format::print(&if args.json { format!("{}\n", shown.json) } else { shown.text })
 }
 
-async fn run(args: &TrialArgs) -> Result<Shown, String> {
+async fn run(args: &TrialArgs) -> Result<Shown, TrialError> {
     let cluster = cluster::Cluster::read(args.event.as_deref())?;
-    let directory =
-        tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))?;
+    let directory = tempfile::tempdir().map_err(TrialError::TemporaryDirectory)?;
     let snapshot = match &args.snapshot {
         Some(path) => Snapshot::read(path)?,
         None => Snapshot::make_up(&directory.path().join("snapshots"), &args.node_id)
-            .map_err(|error| format!("{}: {error}", directory.path().display()))?,
+            .map_err(|error| TrialError::of_file(directory.path(), error))?,
     };
-    let workplace = Workplace::new(args, directory.path(), &snapshot.directory)?;
-    let running = workplace.start(cluster.partitions_by_symbol()?).await?;
+    let host = TrialHost::new(args, directory.path(), &snapshot.directory)?;
+    let running = host.start(cluster.partitions_by_symbol()?).await?;
     let shown = match kind_of(args, &running)? {
         Kind::Discovery => discovery::run(&running, args.wait).await,
         Kind::Strategy => strategy::run(&running, &cluster, args.wait).await,
         Kind::Hook => hook::run(&running, &snapshot, args).await,
     };
     running.plugins.stop().await;
-    match running.report().last_error {
-        fault if fault.starts_with(AT_STOP) => shown.and(Err(format!("it has failed {fault}"))),
-        _ => shown,
+    let report = running.report();
+    if report.has_faulted_at_stop {
+        return shown.and(Err(TrialError::FaultAtStop { last_error: report.last_error }));
     }
+    shown
 }
 
 /// The kind that the arguments ask for, or else the first that the plugin has.
-fn kind_of(args: &TrialArgs, running: &Running) -> Result<Kind, String> {
+fn kind_of(args: &TrialArgs, running: &Running) -> Result<Kind, TrialError> {
     let all = [
         (Kind::Strategy, KIND_MIGRATION, args.event.is_some(), "a migration strategy"),
         (Kind::Hook, KIND_SNAPSHOT, args.snapshot.is_some(), "a plugin with snapshot hooks"),
@@ -146,7 +147,7 @@ fn kind_of(args: &TrialArgs, running: &Running) -> Result<Kind, String> {
     let asked = all.iter().find(|(kind, _, has_input, _)| *has_input || args.kind == Some(*kind));
     match asked.or_else(|| all.iter().find(|(_, bit, ..)| has(*bit))) {
         Some((kind, bit, ..)) if has(*bit) => Ok(*kind),
-        Some((.., what)) => Err(format!("it is not {what}; `plugin check` shows its kinds")),
-        None => Err("it is of no kind that can be tried".into()),
+        Some((.., what)) => Err(TrialError::OtherKind(what)),
+        None => Err(TrialError::NoKind),
     }
 }

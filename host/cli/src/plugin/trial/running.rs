@@ -19,10 +19,11 @@ use zepto_plugin::runner::Opening;
 
 use super::TrialArgs;
 use super::cluster::PartitionsBySymbol;
+use super::error::TrialError;
 use crate::plugin::flags;
 
 /// What a node provides to a plugin.
-pub(super) struct Workplace {
+pub(super) struct TrialHost {
     configs: Vec<PluginConfig>,
     around: Surroundings,
     loader: Arc<Loader>,
@@ -36,26 +37,27 @@ pub(super) struct Running {
 }
 
 /// The plugin, with what a node adds to the configuration and the grants of a stock module.
-fn configs(args: &TrialArgs, snapshot: &Path) -> Result<Vec<PluginConfig>, String> {
+fn configs(args: &TrialArgs, snapshot: &Path) -> Result<Vec<PluginConfig>, TrialError> {
     let mut plugin = PluginConfig::of(String::new(), args.file.clone());
     let json = flags::text_or_file(&args.config)?;
     if !json.is_empty() {
-        plugin.config = serde_json::from_str(&json)
-            .map_err(|error| format!("--config is not JSON: {error}; a file is named as @FILE"))?;
+        plugin.config = serde_json::from_str(&json).map_err(TrialError::MalformedConfig)?;
     }
-    (plugin.grants, plugin.limits) = (args.grant.clone(), args.limit);
+    plugin.grants = args.grant.clone();
+    plugin.limits = args.limit;
     let node_id = args.node_id.clone();
     let listen = args.address.clone();
     let seeds = args.seed.clone();
     let mut node = Config { node_id, listen, seeds, plugins: vec![plugin], ..Config::default() };
     node.snapshots.dir = snapshot.parent().map(Path::to_owned);
     let var = |name: &str| std::env::var(name).ok();
-    preset::apply(&mut node, &Environment::of_process(&var)).map_err(|error| error.to_string())?;
+    preset::apply(&mut node, &Environment::of_process(&var))
+        .map_err(|error| TrialError::Start(error.into()))?;
     Ok(node.plugins)
 }
 
-impl Workplace {
-    pub fn new(args: &TrialArgs, directory: &Path, snapshot: &Path) -> Result<Self, String> {
+impl TrialHost {
+    pub fn new(args: &TrialArgs, directory: &Path, snapshot: &Path) -> Result<Self, TrialError> {
         let configs = configs(args, snapshot)?;
         let threads = runtime::Handle::current();
         let around = Surroundings {
@@ -77,7 +79,7 @@ impl Workplace {
             fail: watch::channel(None).0,
             partitions: Partitions::default(),
         };
-        let loader = plugins::loader(&around).map_err(|error| error.to_string())?;
+        let loader = plugins::loader(&around).map_err(|error| TrialError::Start(error.into()))?;
         let stop_ticker = Arc::new(AtomicBool::new(false));
         let ticker = Arc::clone(loader.engines().ticker());
         let stop = Arc::clone(&stop_ticker);
@@ -86,22 +88,23 @@ impl Workplace {
     }
 
     /// Opens and starts the plugin.
-    pub async fn start(&self, symbols: PartitionsBySymbol) -> Result<Running, String> {
+    pub async fn start(&self, symbols: PartitionsBySymbol) -> Result<Running, TrialError> {
         let partition_of =
             move |table: u16, name: &str| symbols.get(&(table, name.to_owned())).copied();
         self.around.partitions.set(partition_of);
         let started = plugins::start(&self.configs, &self.around, &self.loader).await;
-        let (plugins, managers) = started.map_err(|failure| failure.error.to_string())?;
+        let (plugins, managers) =
+            started.map_err(|failure| TrialError::Start(failure.error.into()))?;
         managers.into_iter().for_each(|manager| drop(tokio::spawn(manager.run())));
         let handle = (0..u32::BITS).find_map(|kind| plugins.of_kind(kind));
-        let handle = handle.ok_or("it is of no kind that can be tried")?.1.clone();
+        let handle = handle.ok_or(TrialError::NoKind)?.1.clone();
         let running = Running { plugins, handle };
         running.until(|report| report.events > 0).await?;
         Ok(running)
     }
 }
 
-impl Drop for Workplace {
+impl Drop for TrialHost {
     fn drop(&mut self) {
         self.stop_ticker.store(true, Ordering::Release);
         self.loader.engines().ticker().wake();
@@ -114,30 +117,31 @@ impl Running {
         self.handle.report.borrow().clone()
     }
 
-    /// Waits until the report says so. A trap or an overrun deadline is an error.
-    pub async fn until(&self, is_done: impl Fn(&Report) -> bool) -> Result<(), String> {
+    /// Waits until `is_done` holds for the plugin's report. A trap or an overrun deadline is an
+    /// error.
+    pub async fn until(&self, is_done: impl Fn(&Report) -> bool) -> Result<(), TrialError> {
         let mut reports = self.handle.report.clone();
         let report = reports.wait_for(|report| is_done(report) || !report.faults.is_empty()).await;
         match report {
             Ok(report) if report.faults.is_empty() => Ok(()),
-            Ok(report) => Err(format!("it has failed: {}", report.last_error)),
-            Err(_) => Err("it has stopped".into()),
+            Ok(report) => Err(TrialError::Fault { last_error: report.last_error.clone() }),
+            Err(_) => Err(TrialError::Stopped),
         }
     }
 
     /// Waits until the manager has handled all that came before. A fault until then is an error.
-    pub async fn settled(&self) -> Result<(), String> {
+    pub async fn settled(&self) -> Result<(), TrialError> {
         // Commands are carried out in order, and this one never reaches the plugin.
         self.handle.is_requesting().await;
         self.until(|_| true).await
     }
 
-    /// Lets the plugin run until the report says so, or for this time.
+    /// Like [`Self::until`], but for at most `time`. The end of that time is no error.
     pub async fn within(
         &self,
         time: Duration,
         is_done: impl Fn(&Report) -> bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), TrialError> {
         tokio::time::timeout(time, self.until(is_done)).await.unwrap_or(Ok(()))
     }
 }

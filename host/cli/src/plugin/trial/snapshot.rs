@@ -10,6 +10,8 @@ use zepto_core::env::Env;
 use zepto_snapshot::directory::name_of;
 use zepto_snapshot::manifest::{self, FileEntry, Manifest, Part};
 
+use super::error::TrialError;
+
 pub(super) struct Snapshot {
     pub manifest: Manifest,
     /// An absolute path.
@@ -17,10 +19,11 @@ pub(super) struct Snapshot {
 }
 
 impl Snapshot {
-    pub fn read(directory: &Path) -> Result<Self, String> {
-        let manifest = Manifest::read(directory).map_err(|error| error.to_string())?;
+    pub fn read(directory: &Path) -> Result<Self, TrialError> {
+        let manifest =
+            Manifest::read(directory).map_err(|error| TrialError::Snapshot(error.into()))?;
         let absolute = directory.canonicalize();
-        let directory = absolute.map_err(|error| format!("{}: {error}", directory.display()))?;
+        let directory = absolute.map_err(|error| TrialError::of_file(directory, error))?;
         Ok(Self { manifest, directory })
     }
 

@@ -12,6 +12,7 @@ use zepto_plugin::vet::{Question, vet_plan};
 
 use super::Shown;
 use super::cluster::Cluster;
+use super::error::TrialError;
 use super::running::Running;
 use zepto_console::format;
 use zepto_console::table::Table;
@@ -44,7 +45,7 @@ pub(super) async fn run(
     running: &Running,
     cluster: &Cluster,
     wait: Option<Duration>,
-) -> Result<Shown, String> {
+) -> Result<Shown, TrialError> {
     let (request, details) = cluster.request()?;
     running.within(wait.unwrap_or_default(), |_| false).await?;
     let before_ns = running.report().event_ns;
@@ -52,12 +53,12 @@ pub(super) async fn run(
     let answer = running.handle.ask(event).await;
     running.settled().await?;
     let answer = answer.map_err(|error| match error {
-        NoReply::Refused { .. } => format!("it refuses to plan: {error}"),
-        _ => format!("it gives no plan: {error}"),
+        NoReply::Refused { .. } => TrialError::RefusesToPlan(error),
+        _ => TrialError::NoPlan(error),
     })?;
-    let refused = |error: &dyn std::fmt::Display| format!("a node would refuse the plan: {error}");
-    let schedule = vet_plan(&Question::of(&request), &answer).map_err(|error| refused(&error))?;
-    let rest = Rest::read(&answer).map_err(|error| refused(&error))?;
+    let schedule = vet_plan(&Question::of(&request), &answer)
+        .map_err(|error| TrialError::InvalidPlan(error.into()))?;
+    let rest = Rest::read(&answer).map_err(|error| TrialError::InvalidPlan(error.into()))?;
     let (rest, of_rest) = match rest.beside(&schedule.moves) {
         Rest::Stays | Rest::Unspecified => ("stays", ""),
         Rest::Copies => ("copies", "the built-in policy evens out the copies\n"),

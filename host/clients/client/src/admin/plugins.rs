@@ -87,7 +87,7 @@ impl Client {
         let members = self.members_for_deploy().await?;
         let named = Module { sha256: Sha256::digest(module).into() };
         self.upload(&members, plugin, named, module).await?;
-        self.roll_out(&members, (plugin, Some(named)), asked_by, progress).await
+        self.roll_out(&members, plugin, Some(named), asked_by, progress).await
     }
 
     /// Returns all nodes to the files in their configurations, like a deploy of those files.
@@ -100,7 +100,7 @@ impl Client {
         asked_by: &str,
         progress: impl FnMut(&DeployReport),
     ) -> Result<DeployReport, ClientError> {
-        self.roll_out(&self.members_for_deploy().await?, (plugin, None), asked_by, progress).await
+        self.roll_out(&self.members_for_deploy().await?, plugin, None, asked_by, progress).await
     }
 
     /// The members that are not dead, in a cluster that has deploys.
@@ -188,7 +188,8 @@ impl Client {
     async fn roll_out(
         &self,
         members: &[MemberStatus],
-        (plugin, module): (&str, Option<Module>),
+        plugin: &str,
+        module: Option<Module>,
         asked_by: &str,
         mut progress: impl FnMut(&DeployReport),
     ) -> Result<DeployReport, ClientError> {
@@ -203,7 +204,7 @@ impl Client {
         loop {
             progress(&report);
             if let Some(outcome) = outcome(plugin, &report) {
-                return outcome.map(|()| report).map_err(ClientError::Failed);
+                return outcome.map(|()| report);
             }
             report = self.next_report(members, plugin, &report).await?;
         }
@@ -275,12 +276,14 @@ impl Client {
 }
 
 /// How a deploy has ended; `None` while nodes still change their version.
-fn outcome(plugin: &str, report: &DeployReport) -> Option<Result<(), String>> {
+fn outcome(plugin: &str, report: &DeployReport) -> Option<Result<(), ClientError>> {
     let with = |answer| report.nodes.iter().filter(move |node| node.answer == Some(answer));
     match &report.stage {
         Stage::Rolling { .. } => None,
         Stage::Done => Some(Ok(())),
-        Stage::Unwanted => Some(Err(format!("no running node allows deploys of {plugin}"))),
+        Stage::Unwanted => {
+            Some(Err(ClientError::Failed(format!("no running node allows deploys of {plugin}"))))
+        }
         Stage::RolledBack { .. }
             if with(Answer::Runs).any(|node| node.state != MemberState::Dead) =>
         {
@@ -292,7 +295,9 @@ fn outcome(plugin: &str, report: &DeployReport) -> Option<Result<(), String>> {
                 "" => "all nodes have their previous version".to_owned(),
                 names => format!("these nodes cannot return yet (see their plugin list): {names}"),
             };
-            Some(Err(format!("node {node} refuses this version of {plugin}: {why}; {rest}")))
+            Some(Err(ClientError::Failed(format!(
+                "node {node} refuses this version of {plugin}: {why}; {rest}"
+            ))))
         }
     }
 }

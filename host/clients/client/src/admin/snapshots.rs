@@ -17,7 +17,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const VISIBLE_WITHIN: Duration = Duration::from_secs(20);
 
 impl Client {
-    /// All snapshots of the cluster, and what has returned from them by itself.
+    /// All snapshots of the cluster, and the automatic restores from them.
     ///
     /// # Errors
     /// No member answers, or it runs an older program.
@@ -102,15 +102,15 @@ impl Client {
         Ok((placement.index, deleted))
     }
 
-    /// Gives up the ticks that have not returned from snapshots yet; their files stay. `asked_by`
-    /// names the operator. Returns the index of a log entry after the end of the return.
+    /// Cancels the automatic restore, and gives up the ticks that it has not restored yet; their
+    /// files stay. `asked_by` names the operator. Returns the index of a log entry after its end.
     pub async fn cancel_return(&self, asked_by: String) -> Result<u64, ClientError> {
         let response =
             self.ask(Request::Snapshot(SnapshotRequest::CancelReturn { asked_by })).await?;
         answer!(response, Response::Snapshot(SnapshotAnswer::Cancelled { index }) => index)
     }
 
-    /// Asks the snapshot hook of a member whether the ticks of a snapshot may return.
+    /// Asks the snapshot hook of a member whether a snapshot may be restored.
     ///
     /// # Errors
     /// The hook does not allow it, or no member answers.

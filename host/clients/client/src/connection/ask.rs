@@ -122,7 +122,7 @@ impl Client {
         }
         let mut addresses = inner.by_preference();
         addresses.sort_by_key(|address| *address == owner.address);
-        self.ask_in_turn(&addresses, request, within, until).await
+        self.ask_in_order(&addresses, request, within, until).await
     }
 
     /// Asks the addresses in order, for at most `each`, until one gives a final answer, which may
@@ -141,12 +141,13 @@ impl Client {
             return self.inner.ask_one(only, request, each, false).await;
         }
         self.inner.seeds.check(each).await?;
-        self.ask_in_turn(&self.inner.by_preference(), request, each, until).await
+        self.ask_in_order(&self.inner.by_preference(), request, each, until).await
     }
 
-    /// Boxed, so that the crates that call the client do not compile it again.
+    /// The loop of [`Self::ask_any`]. It is boxed, so that the crates that call the client do not
+    /// compile it again.
     #[inline(never)]
-    fn ask_in_turn<'a>(
+    fn ask_in_order<'a>(
         &'a self,
         addresses: &'a [String],
         request: &'a Request,

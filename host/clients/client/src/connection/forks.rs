@@ -13,7 +13,7 @@ const UNDONE: &str = "`zepto-host recover --without` has undone decisions that t
 /// What a client knows about the forks of its cluster.
 #[derive(Default)]
 pub(crate) struct KnownForks {
-    /// Its view and its symbol ids hold after so many of them.
+    /// The number of forks that are known to leave the client's view and symbol ids valid.
     passed: Mutex<usize>,
     is_undone: AtomicBool,
 }
@@ -35,7 +35,8 @@ impl KnownForks {
 }
 
 impl Inner {
-    /// Goes on behind the new ones of some forks, or ends the client.
+    /// Checks the forks that are new to the client. If one undoes its view or symbol ids, the
+    /// client fails from now on.
     pub(super) fn pass_forks(&self, forks: &Forks) -> Result<(), ClientError> {
         let mut passed = self.forks.passed.locked();
         let index = self.views.load().index();

@@ -89,7 +89,7 @@ impl Inner {
         self.take(self.news_at(address, wait).await?)
     }
 
-    /// The answer of such a poll.
+    /// As [`Self::poll_at`], but returns the answer instead of installing it.
     pub(crate) async fn news_at(
         &self,
         address: &str,
@@ -128,6 +128,7 @@ impl Inner {
         }
     }
 
+    /// Installs the placement and the number of symbols from an answer of [`Self::news`].
     pub(crate) fn take(&self, response: Response) -> Result<(), ClientError> {
         match response {
             Response::Placement { placement, symbols } => {
@@ -161,7 +162,7 @@ impl Inner {
         if self.is_other_cluster(theirs) {
             let ours = self.views.load().placement().cluster;
             let text = format!("the member is in cluster {theirs:032x}, not {ours:032x}");
-            if !self.has_met_stranger.swap(true, Ordering::Relaxed) {
+            if !self.has_met_other_cluster.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
                     "another cluster answers at a known address; connect again to use it"
                 );

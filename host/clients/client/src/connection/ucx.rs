@@ -30,8 +30,15 @@ impl Client {
 
     /// What opens the lanes of the thread that sleeps on `poller`.
     pub(crate) fn dialer(&self, poller: &Arc<Poller>) -> Arc<Dialer> {
-        let here = (self.inner.peers.clone(), self.inner.host.clone());
-        Dialer::new(here, Arc::clone(poller), self.ucx.as_deref().cloned(), LaneList::default())
+        let peers = self.inner.peers.clone();
+        let host = self.inner.host.clone();
+        Dialer::new(
+            peers,
+            host,
+            Arc::clone(poller),
+            self.ucx.as_deref().cloned(),
+            LaneList::default(),
+        )
     }
 }
 

@@ -42,10 +42,11 @@ impl QuotePrice {
 /// Which bars [`Client::bars_with`] gives. By default, they are those of [`Client::bars`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BarOptions {
-    /// With it, each interval of the range has a bar. An open end is that of the other bars.
+    /// If set, each interval of the range has a bar. An open range is filled only from the first to
+    /// the last bar that has a price.
     pub fill: Option<Fill>,
-    /// With it, the bars are those of the [quotes](Client::quotes). They count these, and have no
-    /// volume.
+    /// If set, the bars are made of this price of the [quotes](Client::quotes). They count quotes,
+    /// and have no volume.
     pub price: Option<QuotePrice>,
     /// What the book of these quotes is built from.
     pub book: Option<BookKind>,
@@ -99,7 +100,7 @@ impl Client {
                 gaps.previous = self.aggregate(series.clone(), ..times.from_ns).await?.last;
             }
             let bars = self.bars(series, times.from_ns..times.to_ns, calendar);
-            // One more tells where the next ones begin.
+            // One bar beyond the limit gives `next_start_ns`.
             Source::Owner(Box::new(bars.limit(limit.left.saturating_add(1))))
         };
         Ok(BarReader { source, gaps, limit })
@@ -122,7 +123,9 @@ impl BarReader {
                     let page = self.source.next_page().await?;
                     gaps.take(self.source.before(), page);
                 }
-                if let (Source::Quotes(bars), true) = (&self.source, gaps.seeks_previous) {
+                if gaps.seeks_previous
+                    && let Source::Quotes(bars) = &self.source
+                {
                     gaps.previous = bars.last_price_before(gaps.times.from_ns).await?;
                     gaps.seeks_previous = false;
                 }
@@ -283,8 +286,8 @@ impl Gaps {
                 let repeated = self.previous.filter(|_| self.repeats).map(|edge| flat(edge, 0));
                 Bar { start_ns, aggregate: repeated.unwrap_or_default() }
             });
-            (self.previous, self.next_ns) =
-                (bar.aggregate.last, self.calendar.next_start(start_ns));
+            self.previous = bar.aggregate.last;
+            self.next_ns = self.calendar.next_start(start_ns);
             page.push(bar);
         }
         Some(page).filter(|page| !page.is_empty() || !self.has_all)

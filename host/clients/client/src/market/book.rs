@@ -25,8 +25,8 @@ impl Client {
         self.bounded_book(series.into(), before, kind, usize::MAX).await
     }
 
-    /// The same for a process that has other work. It fails once the book has more orders and
-    /// levels than `most`.
+    /// As [`Self::book`], with bounded memory: it fails once the book has more orders and levels
+    /// than `most`.
     #[doc(hidden)]
     pub async fn bounded_book(
         &self,
@@ -36,9 +36,8 @@ impl Client {
         most: usize,
     ) -> Result<Book, MarketError> {
         let times = time_range(before);
-        let ticks = (&series, KindSet::NONE);
-        let end_ns = before.end;
-        let (mut scan, holes) = self.scan_book(ticks, (end_ns, end_ns), &mut kind).await?;
+        let moment = TimeRange { from_ns: before.end, to_ns: before.end };
+        let (mut scan, holes) = self.scan_book(&series, KindSet::NONE, moment, &mut kind).await?;
         let mut builder = Builder::new(kind).with_holes(holes);
         while let Some(block) = scan.next_block().await? {
             block.ticks().try_for_each(|(_, tick)| builder.add(&tick, &mut |_| ()))?;
@@ -59,8 +58,9 @@ impl Client {
     #[doc(hidden)]
     pub async fn scan_book(
         &self,
-        (series, more): (&Series, KindSet),
-        (from_ns, to_ns): (u64, u64),
+        series: &Series,
+        more: KindSet,
+        TimeRange { from_ns, to_ns }: TimeRange,
         kind: &mut Option<BookKind>,
     ) -> Result<(Scan, Vec<Hole>), ClientError> {
         let search = Search { client: self, series };
@@ -80,12 +80,13 @@ impl Client {
         Ok((scan, holes))
     }
 
-    /// The deletions in the times of a scan. That of a single tick corrects a book, and is none.
+    /// The deletions in the times of a scan. The deletion of a single tick corrects a book, so it
+    /// is no hole.
     async fn holes(&self, series: &Series, scan: &Scan) -> Result<Vec<Hole>, ClientError> {
         let (cut, view) = scan.part_of(None)?;
         let times = scan.selection().times;
         let symbol = self.known_ids(core::slice::from_ref(&series.symbol)).await?.pop();
-        // A partial cut may be that of no owner.
+        // A partial cut has no partitions if no owner has answered.
         let Some(symbol) = symbol.filter(|_| !cut.ends.is_empty()) else { return Ok(Vec::new()) };
         let asked = self.ask(Request::DeletionsAfter { after: 0, applied: cut.index }).await;
         let Some(response) = if_supported(asked)? else { return Ok(Vec::new()) };
@@ -174,8 +175,8 @@ impl Search<'_> {
         Ok(older_ns.filter(|_| may_be_top && both.iter().all(is_top)).unwrap_or(0))
     }
 
-    /// The same for orders. Their snapshots take effect in another order than that of their event
-    /// times, so it looks at each clear.
+    /// [`Self::first_ns`] for a book of orders. Its snapshots take effect in another order than
+    /// that of their event times, so each clear is examined.
     async fn first_of_orders_ns(&self, to_ns: u64) -> Result<u64, ClientError> {
         let times = time_range(..to_ns);
         let mut last = None::<Tick>;

@@ -6,7 +6,7 @@ use crate::{Client, ClientError, Kind, Tick};
 use core::ops::RangeBounds;
 use std::collections::VecDeque;
 
-/// So many ticks too many are read faster than counted again.
+/// Reading this many surplus ticks is faster than another count.
 const SPARE_TICKS: u64 = 4096;
 /// The first length of time whose ticks are counted, and the factor by which it grows.
 const FIRST_NS: u64 = 1_000_000;
@@ -28,7 +28,7 @@ impl Client {
         self.last_matching(series.into(), time_range(range), count, counts).await
     }
 
-    /// The same for the ticks that pass a filter.
+    /// As [`Self::last_n`], for the ticks that pass a filter.
     #[doc(hidden)]
     pub async fn last_matching(
         &self,
@@ -73,7 +73,10 @@ async fn beginning(extent: &mut Extent, times: TimeRange, wanted: u64) -> Result
     while late_ns - early_ns > 1 {
         let from_ns = late_ns - step_ns.min((late_ns - early_ns) / 2);
         match extent.count(TimeRange { from_ns, ..times }).await?.checked_sub(wanted) {
-            None => (late_ns, step_ns) = (from_ns, step_ns.saturating_mul(GROWTH)),
+            None => {
+                late_ns = from_ns;
+                step_ns = step_ns.saturating_mul(GROWTH);
+            }
             Some(spare) if spare > wanted.max(SPARE_TICKS) && from_ns > early_ns => {
                 early_ns = from_ns
             }

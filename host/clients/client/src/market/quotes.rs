@@ -110,9 +110,7 @@ impl Changes {
         times: TimeRange,
         mut kind: Option<BookKind>,
     ) -> Result<Self, MarketError> {
-        let ticks = (series, KindSet::NONE);
-        let (scan, holes) =
-            client.scan_book(ticks, (times.from_ns, times.to_ns), &mut kind).await?;
+        let (scan, holes) = client.scan_book(series, KindSet::NONE, times, &mut kind).await?;
         let builder = Ok(Some(Builder::new(kind).with_holes(holes)));
         Ok(Self { scan, times, builder, last: Quote::default(), before: None, has_beginning: true })
     }
@@ -216,7 +214,8 @@ mod tests {
             let all = Vec::from_iter(times.range(..range.to_ns).map(change));
             let (early, within) = all.split_at(all.partition_point(|it| it.time_ns < from_ns));
             let calendar = Calendar::new(BarLength::Interval(7), Duration::ZERO, "UTC").unwrap();
-            let (mut samples, mut found) = (Samples::new(calendar, range), Vec::new());
+            let mut samples = Samples::new(calendar, range);
+            let mut found = Vec::new();
             for page in within.chunks(rows).map(|page| Some(page.to_vec())).chain([None]) {
                 samples.take(early.last().copied(), page);
                 found.extend(samples.page().unwrap_or_default());

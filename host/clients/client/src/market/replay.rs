@@ -117,10 +117,10 @@ impl Replay {
         Ok(Some(&self.ticks))
     }
 
-    /// Waits until [`Self::next_ticks`] would not, and returns whether that has ticks.
+    /// Waits until [`Self::next_ticks`] would return at once, and returns whether it has ticks.
     ///
     /// # Errors
-    /// The same.
+    /// As for [`Self::next_ticks`].
     pub async fn wait(&mut self) -> Result<bool, ClientError> {
         Ok(self.due_ns().await?.is_some())
     }

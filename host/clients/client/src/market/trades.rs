@@ -3,7 +3,7 @@
 use super::{Limit, MarketError};
 use crate::Client;
 use crate::query::{KindSet, Series, time_range};
-use crate::scan::{Scan, Selection};
+use crate::scan::{Scan, Selection, TimeRange};
 use core::ops::RangeBounds;
 use zepto_market::{Join, JoinOptions, TradePage};
 
@@ -54,8 +54,8 @@ impl Client {
         let times = time_range(range);
         let kinds = KindSet::TRADES;
         let (scan, join) = if let Some(mut options) = quotes {
-            let needed = (times.from_ns, options.end_ns(times.to_ns));
-            let (scan, holes) = self.scan_book((&series, kinds), needed, &mut options.book).await?;
+            let needed = TimeRange { to_ns: options.end_ns(times.to_ns), ..times };
+            let (scan, holes) = self.scan_book(&series, kinds, needed, &mut options.book).await?;
             (scan, Some(Join::new(times, &options)?.with_holes(holes)))
         } else {
             let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };

@@ -9,7 +9,8 @@ use zepto_core::time_unit::is_nanoseconds;
 /// The ticks that a window is meant to have: at first few, so that the replay begins soon.
 const FIRST_TICKS: u64 = 1 << 14;
 const USUAL_TICKS: u64 = 1 << 18;
-/// With many symbols up to twice as many, because an owner looks each of them up for each window.
+/// With many symbols, a window gets up to twice the usual ticks, because an owner looks up each
+/// symbol for each window.
 const TICKS_PER_SYMBOL: u64 = 512;
 /// A window with more ticks is read again, shorter.
 const TICKS_MAX: u64 = 1 << 20;
@@ -76,7 +77,7 @@ impl Windows {
             let times = TimeRange { to_ns, ..rest };
             let before = self.left;
             let times = match self.extent.collect(times, TICKS_MAX).await? {
-                Some(blocks) => self.send(blocks, (times, rest)).await.map(|()| times)?,
+                Some(blocks) => self.send(blocks, times, rest).await.map(|()| times)?,
                 None => self.read_crowded(times, rest).await?,
             };
             if times.to_ns == rest.to_ns {
@@ -102,7 +103,11 @@ impl Windows {
         while long_ns - short_ns > 1 {
             let to_ns = short_ns + (long_ns - short_ns) / 2;
             let ticks = self.extent.count(TimeRange { to_ns, ..crowded }).await?;
-            *(if ticks > TICKS_MAX { &mut long_ns } else { &mut short_ns }) = to_ns;
+            if ticks > TICKS_MAX {
+                long_ns = to_ns;
+            } else {
+                short_ns = to_ns;
+            }
             if (FIRST_TICKS..=TICKS_MAX).contains(&ticks) {
                 break;
             }
@@ -110,7 +115,7 @@ impl Windows {
         if short_ns > crowded.from_ns {
             let times = TimeRange { to_ns: short_ns, ..crowded };
             let blocks = self.extent.collect(times, u64::MAX).await?.unwrap_or_default();
-            return self.send(blocks, (times, rest)).await.map(|()| times);
+            return self.send(blocks, times, rest).await.map(|()| times);
         }
         // All these ticks have the same time, so they are in order symbol by symbol.
         let times = TimeRange { to_ns: long_ns, ..crowded };
@@ -129,7 +134,8 @@ impl Windows {
     async fn send(
         &mut self,
         blocks: Vec<Block>,
-        (times, rest): (TimeRange, TimeRange),
+        times: TimeRange,
+        rest: TimeRange,
     ) -> Result<(), ClientError> {
         self.left = self.left.saturating_sub(blocks.iter().map(|it| it.len() as u64).sum());
         let began = Instant::now();

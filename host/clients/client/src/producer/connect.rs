@@ -32,24 +32,29 @@ pub struct Connector {
     client: Client,
     lane_slots: u32,
     durability: Durability,
+    /// Destinations whose lanes are being opened.
     pending: BTreeSet<Destination>,
     /// Destinations whose last lane could not be opened.
     failed: BTreeSet<Destination>,
-    answers: (Sender<Answer>, Receiver<Answer>),
+    answer_sender: Sender<Answer>,
+    answers: Receiver<Answer>,
     /// What the producer sleeps on, and the task that wakes it for new views.
     poller: Option<(Arc<Poller>, Task)>,
     dialer: Option<Arc<Dialer>>,
-    /// The number of issued symbol ids.
-    symbols: Question<u32>,
-    /// The position that the log has kept.
-    position: Question<Result<u64, Refusal>>,
+    /// The running request for the number of issued symbol ids.
+    symbols: Option<Question<u32>>,
+    /// The running request to keep the position of a named producer.
+    position: Option<Question<Result<u64, Refusal>>>,
 }
 
 /// An answer to come, and the task that asks for it.
-type Question<T> = Option<(oneshot::Receiver<T>, Task)>;
+struct Question<T> {
+    answer: oneshot::Receiver<T>,
+    _task: Task,
+}
 
-fn take_answer<T>(question: &mut Question<T>) -> Option<T> {
-    let answer = question.as_mut()?.0.try_recv().ok()?;
+fn take_answer<T>(question: &mut Option<Question<T>>) -> Option<T> {
+    let answer = question.as_mut()?.answer.try_recv().ok()?;
     *question = None;
     Some(answer)
 }
@@ -57,22 +62,23 @@ fn take_answer<T>(question: &mut Question<T>) -> Option<T> {
 impl Connector {
     pub(crate) fn new(client: Client, lane_slots: u32, durability: Durability) -> Self {
         // Each destination has at most one pending answer, which bounds the channel.
-        let answers = channel();
-        let (pending, failed, poller, dialer, symbols, position) = Default::default();
+        let (answer_sender, answers) = channel();
         Self {
             client,
             lane_slots,
             durability,
-            pending,
-            failed,
+            pending: BTreeSet::new(),
+            failed: BTreeSet::new(),
+            answer_sender,
             answers,
-            poller,
-            dialer,
-            symbols,
-            position,
+            poller: None,
+            dialer: None,
+            symbols: None,
+            position: None,
         }
     }
 
+    /// Runs a call in the background, and wakes the producer when its answer is ready.
     fn ask<T: Send + 'static>(
         &mut self,
         call: impl Future<Output = T> + Send + 'static,
@@ -84,7 +90,7 @@ impl Connector {
                 poller.iter().for_each(|poller| poller.wake());
             }
         });
-        Some((answered, Task(task)))
+        Question { answer: answered, _task: Task(task) }
     }
 
     /// What the producer sleeps on. It is made when it is first needed, which fails while the
@@ -130,7 +136,7 @@ impl Lanes for Connector {
         let dialer = Arc::clone(self.dialer.get_or_insert_with(|| self.client.dialer(&poller)));
         let at = NodeAddress::from(member);
         let has_failed = self.failed.contains(&to);
-        let answer = self.answers.0.clone();
+        let answer = self.answer_sender.clone();
         let task = async move {
             let opened = dialer.open_lane(&at, request).await;
             let NodeAddress { name: node, address } = at;
@@ -162,7 +168,7 @@ impl Lanes for Connector {
     }
 
     fn poll(&mut self) -> Option<Answer> {
-        let answer = self.answers.1.try_recv().ok()?;
+        let answer = self.answers.try_recv().ok()?;
         let to = match &answer {
             Ok(opened) => opened.to,
             Err(to) => *to,
@@ -177,7 +183,7 @@ impl Lanes for Connector {
 
     fn count_symbols(&mut self, wanted: u32) {
         let client = Arc::clone(&self.client.inner);
-        self.symbols = self.ask(async move { client.count_symbols(wanted).await });
+        self.symbols = Some(self.ask(async move { client.count_symbols(wanted).await }));
     }
 
     fn poll_symbols(&mut self) -> Option<u32> {
@@ -196,7 +202,7 @@ impl Lanes for Connector {
 
     fn keep_position(&mut self, holder: u64, step: WriterStep) {
         let client = self.client.clone();
-        self.position = self.ask(async move { client.keep_position(holder, step).await });
+        self.position = Some(self.ask(async move { client.keep_position(holder, step).await }));
     }
 
     fn poll_position(&mut self) -> Option<Result<u64, Refusal>> {

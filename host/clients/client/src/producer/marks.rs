@@ -13,29 +13,33 @@ use zepto_core::Refusal;
 use zepto_core::time::Nanos;
 
 pub(super) struct Marks {
+    /// The random id under which this process holds the name in the control log.
     holder: u64,
     /// The position that the log has.
     kept: u64,
-    /// The position that is on its way there, or else the same.
-    noted: u64,
-    /// By partition: the numbers of that one.
+    /// The position that the log is to keep next. It equals `kept` if there is none.
+    pending: u64,
+    /// By partition: the number of the last tick before the pending position.
     numbers: Vec<u64>,
-    /// Those that differ from the kept ones, while its ticks are not all acknowledged.
+    /// The entries of `numbers` that differ from the kept position. They go to the log once all
+    /// ticks before the pending position are acknowledged; then this is `None`.
     changed: Option<Numbers>,
-    /// Whether these ticks are all below the marks of the windows.
+    /// Whether no tick before the pending position is parked. Then each unsettled one is below the
+    /// `position_end` of its window.
     is_in_lanes: bool,
     /// The last position that the program has marked, and its last ticket then.
     last: u64,
     last_ticket: u64,
-    /// When the next position may be noted.
+    /// The earliest time for the next pending position.
     due: Nanos,
 }
 
 impl Marks {
-    /// Whether the last mark can be noted once it is time.
+    /// Whether the last mark can become the pending position: none is pending, the mark is new, and
+    /// no tick was taken after it, so the current numbers are those of the mark.
     #[inline]
     fn has_next(&self, ticket: u64) -> bool {
-        self.kept == self.noted && self.last > self.kept && self.last_ticket == ticket
+        self.kept == self.pending && self.last > self.kept && self.last_ticket == ticket
     }
 }
 
@@ -43,14 +47,13 @@ impl<L: Lanes> Producer<L> {
     /// Makes this the holder of a name. Must be called first, with a view that has its token.
     pub fn continue_named(&mut self, writer: &Writer, numbers: &Numbers) {
         let Writer { holder, token, producer: feed, position, .. } = *writer;
-        let (table, first_row, bytes, checksum, rows) = Default::default();
         self.continue_feed(FeedPosition {
             feed,
-            table,
-            first_row,
-            bytes,
-            checksum,
-            rows,
+            table: 0,
+            first_row: 0,
+            bytes: 0,
+            checksum: 0,
+            rows: 0,
             since: token,
         });
         self.set_token(token);
@@ -61,7 +64,7 @@ impl<L: Lanes> Producer<L> {
         self.marks = Some(Box::new(Marks {
             holder,
             kept: position,
-            noted: position,
+            pending: position,
             numbers: self.streams.iter().map(|stream| stream.sequence).collect(),
             changed: None,
             is_in_lanes: false,
@@ -87,8 +90,9 @@ impl<L: Lanes> Producer<L> {
         if position < marks.last || position == marks.last && ticket != marks.last_ticket {
             return Err(IngestError::Position);
         }
-        (marks.last, marks.last_ticket) = (position, ticket);
-        self.note_if_due();
+        marks.last = position;
+        marks.last_ticket = ticket;
+        self.begin_position_if_due();
         Ok(())
     }
 
@@ -118,18 +122,20 @@ impl<L: Lanes> Producer<L> {
     }
 
     #[inline]
-    fn note_if_due(&mut self) {
+    fn begin_position_if_due(&mut self) {
         if self
             .marks
             .as_ref()
             .is_some_and(|it| it.due <= self.now && it.has_next(self.account.accepted))
         {
-            self.note();
+            self.begin_position();
         }
     }
 
+    /// Makes the last mark the pending position. Parked ticks count with the numbers that they will
+    /// get.
     #[cold]
-    fn note(&mut self) {
+    fn begin_position(&mut self) {
         let Some(marks) = &mut self.marks else { return };
         let mut numbers: Vec<u64> = self.streams.iter().map(|stream| stream.sequence).collect();
         for (partition, parked) in &self.parked {
@@ -138,12 +144,14 @@ impl<L: Lanes> Producer<L> {
         let all = (0..).map(PartitionId).zip(numbers.iter().copied());
         marks.changed =
             Some(all.filter(|(id, last)| marks.numbers[id.0 as usize] != *last).collect());
-        (marks.noted, marks.numbers, marks.is_in_lanes) = (marks.last, numbers, false);
+        marks.pending = marks.last;
+        marks.numbers = numbers;
+        marks.is_in_lanes = false;
         marks.due = self.now.after(KEEP_EVERY);
     }
 
-    /// Advances the position that is on its way. Call it before waiting ticks are sent, so that it
-    /// sees all that were taken out of their lanes.
+    /// Advances the pending position. Call it before parked ticks are sent again, so that it sees
+    /// every tick that was taken out of its lane.
     pub(super) fn poll_marks(&mut self) -> u64 {
         if self.open_marks().is_err() {
             return 0;
@@ -151,29 +159,34 @@ impl<L: Lanes> Producer<L> {
         let answer = self.lanes.poll_position();
         if let (Some(answer), Some(marks)) = (answer, &mut self.marks) {
             match answer {
-                Ok(position) if position == marks.noted => marks.kept = position,
-                // The log keeps none after a loss.
+                Ok(position) if position == marks.pending => marks.kept = position,
+                // After a loss of ticks, the log keeps no new position.
                 other => self.end(other.err().unwrap_or(Refusal::OutOfOrder)),
             }
         }
-        self.note_if_due();
+        self.begin_position_if_due();
         self.keep_if_acknowledged();
         answer.is_some().into()
     }
 
+    /// Asks the log to keep the pending position, once all ticks before it are acknowledged.
     fn keep_if_acknowledged(&mut self) {
         let Some(marks) = self.marks.as_mut().filter(|it| it.changed.is_some()) else { return };
-        let waits = self.parked.iter().any(|(partition, parked)| {
+        let has_parked_ticks = self.parked.iter().any(|(partition, parked)| {
             let at = partition.0 as usize;
             parked.settled(&self.streams[at]) < marks.numbers[at]
         });
-        if !core::mem::replace(&mut marks.is_in_lanes, !waits) {
-            self.windows.iter_mut().flatten().for_each(|window| window.marked = window.ticks_end());
+        let was_in_lanes = core::mem::replace(&mut marks.is_in_lanes, !has_parked_ticks);
+        if !was_in_lanes {
+            self.windows
+                .iter_mut()
+                .flatten()
+                .for_each(|window| window.position_end = window.ticks_end());
         }
-        let is_settled = self.windows.iter().flatten().all(|it| it.settled() >= it.marked);
-        if let Some(numbers) = marks.changed.take_if(|_| !waits && is_settled) {
+        let is_settled = self.windows.iter().flatten().all(|it| it.settled() >= it.position_end);
+        if let Some(numbers) = marks.changed.take_if(|_| !has_parked_ticks && is_settled) {
             self.lanes
-                .keep_position(marks.holder, WriterStep::Keep { position: marks.noted, numbers });
+                .keep_position(marks.holder, WriterStep::Keep { position: marks.pending, numbers });
         }
     }
 

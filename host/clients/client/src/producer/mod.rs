@@ -28,6 +28,8 @@ mod account;
 pub(crate) mod connect;
 pub(crate) mod durability;
 mod feed;
+#[doc(hidden)]
+pub mod lease;
 mod marks;
 pub(crate) mod named;
 mod parked;
@@ -37,8 +39,6 @@ mod resend;
 pub mod sending;
 pub(crate) mod tick_producer;
 mod tickets;
-#[doc(hidden)]
-pub mod turn;
 mod unconfirmed;
 pub(crate) mod unsynced;
 pub(crate) mod waiting;
@@ -53,7 +53,7 @@ use arc_swap::{ArcSwap, Cache};
 use core::time::Duration;
 use feed::Feed;
 use marks::Marks;
-use parked::{Parked, Waiting};
+use parked::{LanePosition, Parked, Waiting};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tickets::Tickets;
@@ -144,7 +144,7 @@ const REQUEST_EVERY: Duration = Duration::from_millis(100);
 /// The index of no lane.
 const NO_LANE: u16 = u16::MAX;
 
-/// What every tick of a partition needs.
+/// The numbering and the lane of one partition. The fast path reads it for every tick.
 #[derive(Clone, Copy)]
 struct Stream {
     /// The last sequence that was used.
@@ -164,7 +164,7 @@ impl Stream {
         slot::producer_word(self.producer, self.sequence.wrapping_add(1) as u32)
     }
 
-    /// The whole number of a tick that was sent, of which the slot has the low half.
+    /// The 64-bit number of a tick that was sent. Its slot has only the low 32 bits.
     fn number(&self, slot: &Slot) -> u64 {
         let last = self.sequence;
         let low = slot::producer_of(slot).1;
@@ -177,9 +177,12 @@ pub struct Producer<L: Lanes> {
     /// The ids under which ticks are sent; lanes carry their indices. The first is the producer's
     /// own id. The others are derived from it, for partitions that had to start again.
     ids: Vec<ProducerId>,
+    /// The newest view that the client has published.
     view: Cache<Arc<ArcSwap<View>>, Arc<View>>,
+    /// The view by which ticks are routed. It follows `view` in `install`.
     installed: Arc<View>,
     lanes: L,
+    /// By lane index. An abandoned lane leaves `None`, which the next lane reuses.
     windows: Vec<Option<Window<L::Transport>>>,
     /// By the view's destination: index of its lane, or [`NO_LANE`].
     lane_of: Vec<u16>,
@@ -187,6 +190,7 @@ pub struct Producer<L: Lanes> {
     streams: Vec<Stream>,
     /// Stopped partitions, with their waiting ticks.
     parked: BTreeMap<PartitionId, Parked>,
+    /// The number of ticks in `parked`.
     parked_count: usize,
     /// While a lane is polled: partitions that it refused for now, with the first refused index.
     postponed: BTreeMap<PartitionId, u64>,
@@ -195,13 +199,14 @@ pub struct Producer<L: Lanes> {
     /// Symbol ids below this may be ingested without further checks.
     fast_symbols: u32,
     /// While the cluster is asked for its symbols: the last ticket before the question.
-    counted_for: Option<u64>,
+    symbols_asked_at: Option<u64>,
     feed: Option<Feed>,
     marks: Option<Box<Marks>>,
     /// The fencing token with which lanes begin.
     token: Option<Epoch>,
     /// Whether the caller would rather fail than wait for a partition, or go on after a loss.
     sends_whole_input: bool,
+    /// The time of the last poll.
     now: Nanos,
     account: Account,
     observer: Option<Observer>,
@@ -229,7 +234,7 @@ impl<L: Lanes> Producer<L> {
             postponed: BTreeMap::new(),
             symbols: 0,
             fast_symbols: 0,
-            counted_for: None,
+            symbols_asked_at: None,
             feed: None,
             marks: None,
             token: None,
@@ -334,7 +339,7 @@ impl<L: Lanes> Producer<L> {
         self.account.accepted += 1;
         if let Some(tickets) = &mut self.tickets {
             tickets.issue(self.account.accepted);
-            window.mark(index, self.account.accepted);
+            window.set_ticket(index, self.account.accepted);
         }
         Some(Ok(()))
     }
@@ -367,8 +372,8 @@ impl<L: Lanes> Producer<L> {
         self.install();
         // The first view from the log has more partitions than the empty one before it.
         let partition = self.installed.partition(table, symbol);
-        // Only now: the calls above may have stopped the partition, or given it a lane. A tick that
-        // is parked beside an open lane would be overtaken.
+        // Push again before parking: the calls above may have given the partition a lane, and later
+        // ticks would overtake one that is parked beside an open lane.
         if let Some(pushed) = self.push(tick, partition) {
             return pushed;
         }
@@ -448,7 +453,8 @@ impl<L: Lanes> Producer<L> {
         if self.windows.iter().flatten().any(Window::needs_polling) {
             return Some(POLL_EVERY);
         }
-        let retry = |parked: &Parked| parked.after.map(|(at, _)| at).filter(|at| *at > self.now);
+        let retry =
+            |parked: &Parked| parked.retry.map(|retry| retry.at).filter(|at| *at > self.now);
         let pause = |parked| retry(parked).map_or(REQUEST_EVERY, |at| at.since(self.now));
         self.parked.values().map(pause).chain(self.next_mark()).min()
     }
@@ -472,6 +478,26 @@ impl<L: Lanes> Producer<L> {
         account
     }
 
+    /// Asserts the invariants that hold between any two calls. The simulator calls it after each
+    /// step.
+    ///
+    /// * Each window has its own invariants.
+    /// * No refusal is half handled: postponed ticks have left their lanes.
+    /// * `parked_count` is the number of ticks that wait in stopped partitions.
+    /// * Every accepted tick is acknowledged, refused, in a lane or parked.
+    ///
+    /// # Panics
+    /// An invariant does not hold.
+    #[doc(hidden)]
+    pub fn check(&self) {
+        self.windows.iter().flatten().for_each(Window::check);
+        assert!(self.postponed.is_empty(), "postponed ticks are left in a lane");
+        let parked: usize = self.parked.values().map(|it| it.sent.len() + it.fresh.len()).sum();
+        assert_eq!(self.parked_count, parked, "parked ticks are miscounted");
+        let account = self.account();
+        assert!(account.is_conserved(), "{account:?}");
+    }
+
     /// Number of parked ticks that were never in a lane, and so are certainly not stored.
     pub fn never_sent(&self) -> u64 {
         self.parked.values().map(|parked| parked.fresh.len() as u64).sum()
@@ -479,7 +505,8 @@ impl<L: Lanes> Producer<L> {
 
     /// Whether every accepted tick is acknowledged or refused.
     pub fn is_final(&self) -> bool {
-        self.parked_count == 0 && self.windows.iter().flatten().all(|o| o.in_flight() == 0)
+        self.parked_count == 0
+            && self.windows.iter().flatten().all(|window| window.in_flight() == 0)
     }
 
     /// The view that the producer routes by.
@@ -517,6 +544,7 @@ impl<L: Lanes> Producer<L> {
         1
     }
 
+    /// Whether a lane still leads to a destination of the view, in the same incarnation.
     fn is_current(&self, window: &Window<L::Transport>) -> bool {
         let member = self.installed.placement().member(window.to.node);
         let same = member.is_some_and(|member| member.incarnation == window.incarnation);
@@ -526,7 +554,10 @@ impl<L: Lanes> Producer<L> {
     /// Assigns every partition to the lane of its destination.
     fn redirect_all(&mut self) {
         let lanes = self.installed.destinations().iter().map(|to| {
-            let found = self.windows.iter().position(|o| o.as_ref().is_some_and(|o| o.to == *to));
+            let found = self
+                .windows
+                .iter()
+                .position(|it| it.as_ref().is_some_and(|window| window.to == *to));
             found.map_or(NO_LANE, |index| index as u16)
         });
         self.lane_of = lanes.collect();
@@ -540,16 +571,18 @@ impl<L: Lanes> Producer<L> {
     fn redirect(&mut self, partition: PartitionId) {
         let destination = self.installed.destination(partition) as usize;
         let lane = self.lane_of.get(destination).copied().unwrap_or(NO_LANE);
-        let slot = &mut self.streams[partition.0 as usize].lane;
-        let old = *slot;
+        let assigned = &mut self.streams[partition.0 as usize].lane;
+        let old = *assigned;
         if old != NO_LANE && lane != old {
             // The old owner may still receive ticks of the partition, and settles them first.
-            let until = self.windows[old as usize].as_ref().map(|window| (old, window.head()));
-            self.parked.entry(partition).or_default().until = until;
-            *slot = NO_LANE;
+            let until = self.windows[old as usize]
+                .as_ref()
+                .map(|window| LanePosition { lane: old, end: window.head() });
+            self.parked.entry(partition).or_default().waits_for = until;
+            *assigned = NO_LANE;
         } else if old == NO_LANE && !self.parked.contains_key(&partition) && self.feed.is_none() {
-            // A feed tells the owner first where its numbers continue, in `send_waiting`.
-            *slot = lane;
+            // A feed tells the owner first where its numbers continue, in `send_to_owner`.
+            *assigned = lane;
         }
     }
 
@@ -563,6 +596,7 @@ impl<L: Lanes> Producer<L> {
         self.windows.iter().flatten().any(|window| window.to == to)
     }
 
+    /// Makes windows of the lanes that have opened, and returns their number.
     fn take_lanes(&mut self) -> u64 {
         let mut taken = 0;
         while let Some(opened) = self.lanes.poll() {

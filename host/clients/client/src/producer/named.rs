@@ -10,7 +10,7 @@ use zepto_cluster::topology::Placement;
 use zepto_cluster::topology::writers::{Scope, Writer, WriterStep};
 use zepto_core::version::Version;
 
-/// Time after which the log tells of a position that is not kept yet.
+/// Time after which a position that is not kept yet causes a warning.
 const WARN_AFTER: Duration = Duration::from_secs(60);
 
 /// A name that the cluster knows.
@@ -94,7 +94,7 @@ impl Client {
     pub async fn producer_names(&self) -> Result<Vec<ProducerName>, ClientError> {
         let named = |Writer { scope, position, .. }| match scope {
             Scope::Name(name) => Some(ProducerName { name, position }),
-            Scope::Turn(_) => None,
+            Scope::Lease(_) => None,
         };
         let writers = self.writers(Instant::now() + self.timeout).await?;
         let mut names: Vec<_> = writers.into_iter().filter_map(named).collect();

@@ -17,6 +17,24 @@ pub(super) struct Waiting {
     pub ticket: u64,
 }
 
+/// A position in one of the producer's lanes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LanePosition {
+    /// The index of the lane's window.
+    pub lane: u16,
+    /// The index of the first slot after the position.
+    pub end: u64,
+}
+
+/// When to resend ticks that an owner has refused for now.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Retry {
+    /// The time to try again even without a new view, because the owner may get its view late.
+    pub at: Nanos,
+    /// The producer's view at the refusal. A newer one ends the wait early.
+    pub view_index: u64,
+}
+
 /// The ticks of a stopped partition, in order: first those with a number, then those that get one
 /// when they are sent.
 #[derive(Debug, Default)]
@@ -25,16 +43,18 @@ pub(super) struct Parked {
     pub sent: VecDeque<Waiting>,
     /// Never sent.
     pub fresh: VecDeque<Waiting>,
-    /// Wait until this lane has settled everything below this index.
-    pub until: Option<(u16, u64)>,
-    /// The lane that has begun to take the ticks, and was full. The others must not overtake them.
-    pub begun: Option<u16>,
-    /// Wait until this time, or for a view above this index: the owner may get its view late.
-    pub after: Option<(Nanos, u64)>,
-    /// The last number that counts after a refusal. Numbering continues from it once the lane above
-    /// has settled the ticks after the refused one and, if `new_id`, those before it.
+    /// Nothing is sent until a lane is settled up to here. Otherwise these ticks could overtake
+    /// earlier ones of the partition.
+    pub waits_for: Option<LanePosition>,
+    /// The lane that has taken the ticks before these. If the partition moves, these wait until it
+    /// has settled them.
+    pub sending_lane: Option<u16>,
+    /// The pause after a temporary refusal.
+    pub retry: Option<Retry>,
+    /// The last number that is still valid after a refusal or a loss. Numbering continues from it
+    /// once `waits_for` is settled and, with `new_id`, all ticks in `sent` are too.
     pub rewind: Option<u64>,
-    /// Numbering continues from one instead, under a new producer id.
+    /// Whether numbering restarts at one under a new producer id, instead of after `rewind`.
     pub new_id: bool,
     /// Why the first tick was refused. Those after it are refused as a gap.
     pub cause: Option<Refusal>,
@@ -113,7 +133,7 @@ impl Parked {
     pub fn is_empty(&self) -> bool {
         self.sent.is_empty()
             && self.fresh.is_empty()
-            && self.until.is_none()
+            && self.waits_for.is_none()
             && self.rewind.is_none()
     }
 }

@@ -1,4 +1,4 @@
-//! What the control log keeps for writers: the positions of feeds, names and turns.
+//! What the control log keeps for writers: the positions of feeds, names and leases.
 
 use crate::connection::ask::{LOG_TRY, answer};
 use crate::message::{Request, Response};
@@ -80,7 +80,7 @@ impl Client {
         until: Instant,
     ) -> Result<Option<(Writer, Numbers)>, ClientError> {
         let each = match step {
-            WriterStep::Keep { .. } | WriterStep::Take { scope: Scope::Turn(_), .. } => SYNC_TRY,
+            WriterStep::Keep { .. } | WriterStep::Take { scope: Scope::Lease(_), .. } => SYNC_TRY,
             _ => LOG_TRY,
         };
         let response = self.ask_again(&Request::Writer(holder, step), each, until).await?;

@@ -1,6 +1,6 @@
 //! Ticks that their owner refused, or had not settled when its lane ended.
 
-use super::parked::Waiting;
+use super::parked::{LanePosition, Retry, Waiting};
 use super::window::{RefusedTick, Window};
 use super::{Lanes, NO_LANE, Producer};
 use core::time::Duration;
@@ -114,7 +114,7 @@ impl<L: Lanes> Producer<L> {
         let is_gap = reason == Refusal::OutOfOrder || unknown && number > 1;
         parked.new_id |= is_gap && parked.rewind.is_none();
         parked.rewind = Some(parked.rewind.map_or(rewind, |earlier| earlier.min(rewind)));
-        parked.until = Some((lane, window.head()));
+        parked.waits_for = Some(LanePosition { lane, end: window.head() });
         self.refuse(&tick, cause);
         self.end(cause);
     }
@@ -142,10 +142,11 @@ impl<L: Lanes> Producer<L> {
             parked.put_back(taken);
             // Earlier ticks may be unsettled in this lane. Until then, no other owner gets the
             // later ones.
-            let until = parked.until.filter(|(old, _)| *old == lane).map_or(0, |(_, until)| until);
-            parked.until = Some((lane, until.max(first)));
-            parked.begun = None;
-            parked.after = Some((self.now.after(RETRY_AFTER), self.installed.index()));
+            let end = parked.waits_for.filter(|it| it.lane == lane).map_or(0, |it| it.end);
+            parked.waits_for = Some(LanePosition { lane, end: end.max(first) });
+            parked.sending_lane = None;
+            parked.retry =
+                Some(Retry { at: self.now.after(RETRY_AFTER), view_index: self.installed.index() });
         }
     }
 
@@ -177,13 +178,21 @@ impl<L: Lanes> Producer<L> {
             rest.push(*tick);
             true
         });
-        let mut work = rest.len() as u64;
+        let work = rest.len() as u64;
         if Defect::WindowForgotten.planted() {
             self.account.settled += work;
             rest.clear();
         }
+        self.park_again(rest);
+        self.detach_partitions(index as u16);
+        self.redirect_all();
+        work + 1
+    }
+
+    /// Parks ticks that were taken out of a lane. They keep their numbers.
+    fn park_again(&mut self, ticks: Vec<Waiting>) {
         let mut back: BTreeMap<PartitionId, Vec<Waiting>> = BTreeMap::new();
-        for tick in rest {
+        for tick in ticks {
             let (table, symbol) = slot::series_of(&tick.slot);
             back.entry(self.installed.route(table, symbol).partition).or_default().push(tick);
         }
@@ -191,21 +200,21 @@ impl<L: Lanes> Producer<L> {
             self.parked_count += ticks.len();
             self.parked.entry(partition).or_default().put_back(ticks);
         }
-        for stream in self.streams.iter_mut().filter(|stream| stream.lane == index as u16) {
+    }
+
+    /// Lets no partition use or wait for an abandoned lane. A new lane may get its index.
+    fn detach_partitions(&mut self, lane: u16) {
+        for stream in self.streams.iter_mut().filter(|stream| stream.lane == lane) {
             stream.lane = NO_LANE;
         }
         for parked in self.parked.values_mut() {
-            let ours = parked.until.is_some_and(|(lane, _)| lane == index as u16);
-            parked.begun = parked.begun.filter(|lane| *lane != index as u16);
-            if ours {
-                parked.until = None;
+            parked.sending_lane = parked.sending_lane.filter(|sending| *sending != lane);
+            if parked.waits_for.is_some_and(|position| position.lane == lane) {
+                parked.waits_for = None;
                 // The lane may still reach its owner, with numbers that were to be used again.
                 parked.new_id |= parked.rewind.is_some();
             }
         }
-        self.redirect_all();
-        work += 1;
-        work
     }
 }
 

@@ -17,7 +17,7 @@ use zepto_core::time::Nanos;
 use zepto_core::{symbols, text};
 
 /// Time between two checks whether to stop, while the producer has no room.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// Time without any acknowledgement after which sending ends.
 pub const STALLED_AFTER: Duration = Duration::from_secs(30);
 /// Time between two attempts to send a lost row again.
@@ -158,20 +158,21 @@ pub struct Sending<'a> {
     gauges: &'a Gauges,
     row: u64,
     /// Rows below this are not sent.
-    unsent: u64,
+    first_sent_row: u64,
     progress: Progress,
     /// When the cluster kept the last position.
-    kept: Option<Nanos>,
-    /// Why it has not kept the first one.
-    unknown: Option<String>,
-    /// The last position, if it has not kept that.
-    unkept: Option<FeedPosition>,
+    kept_at: Option<Nanos>,
+    /// Why the cluster has not kept the position before the first row.
+    first_position_error: Option<String>,
+    /// The last position, if the cluster has failed to keep it.
+    unkept_position: Option<FeedPosition>,
     /// The view before the first row.
-    begun: Arc<View>,
+    start_view: Arc<View>,
     /// Whether the cluster is known to have a journal.
     has_journal: bool,
-    /// Finds that out at the beginning: later, no node may be there to tell.
-    asking: Option<JoinHandle<bool>>,
+    /// The background request for `has_journal`. It starts early, because the answer is needed when
+    /// the nodes are down.
+    journal_request: Option<JoinHandle<bool>>,
 }
 
 impl<'a> Sending<'a> {
@@ -184,23 +185,23 @@ impl<'a> Sending<'a> {
     ) -> Self {
         producer.producer.refuse_offline();
         let progress = Progress { settled: 0, at: producer.now() };
-        let unsent = first + from.map_or(skip, |from| from.rows);
+        let first_sent_row = first + from.map_or(skip, |from| from.rows);
         let client = producer.client().clone();
-        let asking = async move { matches!(client.has_journal().await, Ok(true)) };
-        let asking = producer.client().inner.runtime.spawn(asking);
+        let journal_request = async move { matches!(client.has_journal().await, Ok(true)) };
+        let journal_request = producer.client().inner.runtime.spawn(journal_request);
         Self {
-            begun: Arc::clone(producer.view()),
+            start_view: Arc::clone(producer.view()),
             producer,
             from,
             gauges,
             row: first,
-            unsent,
+            first_sent_row,
             progress,
-            kept: None,
-            unknown: None,
-            unkept: None,
+            kept_at: None,
+            first_position_error: None,
+            unkept_position: None,
             has_journal: false,
-            asking: Some(asking),
+            journal_request: Some(journal_request),
         }
     }
 
@@ -221,7 +222,7 @@ impl<'a> Sending<'a> {
                 self.row += 1;
                 Ok(())
             }
-            Err(error) => self.take_late(tick, error),
+            Err(error) => self.retry_take(tick, error),
         }
     }
 
@@ -237,7 +238,7 @@ impl<'a> Sending<'a> {
         Ok(())
     }
 
-    /// Sets the number of the next row, for rows that are sent out of turn and without a position.
+    /// Sets the number of the next row, for rows that are sent out of order and without a position.
     pub fn go_to(&mut self, row: u64) {
         debug_assert!(self.from.is_none(), "the rows of a feed are counted");
         self.row = row;
@@ -245,16 +246,17 @@ impl<'a> Sending<'a> {
 
     /// Lets [`Self::finish`] also report the losses since an earlier view.
     pub fn rely_on(&mut self, view: Arc<View>) {
-        self.begun = view;
+        self.start_view = view;
     }
 
-    /// Checks that the position has not lost rows between that view and the producer's. The
-    /// producer would send them again, although their partitions may have kept or got back some.
+    /// Checks that no rows before the position were lost between the view of [`Self::rely_on`] and
+    /// the producer's. The producer would send them again, although their partitions may have kept
+    /// or restored some.
     ///
     /// # Errors
     /// [`SendError::Lost`].
     pub fn check_position(&self) -> Result<(), SendError> {
-        let Some(from) = self.from.filter(|it| it.is_whole(self.begun.placement())) else {
+        let Some(from) = self.from.filter(|it| it.is_whole(self.start_view.placement())) else {
             return Ok(());
         };
         let all = self.producer.view().placement().assignments.iter();
@@ -263,10 +265,10 @@ impl<'a> Sending<'a> {
 
     #[inline]
     fn offer(&mut self, tick: &Tick) -> Result<(), IngestError> {
-        if self.row < self.unsent {
+        if self.row < self.first_sent_row {
             return self.pass(tick);
         }
-        self.producer.ingest_wait(tick, LOOK_EVERY)
+        self.producer.ingest_wait(tick, CHECK_EVERY)
     }
 
     /// Counts a row that was stored earlier. The producer sends it if it was lost since.
@@ -282,17 +284,18 @@ impl<'a> Sending<'a> {
         passed
     }
 
+    /// Offers a row again while its error may pass, and otherwise explains the error.
     #[cold]
-    fn take_late(&mut self, tick: &Tick, mut error: IngestError) -> Result<(), SendError> {
-        self.wait_begins();
+    fn retry_take(&mut self, tick: &Tick, mut error: IngestError) -> Result<(), SendError> {
+        self.restart_stall_timer();
         // With a journal, an offline partition returns with its ticks once its nodes have started.
         while error == IngestError::Busy || error == IngestError::Offline && self.has_journal() {
             if error == IngestError::Offline {
-                self.producer.rest(LOOK_EVERY);
+                self.producer.rest(CHECK_EVERY);
             }
-            match self.look(STALLED_AFTER) {
+            match self.check_progress(STALLED_AFTER) {
                 Err(SendError::Stalled) if error == IngestError::Offline => break,
-                looked => looked?,
+                checked => checked?,
             }
             match self.offer(tick) {
                 Ok(()) => {
@@ -318,9 +321,9 @@ impl<'a> Sending<'a> {
     }
 
     fn has_journal(&mut self) -> bool {
-        if let Some(asking) = self.asking.take() {
-            let told = self.ask(|_| async { Ok(asking.await) });
-            self.has_journal |= matches!(told, Ok(Ok(true)));
+        if let Some(journal_request) = self.journal_request.take() {
+            let answer = self.ask(|_| async { Ok(journal_request.await) });
+            self.has_journal |= matches!(answer, Ok(Ok(true)));
         }
         self.has_journal
     }
@@ -346,7 +349,7 @@ impl<'a> Sending<'a> {
         if self.gauges.is_stopped() {
             return Err(SendError::Stopped);
         }
-        self.producer.rest(time.min(LOOK_EVERY));
+        self.producer.rest(time.min(CHECK_EVERY));
         Ok(())
     }
 
@@ -355,14 +358,14 @@ impl<'a> Sending<'a> {
     /// # Errors
     /// [`SendError::Stalled`] or [`SendError::Stopped`].
     pub fn settle(&mut self, patience: Duration) -> Result<(), SendError> {
-        self.wait_begins();
+        self.restart_stall_timer();
         loop {
-            let account = self.producer.flush(LOOK_EVERY);
+            let account = self.producer.flush(CHECK_EVERY);
             self.gauges.settled.store(account.settled, Ordering::Relaxed);
             if account.is_final() {
                 return Ok(());
             }
-            self.look(patience)?;
+            self.check_progress(patience)?;
         }
     }
 
@@ -397,7 +400,7 @@ impl<'a> Sending<'a> {
         let now = self.persist(|client| async move {
             client.update_view(SYNC_WITHIN).await.map(|()| client.view())
         })?;
-        let both = self.begun.placement().assignments.iter().zip(&now.placement().assignments);
+        let both = self.start_view.placement().assignments.iter().zip(&now.placement().assignments);
         let lost = both.filter(|(was, is)| was.owner().is_some() && was.base_epoch < is.base_epoch);
         none_lost(lost.count())
     }
@@ -422,7 +425,7 @@ impl<'a> Sending<'a> {
     /// As [`TickProducer::symbols`], with at least the timeout of the client.
     ///
     /// # Errors
-    /// As there. [`Gauges::abandon`] cancels the call.
+    /// As for [`TickProducer::symbols`]. [`Gauges::abandon`] cancels the call.
     pub fn symbols(&mut self, names: &[String], within: Duration) -> Result<Vec<u32>, ClientError> {
         let client = self.producer.client().patient();
         let names = names.to_vec();
@@ -466,23 +469,24 @@ impl<'a> Sending<'a> {
     pub fn is_keep_due(&self) -> bool {
         let now = self.producer.now();
         self.from.is_some()
-            && self.row >= self.unsent
-            && self.kept.is_none_or(|kept| now.since(kept) > KEEP_EVERY)
+            && self.row >= self.first_sent_row
+            && self.kept_at.is_none_or(|kept| now.since(kept) > KEEP_EVERY)
     }
 
-    /// Has the cluster keep how far the input got, if all rows before are acknowledged. Without
-    /// that, sending goes on: a later sender of the same input then starts at an earlier position.
+    /// Has the cluster keep how far the input got, if all rows before are acknowledged. A failure
+    /// does not end the sending: a later sender of the same input then starts at an earlier
+    /// position.
     pub fn keep_position(&mut self, bytes: u64, checksum: u64) {
         let position = self.from.and_then(|_| self.producer.feed_position(bytes, checksum));
         let Some(position) = position else { return };
-        self.kept = Some(self.producer.now());
+        self.kept_at = Some(self.producer.now());
         let client = self.producer.client().clone();
         let keep = async move { client.keep_feed_position(&position, KEEP_WITHIN).await };
         let kept = self.producer.wait_unless(keep, || self.gauges.is_abandoned());
-        self.unkept = kept.is_err().then_some(position);
+        self.unkept_position = kept.is_err().then_some(position);
         match kept {
             Ok(()) => {}
-            Err(error) if position.rows == 0 => self.unknown = Some(error.to_string()),
+            Err(error) if position.rows == 0 => self.first_position_error = Some(error.to_string()),
             Err(error) => {
                 let rows = position.rows;
                 tracing::warn!(%error, rows, "the position of the feed was not kept");
@@ -490,13 +494,13 @@ impl<'a> Sending<'a> {
         }
     }
 
-    /// At the end of the input: repeats the last position until the cluster has kept it. Otherwise
-    /// a later sender would take rows that are deleted by then for such that were never sent.
+    /// At the end of the input: repeats the last position until the cluster has kept it. Otherwise,
+    /// if the last rows are deleted, a later sender would conclude that they were never sent.
     ///
     /// # Errors
     /// [`SendError::NotKept`] or [`SendError::Stopped`].
     pub fn insist_on_position(&mut self) -> Result<(), SendError> {
-        let Some(position) = self.unkept.take() else { return Ok(()) };
+        let Some(position) = self.unkept_position.take() else { return Ok(()) };
         let keep = move |client: Client| async move {
             client.patient().keep_feed_position(&position, STALLED_AFTER.max(client.timeout)).await
         };
@@ -509,7 +513,7 @@ impl<'a> Sending<'a> {
     /// # Errors
     /// [`SendError::Unknown`].
     pub fn check_known(&mut self) -> Result<(), SendError> {
-        self.unknown.take().map_or(Ok(()), |why| Err(SendError::Unknown(why)))
+        self.first_position_error.take().map_or(Ok(()), |why| Err(SendError::Unknown(why)))
     }
 
     /// After the first position of a new input: gives way to a sender of the same input that has
@@ -526,7 +530,7 @@ impl<'a> Sending<'a> {
         if kept.first().is_none_or(|it| it.feed == own.feed) && kept.iter().all(|it| it.rows == 0) {
             return Ok(());
         }
-        // A repetition has to continue the other one.
+        // Withdraw this position, so that a repeated command continues the other sender's.
         self.from = None;
         let of_no_input = FeedPosition { first_row: 0, ..own };
         match self.producer.keep_feed_position(&of_no_input, KEEP_WITHIN) {
@@ -536,13 +540,13 @@ impl<'a> Sending<'a> {
     }
 
     /// Starts to wait for acknowledgements. The time that reading took does not count.
-    fn wait_begins(&mut self) {
+    fn restart_stall_timer(&mut self) {
         let settled = self.producer.account().settled;
         self.progress = Progress { settled, at: self.producer.now() };
     }
 
-    /// Checks whether to wait any longer.
-    fn look(&mut self, patience: Duration) -> Result<(), SendError> {
+    /// Fails if the sender was stopped, or if nothing was acknowledged for `patience`.
+    fn check_progress(&mut self, patience: Duration) -> Result<(), SendError> {
         if self.gauges.is_stopped() {
             return Err(SendError::Stopped);
         }

@@ -138,7 +138,7 @@ impl TickProducer {
         self.wait_unless(task, || false)
     }
 
-    /// The same, but the task is cancelled within a second once `is_stopped` holds.
+    /// As [`Self::wait_for`], but the task is cancelled within a second once `is_stopped` holds.
     pub(crate) fn wait_unless<T: Send + 'static>(
         &mut self,
         task: impl Future<Output = Result<T, ClientError>> + Send + 'static,
@@ -246,11 +246,15 @@ impl TickProducer {
         tick: &T,
         within: Duration,
     ) -> Result<(), IngestError> {
-        if self.ingest_now(tick) { Ok(()) } else { self.ingest_late(&for_cluster(tick)?, within) }
+        if self.ingest_now(tick) {
+            Ok(())
+        } else {
+            self.wait_and_ingest(&for_cluster(tick)?, within)
+        }
     }
 
     #[cold]
-    fn ingest_late(&mut self, slot: &Slot, mut within: Duration) -> Result<(), IngestError> {
+    fn wait_and_ingest(&mut self, slot: &Slot, mut within: Duration) -> Result<(), IngestError> {
         let mut taken = self.offer(slot);
         if taken == Err(IngestError::UnknownSymbol) && self.producer.may_be_issued(slot) {
             let begun = self.now();

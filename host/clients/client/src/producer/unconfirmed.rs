@@ -16,7 +16,7 @@ impl<L: Lanes> Producer<L> {
 
     /// Whether a question about symbol ids is not answered yet.
     pub(crate) fn is_asking(&self) -> bool {
-        self.counted_for.is_some()
+        self.symbols_asked_at.is_some()
     }
 
     /// Takes a tick whose symbol id may be issued. It is sent if that is so, and otherwise refused.
@@ -31,7 +31,7 @@ impl<L: Lanes> Producer<L> {
         let lane = core::mem::replace(&mut self.streams[partition.0 as usize].lane, NO_LANE);
         if lane != NO_LANE {
             // Earlier ticks are in this lane, and a next owner must not overtake them.
-            self.parked.entry(partition).or_default().begun = Some(lane);
+            self.parked.entry(partition).or_default().sending_lane = Some(lane);
         }
         self.account.parked_for = Some(Refusal::UnknownSymbol);
         self.ask_for_symbol(symbol);
@@ -40,17 +40,17 @@ impl<L: Lanes> Producer<L> {
 
     /// Asks whether an id is issued, unless a question is open. A later poll reads the answer.
     pub(crate) fn ask_for_symbol(&mut self, symbol: u32) {
-        if self.counted_for.is_none() {
-            self.counted_for = Some(self.account.accepted);
+        if self.symbols_asked_at.is_none() {
+            self.symbols_asked_at = Some(self.account.accepted);
             self.lanes.count_symbols(symbol);
         }
     }
 
     /// Reads the answer of the cluster, and refuses the ticks whose ids it has not issued.
     pub(super) fn confirm_symbols(&mut self) -> u64 {
-        let Some(last) = self.counted_for else { return 0 };
+        let Some(last) = self.symbols_asked_at else { return 0 };
         let Some(issued) = self.lanes.poll_symbols() else { return 0 };
-        self.counted_for = None;
+        self.symbols_asked_at = None;
         self.know_symbols(issued);
         let mut refused = Vec::new();
         let mut highest = None;

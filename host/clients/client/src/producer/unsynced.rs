@@ -17,12 +17,13 @@ const NO_TICK: u64 = u64::MAX;
 /// What the producers of one client have had acknowledged since its last sync. All numbers are
 /// indexes of views.
 pub(crate) struct Unsynced {
+    /// The view in which the oldest unsynced tick was acknowledged.
     oldest: AtomicU64,
     /// The same for the level [`Durability::Memory`] alone.
     oldest_in_memory: AtomicU64,
     /// The last view that lacked an owner of the view before it.
     owner_gone: AtomicU64,
-    /// What each running sync has taken out of the first two.
+    /// What each running sync has taken out of `oldest` and `oldest_in_memory`.
     running: Mutex<Vec<Oldest>>,
 }
 
@@ -48,7 +49,7 @@ impl Oldest {
 pub(super) struct Syncing<'a> {
     unsynced: &'a Unsynced,
     taken: Oldest,
-    /// With those of the syncs that ran when it began, since these may never finish.
+    /// `taken`, and the ticks of the syncs that ran when this one began: those may never finish.
     covered: Oldest,
     is_checked: bool,
 }
@@ -74,7 +75,7 @@ impl Unsynced {
         }
     }
 
-    /// Must be called before the new placement is published.
+    /// Notes whether an owner has gone. Must be called before the new placement is published.
     pub fn follow(&self, old: &Placement, new: &Placement) {
         let mut gone = NodeChange::between(old, new).filter(|it| it.0 != NodeChange::Joined);
         if gone.any(|(_, member)| old.owned_by(member.id).next().is_some()) {

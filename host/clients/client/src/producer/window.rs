@@ -23,6 +23,7 @@ pub(super) struct RefusedTick {
     pub reason: Refusal,
 }
 
+/// The sending end of one lane, and which of its slots are ticks that wait for an answer.
 pub(super) struct Window<T: Transport> {
     pub to: Destination,
     pub incarnation: Incarnation,
@@ -31,9 +32,10 @@ pub(super) struct Window<T: Transport> {
     excluded: BTreeSet<u64>,
     /// Number of producer ids that the lane knows.
     introduced: u32,
+    /// Slots below this are settled and released.
     settled: u64,
-    /// A position of a named producer waits for the slots below this.
-    pub marked: u64,
+    /// The pending position of a named producer waits for the slots below this.
+    pub position_end: u64,
     /// The ticket of each slot, if there are tickets.
     tickets: Option<Box<[u64]>>,
 }
@@ -48,14 +50,43 @@ impl<T: Transport> Window<T> {
     ) -> Result<Self, Full> {
         let Opened { to, incarnation, sender } = opened;
         let tickets = has_tickets.then(|| vec![0; sender.capacity() as usize].into_boxed_slice());
-        let excluded = BTreeSet::new();
-        let introduced = 0;
-        let settled = 0;
-        let mut window =
-            Self { to, incarnation, sender, excluded, introduced, settled, marked: 0, tickets };
-        token.map_or(Ok(()), |token| window.control(Control::Token(token)))?;
+        let mut window = Self {
+            to,
+            incarnation,
+            sender,
+            excluded: BTreeSet::new(),
+            introduced: 0,
+            settled: 0,
+            position_end: 0,
+            tickets,
+        };
+        if let Some(token) = token {
+            window.control(Control::Token(token))?;
+        }
         window.introduce(ids)?;
         Ok(window)
+    }
+
+    /// Asserts the invariants that hold between any two calls.
+    ///
+    /// * Exactly the settled slots are released, so each unsettled tick can be sent again.
+    /// * The unsettled slots fit the lane, so none has overwritten another.
+    /// * Only unsettled slots are excluded. [`Self::in_flight`] subtracts their number.
+    /// * A position waits only for slots that were written, or it might wait forever.
+    /// * With tickets, each slot has its own place for one.
+    pub fn check(&self) {
+        let unsettled = self.settled..self.head();
+        let capacity = self.sender.capacity();
+        assert_eq!(self.sender.released(), self.settled, "released other than the settled slots");
+        assert!(unsettled.start <= unsettled.end, "settled slots that were never written");
+        assert!(unsettled.end - unsettled.start <= capacity, "overwrote an unsettled slot");
+        for index in self.excluded.first().into_iter().chain(self.excluded.last()) {
+            assert!(unsettled.contains(index), "excluded slot {index} is outside {unsettled:?}");
+        }
+        assert!(self.position_end <= unsettled.end, "a position waits for an unwritten slot");
+        if let Some(tickets) = &self.tickets {
+            assert_eq!(tickets.len() as u64, capacity, "slots share the place of a ticket");
+        }
     }
 
     /// Introduces producer ids that the lane does not know yet.
@@ -79,8 +110,8 @@ impl<T: Transport> Window<T> {
         self.sender.push_and_tell(slot)
     }
 
-    /// Writes a tick with another first word, if nothing else has to be done and there are no
-    /// tickets.
+    /// The fast path: writes a tick with `first` as its first word. Returns false, and writes
+    /// nothing, if tickets are kept, the lane is full, or a publication is due.
     #[inline(always)]
     pub fn push_plainly(&mut self, first: u64, slot: &Slot) -> bool {
         self.tickets.is_none() && self.sender.push_plainly(first, slot)
@@ -90,13 +121,13 @@ impl<T: Transport> Window<T> {
     #[inline]
     pub fn push_waiting(&mut self, tick: &Waiting) -> Result<(), Full> {
         let index = self.push(&tick.slot)?;
-        self.mark(index, tick.ticket);
+        self.set_ticket(index, tick.ticket);
         Ok(())
     }
 
     /// Notes the ticket of a slot.
     #[inline(always)]
-    pub fn mark(&mut self, index: u64, ticket: u64) {
+    pub fn set_ticket(&mut self, index: u64, ticket: u64) {
         if let Some(tickets) = &mut self.tickets {
             let mask = tickets.len() - 1;
             tickets[index as usize & mask] = ticket;
@@ -246,6 +277,42 @@ mod tests {
         }
     }
 
+    #[test]
+    fn only_unsettled_ticks_are_taken_back() {
+        let (sender, mut receiver) = lane(&Heap, &Heap, LaneSpec { nonce: 1, slots: 8 }).unwrap();
+        let opened: Opened<Heap> = Opened {
+            to: Destination { node: NodeId(1), shard: 0 },
+            incarnation: Incarnation(1),
+            sender: LaneSender::new(sender, Counted(Arc::default())),
+        };
+        // The first slot introduces the producer.
+        let mut window = Window::new(opened, None, &[ProducerId(1)], true).unwrap();
+        window.check();
+        for ticket in 1..=5 {
+            window.push_waiting(&Waiting { slot: [0; 8], ticket }).unwrap();
+            window.check();
+        }
+        window.publish();
+
+        assert_eq!(receiver.poll().unwrap(), 6);
+        receiver.consume(3);
+        receiver.settle(3);
+        receiver.publish();
+        let cursors = window.poll(|_, _| panic!("no tick was refused")).unwrap();
+        window.check();
+        assert_eq!(window.release(cursors, &mut None, &mut None), 2);
+        window.check();
+
+        let mut tickets = Vec::new();
+        window.take_back(0, |_, tick| {
+            tickets.push(tick.ticket);
+            true
+        });
+        window.check();
+        assert_eq!(tickets, [3, 4, 5]);
+        assert_eq!(window.in_flight(), 0);
+    }
+
     /// A receiver sleeps when the lane has no room for more refusals. The producer
     /// wakes it after reading some, even if it has nothing to send.
     #[test]
@@ -260,6 +327,7 @@ mod tests {
         let mut window = Window::new(opened, None, &[], false).unwrap();
         window.push(&[0; 8]).unwrap();
         window.publish();
+        window.check();
         assert_eq!(receiver.poll().unwrap(), 1);
         receiver.refuse(0, 1, Refusal::NotEnoughCopies.code()).unwrap();
         receiver.consume(1);
@@ -267,9 +335,11 @@ mod tests {
         let mut refused = 0;
         window.poll(|_, _| refused += 1).unwrap();
         window.wake();
+        window.check();
         assert_eq!((refused, wakeups.load(Ordering::Relaxed)), (1, 1));
         window.poll(|_, _| refused += 1).unwrap();
         window.wake();
+        window.check();
         assert_eq!((refused, wakeups.load(Ordering::Relaxed)), (1, 1), "nothing new, so no wakeup");
     }
 }

@@ -232,7 +232,8 @@ mod tests {
         reader: &StoreReader,
         calendar: &Calendar,
         mut from_ns: u64,
-        (limit, page_max): (u64, usize),
+        limit: u64,
+        page_max: usize,
     ) -> (Vec<Bar>, Option<u64>) {
         let interval = NonZeroU64::new(calendar.unit_ns()).unwrap();
         let mut merge = Merge::new(calendar.clone(), limit);
@@ -281,7 +282,8 @@ mod tests {
             (zone, moment, ticks) in case(),
             length in prop::sample::select(&LENGTHS[..]),
             shift_ns in prop::sample::select(&SHIFTS_NS[..]),
-            limits in (1u64..20, 1usize..50),
+            limit in 1u64..20,
+            page_max in 1usize..50,
         ) {
             let length: BarLength = length.parse().unwrap();
             let shift_ns = shift_ns % length.nanoseconds();
@@ -299,11 +301,12 @@ mod tests {
 
             let reader = store_of(&ticks);
             let calendar = Calendar::new(length, Duration::from_nanos(shift_ns), zone).unwrap();
-            let (mut bars, mut next_ns) = (Vec::new(), Some(0));
+            let mut bars = Vec::new();
+            let mut next_ns = Some(0);
             while let Some(from_ns) = next_ns {
-                let (part, then_ns) = ask(&reader, &calendar, from_ns, limits);
-                prop_assert!(part.len() as u64 <= limits.0);
-                prop_assert!(then_ns.is_none() || part.len() as u64 == limits.0);
+                let (part, then_ns) = ask(&reader, &calendar, from_ns, limit, page_max);
+                prop_assert!(part.len() as u64 <= limit);
+                prop_assert!(then_ns.is_none() || part.len() as u64 == limit);
                 bars.extend(part);
                 next_ns = then_ns;
             }

@@ -143,7 +143,8 @@ impl Connection {
         Some(Self { waiter, poller, asking: Asking { notes, clock: Real::new(), until: Nanos(0) } })
     }
 
-    /// Without an answer, the connection is useless: a late one would be taken for the next.
+    /// Sends a query and waits for its answer. After `None`, drop the connection: a late answer
+    /// would be taken for that of the next query.
     fn ask(&mut self, question: &QueryKind, within: Duration) -> Option<Vec<u8>> {
         let Self { waiter, poller, asking } = self;
         asking.notes.send(&message::encode(question)).ok()?;

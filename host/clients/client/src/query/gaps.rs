@@ -1,5 +1,5 @@
-//! Acknowledged ticks that answers may lack: lost ticks, and ticks that are still returning from
-//! snapshots.
+//! Acknowledged ticks that answers may lack: lost ticks, and those that an automatic restore has
+//! not brought back yet.
 
 use super::Series;
 use crate::admin::Problem;
@@ -8,7 +8,7 @@ use crate::message::{Gaps, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;
 
-/// Time between two questions whether ticks are still returning.
+/// Time between two questions whether an automatic restore still runs.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
 /// Finds out whether the answers between [`Client::check_gaps`] and [`GapCheck::end`] may lack
@@ -18,7 +18,7 @@ pub struct GapCheck {
     client: Client,
     series: Option<Series>,
     before: Gaps,
-    /// What they lack for a reason that was known at the beginning.
+    /// What the answers lack for a reason that was known at the beginning.
     pub known: Option<String>,
 }
 
@@ -75,8 +75,8 @@ impl Client {
         Problem::of_losses(gaps, &journal.unwrap_or_default())
     }
 
-    /// Waits until no ticks are returning from snapshots; what a program sends meanwhile could be
-    /// among them. Calls `waiting` once, if there is anything to wait for.
+    /// Waits until no automatic restore runs; what a program sends meanwhile could be among its
+    /// ticks. Calls `waiting` once, if there is anything to wait for.
     pub async fn wait_for_return(&self, waiting: impl FnOnce(&Gaps)) -> Result<(), ClientError> {
         let mut gaps = self.known_gaps(None).await?;
         if gaps.returning > 0 {

@@ -157,7 +157,8 @@ impl Client {
     ///
     /// ```no_run
     /// # async fn example(client: zepto_client::Client) -> Result<(), zepto_client::ClientError> {
-    /// let (open_ns, close_ns) = (1_723_123_800_000_000_000, 1_723_147_200_000_000_000);
+    /// let open_ns = 1_723_123_800_000_000_000;
+    /// let close_ns = 1_723_147_200_000_000_000;
     /// let session = client.vwap("ES", open_ns..close_ns).await?;
     /// let ever = client.vwap("ES", ..).await?;
     /// # Ok(()) }

@@ -65,7 +65,8 @@ impl Ticks {
         let is_all = self.selection.series.kinds.is_none_or(|kinds| kinds == KindSet::ALL);
         let limit = if is_all { self.left } else { u64::MAX }.min(RANGE_ROWS_MAX as u64);
         let TickPage { mut ticks, next } = self.page_after(self.after, limit as u32).await?;
-        (self.after, self.has_more) = (next, next.is_some() || ticks.len() as u64 > self.left);
+        self.after = next;
+        self.has_more = next.is_some() || ticks.len() as u64 > self.left;
         ticks.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
         self.left -= ticks.len() as u64;
         Ok(Some(ticks))

@@ -14,7 +14,7 @@ use zepto_core::hash::digest;
 use zepto_core::lock::Lock;
 use zepto_core::slot;
 
-/// Ids that a client remembers. With more, it begins again.
+/// The most ids that a client caches. With more, the cache is cleared.
 const IDS_MAX: usize = 1 << 18;
 
 /// The ids of the symbols that were asked about, by the digests of their names.

@@ -163,7 +163,7 @@ impl Client {
             Symbols::Named(names) => Some(self.known_ids(names).await?),
             Symbols::Prefix(prefix) => {
                 let mut ids = Vec::new();
-                self.each_symbol(prefix, (0, None), |id, _| ids.push(id)).await?;
+                self.each_symbol(prefix, 0, None, |id, _| ids.push(id)).await?;
                 Some(ids)
             }
         };
@@ -206,7 +206,7 @@ impl Scan {
         let reading = self.reading.get_or_insert_with(|| read_ahead(self.start.clone()));
         let failed = || Err(ClientError::Failed("the scan has failed; read again".into()));
         let page = reading.pages.recv().await.unwrap_or_else(failed);
-        // Here, so that the owner reads the next page meanwhile.
+        // Decode here, not in the task, so that the task fetches the next page meanwhile.
         let decode = |page| decoded(page, self.selection.columns);
         let block = page.and_then(|page| page.map(decode).transpose());
         let block = block.inspect_err(|error| self.failure = Some(error.clone()))?;

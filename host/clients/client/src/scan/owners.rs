@@ -139,7 +139,8 @@ impl Owners {
             Err(_) => self.distant.locked().remove(&owner.id),
         };
         match (asked, direct) {
-            // That of the last member would name another address than the owner's.
+            // Prefer the error of the direct attempt: the other one names the address of some
+            // member instead of the owner's.
             (Err(ClientError::Unreachable(_)), Some(error)) => Err(failed(error)),
             (asked, _) => answer(asked.map_err(failed)?),
         }

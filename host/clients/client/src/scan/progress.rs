@@ -17,6 +17,7 @@ pub struct Progress {
     pub question: Question,
     /// Most ticks of a page.
     pub rows_max: u32,
+    /// The log index of the cut.
     index: u64,
     parts: VecDeque<Part>,
     cursor: Option<Cursor>,
@@ -85,7 +86,7 @@ impl Progress {
         let done = page.done as usize;
         let has_columns = match self.question.wanted {
             Wanted::Ticks(columns) => page.block.has_columns(columns),
-            // Decoding checks the others.
+            // The columns of chunks are checked when they are decoded.
             Wanted::Chunks(columns) => !page.chunks.is_empty() || page.block.has_columns(columns),
             Wanted::Last => page.block.has_columns(super::ColumnSet::ALL),
             Wanted::Summaries | Wanted::Count => page.block.is_empty(),

@@ -94,7 +94,8 @@ impl Scan {
                     Some(ticks) => ticks,
                     None => client.scan_split(split.clone()).await?.count().await?,
                 };
-                (split.counted, left) = (Some(ticks), left.saturating_sub(ticks));
+                split.counted = Some(ticks);
+                left = left.saturating_sub(ticks);
             }
             // One split reports what retention has dropped so far.
             match all.first_mut() {
@@ -133,9 +134,12 @@ impl Scan {
             // No range can end just before the very last time.
             let last_ns = summary.last_time_ns.map(|last_ns| last_ns.min(TimeRange::NO_END - 1));
             let span = summary.first_time_ns.zip(last_ns);
-            if let Some(span) = span.filter(|(first, last)| first < last && ticks > ticks_max) {
+            if let Some((first_ns, last_ns)) = span
+                && first_ns < last_ns
+                && ticks > ticks_max
+            {
                 let count = ticks.div_ceil(ticks_max) * PIECES_PER_SPLIT;
-                for piece in pieces(times, span, count).into_iter().rev() {
+                for piece in pieces(times, first_ns, last_ns, count).into_iter().rev() {
                     let scan =
                         self.start.owners.client.scan_split(self.part(symbol, piece, 0)).await?;
                     open.push((piece, scan.summaries().await?.pop().unwrap_or_default().1));
@@ -144,7 +148,8 @@ impl Scan {
             }
             match joined.last_mut() {
                 Some((last, sum)) if *sum + ticks <= ticks_max || ticks.min(*sum) == 0 => {
-                    (last.to_ns, *sum) = (times.to_ns, *sum + ticks);
+                    last.to_ns = times.to_ns;
+                    *sum += ticks;
                 }
                 _ => joined.push((times, ticks)),
             }
@@ -165,7 +170,7 @@ fn selected(summary: &Summary, kinds: KindSet) -> u64 {
 }
 
 /// Divides a range into up to `count` pieces, at equal steps from its first tick to its last one.
-fn pieces(times: TimeRange, (first_ns, last_ns): (u64, u64), count: u64) -> Vec<TimeRange> {
+fn pieces(times: TimeRange, first_ns: u64, last_ns: u64, count: u64) -> Vec<TimeRange> {
     let step_ns = (last_ns - first_ns).div_ceil(count);
     let inner = (first_ns + step_ns..=last_ns).step_by(step_ns as usize).take(count as usize - 1);
     let bounds: Vec<_> = [times.from_ns].into_iter().chain(inner).chain([times.to_ns]).collect();
@@ -184,7 +189,7 @@ mod tests {
             shift in 0..64, count in 2..50u64,
         ) {
             let last_ns = first_ns + 1 + (length >> shift);
-            let all = pieces(TimeRange::ALL, (first_ns, last_ns), count);
+            let all = pieces(TimeRange::ALL, first_ns, last_ns, count);
             for time in [0, first_ns, first_ns + 1, last_ns, u64::MAX] {
                 prop_assert_eq!(all.iter().filter(|piece| piece.contains(time)).count(), 1);
             }

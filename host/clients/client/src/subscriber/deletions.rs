@@ -108,24 +108,27 @@ impl fmt::Display for Deletion {
 /// An event, and the index of its entry in the log.
 type Found = (u64, Event);
 
-/// The deletions after an index of the log. Those that a slow subscriber has not taken wait there.
+/// The deletions after an index of the log. The task waits for a slow subscriber, so it fetches no
+/// further ones meanwhile.
 pub(super) struct Deletions {
-    /// Those between a position and the start.
+    /// The deletions between a saved position and the start of this subscriber.
     earlier: VecDeque<Found>,
     found: mpsc::Receiver<Found>,
-    /// The index of the last one that was taken.
+    /// The log index of the last deletion that the subscriber has taken.
     taken: u64,
-    /// The index up to which all are found.
+    /// The log index up to which the task has queued all deletions.
     searched: Arc<AtomicU64>,
     _task: Task,
 }
 
 impl Deletions {
-    /// Finds those after `taken`: up to `start` now, and later ones as they come.
+    /// Finds the deletions after the log index `taken`: up to `start` now, and later ones as they
+    /// come.
     pub async fn follow(
         client: Client,
         mut wanted: SubscriberOptions,
-        (taken, start): (u64, u64),
+        taken: u64,
+        start: u64,
         poller: Arc<Poller>,
     ) -> Result<Self, ClientError> {
         if let Symbols::Named(names) = &mut wanted.symbols {
@@ -177,8 +180,8 @@ impl Deletions {
         Some(event)
     }
 
-    /// The index up to which none is left to take.
-    pub fn told(&self) -> u64 {
+    /// The log index up to which the subscriber has taken all deletions.
+    pub fn delivered_index(&self) -> u64 {
         let searched = self.searched.load(Ordering::Acquire);
         let is_done = self.earlier.is_empty() && self.found.is_empty();
         if is_done { self.taken.max(searched) } else { self.taken }

@@ -87,10 +87,10 @@ async fn ask_members(client: &Inner) -> Findings {
     }
     let mut is_replaced = false;
     if !contacts.contains(&Contact::Answered) {
-        // One of these may have gone on alone.
+        // A member that this view has as down may have continued the cluster alone.
         let of_down = contact_all(client, &down).await;
         let deciding = if running.is_empty() { of_down } else { contacts };
-        // One address alone may be reused.
+        // Another cluster may reuse a single address, so all must agree.
         is_replaced = deciding.iter().all(|it| *it == Contact::OtherCluster);
     }
     let undone = client.forks.check().err().map(|error| error.to_string());

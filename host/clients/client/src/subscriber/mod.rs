@@ -168,7 +168,7 @@ impl Subscriber {
     pub fn position_after(&self, handled: usize) -> Position {
         let left = &self.ticks[handled.min(self.ticks().len())..];
         let cursors = self.receiver.cursors_before(left, &self.views.arc_swap().load());
-        Position::new(self.origin, self.deletions.told(), cursors)
+        Position::new(self.origin, self.deletions.delivered_index(), cursors)
     }
 
     /// A descriptor for the program's event loop. When it is readable, call [`Self::poll`] until
@@ -233,7 +233,7 @@ impl Subscriber {
                 Event::Gap(gap) => gap.symbol.map(for_cluster),
                 _ => None,
             };
-            if highest.is_some_and(|highest| !prefix.learn(highest, (receiver, view), poller)) {
+            if highest.is_some_and(|highest| !prefix.learn(highest, receiver, view, poller)) {
                 *held = Some(event);
                 return None;
             }

@@ -38,7 +38,8 @@ pub(super) struct Opener {
     dialer: Arc<Dialer>,
     slots: u32,
     /// Each task sends at most one answer.
-    answers: (Sender<Answer>, Receiver<Answer>),
+    answer_sender: Sender<Answer>,
+    answers: Receiver<Answer>,
     /// The last request to each shard.
     opening: BTreeMap<Destination, Task>,
     /// Wakes the subscriber for new views.
@@ -74,12 +75,14 @@ impl Opener {
         let probe = Probe::of(&client);
         let newest_findings = probe.findings.clone();
         let probe = spawn(&client.runtime, wake_for_findings(probe, Arc::clone(&poller)));
+        let (answer_sender, answers) = channel();
         Self {
             client,
             poller,
             dialer,
             slots,
-            answers: channel(),
+            answer_sender,
+            answers,
             opening: BTreeMap::new(),
             _views: views,
             findings: Findings::default(),
@@ -130,7 +133,7 @@ impl Lanes for Opener {
             SubscribeRequest { node, incarnation, shard, slots, nonce, is_shared: true, terms };
         let dialer = Arc::clone(&self.dialer);
         let poller = Arc::clone(&self.poller);
-        let answer = self.answers.0.clone();
+        let answer = self.answer_sender.clone();
         let answered = Arc::clone(&self.answered);
         let peers = self.client.peers.clone();
         let task = spawn(&self.client.runtime, async move {
@@ -159,7 +162,7 @@ impl Lanes for Opener {
     fn poll(&mut self) -> Option<(u64, Result<LaneReceiver<AnyTransport>, String>)> {
         use ClientError::{Denied, Refused, Unsupported};
         use zepto_core::Refusal::{LimitReached, Malformed};
-        let Answer { number, name, opened, lacks_right } = self.answers.1.try_recv().ok()?;
+        let Answer { number, name, opened, lacks_right } = self.answers.try_recv().ok()?;
         self.had_access |= opened.is_ok();
         self.is_denied &= opened.is_err();
         let opened = opened.map_err(|error| {

@@ -14,8 +14,13 @@ use zepto_transport::waiting::Poller;
 /// Ticks of other symbols after which the lanes are replaced by narrower ones.
 const UNWANTED_MAX: u64 = 1 << 16;
 
-/// Further ids that have the prefix, and the first id that was not looked at.
-type Found = (Vec<u32>, u32);
+/// The result of a look-up of names.
+struct Found {
+    /// Further ids that have the prefix.
+    ids: Vec<u32>,
+    /// The first id that was not looked at.
+    known: u32,
+}
 
 pub(super) struct Prefix {
     client: Client,
@@ -24,7 +29,9 @@ pub(super) struct Prefix {
     known: u32,
     /// The ids that have the prefix, in order, without those that the first lanes have named.
     later: Vec<u32>,
+    /// `known` when the subscriber began. Shards filter the ids below it themselves.
     first_known: u32,
+    /// Ticks that were dropped here because their symbols lack the prefix.
     unwanted: u64,
     /// A look-up of further names.
     asked: Option<(Task, mpsc::Receiver<Found>)>,
@@ -41,14 +48,16 @@ impl Prefix {
     pub fn learn<L: Lanes>(
         &mut self,
         highest: u32,
-        (receiver, view): (&mut Receiver<L>, &View),
+        receiver: &mut Receiver<L>,
+        view: &View,
         poller: &Arc<Poller>,
     ) -> bool {
         if let Some((_, answer)) = &self.asked {
-            let Ok((ids, known)) = answer.try_recv() else { return false };
+            let Ok(Found { ids, known }) = answer.try_recv() else { return false };
             receiver.narrow(view, &ids, known);
             self.later.extend(ids);
-            (self.known, self.asked) = (known, None);
+            self.known = known;
+            self.asked = None;
             // An id that is still unknown was never issued.
             return true;
         }
@@ -63,9 +72,9 @@ impl Prefix {
         let task = spawn(&self.client.inner.runtime, async move {
             let found = loop {
                 let mut ids = Vec::new();
-                let range = (from, Some(highest.saturating_add(1)));
-                match client.each_symbol(&text, range, |id, _| ids.push(id)).await {
-                    Ok(known) => break (ids, known),
+                let issued = Some(highest.saturating_add(1));
+                match client.each_symbol(&text, from, issued, |id, _| ids.push(id)).await {
+                    Ok(known) => break Found { ids, known },
                     Err(error) => tracing::warn!(%error, "a subscriber waits for new names"),
                 }
                 tokio::time::sleep(TRY_PAUSES.longest).await;
@@ -85,7 +94,8 @@ impl Prefix {
         is_wanted
     }
 
-    /// Whether new lanes would be worth their while. It is true only once each time.
+    /// Whether so many unwanted ticks have come that narrower lanes pay off. If so, the count
+    /// restarts.
     pub fn take_waste(&mut self) -> bool {
         self.unwanted >= UNWANTED_MAX && core::mem::take(&mut self.unwanted) > 0
     }

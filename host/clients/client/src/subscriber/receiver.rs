@@ -64,7 +64,7 @@ struct Route<T: Transport> {
     incarnation: Incarnation,
     /// `None` while it opens.
     lane: Option<LaneReceiver<T>>,
-    /// Why the last one has ended, until this one is open.
+    /// Why the previous lane has ended. It is cleared when this one opens.
     failure: Option<String>,
     /// The lane has ended, and the next one is not requested yet.
     has_ended: bool,
@@ -83,19 +83,36 @@ pub struct Receiver<L: Lanes> {
     offline: Option<String>,
     is_interrupted: bool,
     is_parked: bool,
-    /// The route that last had ticks.
-    turn: Option<Destination>,
+    /// The route that last had slots. The next read begins after it, so that no lane starves.
+    last_read: Option<Destination>,
 }
 
-/// What the slots of lanes change.
+/// The cursor of a partition, and the only lane that may advance it.
+#[derive(Clone)]
+struct ServedCursor {
+    cursor: Cursor,
+    /// The number of the lane; zero until the first one is requested.
+    lane: u64,
+}
+
+/// Where an owner could not read a partition from its disk. The stall ends when the cursor moves,
+/// or another lane serves it.
+struct Stall {
+    /// The sequence of the cursor at that time.
+    next: u64,
+    /// The number of the lane that has reported it.
+    lane: u64,
+}
+
+/// The state that reading a slot changes. It is apart from the routes, so both can be borrowed.
 struct Delivery {
     interest: Interest,
-    /// By partition: the cursor, and the number of the lane that serves it.
-    cursors: Vec<Option<Box<(Cursor, u64)>>>,
+    /// By partition; `None` for one that is not subscribed.
+    cursors: Vec<Option<Box<ServedCursor>>>,
     /// Cursors that are still catching up.
     catching_up: usize,
-    /// The partitions that wait for the disks of their owners, each with its cursor and its lane.
-    unreadable: BTreeMap<PartitionId, (u64, u64)>,
+    /// The partitions that wait for the disks of their owners.
+    unreadable: BTreeMap<PartitionId, Stall>,
     events: VecDeque<Event>,
 }
 
@@ -113,7 +130,7 @@ impl<L: Lanes> Receiver<L> {
         for cursor in cursors {
             let at = cursor.partition.0 as usize;
             all.resize(all.len().max(at + 1), None);
-            all[at] = Some(Box::new((cursor, 0)));
+            all[at] = Some(Box::new(ServedCursor { cursor, lane: 0 }));
         }
         let delivery = Delivery {
             interest,
@@ -122,17 +139,16 @@ impl<L: Lanes> Receiver<L> {
             unreadable: BTreeMap::new(),
             events: events.collect(),
         };
-        let (routes, followed, offline, turn) = Default::default();
         Self {
             lanes,
             delivery,
-            routes,
+            routes: BTreeMap::new(),
             requested: 0,
-            followed,
-            offline,
+            followed: None,
+            offline: None,
             is_interrupted: false,
             is_parked: false,
-            turn,
+            last_read: None,
         }
     }
 
@@ -149,10 +165,11 @@ impl<L: Lanes> Receiver<L> {
 
     /// How far the receiver is in each of its partitions.
     pub fn cursors(&self) -> impl Iterator<Item = &Cursor> {
-        self.delivery.cursors.iter().flatten().map(|served| &served.0)
+        self.delivery.cursors.iter().flatten().map(|served| &served.cursor)
     }
 
-    /// The cursors without the last ticks, and without the events that are still to come.
+    /// The cursors as they were before `ticks` and the queued losses. A subscriber that continues
+    /// from them gets these again.
     pub(super) fn cursors_before(&self, ticks: &[Tick], view: &View) -> Vec<End> {
         let end =
             |it: &Cursor| End { partition: it.partition, life: it.base_epoch, sequence: it.next };
@@ -174,11 +191,11 @@ impl<L: Lanes> Receiver<L> {
         all
     }
 
-    /// Tells before all else that a partition has begun again.
+    /// Queues the gaps of a partition that has begun again, ahead of all other events.
     pub(super) fn tell_loss(&mut self, partition: PartitionId) {
         let Delivery { interest, cursors, events, .. } = &mut self.delivery;
         if let Some(Some(served)) = cursors.get(partition.0 as usize) {
-            losses(interest, &served.0).into_iter().for_each(|gap| events.push_front(gap));
+            losses(interest, &served.cursor).into_iter().for_each(|gap| events.push_front(gap));
         }
     }
 
@@ -203,7 +220,8 @@ impl<L: Lanes> Receiver<L> {
                 match opened {
                     Ok(mut lane) => {
                         lane.set_parked(self.is_parked);
-                        (route.lane, route.failure) = (Some(lane), None);
+                        route.lane = Some(lane);
+                        route.failure = None;
                     }
                     Err(why) => route.end(why),
                 }
@@ -239,7 +257,7 @@ impl<L: Lanes> Receiver<L> {
         for &symbol in symbols {
             let partition = view.partition(self.delivery.interest.table, symbol);
             if let Some(Some(served)) = self.delivery.cursors.get_mut(partition.0 as usize) {
-                served.0.symbols.push(symbol);
+                served.cursor.symbols.push(symbol);
             }
         }
         self.delivery.interest.symbols_from = Some(symbols_from);
@@ -253,7 +271,7 @@ impl<L: Lanes> Receiver<L> {
 
     fn change_of_state(&mut self) -> Option<Event> {
         let Delivery { cursors, unreadable, .. } = &mut self.delivery;
-        unreadable.retain(|id, (next, lane)| {
+        unreadable.retain(|id, Stall { next, lane }| {
             served(cursors, *id, *lane).is_some_and(|it| it.next == *next)
         });
         let event = match (self.is_interrupted, self.failure()) {
@@ -267,16 +285,17 @@ impl<L: Lanes> Receiver<L> {
 
     /// Requests a lane from each owner that has a partition which its lane does not serve.
     fn follow(&mut self, view: &View) {
-        (self.followed, self.offline) = (Some(view.index()), None);
-        let mut owned: BTreeMap<Destination, Vec<&mut (Cursor, u64)>> = BTreeMap::new();
+        self.followed = Some(view.index());
+        self.offline = None;
+        let mut owned: BTreeMap<Destination, Vec<&mut ServedCursor>> = BTreeMap::new();
         // The lane of an owner that is gone may still have ticks, which no other node has.
         let mut draining = BTreeSet::new();
         for served in self.delivery.cursors.iter_mut().flatten() {
-            let partition = served.0.partition;
+            let partition = served.cursor.partition;
             match view.destinations().get(usize::from(view.destination(partition))) {
                 Some(from) => owned.entry(*from).or_default().push(served),
                 None => {
-                    draining.insert(served.1);
+                    draining.insert(served.lane);
                     self.offline.get_or_insert_with(|| offline(view, partition));
                 }
             }
@@ -290,7 +309,8 @@ impl<L: Lanes> Receiver<L> {
                 continue;
             };
             let old = self.routes.get(&from).filter(|route| route.incarnation == incarnation);
-            if old.is_some_and(|old| !old.has_ended && cursors.iter().all(|it| it.1 == old.number))
+            if old
+                .is_some_and(|old| !old.has_ended && cursors.iter().all(|it| it.lane == old.number))
             {
                 continue;
             }
@@ -298,7 +318,7 @@ impl<L: Lanes> Receiver<L> {
             let follows_failure = old.is_some_and(|old| old.has_ended);
             self.requested += 1;
             let number = self.requested;
-            let cursors = cursors.iter_mut().map(|(cursor, lane)| {
+            let cursors = cursors.iter_mut().map(|ServedCursor { cursor, lane }| {
                 let is_moved = core::mem::replace(lane, number) != 0;
                 cursor.next += u64::from(is_moved && Defect::CursorLostInFailover.planted());
                 cursor.clone()
@@ -314,12 +334,12 @@ impl<L: Lanes> Receiver<L> {
 
     /// Reads from the next lane that has slots; returns whether one had.
     fn take(&mut self, view: &View, ticks: &mut Vec<Tick>, most: usize) -> bool {
-        for is_after_turn in [true, false] {
+        for is_after_last in [true, false] {
             for (from, route) in &mut self.routes {
-                if (Some(*from) > self.turn) == is_after_turn
-                    && route.take((*from, view), &mut self.delivery, ticks, most)
+                if (Some(*from) > self.last_read) == is_after_last
+                    && route.take(*from, view, &mut self.delivery, ticks, most)
                 {
-                    self.turn = Some(*from);
+                    self.last_read = Some(*from);
                     return true;
                 }
             }
@@ -337,13 +357,16 @@ fn offline(view: &View, partition: PartitionId) -> String {
 
 impl<T: Transport> Route<T> {
     fn end(&mut self, why: String) {
-        (self.lane, self.failure, self.has_ended) = (None, Some(why), true);
+        self.lane = None;
+        self.failure = Some(why);
+        self.has_ended = true;
     }
 
     /// Takes slots until there are `most` ticks or an event; returns whether there were any.
     fn take(
         &mut self,
-        (from, view): (Destination, &View),
+        from: Destination,
+        view: &View,
         delivery: &mut Delivery,
         ticks: &mut Vec<Tick>,
         most: usize,
@@ -414,16 +437,21 @@ impl Delivery {
         self.unreadable.remove(&partition);
         match record {
             ControlRecord::Unreadable => {
-                self.unreadable.insert(partition, (cursor.next, lane));
+                self.unreadable.insert(partition, Stall { next: cursor.next, lane });
             }
             ControlRecord::Dropped { symbol, .. } => {
                 self.events.push_back(gap(GapReason::Dropped, cursor, symbol))
             }
             ControlRecord::Began(base_epoch) => {
-                (cursor.base_epoch, cursor.next, cursor.past_end) = (base_epoch, 1, None);
+                cursor.base_epoch = base_epoch;
+                cursor.next = 1;
+                cursor.past_end = None;
                 self.events.extend(losses(&self.interest, cursor));
             }
-            ControlRecord::Passed(next) => (cursor.next, cursor.past_end) = (next, None),
+            ControlRecord::Passed(next) => {
+                cursor.next = next;
+                cursor.past_end = None;
+            }
         }
         if past_end != cursor.past_end {
             self.catching_up -= 1;
@@ -447,10 +475,11 @@ fn losses(interest: &Interest, cursor: &Cursor) -> Vec<Event> {
 /// The cursor of a partition, if this lane serves it.
 #[inline]
 fn served(
-    cursors: &mut [Option<Box<(Cursor, u64)>>],
+    cursors: &mut [Option<Box<ServedCursor>>],
     partition: PartitionId,
     lane: u64,
 ) -> Option<&mut Cursor> {
-    let (cursor, serving) = &mut **cursors.get_mut(partition.0 as usize)?.as_mut()?;
+    let ServedCursor { cursor, lane: serving } =
+        &mut **cursors.get_mut(partition.0 as usize)?.as_mut()?;
     (*serving == lane).then_some(cursor)
 }

@@ -64,8 +64,8 @@ fn idle_pause() -> Duration {
 #[derive(Debug)]
 pub struct Subscription {
     pushed: Option<Pushed>,
-    /// What takes its place: at an owner with an older program or that only other members can
-    /// reach, and beyond the limits of the process or the owner.
+    /// The fallback without a subscriber: for an owner with an older program or that only other
+    /// members can reach, and beyond the limits of the process or the owner.
     polled: Polled,
     runtime: Handle,
     waker: Waker,
@@ -200,7 +200,9 @@ impl Subscription {
         let Some((base_epoch, from)) = pushed.subscriber().unsupported_at() else {
             return Err(ClientError::Refused { reason: Refusal::Offline, text });
         };
-        (self.pushed, self.polled.base_epoch, self.polled.from) = (None, Some(base_epoch), from);
+        self.pushed = None;
+        self.polled.base_epoch = Some(base_epoch);
+        self.polled.from = from;
         Ok(Vec::new())
     }
 }
@@ -252,7 +254,8 @@ impl Polled {
         else {
             return Err(mismatch());
         };
-        (self.base_epoch, self.from) = (Some(base_epoch), next);
+        self.base_epoch = Some(base_epoch);
+        self.from = next;
         self.pause = if ticks.is_empty() { idle_pause() } else { Duration::ZERO };
         Ok(self.selection.ticks(&ticks))
     }

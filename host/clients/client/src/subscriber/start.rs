@@ -99,7 +99,7 @@ impl Client {
         let mut subscribers = Vec::new();
         for options in all {
             let origin = Origin::of(self.view().placement().cluster, &options);
-            // Any other one is refused, with the reason.
+            // If no position fits, pass the first, so that its check explains the mismatch.
             let position = saved.iter().find(|it| it.origin == origin).or(saved.first());
             subscribers.push(self.begin_subscriber(options, position).await?);
         }
@@ -153,9 +153,10 @@ impl Client {
             (Symbols::Prefix(text), Some(known)) => Some(Prefix::new(client.clone(), text, known)),
             _ => None,
         };
-        let away = (saved.map_or(cut.index, |saved| saved.deletions), cut.index);
+        let delivered = saved.map_or(cut.index, |saved| saved.deletions);
         let deletions =
-            Deletions::follow(client.clone(), options, away, Arc::clone(&poller)).await?;
+            Deletions::follow(client.clone(), options, delivered, cut.index, Arc::clone(&poller))
+                .await?;
         let mut receiver = Receiver::new(request, has_past, opener);
         lost.into_iter().rev().for_each(|partition| receiver.tell_loss(partition));
         let mut subscriber =
@@ -182,7 +183,7 @@ impl Client {
             Symbols::Named(names) => (self.known_ids(names).await?, None),
             Symbols::Prefix(prefix) => {
                 let mut ids = Vec::new();
-                let known = self.each_symbol(prefix, (0, None), |id, _| ids.push(id)).await?;
+                let known = self.each_symbol(prefix, 0, None, |id, _| ids.push(id)).await?;
                 (ids, Some(known))
             }
         })

@@ -49,7 +49,7 @@ impl Client {
     /// in the list when its ticks are gone.
     pub async fn list_symbols(&self, prefix: &str) -> Result<Vec<(u32, String)>, ClientError> {
         let mut all = Vec::new();
-        self.each_symbol(prefix, (0, None), |id, name| all.push((for_programs(id), name))).await?;
+        self.each_symbol(prefix, 0, None, |id, name| all.push((for_programs(id), name))).await?;
         all.sort_unstable_by(|a, b| a.1.cmp(&b.1));
         Ok(all)
     }
@@ -112,7 +112,8 @@ impl Client {
     pub(crate) async fn each_symbol(
         &self,
         prefix: &str,
-        (mut from, mut issued): (u32, Option<u32>),
+        mut from: u32,
+        mut issued: Option<u32>,
         mut give: impl FnMut(u32, String),
     ) -> Result<u32, ClientError> {
         loop {
@@ -128,7 +129,8 @@ impl Client {
             } else if next <= from {
                 return Err(mismatch());
             }
-            (from, issued) = (next, Some(known));
+            from = next;
+            issued = Some(known);
         }
     }
 

@@ -99,7 +99,7 @@ impl Client {
             match part {
                 Symbols::Named(names) => all.extend(names),
                 Symbols::Prefix(prefix) if !is_alone => {
-                    self.each_symbol(&prefix, (0, None), |_, name| all.push(name)).await?;
+                    self.each_symbol(&prefix, 0, None, |_, name| all.push(name)).await?;
                 }
                 whole => return Ok(whole),
             }
@@ -156,7 +156,8 @@ fn matches(pattern: &str, name: &str) -> bool {
             (Some(wanted), Some(found), _) if wanted == '?' || wanted == found => {}
             (_, Some(_), Some((after, rest))) => {
                 rest.next();
-                (pattern, name) = (after.clone(), rest.clone());
+                pattern = after.clone();
+                name = rest.clone();
             }
             _ => return false,
         }

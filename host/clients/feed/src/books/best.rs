@@ -16,7 +16,7 @@ pub(super) struct Best {
 
 #[derive(Default)]
 struct Side {
-    /// After the latest row; `None` before the first one.
+    /// The price and size after the latest row; `None` before the first one.
     level: Option<Level>,
     /// What a trade at the time of that row gets as its quote.
     given: Option<Level>,
@@ -50,9 +50,9 @@ impl Best {
             let word = word::of(mark, 0, entry.venues[index].into());
             let tick = quote(&entry.row, index, level, word);
             if is_late && time_ns >= side.first_ns {
-                let (later, is_whole) = withheld.take_after(&mut side.withheld, time_ns);
+                let (later, is_complete) = withheld.take_after(&mut side.withheld, time_ns);
                 out.extend(later);
-                is_exact &= is_whole;
+                is_exact &= is_complete;
                 side.given = None;
             }
             let is_needed = is_late || side.advance(time_ns, level, has_trade);
@@ -70,7 +70,7 @@ impl Best {
         is_exact
     }
 
-    /// Appends a tick for each side that differs from the row before, as the first edition does.
+    /// Appends a tick for each side that differs from the row before, as the legacy rules do.
     pub(super) fn change_unmarked(&mut self, entry: &Entry, out: &mut Vec<Row>) {
         for (index, side) in self.sides.iter_mut().enumerate() {
             if let Some(level) = entry.sides[index].filter(|level| side.level != Some(*level)) {
@@ -89,7 +89,8 @@ impl Side {
             self.first_ns = time_ns;
         }
         if time_ns > self.last_ns {
-            (self.last_ns, self.given) = (time_ns, self.level);
+            self.last_ns = time_ns;
+            self.given = self.level;
         }
         let is_changed = self.level.replace(level) != Some(level);
         is_changed | (has_trade && self.given.replace(level) != Some(level))

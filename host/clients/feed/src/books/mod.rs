@@ -36,11 +36,19 @@ pub(crate) struct Entry {
     pub(crate) sides: [Option<Level>; 2],
     /// Their venues.
     pub(crate) venues: [u16; 2],
-    /// Zero if they are the best prices. Otherwise the record has all levels of the book, in so
-    /// many entries. These follow each other in any order.
+    /// Zero if `sides` has the best prices. Otherwise the record has all levels of the book, spread
+    /// over this many consecutive entries in any order.
     pub(crate) parts: u16,
     /// The index of the book: that of the symbol, or one of [`Books::index_of`].
     pub(crate) book: u32,
+}
+
+/// The times of a record.
+#[derive(Clone, Copy, Debug, Default)]
+struct Times {
+    event_time_ns: u64,
+    /// Zero if it has none.
+    received_ns: u64,
 }
 
 /// The books of a feed.
@@ -49,7 +57,7 @@ pub(crate) struct Books {
     indexes: HashMap<u64, u32, FixedState>,
     withheld: Withheld<Row>,
     pictures: Pictures,
-    is_first_edition: bool,
+    has_legacy_rules: bool,
     marks_repeats: bool,
 }
 
@@ -58,9 +66,9 @@ struct Book {
     best: Best,
     shown: Shown,
     /// The event and receive time of the last record, if that was of a snapshot.
-    snapshot: Option<(u64, u64)>,
-    /// Those of the last snapshot's clear.
-    cleared: (u64, u64),
+    snapshot: Option<Times>,
+    /// The times of the last snapshot's clear.
+    cleared: Times,
     /// The latest time of a quote, changed or not.
     last_ns: u64,
 }
@@ -70,7 +78,7 @@ impl Book {
     /// have given its time.
     #[inline(always)]
     fn after_clear(&self, row: Row, notes: &mut Notes) -> Row {
-        let (event_time_ns, received_ns) = self.cleared;
+        let Times { event_time_ns, received_ns } = self.cleared;
         let is_early = row.event_time_ns < event_time_ns
             && (1..=row.receive_time_ns).contains(&received_ns)
             && matches!(row.kind, Kind::BID | Kind::ASK);
@@ -89,7 +97,7 @@ impl Books {
             indexes: HashMap::with_hasher(FixedState::with_seed(SEED)),
             withheld: Withheld::new(WITHHELD_SIDES),
             pictures: Pictures::default(),
-            is_first_edition: options.is_first_edition,
+            has_legacy_rules: options.has_legacy_rules,
             marks_repeats: options.marks_repeats,
         }
     }
@@ -108,7 +116,9 @@ impl Books {
     /// Whether a level outside a snapshot is its own tick, and changes nothing here.
     #[inline]
     pub(crate) fn is_past_snapshot(&self, row: &Row) -> bool {
-        let is_past = |book: &Book| book.snapshot.is_none() && book.cleared.0 <= row.event_time_ns;
+        let is_past = |book: &Book| {
+            book.snapshot.is_none() && book.cleared.event_time_ns <= row.event_time_ns
+        };
         self.all.get(row.symbol as usize).is_none_or(is_past)
     }
 
@@ -136,9 +146,13 @@ impl Books {
         book.last_ns = book.last_ns.max(row.event_time_ns);
         let rows_before = out.len();
         let is_exact = if entry.is_snapshot {
-            let times = (row.event_time_ns, row.receive_time_ns);
+            let times =
+                Times { event_time_ns: row.event_time_ns, received_ns: row.receive_time_ns };
             // The levels of one snapshot share at least one of their times.
-            let goes_on = |before: (u64, u64)| before.0 == times.0 || before.1 == times.1.max(1);
+            let goes_on = |before: Times| {
+                before.event_time_ns == times.event_time_ns
+                    || before.received_ns == times.received_ns.max(1)
+            };
             if !book.snapshot.replace(times).is_some_and(goes_on) {
                 book.cleared = times;
                 out.push(match entry.sides.iter().position(Option::is_some) {
@@ -150,7 +164,7 @@ impl Books {
             true
         } else if entry.parts > 0 {
             self.pictures.add(entry, &mut book.shown, out)
-        } else if self.is_first_edition {
+        } else if self.has_legacy_rules {
             out.extend(entry.has_event.then_some(*row));
             book.best.change_unmarked(entry, out);
             row.event_time_ns == book.last_ns

@@ -13,11 +13,17 @@ use crate::Row;
 /// Pairs of levels that are remembered for rows that come late.
 const WITHHELD_PARTS: usize = 1 << 19;
 
-/// A side, a price and its size.
-type Offer = (usize, i64, u64);
+/// One level of a picture.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Offer {
+    /// Zero for a bid, one for an ask.
+    side: usize,
+    price: i64,
+    size: u64,
+}
 
-/// The bids and then the asks, each the best first.
-fn place(&(side, price, _): &Offer) -> (usize, i64) {
+/// The sort key of a level: the bids and then the asks, each the best first.
+fn place(&Offer { side, price, .. }: &Offer) -> (usize, i64) {
     (side, if side == 0 { !price } else { price })
 }
 
@@ -46,14 +52,14 @@ impl Pictures {
     pub(super) fn add(&mut self, entry: &Entry, shown: &mut Shown, out: &mut Vec<Row>) -> bool {
         for (side, level) in entry.sides.into_iter().enumerate() {
             let level = level.flatten().filter(|(_, size)| *size > 0);
-            self.offers.extend(level.map(|(price, size)| (side, price, size)));
+            self.offers.extend(level.map(|(price, size)| Offer { side, price, size }));
         }
         self.event = self.event.or(entry.has_event.then_some(entry.row));
         self.parts += 1;
         if self.parts < entry.parts {
             return true;
         }
-        self.offers.sort_unstable_by_key(|offer| (place(offer), !offer.2));
+        self.offers.sort_unstable_by_key(|offer| (place(offer), !offer.size));
         self.offers.dedup_by_key(|offer| place(offer));
         let picture: Arc<[Offer]> = self.offers.drain(..).collect();
         let row = entry.row;
@@ -80,7 +86,7 @@ impl Pictures {
     }
 }
 
-/// Appends the ticks that make one picture of another one, or of any.
+/// Appends the ticks that change `before` into `after`. Without `before`, they begin with a clear.
 fn show(row: &Row, before: Option<&[Offer]>, mut after: &[Offer], out: &mut Vec<Row>) {
     out.extend(before.is_none().then(|| clear(row)));
     let mut before = before.unwrap_or_default();
@@ -92,8 +98,8 @@ fn show(row: &Row, before: Option<&[Offer]>, mut after: &[Offer], out: &mut Vec<
         };
         let old = if order == Ordering::Greater { None } else { before.split_off_first() };
         let new = if order == Ordering::Less { None } else { after.split_off_first() };
-        let gone = old.map(|&(side, price, _)| (side, price, 0));
-        if let Some((side, price, size)) = new.copied().or(gone).filter(|_| old != new) {
+        let gone = old.map(|&Offer { side, price, .. }| Offer { side, price, size: 0 });
+        if let Some(Offer { side, price, size }) = new.copied().or(gone).filter(|_| old != new) {
             out.push(quote(row, side, Some((price, size)), word::of(mark::LEVEL, 0, 0)));
         }
     }

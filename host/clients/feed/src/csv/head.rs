@@ -4,7 +4,7 @@ use zepto_core::limits::CSV_TITLE_LINES_MAX;
 
 use super::records::{Next, Record, Records};
 use super::{BYTE_ORDER_MARK, SEPARATORS};
-use crate::error::{FeedError, Place, clip};
+use crate::error::{FeedError, HeaderError, Place, clip};
 use crate::options::Options;
 use crate::source::Source;
 use crate::table::{Header, Layout};
@@ -24,6 +24,19 @@ pub(super) struct Head {
     pub(super) titles: usize,
 }
 
+/// How much a line looks like a header. Known names count first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Likeness {
+    known: usize,
+    columns: usize,
+}
+
+/// A line that was tried as the header. If none fits, the user gets the reason of the likeliest.
+struct Candidate {
+    likeness: Likeness,
+    reason: HeaderError,
+}
+
 /// Takes everything before the first row. A line without numbers that does not name the columns is
 /// a title.
 ///
@@ -36,7 +49,7 @@ pub(super) fn find(
 ) -> Result<Head, FeedError> {
     let mut announced = None;
     let mut titles = Vec::new();
-    let mut best: Option<((usize, usize), String)> = None;
+    let mut best: Option<Candidate> = None;
     let reason = loop {
         let separator = match records.peek() {
             None => {
@@ -54,25 +67,25 @@ pub(super) fn find(
             }
             Some(line) if line.starts_with(b"{\"") => {
                 best = None;
-                break "JSON Lines follow other text; remove the lines above them".to_owned();
+                break HeaderError::JsonAfterText;
             }
             Some(line) => announced.unwrap_or_else(|| separator_of(line)),
         };
         records.separate_by(separator);
         let first = match records.next() {
             Next::Record(first) if is_binary(first.text()) => {
-                break format!("binary data: `{}`", clip(first.text()));
+                break HeaderError::Binary { line: clip(first.text()) };
             }
             Next::Record(first) => first,
             Next::Blank => continue,
             Next::TooLong(_, start) => {
-                break format!("no header, but one long line: `{}`", clip(start));
+                break HeaderError::LongLine { line: clip(start) };
             }
-            Next::Unclosed(_) => break "an unclosed quotation mark".into(),
-            Next::End if best.is_none() => {
-                return Err(FeedError::Empty { file: source.file.clone() });
-            }
-            Next::End => break String::new(),
+            Next::Unclosed(_) => break HeaderError::UnclosedQuote,
+            Next::End => match best.take() {
+                Some(candidate) => break candidate.reason,
+                None => return Err(FeedError::Empty { file: source.file.clone() }),
+            },
             Next::More => {
                 fill(records, source)?;
                 continue;
@@ -81,10 +94,10 @@ pub(super) fn find(
         let header = header_of(first);
         let text = first.text().to_vec();
         let has_names = header.has_names();
-        let likeness = (header.known(), header.len());
+        let likeness = Likeness { known: header.known(), columns: header.len() };
         let is_comment = is_comment(first);
         let reason = match Layout::of(header, options) {
-            Ok(_) if is_comment && likeness.0 < 2 => "there are only comments".to_owned(),
+            Ok(_) if is_comment && likeness.known < 2 => HeaderError::OnlyComments,
             Ok(mut layout) => {
                 titles.iter().for_each(|title: &String| layout.note_title(title));
                 if !has_names {
@@ -95,21 +108,25 @@ pub(super) fn find(
                 return Ok(Head { layout, separator, line, titles });
             }
             Err(reason) if !has_names => {
-                best.take_if(|((known, columns), _)| *known == 0 && *columns != likeness.1);
+                best.take_if(|it| {
+                    it.likeness.known == 0 && it.likeness.columns != likeness.columns
+                });
                 break reason;
             }
             Err(reason) => reason,
         };
-        if best.as_ref().is_none_or(|(most, _)| *most < likeness) {
-            best = Some((likeness, reason));
+        let candidate = match best.take() {
+            Some(earlier) if earlier.likeness >= likeness => earlier,
+            _ => Candidate { likeness, reason },
+        };
+        if likeness.known >= NAMES_OF_HEADER && !is_comment || titles.len() == CSV_TITLE_LINES_MAX {
+            break candidate.reason;
         }
-        if likeness.0 >= NAMES_OF_HEADER && !is_comment || titles.len() == CSV_TITLE_LINES_MAX {
-            break String::new();
-        }
+        best = Some(candidate);
         titles.push(String::from_utf8_lossy(&text).into_owned());
     };
-    let reason = best.map_or(reason, |(_, reason)| reason);
-    Err(FeedError::Header { file: source.file.clone(), reason })
+    let reason = best.map_or(reason, |candidate| candidate.reason);
+    Err(FeedError::header(source.file.clone(), reason))
 }
 
 fn fill(records: &mut Records, source: &mut Source) -> Result<(), FeedError> {

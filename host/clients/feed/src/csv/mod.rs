@@ -6,13 +6,13 @@
 
 use std::io;
 
-use super::error::{FeedError, Place};
+use super::error::{FeedError, Place, UnclearError};
 use super::file::{FileFeed, Step};
 use super::growth::Growth;
 use super::options::{Options, Vendor};
 use super::position::Position;
 use super::source::Source;
-use super::table::{self, Input, Reader, Rows, Table};
+use super::table::{self, FormatName, Input, Reader, Rows, Table};
 use super::{Fault, Row};
 use head::Head;
 use records::{Next, Record, Records};
@@ -95,8 +95,8 @@ fn take(
     } else if rows.layout.vendor == Some(Vendor::Taq) && record.field(0) == b"END" {
         "line that ends a file of TAQ"
     } else if head::is_header(record) {
-        let reason = "another header follows, so the columns may change; split the file here";
-        return Err(rows.account.unclear(Place::Line(record.line), reason.to_owned()));
+        let reason = UnclearError::SecondHeader;
+        return Err(rows.account.unclear(Place::Line(record.line), reason));
     } else {
         return match bad {
             Some(bad) => rows.refuse(&record, bad),
@@ -167,8 +167,14 @@ impl Reader for Csv {
         Some(&self.growth)
     }
 
-    fn name(&self) -> (&'static str, String) {
+    fn name(&self) -> FormatName {
         let name = SEPARATORS.iter().find(|(separator, _)| *separator == self.separator);
-        ("CSV", format!(", separated by {}", name.map_or("another character", |(_, name)| *name)))
+        FormatName {
+            format: "CSV",
+            details: format!(
+                ", separated by {}",
+                name.map_or("another character", |(_, name)| *name)
+            ),
+        }
     }
 }

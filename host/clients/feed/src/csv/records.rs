@@ -105,7 +105,8 @@ impl Records {
 
     pub(super) fn separate_by(&mut self, separator: u8) {
         if self.separator != separator {
-            (self.separator, self.quoted) = (separator, reader(separator));
+            self.separator = separator;
+            self.quoted = reader(separator);
         }
     }
 
@@ -197,7 +198,9 @@ impl Records {
             // An empty input tells the reader that this was all.
             let (last, _, more, ends) =
                 self.quoted.read_record(b"", &mut self.text[written..], &mut self.ends[fields..]);
-            (result, written, fields) = (last, written + more, fields + ends);
+            result = last;
+            written += more;
+            fields += ends;
         }
         let is_unclosed = taken > CSV_LINE_BYTES_MAX;
         match result {

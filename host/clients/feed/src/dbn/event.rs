@@ -239,7 +239,8 @@ impl Event {
         }
         if let Some([(bid, bid_venue), (ask, ask_venue)]) = self.best {
             entry.book = books.index_of(self.publisher_id, self.instrument_id);
-            (entry.sides, entry.venues) = ([Some(bid), Some(ask)], [bid_venue, ask_venue]);
+            entry.sides = [Some(bid), Some(ask)];
+            entry.venues = [bid_venue, ask_venue];
         }
         entry
     }

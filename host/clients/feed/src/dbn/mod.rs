@@ -35,7 +35,7 @@ use zepto_core::limits::{DBN_BUFFER_BYTES, DBN_METADATA_BYTES_MAX};
 
 use super::Row;
 use super::books::Books;
-use super::error::{Fault, FeedError, Place};
+use super::error::{Fault, FeedError, HeaderError, Place};
 use super::file::{Account, Fact, FileFeed, Format, Step};
 use super::options::Options;
 use super::position::{Digest, Position};
@@ -79,8 +79,8 @@ impl DbnFeed {
     /// Every [`FeedError`] that says "Nothing was read", and those of reading.
     pub(super) fn start(mut source: Source, options: &Options) -> Result<Self, FeedError> {
         if let Some(flag) = options.for_columns_only() {
-            let reason = format!("is a DBN file, and {flag} is for CSV, JSON Lines and Parquet");
-            return Err(FeedError::Header { file: source.file, reason });
+            let reason = HeaderError::OptionNotForDbn { flag };
+            return Err(FeedError::header(source.file, reason));
         }
         let account = Account::new(source.file.clone(), options.on_bad_row);
         let mut dbn = Dbn::new(Records::new(account, options));
@@ -333,7 +333,8 @@ impl Records {
         }
         books.emit(&entry, out, &mut account.notes);
         for level in levels {
-            (entry.has_event, entry.sides) = (false, event::sides(level).map(Some));
+            entry.has_event = false;
+            entry.sides = event::sides(level).map(Some);
             books.emit(&entry, out, &mut account.notes);
         }
         Ok(())

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use arrow_array::RecordBatch;
 use arrow_schema::SchemaRef;
 
-use crate::error::{FeedError, Place};
-use crate::file::{FileFeed, Step};
+use crate::error::{FeedError, HeaderError, Place};
+use crate::file::{FileFeed, Share, Step};
 use crate::table::column::{Column, Meaning};
 use crate::table::typed::{self, BATCH_ROWS};
-use crate::table::{Batch, Input, Layout, Reader, Rows, Table};
+use crate::table::{Batch, FormatName, Input, Layout, Reader, Rows, Table};
 use crate::{Feed, Options, Origin, Row};
 use texts::Dictionary;
 
@@ -59,7 +59,7 @@ impl Frame {
         slices.chunks(slices.len().div_ceil(count).max(1)).map(part).collect()
     }
 
-    fn layout(&self, options: &Options) -> Result<(Layout, Vec<Option<Meaning>>), String> {
+    fn layout(&self, options: &Options) -> Result<(Layout, Vec<Option<Meaning>>), HeaderError> {
         let fields = self.schema.fields().iter();
         let (names, meanings): (Vec<_>, Vec<_>) =
             fields.map(|field| (field.name().clone(), values::meaning(field.data_type()))).unzip();
@@ -69,7 +69,7 @@ impl Frame {
 
 impl Origin for Frame {
     fn open(&self, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
-        let refused = |reason| FeedError::Header { file: Self::NAME.into(), reason };
+        let refused = |reason| FeedError::header(Self::NAME, reason);
         let (layout, meanings) = self.layout(options).map_err(refused)?;
         let mut columns: Vec<_> = meanings.iter().map(|_| Column::default()).collect();
         let read = typed::choose(&layout, &meanings, &mut columns).map_err(refused)?;
@@ -78,7 +78,8 @@ impl Origin for Frame {
             rows: self.rows(),
             read: read.into_iter().map(|index| (index, Dictionary::default())).collect(),
             batch: Batch::new(columns),
-            next: (0, 0),
+            next_batch: 0,
+            next_row: 0,
         };
         let rows = Rows::new(Self::NAME.into(), layout, options, Input::default())?;
         Ok(Box::new(FileFeed::new(None, Table::new(reader, rows))))
@@ -92,7 +93,8 @@ struct FrameReader {
     read: Vec<(usize, Dictionary)>,
     batch: Batch,
     /// The batch of the frame that has the next row, and the row in it.
-    next: (usize, usize),
+    next_batch: usize,
+    next_row: usize,
 }
 
 impl Reader for FrameReader {
@@ -100,15 +102,18 @@ impl Reader for FrameReader {
         if !self.batch.is_done() {
             return self.batch.step(rows, out).map(|()| Step::Taken);
         }
-        let (index, row) = self.next;
-        let Some(source) = self.frame.batches.get(index) else { return Ok(Step::End) };
+        let row = self.next_row;
+        let Some(source) = self.frame.batches.get(self.next_batch) else { return Ok(Step::End) };
         let count = BATCH_ROWS.min(source.num_rows() - row);
         for (column, dictionary) in &mut self.read {
             let array = source.column(*column).slice(row, count);
             values::convert(&array, dictionary, &mut self.batch.columns[*column]);
         }
-        let end = row + count;
-        self.next = if end == source.num_rows() { (index + 1, 0) } else { (index, end) };
+        self.next_row += count;
+        if self.next_row == source.num_rows() {
+            self.next_batch += 1;
+            self.next_row = 0;
+        }
         self.batch.begin(count, rows);
         Ok(Step::Taken)
     }
@@ -121,11 +126,11 @@ impl Reader for FrameReader {
         Place::Row(self.batch.taken())
     }
 
-    fn share(&self) -> Option<(u64, u64)> {
-        Some((self.batch.taken(), self.rows))
+    fn share(&self) -> Option<Share> {
+        Some(Share { done: self.batch.taken(), all: self.rows })
     }
 
-    fn name(&self) -> (&'static str, String) {
-        ("data frame", String::new())
+    fn name(&self) -> FormatName {
+        FormatName { format: "data frame", details: String::new() }
     }
 }

@@ -107,7 +107,9 @@ impl Dictionary {
         for (out, text) in out[from..].iter_mut().zip(rows.map(str::as_bytes)) {
             let ends = ends(text);
             if text.len() != last.len() || ends != last_ends || text.len() > 16 && text != last {
-                (last, last_ends, index) = (text, ends, self.index(text.trim_ascii(), texts));
+                last = text;
+                last_ends = ends;
+                index = self.index(text.trim_ascii(), texts);
             }
             *out = index;
         }

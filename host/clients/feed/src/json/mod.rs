@@ -11,13 +11,12 @@ use zepto_core::limits::{JSON_LINE_BYTES_MAX, JSON_SAMPLE_BYTES};
 
 use super::buffer::Buffer;
 use super::csv::BYTE_ORDER_MARK;
-use super::error::{FeedError, Place, clip};
+use super::error::{FeedError, HeaderError, Place, UnclearError, clip};
 use super::file::{FileFeed, Step};
-use super::flag::Flag;
 use super::growth::Growth;
 use super::options::{Column, Options, Vendor};
 use super::source::Source;
-use super::table::{Header, Input, Layout, Reader, Record, Rows, Table};
+use super::table::{FormatName, Header, Input, Layout, Reader, Record, Rows, Table};
 use super::{Fault, Row};
 use values::{Keys, Values};
 
@@ -25,7 +24,6 @@ mod values;
 
 /// Lines after which a pipe must have shown the keys of a tick.
 const PIPE_LINES_MAX: usize = 100;
-const NOT_LINES: &str = "if the file is one JSON document, convert it with jq -c '.[]'";
 
 /// Finds the columns in the first lines.
 ///
@@ -41,7 +39,7 @@ pub(super) fn start(
     let layout = loop {
         let filled = buffer.fill(|room| source.read(room));
         filled.map_err(|error| source.error(Place::Line(0), error))?;
-        let refused = |reason| FeedError::Header { file: source.file.clone(), reason };
+        let refused = |reason| FeedError::header(source.file.clone(), reason);
         let is_full = sample.read(&buffer).map_err(refused)?;
         let is_last = is_full || buffer.has_ended() || is_pipe && sample.lines >= PIPE_LINES_MAX;
         if is_full {
@@ -50,7 +48,9 @@ pub(super) fn start(
         if is_last || is_pipe && sample.lines > 0 {
             match Layout::of(Header::nested(sample.keys.paths.clone()), options) {
                 Ok(layout) => break layout,
-                Err(reason) if is_last => return Err(refused(format!("JSON Lines: {reason}"))),
+                Err(reason) if is_last => {
+                    return Err(refused(HeaderError::JsonKeys { reason: Box::new(reason) }));
+                }
                 Err(_) => {}
             }
         }
@@ -102,10 +102,6 @@ fn line_of(held: &[u8], has_ended: bool) -> Option<(&[u8], usize)> {
     Some((line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line).trim_ascii(), bytes))
 }
 
-fn too_long() -> String {
-    format!("a line of JSON is longer than {JSON_LINE_BYTES_MAX} bytes; {NOT_LINES}")
-}
-
 /// The keys of the first lines.
 struct Sample {
     keys: Keys,
@@ -116,7 +112,7 @@ struct Sample {
 
 impl Sample {
     /// Reads the lines that have arrived, without taking them. Returns whether that is enough.
-    fn read(&mut self, buffer: &Buffer) -> Result<bool, String> {
+    fn read(&mut self, buffer: &Buffer) -> Result<bool, HeaderError> {
         while self.bytes < JSON_SAMPLE_BYTES {
             let held = &buffer.held()[self.bytes..];
             let Some((line, bytes)) = line_of(held, buffer.has_ended()) else { return Ok(false) };
@@ -126,12 +122,10 @@ impl Sample {
             }
             let is_read = self.values.read(line, &mut self.keys).is_some();
             match self.lines {
-                0 if bytes > JSON_LINE_BYTES_MAX => return Err(too_long()),
+                0 if bytes > JSON_LINE_BYTES_MAX => return Err(HeaderError::LongJsonLine),
                 0 if !is_read => {
                     let line = clip(line);
-                    return Err(format!(
-                        "the first line is no whole JSON object: `{line}`; {NOT_LINES}"
-                    ));
+                    return Err(HeaderError::NotJsonLines { line });
                 }
                 _ => self.lines += 1,
             }
@@ -219,7 +213,7 @@ impl Json {
         let place = Place::Line(number);
         self.bytes = bytes;
         if bytes > JSON_LINE_BYTES_MAX {
-            return Err(rows.account.unclear(place, too_long()));
+            return Err(rows.account.unclear(place, UnclearError::LongJsonLine));
         }
         if line.is_empty() {
             return Ok(Step::Taken);
@@ -243,7 +237,7 @@ impl Json {
         Ok(Step::Taken)
     }
 
-    fn find_parts(&mut self, layout: &Layout) -> Result<(), String> {
+    fn find_parts(&mut self, layout: &Layout) -> Result<(), UnclearError> {
         let Self { keys, uses, values, parts, deeper, has_depth, ignored, guessed, .. } = self;
         for path in &keys.paths[uses.len()..] {
             let key = Header::nested(vec![path.clone()]);
@@ -253,11 +247,7 @@ impl Json {
             {
                 let key = clip(path.as_bytes());
                 let other = layout.header.shown(*at);
-                return Err(format!(
-                    "the key `{key}` is not in the first lines, so `{other}` was read instead; \
-                     write `{other}` if that is right, or else delete the rows so far, and remove \
-                     the lines above this one"
-                ));
+                return Err(UnclearError::GuessedKey { key, other });
             }
             uses.push(if key.matters(0) && !is_ignored { Use::Late } else { Use::None });
         }
@@ -272,12 +262,7 @@ impl Json {
         };
         if let Some(late) = with(Use::Late).find(|late| is_of_tick(late.column)) {
             let key = clip(keys.paths[late.column].as_bytes());
-            return Err(format!(
-                "the key `{key}` is not in the first lines, and may change what a row means; name \
-                 its value with {}, or add {}",
-                Flag::Named("columns"),
-                Flag::With("ignore", &key)
-            ));
+            return Err(UnclearError::LateKey { key });
         }
         let list_of = |column: usize| {
             let value = values.all.iter().find(|value| value.column == column && value.part > 0);
@@ -286,12 +271,7 @@ impl Json {
         if let Some([Some(bids), Some(asks)]) = layout.best_prices().map(|both| both.map(list_of))
             && bids != asks
         {
-            return Err(format!(
-                "bids and asks are in two lists, which are levels of a book and no quote; feed \
-                     each as price and size, with {} or {}",
-                Flag::With("kind", "bid"),
-                Flag::With("kind", "ask")
-            ));
+            return Err(UnclearError::QuoteInTwoLists);
         }
         let is_within = |pair: &[usize]| ancestors(&values.parents, pair[1]).any(|p| p == pair[0]);
         match parts.windows(2).position(is_within) {
@@ -301,12 +281,7 @@ impl Json {
                 parts.remove(0);
             }
             Some(_) => {
-                return Err(format!(
-                    "prices or sizes are both in a list and beside it; name the keys of one of \
-                     them with {}, and the others with {}",
-                    Flag::Named("columns"),
-                    Flag::Named("ignore")
-                ));
+                return Err(UnclearError::NestedPrices);
             }
             None => parts.reverse(),
         }
@@ -376,7 +351,7 @@ impl Reader for Json {
         Some(&self.growth)
     }
 
-    fn name(&self) -> (&'static str, String) {
-        ("JSON Lines", String::new())
+    fn name(&self) -> FormatName {
+        FormatName { format: "JSON Lines", details: String::new() }
     }
 }

@@ -28,8 +28,10 @@ pub(super) struct Binary {
 /// Appends up to `rows` rows of a page, and returns their number.
 fn read_page(
     page: &mut ColumnReader,
-    (rows, levels): (usize, &mut Vec<i16>),
-    (texts, indexes): (&mut Texts, &mut Vec<i32>),
+    rows: usize,
+    levels: &mut Vec<i16>,
+    texts: &mut Texts,
+    indexes: &mut Vec<i32>,
     is_text: bool,
 ) -> Result<usize> {
     let push = |bytes: &[u8]| texts.push(if is_text { bytes.trim_ascii() } else { bytes });
@@ -64,14 +66,15 @@ impl Binary {
         &mut self,
         rows: usize,
         levels: &mut Vec<i16>,
-        (texts, indexes): (&mut Texts, &mut Vec<i32>),
+        texts: &mut Texts,
+        indexes: &mut Vec<i32>,
         is_text: bool,
     ) -> Result<usize> {
         texts.truncate(self.entries);
         let mut done = 0;
         loop {
             if let Some(page) = &mut self.page {
-                done += read_page(page, (rows - done, levels), (texts, indexes), is_text)?;
+                done += read_page(page, rows - done, levels, texts, indexes, is_text)?;
             }
             if done == rows {
                 return Ok(done);
@@ -124,9 +127,9 @@ impl Binary {
             statistics: None,
         };
         let mut reader = self.reader(self.column.self_type_ptr(), 0, vec![as_data]);
-        let rows = (num_values as usize, &mut Vec::new());
+        let rows = num_values as usize;
         let mut indexes = Vec::new();
-        self.entries = read_page(&mut reader, rows, (texts, &mut indexes), is_text)?;
+        self.entries = read_page(&mut reader, rows, &mut Vec::new(), texts, &mut indexes, is_text)?;
         let buf = indexes.iter().flat_map(|index| index.to_le_bytes()).collect();
         self.numbers = Some(Page::DictionaryPage { buf, num_values, encoding, is_sorted: false });
         Ok(())

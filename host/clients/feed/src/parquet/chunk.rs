@@ -30,7 +30,9 @@ enum Values {
 
 /// Appends the values of some rows. Returns how many rows there were.
 fn read_as<T: DataType, V>(
-    (reader, rows, levels): (&mut ColumnReaderImpl<T>, usize, &mut Vec<i16>),
+    reader: &mut ColumnReaderImpl<T>,
+    rows: usize,
+    levels: &mut Vec<i16>,
     out: &mut Vec<V>,
     convert: impl Fn(T::T) -> V,
 ) -> Result<usize> {
@@ -92,7 +94,7 @@ impl Chunk {
         indexes.clear();
         let read = match &mut self.reader {
             Values::Binary(binary) => {
-                binary.read(rows, levels, (texts, indexes), *meaning == Meaning::Text)?
+                binary.read(rows, levels, texts, indexes, *meaning == Meaning::Text)?
             }
             Values::Other(reader) => match &mut **reader {
                 ColumnReader::Int64ColumnReader(reader) => {
@@ -103,16 +105,16 @@ impl Chunk {
                 }
                 ColumnReader::Int32ColumnReader(reader) => {
                     let mask = if *meaning == Meaning::Unsigned { u32::MAX.into() } else { -1 };
-                    read_as((reader, rows, levels), numbers, |number| i64::from(number) & mask)?
+                    read_as(reader, rows, levels, numbers, |number| i64::from(number) & mask)?
                 }
                 ColumnReader::Int96ColumnReader(reader) => {
-                    read_as((reader, rows, levels), wide, nanoseconds)?
+                    read_as(reader, rows, levels, wide, nanoseconds)?
                 }
                 ColumnReader::BoolColumnReader(reader) => {
-                    read_as((reader, rows, levels), numbers, i64::from)?
+                    read_as(reader, rows, levels, numbers, i64::from)?
                 }
                 ColumnReader::FloatColumnReader(reader) => {
-                    read_as((reader, rows, levels), floats, f64::from)?
+                    read_as(reader, rows, levels, floats, f64::from)?
                 }
                 _ => 0,
             },

@@ -13,13 +13,13 @@ use parquet::file::reader::{FileReader, SerializedFileReader};
 use percent_encoding::percent_decode_str;
 
 use super::Row;
-use super::error::{FeedError, Place, clip};
-use super::file::{FileFeed, Step};
+use super::error::{FeedError, HeaderError, Place, UnclearError, clip};
+use super::file::{FileFeed, Share, Step};
 use super::options::Options;
 use super::source::Source;
 use super::table::column::{Column, Meaning};
 use super::table::typed::{self, BATCH_ROWS};
-use super::table::{Batch, Input, Reader, Rows, Table};
+use super::table::{Batch, FormatName, Input, Reader, Rows, Table};
 use budget::{Budget, Metered, TooLarge};
 use chunk::Chunk;
 use pages::{Stored, guarded};
@@ -45,12 +45,12 @@ pub(super) fn start(
 ) -> Result<FileFeed<Table<Parquet>>, FeedError> {
     let (file, bytes) = source.stored()?;
     let name = source.file.clone();
-    let refused = |reason| FeedError::Header { file: name.clone(), reason };
+    let refused = |reason| FeedError::header(name.clone(), reason);
     let stored = Stored { file, from: 0, bytes };
     let file = guarded(|| SerializedFileReader::new(stored.clone()));
     let file = file.map_err(|error| {
         let reason = reason_of(&error);
-        refused(format!("the Parquet file is cut off, damaged, or still being written: {reason}"))
+        refused(HeaderError::ParquetFooter { reason })
     })?;
     let schema = file.metadata().file_metadata().schema_descr();
     let meanings: Vec<_> = schema.columns().iter().map(|column| types::meaning(column)).collect();
@@ -90,11 +90,11 @@ fn constant(value: &str) -> Column {
     column
 }
 
-fn check_compression(file: &impl FileReader, column: usize) -> Result<(), String> {
+fn check_compression(file: &impl FileReader, column: usize) -> Result<(), HeaderError> {
     let mut chunks =
         file.metadata().row_groups().iter().filter_map(|group| group.columns().get(column));
     if chunks.any(|chunk| chunk.compression() == Compression::LZO) {
-        Err("is compressed with LZO; write it with zstd, Snappy, LZ4 or gzip".into())
+        Err(HeaderError::Lzo)
     } else {
         Ok(())
     }
@@ -139,7 +139,8 @@ impl Parquet {
                 )?;
                 self.chunks.push(Chunk::new(group.schema_descr().column(*index), pages));
             }
-            (self.group, self.left) = (self.group + 1, group.num_rows().try_into()?);
+            self.left = group.num_rows().try_into()?;
+            self.group += 1;
         }
         let rows = self.left.min(BATCH_ROWS as u64) as usize;
         for (chunk, index) in self.chunks.iter_mut().zip(&self.read) {
@@ -161,7 +162,7 @@ impl Reader for Parquet {
                 ParquetError::External(why) if why.is::<TooLarge>() => FeedError::Unclear {
                     file,
                     place: Place::Row(self.batch.taken() + 1),
-                    reason: why.to_string(),
+                    reason: Box::new(UnclearError::PagesTooLarge(why)),
                 },
                 _ => {
                     let source = io::Error::other(reason_of(&error));
@@ -184,12 +185,12 @@ impl Reader for Parquet {
         Place::Row(self.batch.taken())
     }
 
-    fn share(&self) -> Option<(u64, u64)> {
+    fn share(&self) -> Option<Share> {
         let all = self.file.metadata().file_metadata().num_rows();
-        Some((self.batch.taken(), all.try_into().unwrap_or(0)))
+        Some(Share { done: self.batch.taken(), all: all.try_into().unwrap_or(0) })
     }
 
-    fn name(&self) -> (&'static str, String) {
-        ("Parquet", String::new())
+    fn name(&self) -> FormatName {
+        FormatName { format: "Parquet", details: String::new() }
     }
 }

@@ -20,7 +20,7 @@ use crate::error::FeedError;
 const KNOWN_BITS: u32 = 14;
 /// The key of a record that is not remembered.
 const NO_KEY: u64 = u64::MAX;
-/// Whole numbers below this count as texts do.
+/// A column of integers can be part of a key if its value is below this.
 const CODES: u64 = 256;
 
 /// What the texts of a record mean.
@@ -72,7 +72,9 @@ impl Batch {
 
     /// Begins with the first of so many new rows in the columns.
     pub(crate) fn begin(&mut self, count: usize, rows: &Rows) {
-        (self.before, self.row, self.rows) = (self.taken(), 0, count);
+        self.before = self.taken();
+        self.row = 0;
+        self.rows = count;
         let layout = &rows.layout;
         for (index, column) in self.columns.iter_mut().enumerate() {
             column.prepare(layout.numbers().any(|amount| amount == index));
@@ -131,7 +133,8 @@ impl Batch {
     }
 
     fn remember(&mut self, &Row { symbol, kind, flags, word, .. }: &Row, layout: &Layout) {
-        // A corrected trade is counted each time, and the flag of a missing price is not of texts.
+        // Two results are not cached: a corrected trade must be counted each time, and the flag of
+        // a missing price depends on the price, which is no part of the key.
         let is_special = layout.correction.is_some() && kind == Kind::OTHER
             || layout.exported.is_none() && flags & NO_PRICE != 0;
         if let Some(&key) = self.keys.get(self.row).filter(|key| **key != NO_KEY && !is_special) {
@@ -162,12 +165,13 @@ impl Batch {
             {
                 if let Some([first, second]) = words {
                     let Some((first, second)) = first.word(at).zip(second.word(at)) else { break };
-                    (row.first_word, row.word) = (keeps_word.then_some(first), second);
+                    row.first_word = keeps_word.then_some(first);
+                    row.word = second;
                 }
                 if details.id.is_some() {
                     let record = Cells { columns, row: at, before: self.before };
                     let notes = &mut rows.account.notes;
-                    row.word = details.with_id(&record, (row.kind, row.word), notes);
+                    row.word = details.with_id(&record, row.kind, row.word, notes);
                 }
                 out.push(Row { price, size, ..row });
                 at += 1;

@@ -1,5 +1,5 @@
 //! What a record says beside its prices: sides, ids, flags, venues, and where a new book begins.
-//! The first edition reads none of this.
+//! The legacy rules read none of this.
 
 use zepto_abi::Kind;
 use zepto_market::word::{self, ID_MASK, mark, side};
@@ -37,7 +37,7 @@ pub(super) struct Databento {
     flags: Option<usize>,
     publisher: Option<usize>,
     instrument: Option<usize>,
-    /// Those of a consolidated bid and ask.
+    /// The columns with the publishers of a consolidated bid and ask.
     venues: [Option<usize>; 2],
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Databento {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Details {
     pub(super) taker: Option<(usize, Taker)>,
-    /// That of a trade, or with Databento of an order.
+    /// The column with the id of a trade, or with Databento of an order.
     pub(super) id: Option<usize>,
     pub(super) snapshot: Option<usize>,
     /// Whether its snapshots are of one side, so that another feed may have the other one.
@@ -55,6 +55,26 @@ pub(super) struct Details {
     pub(super) mark: u8,
 }
 
+/// What a layout has found before it looks for details.
+pub(super) struct MainColumns {
+    pub(super) kind: Kinds,
+    pub(super) side: Option<usize>,
+    pub(super) id: Option<usize>,
+    pub(super) has_events: bool,
+    pub(super) has_quote: bool,
+}
+
+/// What the name of a price column tells about its ticks, as in `bids[0].price`.
+#[derive(Clone, Copy)]
+pub(super) struct PathSide {
+    /// Bid or ask.
+    pub(super) kind: u8,
+    /// The mark of a level or of a best price; zero if that is unknown.
+    pub(super) mark: u8,
+    /// Whether a word names the side. A single letter may mean something else.
+    pub(super) is_word: bool,
+}
+
 /// Whether the column of the side is true for a sale.
 pub(super) fn is_buyer_maker(header: &Header, vendor: Option<Vendor>, column: usize) -> bool {
     is_among(header.plain(column), BUYER_IS_MAKER)
@@ -62,13 +82,10 @@ pub(super) fn is_buyer_maker(header: &Header, vendor: Option<Vendor>, column: us
 }
 
 impl Details {
-    /// Finds the columns among those that are left, so that none makes a file ambiguous. `side` and
-    /// `id` are the columns that were found for these values.
+    /// Finds the columns among those that are left, so that none makes a file ambiguous.
     pub(super) fn find(
         search: &mut Search<'_>,
-        kind: Kinds,
-        (side, id): (Option<usize>, Option<usize>),
-        (has_events, has_quote): (bool, bool),
+        MainColumns { kind, side, id, has_events, has_quote }: MainColumns,
         wanted: Option<Vendor>,
     ) -> Self {
         let header = search.header;
@@ -105,10 +122,12 @@ impl Details {
                 .map(|at| (at, by_number.map_or(Taker::BuyerIsMaker, |(_, how)| how))),
         };
         let is_depth = matches!(kind, Kinds::Depth { .. });
-        let snapshot = match () {
-            () if has_quote => None,
-            () if is_depth => kind.column(),
-            () => search.special("issnapshot"),
+        let snapshot = if has_quote {
+            None
+        } else if is_depth {
+            kind.column()
+        } else {
+            search.special("issnapshot")
         };
         let is_of_tardis = vendor == Some(Vendor::Tardis) && matches!(kind, Kinds::Side(_));
         let mark = if snapshot.is_some() || is_of_tardis { mark::LEVEL } else { 0 };
@@ -132,7 +151,8 @@ impl Details {
         &self,
         record: &impl Record,
         entry: &mut Entry,
-        (books, notes): (&mut Books, &mut Notes),
+        books: &mut Books,
+        notes: &mut Notes,
     ) -> Result<(), Bad> {
         if let Some(columns) = &self.databento {
             columns.read(record, entry, books)?;
@@ -155,7 +175,7 @@ impl Details {
             }
             _ => {}
         }
-        row.word = self.with_id(record, (row.kind, row.word), notes);
+        row.word = self.with_id(record, row.kind, row.word, notes);
         Ok(())
     }
 
@@ -164,7 +184,8 @@ impl Details {
     pub(super) fn with_id(
         &self,
         record: &impl Record,
-        (kind, word): (u8, u64),
+        kind: u8,
+        word: u64,
         notes: &mut Notes,
     ) -> u64 {
         let Some(column) = self.id else { return word };
@@ -224,19 +245,21 @@ impl Taker {
     }
 }
 
-/// Binance's update types tell whether a level is one of a snapshot.
+/// Reads a boolean. Binance's update types count too: `snap` marks a level of a snapshot, and `set`
+/// any other.
 fn truth(text: &[u8]) -> Option<bool> {
     let is = |words: [&str; 5]| words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()));
-    match () {
-        () if is(["false", "set", "0", "f", ""]) => Some(false),
-        () if is(["true", "snap", "1", "t", "yes"]) => Some(true),
-        () => text.eq_ignore_ascii_case(b"no").then_some(false),
+    if is(["false", "set", "0", "f", ""]) {
+        Some(false)
+    } else if is(["true", "snap", "1", "t", "yes"]) {
+        Some(true)
+    } else {
+        text.eq_ignore_ascii_case(b"no").then_some(false)
     }
 }
 
-/// The side of a book that the name of a price tells, as in `bids[0].price`, and the mark of its
-/// ticks. The last value is false for a single letter.
-pub(super) fn side_in_path(path: &str) -> Option<(u8, u8, bool)> {
+/// The side of a book that the name of a price tells, if any.
+pub(super) fn side_in_path(path: &str) -> Option<PathSide> {
     let path = path.to_ascii_lowercase();
     let keys = Vec::from_iter(path.split(['.', '_', '[', ']']).filter(|key| !key.is_empty()));
     keys.iter().enumerate().find_map(|(at, key)| {
@@ -255,6 +278,6 @@ pub(super) fn side_in_path(path: &str) -> Option<(u8, u8, bool)> {
             None | Some(0) => mark::BEST,
             Some(_) => 0,
         };
-        Some((kind, mark, key.len() > 1))
+        Some(PathSide { kind, mark, is_word: key.len() > 1 })
     })
 }

@@ -5,12 +5,12 @@ use super::details::Taker;
 use super::layout::Layout;
 use super::numbers::Scale;
 use super::order::Order;
-use super::vendors;
+use super::{FormatName, vendors};
 use crate::file::Fact;
 use crate::options::{EmptySide, Options, Unit};
 
 pub(super) fn of(
-    (format, details): (&str, String),
+    FormatName { format, details }: FormatName,
     layout: &Layout,
     options: &Options,
     scale: Scale,

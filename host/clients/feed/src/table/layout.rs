@@ -4,13 +4,13 @@ use jiff::tz::TimeZone;
 use zepto_abi::Kind;
 
 use super::calendar::Zone;
-use super::details::{self, Details};
+use super::details::{self, Details, MainColumns, PathSide};
 use super::header::{self, Header};
 use super::kinds::Kinds;
 use super::numbers::Scale;
 use super::search::Search;
 use super::{vendors, wide};
-use crate::error::clip;
+use crate::error::{HeaderError, clip};
 use crate::flag::Flag;
 use crate::options::{Clock, EmptySide, Options, Role, Unit, Vendor};
 
@@ -73,7 +73,8 @@ pub(crate) struct Layout {
     /// The further levels that are kept.
     pub(super) deeper: Vec<[Pair; 2]>,
     pub(super) details: Details,
-    /// Whether there are any, or the kind of the rows may be another one than in the first edition.
+    /// Whether there are any `details`, or the name of the price tells a side. Then rows may differ
+    /// from those of the legacy rules.
     pub(super) has_details: bool,
     pub(super) empty_side: EmptySide,
     /// The flags and user words of a tick that zepto has written.
@@ -94,17 +95,17 @@ impl Layout {
     ///
     /// # Errors
     /// What is missing or has two meanings, and the flag that helps.
-    pub(crate) fn of(header: Header, options: &Options) -> Result<Self, String> {
+    pub(crate) fn of(header: Header, options: &Options) -> Result<Self, HeaderError> {
         let mut search = Search::new(&header, options)?;
         let vendor = search.vendor;
         let received = search.find(Role::Received)?;
-        let is_current = !options.is_first_edition;
+        let is_current = !options.has_legacy_rules;
         let deeper = if is_current { wide::find(&mut search, options.depth)? } else { Vec::new() };
         let quote = quote(&mut search)?;
         let is_databento = vendor == Some(Vendor::Databento);
         let has_action = header.position("action").is_some();
         if is_databento && header.position("stattype").is_some() {
-            return Err("has Databento's statistics, which are not ticks".into());
+            return Err(HeaderError::Statistics);
         }
         // Databento's quotes at fixed intervals repeat the last trade: that is no event, and the
         // time of the quote is that of its receipt.
@@ -114,7 +115,8 @@ impl Layout {
         let mut prefix = None;
         let mut suffix = None;
         if options.symbol.is_none() {
-            (prefix, symbol) = (search.find(Role::Prefix)?, Some(search.need(Role::Symbol)?));
+            prefix = search.find(Role::Prefix)?;
+            symbol = Some(search.need(Role::Symbol)?);
             suffix = search.find(Role::Suffix)?;
         }
         // The best quotes of all exchanges also name the one that changed them.
@@ -135,18 +137,24 @@ impl Layout {
         let event = if is_sampled { None } else { event(&mut search, quote.is_some())? };
         let path = event.filter(|_| header.has_names()).map(|pair| &*header.fields()[pair.price]);
         let in_path = path.and_then(if is_current { details::side_in_path } else { side_in_path });
-        let kind = kind.unwrap_or(Kinds::Constant(in_path.map_or(Kind::TRADE, |(kind, ..)| kind)));
+        let kind = kind.unwrap_or(Kinds::Constant(in_path.map_or(Kind::TRADE, |side| side.kind)));
         let contract = CONTRACT.split(' ').filter_map(|name| search.special(name)).collect();
         let zone = zone(&search, options, time.time)?;
         check_left(&search, quote)?;
         let mut details = Details::default();
         if is_current && !is_exported {
-            let has = (event.is_some(), quote.is_some());
-            details = Details::find(&mut search, kind, (taker, id), has, options.vendor);
-            let is_sure = |(side, _, is_named): &(u8, u8, bool)| {
-                kind == Kinds::Constant(*side) && (*is_named || options.kind.is_none())
+            let main = MainColumns {
+                kind,
+                side: taker,
+                id,
+                has_events: event.is_some(),
+                has_quote: quote.is_some(),
             };
-            details.mark = in_path.filter(is_sure).map_or(details.mark, |(_, mark, _)| mark);
+            details = Details::find(&mut search, main, options.vendor);
+            let is_sure = |side: &PathSide| {
+                kind == Kinds::Constant(side.kind) && (side.is_word || options.kind.is_none())
+            };
+            details.mark = in_path.filter(is_sure).map_or(details.mark, |side| side.mark);
         }
         let has_details = details != Details::default() || is_current && in_path.is_some();
         let is_nanoseconds = header.plain(time.time) == NANOSECONDS;
@@ -232,8 +240,8 @@ impl Layout {
         !name.contains("time") && (name.contains("date") || name.contains("day"))
     }
 
-    /// Whether all editions make the same rows.
-    pub(super) fn is_as_in_first_edition(&self) -> bool {
+    /// Whether the legacy rules make the same rows.
+    pub(super) fn matches_legacy_rules(&self) -> bool {
         !self.has_details && self.quote.is_none()
     }
 
@@ -274,23 +282,23 @@ impl Layout {
     }
 
     /// Refuses a folder `name=value` above a file, if it is no column and says what the rows are.
-    pub(super) fn check_folders(&self, file: &str, options: &Options) -> Result<(), String> {
+    pub(super) fn check_folders(&self, file: &str, options: &Options) -> Result<(), HeaderError> {
         for (name, value) in file.rsplit('/').skip(1).filter_map(|folder| folder.split_once('=')) {
             let key = Header::named(vec![name.to_owned()]);
-            let (flag, is_given) = match () {
-                () if key.has(Role::Exchange) => (Flag::Named("symbol"), options.symbol.is_some()),
-                () if key.has(Role::Kind) || key.has(Role::Side) => {
-                    (Flag::Named("kind"), options.kind.is_some())
-                }
-                () => continue,
+            let (flag, is_given) = if key.has(Role::Exchange) {
+                (Flag::Named("symbol"), options.symbol.is_some())
+            } else if key.has(Role::Kind) || key.has(Role::Side) {
+                (Flag::Named("kind"), options.kind.is_some())
+            } else {
+                continue;
             };
             let is_ignored = options.ignored.iter().any(|column| !key.find(column).is_empty());
             if !is_given && !is_ignored && self.header.position(key.plain(0)).is_none() {
-                return Err(format!(
-                    "its folder says that the {name} is {value}, and is no column; feed each such \
-                     folder with its own {flag}, or add {}",
-                    Flag::With("ignore", name)
-                ));
+                return Err(HeaderError::FolderValue {
+                    name: name.into(),
+                    value: value.into(),
+                    flag,
+                });
             }
         }
         Ok(())
@@ -309,7 +317,7 @@ fn time(
     options: &Options,
     received: Option<usize>,
     is_sampled: bool,
-) -> Result<TimeColumns, String> {
+) -> Result<TimeColumns, HeaderError> {
     let time = match (received, options.clock) {
         (None, Clock::Receive) => return Err(search.missing(Role::Received)),
         (Some(received), clock) if is_sampled || clock == Clock::Receive => Some(received),
@@ -331,7 +339,7 @@ fn time(
 }
 
 /// The zone of times that have none.
-fn zone(search: &Search<'_>, options: &Options, time: usize) -> Result<Zone, String> {
+fn zone(search: &Search<'_>, options: &Options, time: usize) -> Result<Zone, HeaderError> {
     let header = search.header;
     let is_local = header::has_other_zone(header.plain(time)) || header.plain(time) == "localtime";
     let name = header.fields().get(time).filter(|_| header.has_names());
@@ -341,13 +349,13 @@ fn zone(search: &Search<'_>, options: &Options, time: usize) -> Result<Zone, Str
     let hint = is_local.then_some(time).or(offset);
     Ok(match (&options.zone, search.vendor.and_then(vendors::zone_of), hint) {
         (Some(zone), ..) => Zone::Known(zone.clone()),
-        (_, Some(name), _) => Zone::Known(TimeZone::get(name).map_err(|error| error.to_string())?),
+        (_, Some(name), _) => Zone::Known(TimeZone::get(name).map_err(HeaderError::Zone)?),
         (.., Some(column)) => Zone::Unknown(format!("the column `{}`", header.shown(column))),
         (None, None, None) => Zone::Unsaid,
     })
 }
 
-fn quote(search: &mut Search<'_>) -> Result<Option<[Pair; 2]>, String> {
+fn quote(search: &mut Search<'_>) -> Result<Option<[Pair; 2]>, HeaderError> {
     let roles = [Role::BidPrice, Role::BidSize, Role::AskPrice, Role::AskSize];
     let mut columns = [None; 4];
     for (column, role) in columns.iter_mut().zip(roles) {
@@ -364,13 +372,10 @@ fn quote(search: &mut Search<'_>) -> Result<Option<[Pair; 2]>, String> {
         [_, None, ..] => Role::BidSize,
         _ => Role::AskSize,
     };
-    Err(format!(
-        "a quote has no {role}: name its column with {}",
-        Flag::Columns(&[(&role.to_string(), "NAME")])
-    ))
+    Err(HeaderError::PartialQuote { role })
 }
 
-fn event(search: &mut Search<'_>, has_quote: bool) -> Result<Option<Pair>, String> {
+fn event(search: &mut Search<'_>, has_quote: bool) -> Result<Option<Pair>, HeaderError> {
     let price = search.find(Role::Price)?;
     let size = search.find(Role::Size)?;
     // An index has no sizes. Any other column could be one with an unusual name.
@@ -395,7 +400,7 @@ fn kind(
     search: &mut Search<'_>,
     options: &Options,
     side: Option<usize>,
-) -> Result<Option<Kinds>, String> {
+) -> Result<Option<Kinds>, HeaderError> {
     let column = search.find(Role::Kind)?;
     let update = side.filter(|_| search.vendor == Some(Vendor::Binance));
     let update = update.and_then(|side| Some((side, search.special("updatetype")?)));
@@ -415,37 +420,28 @@ fn kind(
     Ok(found)
 }
 
-/// As [`details::side_in_path`], for the first edition.
-fn side_in_path(path: &str) -> Option<(u8, u8, bool)> {
+/// As [`details::side_in_path`], for the legacy rules.
+fn side_in_path(path: &str) -> Option<PathSide> {
     path.split('.').find_map(|key| match key {
-        "bid" | "bids" => Some((Kind::BID, 0, true)),
-        "ask" | "asks" | "offers" => Some((Kind::ASK, 0, true)),
+        "bid" | "bids" => Some(PathSide { kind: Kind::BID, mark: 0, is_word: true }),
+        "ask" | "asks" | "offers" => Some(PathSide { kind: Kind::ASK, mark: 0, is_word: true }),
         _ => None,
     })
 }
 
 /// Refuses a column that is not used, and may change what a row means.
-fn check_left(search: &Search<'_>, quote: Option<[Pair; 2]>) -> Result<(), String> {
+fn check_left(search: &Search<'_>, quote: Option<[Pair; 2]>) -> Result<(), HeaderError> {
     let lacks_sizes =
         quote.is_some_and(|[bid, _]| bid.size.is_none()) && !search.is_denied(Role::BidSize);
     for column in search.left() {
         let name = search.header.plain(column);
         let shown = search.header.shown(column);
         if let Some(danger) = header::danger_of(name) {
-            return Err(format!(
-                "the column `{shown}` may {danger}, which zepto cannot read; if it changes \
-                 nothing, add {}",
-                Flag::With("ignore", &shown)
-            ));
+            return Err(HeaderError::UnsafeColumn { column: shown, danger });
         }
         let is_of_side = ["bid", "ask", "offer"].iter().any(|side| name.contains(side));
         if lacks_sizes && is_of_side && SIZE_WORDS.iter().any(|word| name.contains(word)) {
-            return Err(format!(
-                "the column `{shown}` may be the size of a quote: name both sizes with {}, or add \
-                 {}",
-                Flag::Columns(&[("bid-size", "NAME"), ("ask-size", "NAME")]),
-                Flag::Columns(&[("bid-size", "none")])
-            ));
+            return Err(HeaderError::PossibleQuoteSize { column: shown });
         }
     }
     Ok(())

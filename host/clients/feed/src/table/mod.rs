@@ -11,9 +11,8 @@ use std::io;
 
 use crate::Vendor;
 use crate::decimal;
-use crate::error::{Fault, FeedError, Place};
-use crate::file::{Account, Fact, Format, Step};
-use crate::flag::Flag;
+use crate::error::{Fault, FeedError, Place, UnclearError};
+use crate::file::{Account, Fact, Format, Share, Step};
 use crate::growth::Growth;
 use crate::position::Position;
 use crate::{OnBadRow, Row, Unfinished};
@@ -21,7 +20,7 @@ pub(crate) use batch::Batch;
 pub use calendar::parse_zone;
 pub(crate) use header::Header;
 pub(crate) use layout::Layout;
-use order::Turn;
+use order::Release;
 pub(crate) use rows::{Input, Rows};
 
 mod batch;
@@ -100,6 +99,13 @@ impl From<FeedError> for Bad {
     }
 }
 
+/// How `--dry-run` names a format. The name of a vendor goes between the two parts.
+pub(crate) struct FormatName {
+    pub(crate) format: &'static str,
+    /// Such as the separator of CSV; may be empty.
+    pub(crate) details: String,
+}
+
 /// The reader of one format.
 pub(crate) trait Reader: Send {
     /// Gives the next record to `rows`.
@@ -126,7 +132,7 @@ pub(crate) trait Reader: Send {
     }
 
     /// Records so far, and in all, if progress is not measured in the bytes that were read.
-    fn share(&self) -> Option<(u64, u64)> {
+    fn share(&self) -> Option<Share> {
         None
     }
 
@@ -135,8 +141,8 @@ pub(crate) trait Reader: Send {
         None
     }
 
-    /// The name of the format, and what follows the name of a vendor.
-    fn name(&self) -> (&'static str, String);
+    /// The name of the format.
+    fn name(&self) -> FormatName;
 }
 
 /// The records of a reader as rows.
@@ -156,9 +162,9 @@ impl<R: Reader> Table<R> {
     #[inline(never)]
     fn step_held(&mut self, out: &mut Vec<Row>) -> Result<Step, FeedError> {
         match self.rows.release(out)? {
-            Turn::Released => return Ok(Step::Taken),
-            Turn::Ended => return Ok(Step::End),
-            Turn::Read => {}
+            Release::Released => return Ok(Step::Taken),
+            Release::Ended => return Ok(Step::End),
+            Release::Read => {}
         }
         if let Some(error) = self.error.take() {
             return Err(error);
@@ -166,7 +172,7 @@ impl<R: Reader> Table<R> {
         let step = self.reader.step(&mut self.rows, out);
         let order = &mut self.rows.order;
         let goes_on = match step {
-            Ok(Step::Taken) => order.look().map(|()| true),
+            Ok(Step::Taken) => order.decide_if_sampled().map(|()| true),
             Ok(Step::More) => Ok(order.pause()),
             Ok(Step::End) => order.end(true),
             // The rows before it would be misread, too.
@@ -177,11 +183,7 @@ impl<R: Reader> Table<R> {
             return step;
         }
         if self.rows.order.is_backward() && self.unfinished().is_some() {
-            let reason = format!(
-                "runs backward, and is still being written, so its oldest rows may be missing; \
-                 feed it when it is complete, or add {} if it is",
-                Flag::On("complete")
-            );
+            let reason = UnclearError::BackwardAndGrowing;
             return Err(self.rows.account.unclear(Place::Line(0), reason));
         }
         self.error = step.err();
@@ -228,10 +230,10 @@ impl<R: Reader> Format for Table<R> {
 
     fn reading(&self) -> u64 {
         let Rows { options, layout, .. } = &self.rows;
-        if layout.is_as_in_first_edition() { 0 } else { options.reading(layout.may_have_levels()) }
+        if layout.matches_legacy_rules() { 0 } else { options.reading(layout.may_have_levels()) }
     }
 
-    fn share(&self) -> Option<(u64, u64)> {
+    fn share(&self) -> Option<Share> {
         self.rows.order.share().or_else(|| self.reader.share())
     }
 

@@ -14,6 +14,7 @@ use zepto_market::effective_ns;
 use super::spill::Spill;
 use crate::Row;
 use crate::books::Entry;
+use crate::file::Share;
 use crate::options::Direction;
 
 /// The minimum of backward steps in a file that runs backward. Fewer are late rows.
@@ -70,19 +71,19 @@ enum State {
     Releasing,
     /// Entries pass.
     Passing,
-    /// The file runs backward, and all of it is read.
+    /// The file runs backward, so all its entries are collected before any leaves.
     Collecting(Spill),
     /// So many entries leave in reverse.
     Reversing(Spill, u64),
 }
 
-/// What a feed does next.
-pub(super) enum Turn {
+/// The result of [`Order::release`].
+pub(super) enum Release {
     /// An entry that was held has left.
     Released,
-    /// It reads a record.
+    /// No entry can leave now, so the feed reads a record.
     Read,
-    /// It has ended.
+    /// The last entry of a file that runs backward has left.
     Ended,
 }
 
@@ -127,9 +128,9 @@ impl Order {
     }
 
     /// Entries that have left in reverse, and all of them.
-    pub(super) fn share(&self) -> Option<(u64, u64)> {
+    pub(super) fn share(&self) -> Option<Share> {
         let State::Reversing(spill, all) = &self.state else { return None };
-        Some((all - spill.len(), *all))
+        Some(Share { done: all - spill.len(), all: *all })
     }
 
     /// Holds an entry back.
@@ -144,7 +145,7 @@ impl Order {
     }
 
     /// Decides the direction if the sample is complete.
-    pub(super) fn look(&mut self) -> io::Result<()> {
+    pub(super) fn decide_if_sampled(&mut self) -> io::Result<()> {
         match self.state {
             _ if self.steps.entries < FEED_SAMPLE_ROWS => Ok(()),
             // Many equal times with a few late ones among them prove nothing.
@@ -165,13 +166,13 @@ impl Order {
     }
 
     /// No entry will come any more. Returns whether any are still to leave. A file that runs
-    /// backward gives none unless it `is_whole`, because its oldest ones are missing.
-    pub(super) fn end(&mut self, is_whole: bool) -> io::Result<bool> {
+    /// backward gives none unless it `is_complete`, because its oldest ones are missing.
+    pub(super) fn end(&mut self, is_complete: bool) -> io::Result<bool> {
         if self.is_sampling() {
             let Steps { falls, matters, .. } = self.steps;
             self.decide(self.steps.fall() && (falls >= STEPS_OF_SHORT_FILE || matters))?;
         }
-        if let (State::Collecting(spill), true) = (&mut self.state, is_whole) {
+        if is_complete && let State::Collecting(spill) = &mut self.state {
             let all = spill.len();
             self.state = State::Reversing(core::mem::take(spill), all);
             return Ok(true);
@@ -190,16 +191,18 @@ impl Order {
     }
 
     /// Lets the next entry leave, if it is its turn.
-    pub(super) fn release(&mut self, leave: impl FnOnce(Entry)) -> io::Result<Turn> {
+    pub(super) fn release(&mut self, leave: impl FnOnce(Entry)) -> io::Result<Release> {
         let (entry, otherwise) = match &mut self.state {
-            State::Reversing(spill, _) => (spill.pop()?, Turn::Ended),
+            State::Reversing(spill, _) => (spill.pop()?, Release::Ended),
             State::Releasing if self.held.is_empty() => {
-                (self.state, self.held, self.steps) = (State::Passing, [].into(), Steps::default());
-                return Ok(Turn::Read);
+                self.state = State::Passing;
+                self.held = [].into();
+                self.steps = Steps::default();
+                return Ok(Release::Read);
             }
-            State::Watching | State::Releasing => (self.held.pop_front(), Turn::Read),
-            _ => return Ok(Turn::Read),
+            State::Watching | State::Releasing => (self.held.pop_front(), Release::Read),
+            _ => return Ok(Release::Read),
         };
-        Ok(entry.map(leave).map_or(otherwise, |()| Turn::Released))
+        Ok(entry.map(leave).map_or(otherwise, |()| Release::Released))
     }
 }

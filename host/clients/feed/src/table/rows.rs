@@ -10,13 +10,13 @@ use super::calendar::{self, Zone};
 use super::kinds::{self, Kinds};
 use super::layout::{Layout, Pair, TimeColumns};
 use super::numbers::{Numbers, Scale, UNDEFINED, UNDEFINED_SIZE};
-use super::order::{Order, Turn};
+use super::order::{Order, Release};
 use super::symbols::Symbols;
 use super::times::Times;
-use super::{Bad, Record, facts, midnight};
+use super::{Bad, FormatName, Record, facts, midnight};
 use crate::Row;
 use crate::books::{Books, Entry, Level};
-use crate::error::{BadRow, Fault, FeedError, Place, clip};
+use crate::error::{BadRow, Fault, FeedError, Place, UnclearError, clip};
 use crate::file::{Account, Fact};
 use crate::flag::Flag;
 use crate::options::{EmptySide, Options, Vendor};
@@ -63,7 +63,7 @@ impl Rows {
         input: Input,
     ) -> Result<Self, FeedError> {
         if let Err(reason) = layout.check_folders(&file, options) {
-            return Err(FeedError::Header { file, reason });
+            return Err(FeedError::header(file, reason));
         }
         let mut account = Account::new(file, options.on_bad_row);
         account.names.allows_quotes = layout.exported.is_some();
@@ -109,7 +109,7 @@ impl Rows {
         entry.book = entry.row.symbol;
         if self.layout.has_details {
             let notes = &mut self.account.notes;
-            self.layout.details.read(record, &mut entry, (&mut self.books, notes))?;
+            self.layout.details.read(record, &mut entry, &mut self.books, notes)?;
         }
         if self.options.depth {
             self.pass_with_levels(record, entry, out)?
@@ -121,7 +121,7 @@ impl Rows {
 
     /// The columns of the best prices, if a record without any number says that both are empty.
     pub(crate) fn prices_of_bare_quote(&self) -> Option<[usize; 2]> {
-        let is_bare = self.layout.event.is_none() && !self.options.is_first_edition;
+        let is_bare = self.layout.event.is_none() && !self.options.has_legacy_rules;
         self.layout.best_prices().filter(|_| is_bare)
     }
 
@@ -157,7 +157,8 @@ impl Rows {
         }
         self.pass(&entry, out)?;
         for at in 1..usize::from(entry.parts) {
-            (entry.has_event, entry.sides) = (false, self.levels[at - 1].map(Some));
+            entry.has_event = false;
+            entry.sides = self.levels[at - 1].map(Some);
             self.pass(&entry, out)?;
         }
         self.levels.clear();
@@ -190,16 +191,11 @@ impl Rows {
         let place = record.place();
         let field = record.text(column);
         match (fault, &self.layout.zone) {
-            (Fault::ZoneMissing, Zone::Unknown(because)) => Err(self.account.unclear(
-                place,
-                format!(
-                    "{because} says that the times are local; name their zone, such as {}, or {}",
-                    Flag::With("timezone", "America/New_York"),
-                    Flag::With("timezone", "UTC")
-                ),
-            )),
+            (Fault::ZoneMissing, Zone::Unknown(because)) => Err(self
+                .account
+                .unclear(place, UnclearError::LocalTimes { because: because.clone() })),
             _ if fault.concerns_all_rows() => {
-                let reason = BadRow { place, fault, field: clip(field) }.what();
+                let reason = UnclearError::Row(BadRow { place, fault, field: clip(field) });
                 Err(self.account.unclear(place, reason))
             }
             _ => self.account.refuse(place, fault, field),
@@ -229,12 +225,7 @@ impl Rows {
         };
         let Some(clock) = left.iter().find(may_be_clock).filter(|_| is_day) else { return Ok(()) };
         let [day, clock] = [time.time, *clock].map(|column| header.shown(column));
-        let reason = format!(
-            "the column `{day}` has only the date, and `{clock}` may be the time of day: add {}, \
-             or {}",
-            Flag::Columns(&[("time", &format!("{day}+{clock}"))]),
-            Flag::With("ignore", &clock)
-        );
+        let reason = UnclearError::DateWithoutClock { day, clock };
         Err(self.account.unclear(record.place(), reason))
     }
 
@@ -251,7 +242,8 @@ impl Rows {
                 None => self.event(record, pair, &mut entry.row)?,
             };
             if !is_valid {
-                (entry.row.kind, entry.row.word) = (Kind::OTHER, 0);
+                entry.row.kind = Kind::OTHER;
+                entry.row.word = 0;
             }
         }
         if let Some(quote) = self.layout.quote.filter(|_| is_valid) {
@@ -345,10 +337,12 @@ impl Rows {
             && matches!(record.text(price), b"" | UNDEFINED)
         {
             let size = size.filter(|size| !matches!(record.text(*size), b"" | UNDEFINED_SIZE));
-            (row.size, row.flags) = (self.size(record, size)?, NO_PRICE);
+            row.size = self.size(record, size)?;
+            row.flags = NO_PRICE;
             return Ok(true);
         }
-        (row.price, row.size) = (self.numbers.price(record, price)?, self.size(record, size)?);
+        row.price = self.numbers.price(record, price)?;
+        row.size = self.size(record, size)?;
         // Without flags, MetaTrader's zeros say that there was no trade.
         Ok(kind != Kinds::Flags(None) || row.price != 0 || row.size != 0)
     }
@@ -382,7 +376,8 @@ impl Rows {
             found => found.ok_or(Bad::Value(Fault::UserWord, column)),
         };
         row.first_word = Some(user(first_word)?).filter(|_| self.options.keeps_first_word);
-        (row.word, row.size) = (user(word)?, self.size(record, size)?);
+        row.word = user(word)?;
+        row.size = self.size(record, size)?;
         let is_missing = row.flags & NO_PRICE != 0 && row.size == 0 && record.is_empty(price);
         row.price = if is_missing { 0 } else { self.numbers.price(record, price)? };
         Ok(true)
@@ -405,8 +400,10 @@ impl Rows {
             && is_empty(bid)
             && is_empty(ask)
         {
-            let is_whole = has_event || matches!(self.layout.kind, Kinds::Flags(_));
-            return is_whole.then_some([None; 2]).ok_or(Bad::Value(Fault::PriceEmpty, event.price));
+            let is_complete = has_event || matches!(self.layout.kind, Kinds::Flags(_));
+            return is_complete
+                .then_some([None; 2])
+                .ok_or(Bad::Value(Fault::PriceEmpty, event.price));
         }
         Ok([self.side(record, bid)?, self.side(record, ask)?])
     }
@@ -446,22 +443,18 @@ impl Rows {
     }
 
     /// Appends the rows of an entry that was held back, if it is its turn.
-    pub(super) fn release(&mut self, out: &mut Vec<Row>) -> Result<Turn, FeedError> {
+    pub(super) fn release(&mut self, out: &mut Vec<Row>) -> Result<Release, FeedError> {
         if !self.order.is_sampling() && self.numbers.scale == Scale::Unproven {
-            let reason = Fault::PriceScaleUnclear.to_string();
+            let reason = UnclearError::PriceScale;
             return Err(self.account.unclear(Place::Line(0), reason));
         }
         if self.order.was_wrong() {
-            let reason = format!(
-                "the times run backward, so equal ones are stored in the wrong order; delete the \
-                 rows so far, and add {}",
-                Flag::With("order", "backward")
-            );
+            let reason = UnclearError::Backward;
             return Err(self.account.unclear(Place::Line(0), reason));
         }
-        let turn =
+        let released =
             self.order.release(|entry| self.books.emit(&entry, out, &mut self.account.notes));
-        turn.map_err(|error| self.no_room(error))
+        released.map_err(|error| self.no_room(error))
     }
 
     #[cold]
@@ -470,7 +463,7 @@ impl Rows {
     }
 
     /// How the file is read, for people.
-    pub(super) fn facts(&self, format: (&str, String)) -> Vec<Fact> {
+    pub(super) fn facts(&self, format: FormatName) -> Vec<Fact> {
         facts::of(format, &self.layout, &self.options, self.numbers.scale, &self.order)
     }
 }

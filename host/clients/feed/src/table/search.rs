@@ -3,7 +3,7 @@
 
 use super::header::{self, Header, is_among};
 use super::vendors;
-use crate::flag::Flag;
+use crate::error::HeaderError;
 use crate::options::{Column, Options, Role, Vendor};
 
 /// What `--columns` calls a value that the file does not have.
@@ -22,7 +22,7 @@ pub(super) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(header: &'a Header, options: &Options) -> Result<Self, String> {
+    pub(super) fn new(header: &'a Header, options: &Options) -> Result<Self, HeaderError> {
         let vendor = vendors::of(header, options.vendor)?;
         let mut search =
             Self { header, vendor, said: Vec::new(), ignored: Vec::new(), used: Vec::new() };
@@ -36,19 +36,14 @@ impl<'a> Search<'a> {
             let numbered = numbered.transpose()?.into_iter().flatten();
             search.said.extend(numbered.map(|(role, column)| (role, Some(column))));
             if search.said.is_empty() {
-                return Err(format!(
-                    "the first line has numbers and is no header: name the columns by number, such \
-                     as {}, or the vendor, such as {}",
-                    Flag::Columns(&[("time", "1"), ("price", "2"), ("size", "3")]),
-                    Flag::With("format", "binance")
-                ));
+                return Err(HeaderError::NoHeader);
             }
         }
         Ok(search)
     }
 
     /// Notes what the user says about a value. A time and a symbol may be made of two columns.
-    fn note(&mut self, role: Role, column: &Column) -> Result<(), String> {
+    fn note(&mut self, role: Role, column: &Column) -> Result<(), HeaderError> {
         let first_part = match role {
             Role::Time => Some(Role::Date),
             Role::Symbol => Some(Role::Prefix),
@@ -71,13 +66,16 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn column(&self, column: &Column) -> Result<usize, String> {
+    fn column(&self, column: &Column) -> Result<usize, HeaderError> {
         match *self.header.find(column) {
             [only] => Ok(only),
-            [] => Err(format!("there is no column {column}; there are {}", self.header.listed())),
+            [] => Err(HeaderError::NoSuchColumn {
+                column: column.clone(),
+                listed: self.header.listed(),
+            }),
             [first, second, ..] => {
                 let [first, second] = [first, second].map(|index| self.header.shown(index));
-                Err(format!("{column} can be `{first}` or `{second}`: write one of them"))
+                Err(HeaderError::AmbiguousName { column: column.clone(), first, second })
             }
         }
     }
@@ -104,7 +102,7 @@ impl<'a> Search<'a> {
     }
 
     /// The column of a value, if there is one.
-    pub(super) fn find(&mut self, role: Role) -> Result<Option<usize>, String> {
+    pub(super) fn find(&mut self, role: Role) -> Result<Option<usize>, HeaderError> {
         let column = match self.said.iter().find(|(other, _)| *other == role) {
             Some((_, column)) => *column,
             None => self.recognise(role)?,
@@ -144,39 +142,20 @@ impl<'a> Search<'a> {
         self.used.retain(|(name, _)| *name != role.to_string());
     }
 
-    pub(super) fn need(&mut self, role: Role) -> Result<usize, String> {
+    pub(super) fn need(&mut self, role: Role) -> Result<usize, HeaderError> {
         self.find(role)?.ok_or_else(|| self.missing(role))
     }
 
-    /// Says that no column has a value, and what to do.
-    pub(super) fn missing(&self, role: Role) -> String {
+    /// The error for a value that no column has.
+    pub(super) fn missing(&self, role: Role) -> HeaderError {
         let has = |name: &str| self.header.position(name).is_some();
         if ["open", "high", "low", "close"].into_iter().all(has) {
-            return format!(
-                "has bars, not ticks; feed the trades, and zepto makes the bars, or choose one \
-                 price, such as {}",
-                Flag::Columns(&[("price", "close")])
-            );
+            return HeaderError::Bars;
         }
-        let value = match role {
-            Role::Received => "time of receipt".to_owned(),
-            role => role.to_string(),
-        };
-        let other = match role {
-            Role::Symbol => format!("add {}, or ", Flag::With("symbol", "NAME")),
-            Role::Size => {
-                format!("add {} if there is none, or ", Flag::Columns(&[("size", "none")]))
-            }
-            _ => String::new(),
-        };
-        let listed = self.header.listed();
-        format!(
-            "no column has the {value}: {other}name it with {}; there are {listed}",
-            Flag::Columns(&[(&role.to_string(), "NAME")])
-        )
+        HeaderError::Missing { role, listed: self.header.listed() }
     }
 
-    fn recognise(&self, role: Role) -> Result<Option<usize>, String> {
+    fn recognise(&self, role: Role) -> Result<Option<usize>, HeaderError> {
         let mut of_vendor = vendors::names_of(self.vendor, role).split(' ');
         let open = |name| self.header.position(name).filter(|column| self.is_open(*column));
         if let Some(column) = of_vendor.find_map(open) {
@@ -195,16 +174,13 @@ impl<'a> Search<'a> {
     }
 
     /// The only open column with a fitting name.
-    fn only(&self, role: Role, fits: impl Fn(&str) -> bool) -> Result<Option<usize>, String> {
+    fn only(&self, role: Role, fits: impl Fn(&str) -> bool) -> Result<Option<usize>, HeaderError> {
         let mut found = (0..self.header.len())
             .filter(|column| fits(self.header.plain(*column)) && self.is_open(*column));
         match (found.next(), found.next()) {
             (Some(first), Some(second)) => {
                 let [first, second] = [first, second].map(|column| self.header.shown(column));
-                Err(format!(
-                    "both `{first}` and `{second}` can be the {role}: choose with {}",
-                    Flag::Columns(&[(&role.to_string(), &first)])
-                ))
+                Err(HeaderError::AmbiguousRole { role, first, second })
             }
             (first, _) => Ok(first),
         }

@@ -10,16 +10,30 @@ use super::layout::Layout;
 use super::rows::Input;
 use super::{Bad, Record};
 use crate::csv::exported;
-use crate::error::{FeedError, Place, clip};
+use crate::error::{FeedError, Place, UnclearError, clip};
 use crate::file::Account;
 use crate::flag::Flag;
 use crate::names::NameError;
 use crate::options::Options;
 
+/// Where the symbol of a record comes from.
+enum SymbolSource {
+    Column(usize),
+    /// All records have the symbol with this index.
+    Constant(u32),
+}
+
+/// A column in which each symbol must keep one value, such as the strike of an option.
+struct ContractColumn {
+    column: usize,
+    name: String,
+    /// By symbol: a checksum of its first value.
+    values: Vec<Option<u64>>,
+}
+
 /// Finds the symbols of records.
 pub(super) struct Symbols {
-    /// The column, or the index of the symbol of all records.
-    source: Result<usize, u32>,
+    source: SymbolSource,
     prefix: Option<usize>,
     suffix: Option<usize>,
     has_apostrophes: bool,
@@ -28,8 +42,7 @@ pub(super) struct Symbols {
     exchange: Option<usize>,
     /// Whether the records have quotes, of which each exchange has its own.
     has_quotes: bool,
-    /// Columns in which a symbol has one value: each with its name, and by symbol a checksum of it.
-    contract: Vec<(usize, String, Vec<Option<u64>>)>,
+    contract: Vec<ContractColumn>,
     /// The column with the table of an export, and its first value.
     table: Option<(usize, Option<u64>)>,
     /// Room for a name.
@@ -48,7 +61,7 @@ impl Symbols {
             Some(name) => match account.names.intern(name.as_bytes()) {
                 Err(NameError::Fault(fault)) => {
                     let reason =
-                        format!("{} `{}`: {fault}", Flag::Named("symbol"), clip(name.as_bytes()));
+                        UnclearError::BadSymbolOption { name: clip(name.as_bytes()), fault };
                     return Err(account.unclear(Place::Line(0), reason));
                 }
                 index => index.unwrap_or(0),
@@ -70,7 +83,7 @@ impl Symbols {
             Flag::With("ignore", &of_exchange)
         );
         Ok(Self {
-            source: symbol.ok_or(constant),
+            source: symbol.map_or(SymbolSource::Constant(constant), SymbolSource::Column),
             prefix,
             suffix,
             has_apostrophes,
@@ -80,7 +93,11 @@ impl Symbols {
             contract: layout
                 .contract
                 .iter()
-                .map(|at| (*at, layout.header.shown(*at), vec![]))
+                .map(|at| ContractColumn {
+                    column: *at,
+                    name: layout.header.shown(*at),
+                    values: Vec::new(),
+                })
                 .collect(),
             table: table.map(|column| (column, None)),
             name: Vec::new(),
@@ -91,7 +108,7 @@ impl Symbols {
     #[inline(always)]
     pub(super) fn read(&mut self, record: &impl Record, account: &mut Account) -> Result<u32, Bad> {
         let symbol = match self.source {
-            Ok(column) => {
+            SymbolSource::Column(column) => {
                 let name =
                     if self.is_plain { record.text(column) } else { self.join(record, column) };
                 match account.names.intern(name) {
@@ -100,7 +117,7 @@ impl Symbols {
                     Err(NameError::TooMany) => return Err(account.too_many(record.place()).into()),
                 }
             }
-            Err(constant) => constant,
+            SymbolSource::Constant(constant) => constant,
         };
         if let Some(column) = self.exchange {
             self.check_exchange(record, record.text(column), symbol, account)?;
@@ -112,11 +129,7 @@ impl Symbols {
             && let Some(table) = record.whole(*column)
             && *first.get_or_insert(table) != table
         {
-            let reason = format!(
-                "has ticks of several tables; `snapshot restore` keeps them apart, and {} merges \
-                 them",
-                Flag::With("ignore", "table_id")
-            );
+            let reason = UnclearError::SeveralTables;
             return Err(account.unclear(record.place(), reason).into());
         }
         Ok(symbol)
@@ -148,17 +161,15 @@ impl Symbols {
         symbol: usize,
         account: &Account,
     ) -> Result<(), FeedError> {
-        for (column, name, values) in self.contract.iter_mut().filter(|c| !record.is_empty(c.0)) {
+        let filled = self.contract.iter_mut().filter(|it| !record.is_empty(it.column));
+        for ContractColumn { column, name, values } in filled {
             let value = xxh3_64(record.text(*column));
             values.resize(values.len().max(symbol + 1), None);
             if *values[symbol].get_or_insert(value) != value {
-                let reason = format!(
-                    "{} has several values in the column `{name}`; give each contract a symbol of \
-                     its own, as with {}, or add {} to merge them",
-                    account.names.as_slice()[symbol],
-                    Flag::Columns(&[("suffix", name)]),
-                    Flag::With("ignore", name)
-                );
+                let reason = UnclearError::SeveralContracts {
+                    symbol: account.names.as_slice()[symbol].clone(),
+                    column: name.clone(),
+                };
                 return Err(account.unclear(record.place(), reason));
             }
         }

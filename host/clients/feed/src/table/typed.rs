@@ -4,7 +4,7 @@ use super::column::{Column, Meaning};
 use super::details::IDS;
 use super::header::is_among;
 use super::{Header, Layout};
-use crate::flag::Flag;
+use crate::error::HeaderError;
 use crate::options::{Column as Named, Options, Role};
 
 /// Rows that are decoded at a time. Their columns fit the second-level cache.
@@ -17,7 +17,7 @@ pub(crate) fn layout(
     names: Vec<String>,
     meanings: &[Option<Meaning>],
     options: &Options,
-) -> Result<Layout, String> {
+) -> Result<Layout, HeaderError> {
     let is_index = |(name, meaning): (&String, &Option<Meaning>)| {
         name == INDEX && matches!(meaning, Some(Meaning::Timestamp { .. }))
     };
@@ -38,20 +38,14 @@ pub(crate) fn choose(
     layout: &Layout,
     meanings: &[Option<Meaning>],
     columns: &mut [Column],
-) -> Result<Vec<usize>, String> {
+) -> Result<Vec<usize>, HeaderError> {
     let mut read = Vec::new();
     for (index, meaning) in meanings.iter().enumerate() {
         let may_be_clock = matches!(meaning, Some(Meaning::Text | Meaning::Clock { .. }));
         if layout.uses(index) || may_be_clock && layout.may_lack_clock() {
             let shown = layout.header.shown(index);
-            columns[index].meaning = meaning.ok_or_else(|| {
-                format!(
-                    "the column `{shown}` has lists, or a type that zepto cannot read; name \
-                     another one with {}, or add {}",
-                    Flag::Named("columns"),
-                    Flag::With("ignore", &shown)
-                )
-            })?;
+            columns[index].meaning =
+                meaning.ok_or(HeaderError::UnreadableType { column: shown })?;
             read.push(index);
         }
     }

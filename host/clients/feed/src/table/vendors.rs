@@ -2,7 +2,7 @@
 
 use super::details::Taker;
 use super::header::Header;
-use crate::flag::Flag;
+use crate::error::HeaderError;
 use crate::options::{Role, Vendor};
 
 /// Columns that only one vendor writes. The first line that fits counts.
@@ -65,7 +65,7 @@ const NAMES: &[(Vendor, Role, &str)] = &[
 ///
 /// # Errors
 /// The header is not that of the vendor that the user named.
-pub(super) fn of(header: &Header, wanted: Option<Vendor>) -> Result<Option<Vendor>, String> {
+pub(super) fn of(header: &Header, wanted: Option<Vendor>) -> Result<Option<Vendor>, HeaderError> {
     let fits = |names: &str| names.split(' ').all(|name| header.position(name).is_some());
     let found = SIGNATURES.iter().find(|(_, names)| fits(names)).map(|(vendor, _)| *vendor);
     let is_bracketed = header.fields().iter().any(|name| name == "<BID>");
@@ -73,10 +73,7 @@ pub(super) fn of(header: &Header, wanted: Option<Vendor>) -> Result<Option<Vendo
     match wanted {
         Some(vendor) if header.has_names() && found != wanted && !UNSIGNED.contains(&vendor) => {
             let seen = header.listed();
-            Err(format!(
-                "the header is not that of {vendor}: {seen}; leave {} out",
-                Flag::Named("format")
-            ))
+            Err(HeaderError::OtherVendor { vendor, seen })
         }
         _ => Ok(wanted.or(found)),
     }
@@ -110,7 +107,10 @@ pub(super) fn zone_of(vendor: Vendor) -> Option<&'static str> {
 ///
 /// # Errors
 /// The record is not one of the vendor's ticks.
-pub(super) fn numbered(vendor: Vendor, first: &[String]) -> Result<Vec<(Role, usize)>, String> {
+pub(super) fn numbered(
+    vendor: Vendor,
+    first: &[String],
+) -> Result<Vec<(Role, usize)>, HeaderError> {
     use Role::{AskPrice, BidPrice, Price, Side, Size, Symbol, Time};
     let is = |column: usize, words: [&str; 2]| {
         first.get(column).is_some_and(|field| words.iter().any(|w| field.eq_ignore_ascii_case(w)))
@@ -130,12 +130,7 @@ pub(super) fn numbered(vendor: Vendor, first: &[String]) -> Result<Vec<(Role, us
             &[(Time, 5), (Symbol, 0), (Side, 2), (Price, 4), (Size, 3)]
         }
         (Vendor::Kraken | Vendor::Binance | Vendor::HistData | Vendor::Okx, count) => {
-            return Err(format!(
-                "the first line, with {count} columns, is no tick of {vendor}; if it is a bar, \
-                 download the ticks instead, else leave {} out and name the columns, such as {}",
-                Flag::Named("format"),
-                Flag::Columns(&[("time", "1"), ("price", "2"), ("size", "3")])
-            ));
+            return Err(HeaderError::NoTickOfVendor { vendor, count });
         }
         _ => &[],
     };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::header::{self, is_among};
 use super::layout::Pair;
 use super::search::Search;
-use crate::flag::Flag;
+use crate::error::HeaderError;
 use crate::options::Role;
 
 const ROLES: [Role; 4] = [Role::BidPrice, Role::BidSize, Role::AskPrice, Role::AskSize];
@@ -33,7 +33,10 @@ fn level_of(name: &str) -> Option<(u32, usize)> {
 ///
 /// # Errors
 /// A level that is kept lacks a column.
-pub(super) fn find(search: &mut Search<'_>, has_depth: bool) -> Result<Vec<[Pair; 2]>, String> {
+pub(super) fn find(
+    search: &mut Search<'_>,
+    has_depth: bool,
+) -> Result<Vec<[Pair; 2]>, HeaderError> {
     let header = search.header;
     let mut levels = BTreeMap::<u32, [Option<usize>; 4]>::new();
     let mut has_prices = search.is_said(Role::Price);
@@ -43,14 +46,14 @@ pub(super) fn find(search: &mut Search<'_>, has_depth: bool) -> Result<Vec<[Pair
             None => has_prices |= header.is_price(column),
         }
     }
-    let whole = |[a, b, c, d]: &[Option<usize>; 4]| Some([(*a)?, (*b)?, (*c)?, (*d)?]);
+    let complete = |[a, b, c, d]: &[Option<usize>; 4]| Some([(*a)?, (*b)?, (*c)?, (*d)?]);
     let is_wanted = has_depth && levels.len() > 1 || !has_prices;
     let is_said = ROLES.iter().any(|role| search.is_said(*role));
-    let first = levels.values().next().and_then(whole).filter(|_| is_wanted && !is_said);
+    let first = levels.values().next().and_then(complete).filter(|_| is_wanted && !is_said);
     let Some(first) = first else { return Ok(Vec::new()) };
     ROLES.into_iter().zip(first).for_each(|(role, column)| search.say(role, column));
     if has_depth && levels.len() > LEVELS_MAX {
-        return Err(format!("has more than {LEVELS_MAX} levels; leave {} out", Flag::On("depth")));
+        return Err(HeaderError::TooManyLevels { most: LEVELS_MAX });
     }
     let mut deeper = Vec::new();
     for (number, columns) in levels.iter().skip(1) {
@@ -58,12 +61,8 @@ pub(super) fn find(search: &mut Search<'_>, has_depth: bool) -> Result<Vec<[Pair
         if !has_depth {
             continue;
         }
-        let all @ [bid, bid_size, ask, ask_size] = whole(columns).ok_or_else(|| {
-            format!(
-                "the level {number} lacks a price or a size; add {} with its other columns",
-                Flag::Named("ignore")
-            )
-        })?;
+        let all @ [bid, bid_size, ask, ask_size] =
+            complete(columns).ok_or(HeaderError::PartialLevel { number: *number })?;
         search.used.extend(all.map(|column| (format!("level {number}"), column)));
         let pair = |price, size| Pair { price, size: Some(size) };
         deeper.push([pair(bid, bid_size), pair(ask, ask_size)]);

@@ -47,13 +47,34 @@ pub(super) fn order_digest(tick: &Tick) -> u64 {
     }
 }
 
-/// What a tick sets, and when: the time, table, symbol, kind, and the price of a level.
-type PriceKey = (u64, u16, u32, u8, Option<i64>);
+/// The place in a book that a tick sets, and when.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct PriceKey {
+    time_ns: u64,
+    table: u16,
+    symbol: u32,
+    kind: u8,
+    /// The price of a level; `None` for a best price, an entire side or a clear.
+    price: Option<i64>,
+}
+
+/// The numbers of the last rows that concern one place.
+#[derive(Clone, Copy, Default)]
+struct LastRows {
+    missing: u64,
+    stored: u64,
+}
 
 fn place(tick: &Tick) -> Option<PriceKey> {
     let book = BookKind::of(tick).filter(|book| *book != BookKind::Orders)?;
     let price = price_of(tick).filter(|_| book == BookKind::Levels && tick.kind != Kind::CLEAR);
-    Some((tick.event_time_ns, tick.table, tick.symbol, tick.kind, price))
+    Some(PriceKey {
+        time_ns: tick.event_time_ns,
+        table: tick.table,
+        symbol: tick.symbol,
+        kind: tick.kind,
+        price,
+    })
 }
 
 /// Delays the ticks of an input, each with whether it is stored. A missing one comes out as stored
@@ -61,24 +82,31 @@ fn place(tick: &Tick) -> Option<PriceKey> {
 #[derive(Default)]
 pub(super) struct Superseding {
     window: VecDeque<(Tick, bool)>,
-    /// For the missing ticks in the window: the last row of these, and of the stored ones.
-    places: BTreeMap<PriceKey, (u64, u64)>,
-    /// By the place of a clear, for the times of these ticks.
+    /// The places that the missing ticks in the window set.
+    places: BTreeMap<PriceKey, LastRows>,
+    /// The clears at the times of the missing levels, by [`place_of_clear`].
     clears: BTreeMap<PriceKey, Clears>,
 }
 
 /// Rows of one symbol and time.
 #[derive(Default)]
 struct Clears {
-    /// That of the last missing tick.
+    /// The row of the last missing tick.
     missing: u64,
-    /// That of the last clear, and of the last one that comes out as stored.
+    /// The row of the last clear.
     last: u64,
+    /// The row of the last clear that comes out as stored.
     stored: u64,
 }
 
 fn place_of_clear(tick: &Tick) -> PriceKey {
-    (tick.event_time_ns, tick.table, tick.symbol, Kind::CLEAR, None)
+    PriceKey {
+        time_ns: tick.event_time_ns,
+        table: tick.table,
+        symbol: tick.symbol,
+        kind: Kind::CLEAR,
+        price: None,
+    }
 }
 
 impl Superseding {
@@ -86,13 +114,13 @@ impl Superseding {
     #[inline]
     pub fn push(&mut self, tick: Tick, is_stored: bool) -> Option<(Tick, bool)> {
         match place(&tick) {
-            Some(own @ (time_ns, table, symbol, kind, _)) if is_stored => {
-                let whole_side = (time_ns, table, symbol, kind, None);
+            Some(own) if is_stored => {
+                let whole_side = PriceKey { price: None, ..own };
                 for undoing in [own, whole_side, place_of_clear(&tick)] {
-                    self.places.entry(undoing).and_modify(|(_, stored)| *stored = tick.sequence);
+                    self.places.entry(undoing).and_modify(|last| last.stored = tick.sequence);
                 }
             }
-            Some(own) => self.places.entry(own).or_default().0 = tick.sequence,
+            Some(own) => self.places.entry(own).or_default().missing = tick.sequence,
             None => {}
         }
         if BookKind::of(&tick) == Some(BookKind::Levels) {
@@ -129,7 +157,7 @@ impl Superseding {
     pub fn pop(&mut self) -> Option<(Tick, bool)> {
         let (tick, is_stored) = self.window.pop_front()?;
         let Some(own) = place(&tick).filter(|_| !is_stored) else { return Some((tick, is_stored)) };
-        let (missing, stored) = self.places.get(&own).copied().unwrap_or_default();
+        let LastRows { missing, stored } = self.places.get(&own).copied().unwrap_or_default();
         if missing == tick.sequence {
             self.places.remove(&own);
         }

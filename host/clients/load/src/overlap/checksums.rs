@@ -11,9 +11,32 @@ const BUCKETS: usize = 1 << 16;
 /// The ticks of a symbol share a bucket if their times differ only in these bits: about a second.
 const PERIOD_BITS: u32 = 30;
 
+/// Compares two sets of ticks in any order: add one, subtract the other, and test for zero. Ticks
+/// must have the ids of their symbols. A feed has a sum for each bucket of time, and a restore one
+/// for each series.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct DigestSum(u64);
+
+impl DigestSum {
+    #[inline]
+    pub fn add(&mut self, tick: &Tick) {
+        self.0 = self.0.wrapping_add(market_digest(tick));
+    }
+
+    #[inline]
+    pub fn subtract(&mut self, tick: &Tick) {
+        self.0 = self.0.wrapping_sub(market_digest(tick));
+    }
+
+    #[inline]
+    pub fn is_zero(self) -> bool {
+        self.0 == 0
+    }
+}
+
 /// For each bucket with ticks of an input: the sum of their digests, less those of stored ticks.
 pub(crate) struct Checksums {
-    sums: Vec<Option<u64>>,
+    sums: Vec<Option<DigestSum>>,
     extent: Extent,
 }
 
@@ -32,8 +55,7 @@ impl Checksums {
     pub fn add(&mut self, names: Names<'_>, tick: &Tick) {
         self.extent.add(tick);
         let tick = names.resolve(tick);
-        let sum = self.sums[bucket(&tick)].get_or_insert(0);
-        *sum = sum.wrapping_add(market_digest(&tick));
+        self.sums[bucket(&tick)].get_or_insert_default().add(&tick);
     }
 
     /// Subtracts the stored ticks. Returns whether any bucket differs.
@@ -44,15 +66,15 @@ impl Checksums {
     ) -> Result<bool, OverlapError> {
         self.extent.scan(cluster, names.texts, |tick| {
             if let Some(sum) = &mut self.sums[bucket(tick)] {
-                *sum = sum.wrapping_sub(market_digest(tick));
+                sum.subtract(tick);
             }
             Ok(())
         })?;
-        Ok(self.sums.iter().flatten().any(|sum| *sum != 0))
+        Ok(self.sums.iter().flatten().any(|sum| !sum.is_zero()))
     }
 
     /// Whether the bucket of a tick differs. The tick has the id of its symbol.
     pub fn differ_at(&self, tick: &Tick) -> bool {
-        self.sums[bucket(tick)].is_some_and(|sum| sum != 0)
+        self.sums[bucket(tick)].is_some_and(|sum| !sum.is_zero())
     }
 }

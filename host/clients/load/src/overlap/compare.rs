@@ -21,7 +21,7 @@ use zepto_core::slot::{slot_of, tick_of};
 pub(crate) enum Equality {
     /// All fields but the sequence are equal.
     Exact,
-    /// The same but for flags and the second user word, which depend on the edition of a feed.
+    /// The same but for flags and the second user word, which differ with the legacy rules.
     Numbered,
     /// Symbol, time, kind, price and size are equal, and what happens to an order: two downloads
     /// may differ in all else. Equal ticks are paired first, and then those that differ only in the
@@ -71,6 +71,7 @@ impl Equality {
     }
 }
 
+/// The keys of both sides of a comparison.
 #[derive(Default)]
 struct Sides {
     input: Sorter<5>,
@@ -78,7 +79,8 @@ struct Sides {
 }
 
 impl Sides {
-    /// Removes pairs of equal keys, the earliest rows first. The others keep so many words.
+    /// Removes pairs of equal keys, the earliest rows first. The remaining keys keep only their row
+    /// and their first `kept` words, so that the next round compares less strictly.
     fn unpaired(
         self,
         kept: usize,
@@ -111,11 +113,12 @@ impl Sides {
 pub(crate) struct Comparison<'a> {
     cluster: Blocking<'a>,
     equality: Equality,
-    /// If set, stored ticks count only where these differ.
+    /// If set, only stored ticks in buckets with differing checksums are compared.
     pub within: Option<&'a Checksums>,
     /// By table and name: the first and the last stored time, before any tick of it was sent.
     bounds: Vec<Vec<Option<(u64, u64)>>>,
     passed_ns: Passed,
+    /// The ticks that wait for the result, as slots, which sort by row.
     held: Sorter<8>,
     books: BookKinds,
     extent: Extent,
@@ -124,8 +127,17 @@ pub(crate) struct Comparison<'a> {
 
 impl<'a> Comparison<'a> {
     pub fn new(cluster: Blocking<'a>, equality: Equality) -> Self {
-        let (bounds, passed_ns, held, books, extent, sides) = Default::default();
-        Self { cluster, equality, within: None, bounds, passed_ns, held, books, extent, sides }
+        Self {
+            cluster,
+            equality,
+            within: None,
+            bounds: Vec::new(),
+            passed_ns: Passed::default(),
+            held: Sorter::default(),
+            books: BookKinds::default(),
+            extent: Extent::default(),
+            sides: Sides::default(),
+        }
     }
 
     /// Whether the time of a tick is among those that the cluster has of its series.

@@ -34,7 +34,8 @@ impl Extent {
     /// Adds some kinds and times of the series with a table and a name.
     pub fn add_series(
         &mut self,
-        (table, name): (u16, usize),
+        table: u16,
+        name: usize,
         kinds: KindSet,
         times: &RangeInclusive<u64>,
     ) {

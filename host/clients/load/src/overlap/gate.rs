@@ -1,4 +1,11 @@
 //! Decides for each tick of an input whether it is sent.
+//!
+//! A gate goes through four phases:
+//!
+//! 1. A feed's route or a restore chooses its mode, and tells it what earlier attempts have stored.
+//! 2. After `begin`, `take` gets each tick, and sends it, leaves it out, or holds it back.
+//! 3. At the end of the input, `release` compares the held ticks, and sends the missing ones.
+//! 4. Once all are acknowledged, `close` or `abandon` counts what the input overlaps.
 
 use super::compare::{Comparison, Equality};
 use super::extent::Extent;
@@ -16,6 +23,7 @@ use zepto_client::sending::{STALLED_AFTER, SendError, Sending};
 use zepto_client::{ClientError, FeedPosition};
 use zepto_cluster::view::View;
 use zepto_core::Tick;
+use zepto_feed::Position;
 
 /// Time for the cut before an input. Only a warning depends on it.
 const CUT_WITHIN: Duration = Duration::from_secs(2);
@@ -28,42 +36,72 @@ pub(crate) struct FedBefore {
     pub end: u64,
     /// All deletions that the cluster remembers.
     pub deleted: Deleted,
-    /// Those that count also in partitions with a loss.
+    /// The deletions whose rows stay out even in a partition that has lost ticks.
     pub respected: Deleted,
 }
 
-/// The way of one input into the cluster. The default sends all ticks, and asks nothing.
+/// Which ticks a gate sends. All modes but the first compare the input with the stored ticks.
+#[derive(Default)]
+enum Mode<'a> {
+    /// All but the [`StoredRows`].
+    #[default]
+    Append,
+    /// Those that the cluster lacks, whichever input has stored the others.
+    SkipStored {
+        /// With retention limits: the missing ticks that might push out newer ones.
+        room: Option<Room<'a>>,
+    },
+    /// Those that an earlier feed of the same input has not stored.
+    SkipOwn,
+    /// All within the deletions of a replacement, and elsewhere those that the cluster lacks.
+    Replace { deleted: Arc<Coverage> },
+}
+
+/// The rows that an earlier attempt has stored, known by their numbers. Only [`Mode::Append`]
+/// consults them for a tick.
+#[derive(Default)]
+struct StoredRows {
+    /// All rows below this number. The sender counts them, and sends only lost ones again.
+    end: u64,
+    /// By partition: how many of the next rows an interrupted attempt has stored. May be empty.
+    further: Vec<u64>,
+}
+
+/// What an input has touched. The review at its end compares that with the older ticks.
+#[derive(Default)]
+struct Footprint {
+    /// The number of ticks that were sent.
+    sent: u64,
+    /// Their symbols, kinds and times.
+    extent: Extent,
+    /// The books that the input changes.
+    quoted: Quoted,
+    passed_ns: Passed,
+}
+
+/// Filters the ticks of one input on their way into the cluster. The default sends all ticks, and
+/// asks the cluster nothing.
 #[derive(Default)]
 pub struct Gate<'a> {
-    /// The counts so far.
-    pub counts: Counts,
-    /// The rows that a feed has read, also those that an error has kept from the gate.
-    pub rows_read: u64,
-    /// With a comparison, only missing ticks are sent.
+    mode: Mode<'a>,
+    /// Holds the ticks that may be stored already, until [`Self::release`].
     comparison: Option<Comparison<'a>>,
-    room: Option<Room<'a>>,
-    pub(crate) fed_before: Option<FedBefore>,
-    /// Deletions that may have taken other rows, of which no position tells.
-    pub(crate) suspected: Deleted,
-    /// The sender passes the rows below this number.
-    pub(crate) passed: u64,
-    /// By partition: how many of the next rows an interrupted feed has stored.
-    pub(crate) found: Vec<u64>,
+    stored: StoredRows,
+    fed_before: Option<FedBefore>,
+    /// Deletions that may cover rows outside any saved feed position. Such rows are sent, and count
+    /// as [`Counts::revived`].
+    suspected: Deleted,
     /// The position to keep at the end, if the sender keeps none.
-    pub(crate) record: Option<FeedPosition>,
+    record: Option<FeedPosition>,
     /// Whether the cluster knew no feed of the input, so that another one must not begin beside it.
-    pub(crate) is_first: bool,
-    /// The view and the cut before the input.
-    pub(crate) view: Option<Arc<View>>,
+    is_first_feed: bool,
+    /// The view in which the stored rows were examined. A later loss makes the findings void.
+    view: Option<Arc<View>>,
+    /// Separates the older ticks from those of the input. Without it, there is no review.
     cut: Option<Cut>,
-    skips: bool,
-    /// The ticks that were sent.
-    extent: Extent,
-    /// What a replacement deletes. Rows in there are sent without a comparison.
-    replaced: Option<Arc<Coverage>>,
-    quoted: Quoted,
-    sent: u64,
-    passed_ns: Passed,
+    footprint: Footprint,
+    counts: Counts,
+    rows_read: u64,
 }
 
 impl<'a> Gate<'a> {
@@ -71,48 +109,163 @@ impl<'a> Gate<'a> {
     pub(crate) fn open(cluster: Blocking<'a>) -> Self {
         let mut gate = Self { view: Some(cluster.client.view()), ..Self::default() };
         let cut = cluster.wait(cluster.client.within(CUT_WITHIN).cut());
-        gate.cut = if cluster.gauges.is_stopped() { None } else { gate.checked(cut) };
+        gate.cut = if cluster.gauges.is_stopped() { None } else { gate.note_failure(cut) };
         gate
     }
 
     /// Lets only those ticks through that the cluster lacks.
     pub(crate) fn skip_stored(&mut self, cluster: Blocking<'a>) {
-        self.room = self.checked(Room::new(cluster)).filter(Room::is_limited);
+        let room = self.note_failure(Room::new(cluster)).filter(Room::is_limited);
         self.comparison = Some(Comparison::new(cluster, Equality::Market));
-        self.skips = true;
+        self.mode = Mode::SkipStored { room };
     }
 
     /// Leaves out the ticks that the same input has stored: they have the numbers of their rows,
     /// too. An equal trade of another input is another trade.
     pub(crate) fn skip_own(&mut self, cluster: Blocking<'a>) {
         self.comparison = Some(Comparison::new(cluster, Equality::Numbered));
+        self.mode = Mode::SkipOwn;
     }
 
     /// Takes a new cut, after a wait for other commands.
     pub fn begin_now(&mut self, cluster: Blocking<'a>) {
-        Self { view: self.view, cut: self.cut, counts: self.counts, .. } = Self::open(cluster);
+        let fresh = Self::open(cluster);
+        self.view = fresh.view;
+        self.cut = fresh.cut;
+        self.counts = fresh.counts;
     }
 
     /// Sends the rows whose stored versions a replacement deletes, and of the stray ones those that
     /// the cluster lacks.
     pub fn replace(&mut self, cluster: Blocking<'a>, replacement: &Replacement) {
-        self.replaced = Some(Arc::clone(&replacement.deleted));
+        self.mode = Mode::Replace { deleted: Arc::clone(&replacement.deleted) };
         self.comparison = Some(Comparison::new(cluster, Equality::Market));
+    }
+
+    /// Passes the rows below a number, without counting them as stored before.
+    pub(crate) fn pass_rows_below(&mut self, end: u64) {
+        self.stored.end = end;
+    }
+
+    /// Passes the rows before a position. They count as stored before, unless a survey has found
+    /// them absent.
+    pub(crate) fn continue_at(&mut self, from: &FeedPosition, first_row: u64) {
+        self.pass_rows_below(first_row + from.rows);
+        self.counts.stored_before = from.rows.saturating_sub(self.counts.left_out());
+    }
+
+    /// Also passes, for each partition, this many rows after the position.
+    pub(crate) fn pass_further_rows(&mut self, by_partition: Vec<u64>) {
+        self.stored.further = by_partition;
+    }
+
+    /// Starts from the counts of a survey. `failure` says why these are incomplete.
+    pub(crate) fn adopt_counts(&mut self, counts: Counts, failure: Option<impl ToString>) {
+        let unchecked = failure.map(|error| error.to_string()).or(self.counts.unchecked.take());
+        self.counts = Counts { unchecked, ..counts };
+    }
+
+    /// Keeps [`Self::skip_stored`] from sending rows again that were fed and then removed.
+    pub(crate) fn note_fed_before(&mut self, rows: FedBefore) {
+        self.fed_before = Some(rows);
+    }
+
+    /// Counts the missing rows that these deletions cover as revived.
+    pub(crate) fn suspect_deletions(&mut self, deletions: Deleted) {
+        self.suspected = deletions;
+    }
+
+    /// Names the view in which the stored rows were examined, if that was before the gate opened.
+    pub(crate) fn rely_on(&mut self, view: Arc<View>) {
+        self.view = Some(view);
+    }
+
+    /// Has [`Self::close`] keep a position.
+    pub(crate) fn record_at_close(&mut self, position: FeedPosition) {
+        self.record = Some(position);
+    }
+
+    pub(crate) fn has_record(&self) -> bool {
+        self.record.is_some()
+    }
+
+    /// Moves the position that [`Self::close`] keeps to the end of what was read.
+    pub(crate) fn advance_record(&mut self, Position { bytes, checksum }: Position, rows: u64) {
+        if let Some(record) = &mut self.record {
+            *record = FeedPosition { bytes, checksum, rows, ..*record };
+        }
+    }
+
+    /// Notes that the cluster knows no feed of the input.
+    pub(crate) fn note_first_feed(&mut self) {
+        self.is_first_feed = true;
+    }
+
+    /// After a position was kept: a first feed checks once that no other has begun beside it.
+    pub(crate) fn check_alone(&mut self, sending: &mut Sending<'_>) -> Result<(), SendError> {
+        if core::mem::take(&mut self.is_first_feed) { sending.check_alone() } else { Ok(()) }
+    }
+
+    /// The counts so far.
+    pub fn counts(&self) -> &Counts {
+        &self.counts
+    }
+
+    /// The rows that a feed has read, also those that an error has kept from the gate.
+    pub fn rows_read(&self) -> u64 {
+        self.rows_read
+    }
+
+    pub(crate) fn add_rows_read(&mut self, rows: u64) {
+        self.rows_read += rows;
+    }
+
+    /// With debug assertions, asserts what holds from [`Self::begin`] on. It is called after each
+    /// batch and between the phases.
+    ///
+    /// * A gate goes by row numbers or by comparison, never by both. A comparison sends rows out of
+    ///   order, so owners could not recognise them by their numbers.
+    /// * What is known by partition comes with a view. Without one, it would be ignored.
+    /// * Only [`Mode::SkipStored`] leaves out ticks that the cluster lacks.
+    /// * Only [`Mode::Replace`] has stray rows, and it sends each of them.
+    pub(crate) fn check(&self) {
+        if matches!(self.mode, Mode::Append) {
+            debug_assert!(self.comparison.is_none(), "an appending gate compares");
+            debug_assert_eq!(self.counts.revived, 0, "revived rows without a comparison");
+        } else {
+            debug_assert!(self.stored.further.is_empty(), "a comparing gate passes rows by number");
+            debug_assert!(!self.is_first_feed, "a comparing gate begins a numbered feed");
+        }
+        if !self.stored.further.is_empty() || self.fed_before.is_some() {
+            debug_assert!(self.view.is_some(), "no view tells the partitions of stored rows");
+        }
+        if !matches!(self.mode, Mode::SkipStored { .. }) {
+            debug_assert!(self.fed_before.is_none(), "missing rows would be left out");
+            debug_assert_eq!(self.counts.without_room, 0, "missing rows were left out");
+        }
+        if matches!(self.mode, Mode::Replace { .. }) {
+            debug_assert!(self.counts.stray <= self.footprint.sent, "a stray row was not sent");
+        } else {
+            debug_assert_eq!(self.counts.stray, 0, "stray rows without a replacement");
+        }
     }
 
     /// Notes the time of a quote, which may have needed no tick.
     pub(crate) fn include(&mut self, table: u16, time_ns: u64) {
-        self.extent.include(table, time_ns);
+        self.footprint.extent.include(table, time_ns);
     }
 
     /// Before the first row: checks that what was found out about stored rows still holds.
     pub(crate) fn begin(&self, sending: &mut Sending<'_>) -> Result<(), SendError> {
+        self.check();
         let Some(view) = &self.view else { return Ok(()) };
         sending.rely_on(view.clone());
-        let passes_rows = self.passed > sending.row() || self.found.iter().any(|rows| *rows > 0);
+        let passes_rows =
+            self.stored.end > sending.row() || self.stored.further.iter().any(|rows| *rows > 0);
         if passes_rows { sending.check_position() } else { Ok(()) }
     }
 
+    /// Sends the next tick of the input, leaves it out, or holds it for the comparison.
     #[inline]
     pub(crate) fn take(
         &mut self,
@@ -122,7 +275,9 @@ impl<'a> Gate<'a> {
     ) -> Result<(), OverlapError> {
         if let Some(comparison) = &mut self.comparison {
             let name = &names.texts[tick.symbol as usize];
-            if self.replaced.as_ref().is_some_and(|it| it.find(name, tick).is_some()) {
+            if let Mode::Replace { deleted } = &self.mode
+                && deleted.find(name, tick).is_some()
+            {
                 sending.go_to(tick.sequence);
                 return self.send(sending, names, tick);
             }
@@ -131,32 +286,44 @@ impl<'a> Gate<'a> {
             }
             return self.take_missing(sending, names, tick);
         }
-        // Then the stored ticks no longer give the books of the input.
+        self.take_by_number(sending, names, tick)
+    }
+
+    /// Sends a tick, unless its row is among the [`StoredRows`].
+    #[inline(always)]
+    fn take_by_number(
+        &mut self,
+        sending: &mut Sending<'_>,
+        names: Names<'_>,
+        tick: &Tick,
+    ) -> Result<(), OverlapError> {
+        // If rows were deleted, the review cannot rebuild the input's books from the stored ticks.
         let lacks_rows = self.counts.deleted_since > 0;
         if lacks_rows {
-            self.quoted.add_compared(tick)?;
+            self.footprint.quoted.add_compared(tick)?;
         }
-        if tick.sequence < self.passed {
+        if tick.sequence < self.stored.end {
             sending.take(&names.resolve(tick))?;
-        } else if self.is_found(names, tick) {
+        } else if self.take_further_row(names, tick) {
             sending.pass_found(&names.resolve(tick))?;
             self.counts.stored_before += 1;
         } else {
             return self.send(sending, names, tick);
         }
-        self.passed_ns.add(tick);
+        self.footprint.passed_ns.add(tick);
         if !lacks_rows {
-            self.quoted.add_passed(tick);
+            self.footprint.quoted.add_passed(tick);
         }
         Ok(())
     }
 
+    /// Whether an interrupted attempt has stored this row after its position. Counts it off if so.
     #[inline]
-    fn is_found(&mut self, names: Names<'_>, tick: &Tick) -> bool {
-        let Some(view) = self.view.as_ref().filter(|_| !self.found.is_empty()) else {
+    fn take_further_row(&mut self, names: Names<'_>, tick: &Tick) -> bool {
+        let Some(view) = self.view.as_ref().filter(|_| !self.stored.further.is_empty()) else {
             return false;
         };
-        let found = &mut self.found[names.partition(tick, view).0 as usize];
+        let found = &mut self.stored.further[names.partition(tick, view).0 as usize];
         found.checked_sub(1).map(|left| *found = left).is_some()
     }
 
@@ -167,19 +334,21 @@ impl<'a> Gate<'a> {
         names: Names<'_>,
         tick: &Tick,
     ) -> Result<(), OverlapError> {
-        self.extent.add(tick);
-        self.quoted.add_sent(tick);
-        self.sent += 1;
+        self.footprint.extent.add(tick);
+        self.footprint.quoted.add_sent(tick);
+        self.footprint.sent += 1;
         Ok(sending.take(&names.resolve(tick))?)
     }
 
+    /// Sends a tick that the cluster lacks, unless it was fed and removed before, or has to wait
+    /// for room.
     fn take_missing(
         &mut self,
         sending: &mut Sending<'_>,
         names: Names<'_>,
         tick: &Tick,
     ) -> Result<(), OverlapError> {
-        self.counts.stray += u64::from(self.replaced.is_some());
+        self.counts.stray += u64::from(matches!(self.mode, Mode::Replace { .. }));
         if let (Some(before), Some(view)) = (&mut self.fed_before, &self.view)
             && tick.sequence < before.end
         {
@@ -194,7 +363,7 @@ impl<'a> Gate<'a> {
             self.counts.revived += u64::from(self.suspected.covers(&names.resolve(tick)));
         }
         // Once the comparison is over, the input itself may have pushed this tick out.
-        if let Some(room) = &mut self.room
+        if let Mode::SkipStored { room: Some(room) } = &mut self.mode
             && self.comparison.as_ref().is_none_or(|it| it.is_before_stored(tick))
         {
             return room.hold(tick);
@@ -209,19 +378,23 @@ impl<'a> Gate<'a> {
         sending: &mut Sending<'_>,
         names: Names<'_>,
     ) -> Result<(), OverlapError> {
+        self.check();
         let Some(comparison) = self.comparison.take() else { return Ok(()) };
         comparison.finish(names, |tick, is_stored| {
             self.counts.stored_before += u64::from(is_stored);
-            self.quoted.add_compared(tick)?;
+            self.footprint.quoted.add_compared(tick)?;
             if is_stored { Ok(()) } else { self.take_missing(sending, names, tick) }
         })?;
-        if let Some(room) = self.room.take() {
+        if let Mode::SkipStored { room } = &mut self.mode
+            && let Some(room) = room.take()
+        {
             sending.settle(STALLED_AFTER)?;
             self.counts.without_room = room.finish(names, |tick| {
                 sending.go_to(tick.sequence);
                 self.send(sending, names, tick)
             })?;
         }
+        self.check();
         Ok(())
     }
 
@@ -236,13 +409,14 @@ impl<'a> Gate<'a> {
         names: &[String],
         replacement: Option<&mut Replacement>,
     ) -> Result<(), ClientError> {
-        let selections = self.extent.selections(names);
+        let selections = self.footprint.extent.selections(names);
         let replaced = replacement.as_ref().map(|replacement| &replacement.cut);
         let reviewed = cluster.wait(self.review(cluster, names, &selections, replaced));
-        self.checked(reviewed);
+        self.note_failure(reviewed);
+        self.check();
         match (replacement, self.record) {
             (Some(replacement), position) => {
-                replacement.add(self.sent + self.counts.stored_before, position);
+                replacement.add(self.footprint.sent + self.counts.stored_before, position);
             }
             (None, Some(position)) => record::keep(cluster, &position)?,
             (None, None) => {}
@@ -250,14 +424,30 @@ impl<'a> Gate<'a> {
         Ok(())
     }
 
+    /// Deletes the ticks that a command replaces, and counts them for this input. Call it after
+    /// [`Self::close`] of the last input.
+    ///
+    /// # Errors
+    /// Some of the old ticks may be left.
+    pub fn finish_replacement(
+        &mut self,
+        cluster: Blocking<'_>,
+        replacement: Replacement,
+    ) -> Result<(), ClientError> {
+        replacement.finish(cluster, &mut self.counts)
+    }
+
     /// Completes the counts of an input that a malformed row has ended: a later feed passes the
     /// rows before that one. Call it only when all ticks are acknowledged.
     pub fn abandon(&mut self, cluster: Blocking<'_>, names: &[String]) {
-        let selections = self.extent.selections(names);
+        let selections = self.footprint.extent.selections(names);
         let reviewed = cluster.wait(self.review(cluster, names, &selections, None));
-        self.checked(reviewed);
+        self.note_failure(reviewed);
+        self.check();
     }
 
+    /// Scans what the input has touched, and counts overlapping, dropped and concurrent ticks, and
+    /// mixed books. `replaced` is the cut of a replacement, whose ticks are about to be deleted.
     async fn review(
         &mut self,
         Blocking { client, .. }: Blocking<'_>,
@@ -266,8 +456,12 @@ impl<'a> Gate<'a> {
         replaced: Option<&Cut>,
     ) -> Result<(), OverlapError> {
         let Some(cut) = &self.cut else { return Ok(()) };
-        let passed_ns: BTreeMap<&str, u64> =
-            names.iter().map(String::as_str).zip(self.passed_ns.0.iter().copied()).collect();
+        let passed_ns: BTreeMap<&str, u64> = names
+            .iter()
+            .map(String::as_str)
+            .zip(self.footprint.passed_ns.0.iter().copied())
+            .collect();
+        let skips_stored = matches!(self.mode, Mode::SkipStored { .. });
         let mut stored = 0;
         let mut added = 0;
         for selection in selections {
@@ -277,24 +471,24 @@ impl<'a> Gate<'a> {
             let now = count(None).await?;
             stored += now;
             added += now.saturating_sub(before);
-            let going = if replaced.is_some() { count(replaced).await? } else { 0 };
-            if before > going && !self.skips {
+            let to_replace = if replaced.is_some() { count(replaced).await? } else { 0 };
+            if before > to_replace && !skips_stored {
                 self.counts.overlapping +=
                     review::overlapping(client, selection, cut, replaced, &passed_ns).await?;
             }
         }
-        self.counts.gone = self.sent.saturating_sub(stored);
-        if self.skips || replaced.is_some() || !self.quoted.is_empty() {
-            self.counts.concurrent = added.saturating_sub(self.sent);
+        self.counts.gone = self.footprint.sent.saturating_sub(stored);
+        if skips_stored || replaced.is_some() || !self.footprint.quoted.is_empty() {
+            self.counts.concurrent = added.saturating_sub(self.footprint.sent);
         }
-        let quoted = core::mem::take(&mut self.quoted);
+        let quoted = core::mem::take(&mut self.footprint.quoted);
         let before = Before { client, cut, replaced };
         self.counts.mixed = Some(quoted.check(before, names).await?);
         Ok(())
     }
 
-    /// Notes why a check has failed.
-    fn checked<T>(&mut self, result: Result<T, impl ToString>) -> Option<T> {
+    /// Keeps the error of an optional check for the report, instead of failing the input.
+    fn note_failure<T>(&mut self, result: Result<T, impl ToString>) -> Option<T> {
         result.inspect_err(|error| self.counts.unchecked = Some(error.to_string())).ok()
     }
 }

@@ -1,6 +1,6 @@
 //! Checks the books in which the ticks of an input lie among those of another source.
 //!
-//! Only the user can mend a mixed book. The old ticks may be changes of their own book, or of the
+//! Only the user can repair a mixed book. The old ticks may be changes of their own book, or of the
 //! very one that the input has, as when it fills a gap in a recording.
 
 use super::sorter::{Sorted, Sorter};
@@ -41,7 +41,8 @@ impl Default for Span {
 impl Span {
     #[inline]
     fn add(&mut self, time_ns: u64, is_sent: bool) {
-        (self.first_ns, self.last_ns) = (self.first_ns.min(time_ns), self.last_ns.max(time_ns));
+        self.first_ns = self.first_ns.min(time_ns);
+        self.last_ns = self.last_ns.max(time_ns);
         self.is_sent |= is_sent;
     }
 
@@ -202,9 +203,13 @@ impl InputBook<'_> {
             return Ok(None);
         }
         let from_ns = self.span.first_ns.min(self.span.shared_from_ns());
-        let ticks = (&self.series, KindSet::NONE);
-        let times = (from_ns, TimeRange::NO_END);
-        Ok(Some(self.before.client.scan_book(ticks, times, &mut Some(self.kind)).await?))
+        let times = TimeRange { from_ns, to_ns: TimeRange::NO_END };
+        Ok(Some(
+            self.before
+                .client
+                .scan_book(&self.series, KindSet::NONE, times, &mut Some(self.kind))
+                .await?,
+        ))
     }
 
     /// Whether another source has ticks in its times, or may go on after them without a new book.

@@ -76,11 +76,11 @@ pub struct Counts {
     pub concurrent: u64,
     /// The books in which its ticks do not fit the old ones; `None` if that was not checked.
     pub mixed: Option<Vec<Mixed>>,
-    /// Why the last three are unknown.
+    /// Why a check has failed, so that `overlapping`, `concurrent` and `mixed` may be unknown.
     pub unchecked: Option<String>,
     /// Old ticks that a replacement has deleted.
     pub replaced: u64,
-    /// Rows outside of its times that it has added.
+    /// Rows that a replacement has added outside the times that it replaces.
     pub stray: u64,
     /// The inputs of that replacement that have spared ticks of other inputs.
     pub narrowed: Vec<Narrowed>,
@@ -103,7 +103,11 @@ impl Counts {
 
     /// Counts a tick of an earlier feed that the cluster no longer has.
     pub(crate) fn add_absent(&mut self, is_deleted: bool) {
-        *if is_deleted { &mut self.deleted_since } else { &mut self.missing } += 1;
+        if is_deleted {
+            self.deleted_since += 1;
+        } else {
+            self.missing += 1;
+        }
     }
 }
 
@@ -131,7 +135,8 @@ pub enum OverlapError {
         depth = Flag::On("depth")
     )]
     ReplacesLevels(String),
-    /// They lack ticks of this symbol among which the orders of a snapshot lie, or the reverse.
+    /// The inputs of a replacement lack ticks of this symbol among which the orders of a snapshot
+    /// lie, or the reverse.
     #[error(
         "the replacement would also delete ticks of `{0}` from another day, because the orders of \
          a snapshot have old times; name the files of all these days, or delete them first"

@@ -8,7 +8,8 @@ use zepto_client::sending::STALLED_AFTER;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_core::ProducerId;
 
-/// The checksum of a position without bytes. No input fits it.
+/// Says that a comparison or a replacement has begun. It is stored as the checksum of a position
+/// without bytes, which fits no input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark {
     Comparing = FeedPosition::TO_COMPARE as isize,

@@ -18,17 +18,28 @@ use zepto_cluster::topology::Member;
 use zepto_core::slot::{slot_of, tick_of};
 use zepto_core::{NodeId, Tick};
 
-/// The part of a limit in bytes that is no room: memory comes and goes in whole segments.
+/// One part in this many of a byte limit stays unused, because memory comes and goes in entire
+/// segments.
 const SPARE_PART: u64 = 16;
 /// The first stored ticks of a series, of whose times the median counts.
 const FRONT_TICKS: u32 = 9;
+
+/// What the cluster has of one series.
+struct StoredSeries {
+    /// Its earliest event time.
+    first_ns: Option<u64>,
+    /// Its ticks, with the held ones that were found to fit.
+    ticks: u64,
+    /// The result of [`front_of`], which is asked for only once the series is full.
+    front_ns: Option<u64>,
+}
 
 /// The missing ticks of one input, until it is known which of them fit.
 pub(crate) struct Room<'a> {
     cluster: Blocking<'a>,
     /// The nodes that limit ticks or bytes.
     limits: Vec<(Retention, Member)>,
-    /// The newest first.
+    /// The held ticks, each after its inverted time and row, so that the newest sorts first.
     held: Sorter<10>,
 }
 
@@ -65,6 +76,7 @@ impl<'a> Room<'a> {
         Ok(others)
     }
 
+    /// Returns the held ticks that fit, and the number of the others.
     fn choose(self, names: Names<'_>) -> Result<(Sorted<8>, u64), OverlapError> {
         let view = self.cluster.client.view();
         let mut bytes = self.bytes_left()?;
@@ -79,9 +91,13 @@ impl<'a> Room<'a> {
             let stored = grown(&mut tables, tick.table.into());
             if stored.is_empty() {
                 let all = summaries_of(self.cluster, tick.table, names.texts)?;
-                stored.extend(all.map(|it| (it.first_time_ns, it.ticks, None)));
+                stored.extend(all.map(|it| StoredSeries {
+                    first_ns: it.first_time_ns,
+                    ticks: it.ticks,
+                    front_ns: None,
+                }));
             }
-            let (first_ns, ticks, front_ns) = &mut stored[tick.symbol as usize];
+            let StoredSeries { first_ns, ticks, front_ns } = &mut stored[tick.symbol as usize];
             let size = bytes_of(&tick);
             let copies = view.placement().assignments[names.partition(&tick, &view).0 as usize];
             let is_full = ticks_max.is_some_and(|most| *ticks >= most)
@@ -102,7 +118,7 @@ impl<'a> Room<'a> {
         Ok((fitting.finish()?, others))
     }
 
-    /// Of the running nodes that have a limit in bytes.
+    /// The free bytes of each running node that has a limit in bytes.
     fn bytes_left(&self) -> Result<BTreeMap<NodeId, u64>, ClientError> {
         let client = self.cluster.client;
         self.cluster.persist(async || {

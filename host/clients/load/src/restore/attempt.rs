@@ -34,7 +34,7 @@ impl Attempt {
     }
 
     /// Whether [`Self::keep`] has made a position.
-    pub(super) fn is_one(position: &FeedPosition) -> bool {
+    pub(super) fn is_attempt(position: &FeedPosition) -> bool {
         position.feed.0 == position.first_row
     }
 

@@ -12,8 +12,8 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_client::blocking::Blocking;
+use zepto_client::lease::Lease;
 use zepto_client::query::Summary;
-use zepto_client::turn::Turn;
 use zepto_client::{Client, ClientError, FeedPosition, scan};
 use zepto_cluster::view::View;
 use zepto_core::Epoch;
@@ -64,8 +64,8 @@ pub struct Begin {
 enum Risk {
     /// Others may have stored some of its further ticks.
     Overtaken,
-    /// It adds its ticks to equal ones, so it compares only if it was complete, to bring back
-    /// those that were deleted since.
+    /// The user has asked to append, and the cluster has deletions. If the earlier restore was
+    /// complete, this one compares, to bring back the ticks that were deleted since.
     Complete,
 }
 
@@ -155,7 +155,7 @@ impl Import {
         let mut misleads = recorded.is_some();
         if let Some(from) = from {
             match client.deletions().await {
-                // Such nodes cannot show their ticks either.
+                // Nodes that are too old to list deletions cannot scan for a comparison either.
                 Err(ClientError::Unsupported(_)) => {}
                 known => {
                     let has_deleted = !known?.list.is_empty();
@@ -189,9 +189,9 @@ impl Import {
         Replacement::by_snapshot(cluster, self.ticks()?, self.replaced_times.clone())
     }
 
-    /// Sends the ticks, after [`Import::check`] and [`Import::announce`]. The turn is from before
-    /// the check, so that its result still holds. If the stored ticks do not fit its position, it
-    /// changes `begin` and compares.
+    /// Sends the ticks, after [`Import::check`] and [`Import::announce`]. The lease must be from
+    /// before the check, so that its result still holds. If the stored ticks do not fit the
+    /// position, it changes `begin` and compares.
     ///
     /// # Errors
     /// No tick was sent.
@@ -199,22 +199,57 @@ impl Import {
         &self,
         cluster: Blocking<'_>,
         begin: &mut Begin,
-        turn: Option<&Turn>,
+        lease: Option<&Lease>,
     ) -> Result<(Restored, Counts), ImportError> {
         let replace = || self.replacement(cluster);
         let mut replacement = (begin.overlap == Overlap::Replace).then(replace).transpose()?;
         let mut gate = Gate::open(cluster);
-        replacement.iter().for_each(|replacement| gate.replace(cluster, replacement));
+        if let Some(replacement) = &replacement {
+            gate.replace(cluster, replacement);
+        }
+        self.verify_position(cluster, begin, &mut gate)?;
+        let from = self.prepare_gate(cluster, begin, &mut gate)?;
+        let mut restored = self.restore.send_all(cluster, lease, from, from, &mut gate);
+        // To a restore that continues, its own earlier ticks would look like an overlap.
+        if restored.end.is_ok() && restored.account.refused.is_empty() && begin.from.is_none() {
+            let closed = gate.close(cluster, &restored.names, replacement.as_mut());
+            let finish = |replacement| gate.finish_replacement(cluster, replacement);
+            if let Err(error) = closed.and_then(|()| replacement.map_or(Ok(()), finish)) {
+                restored.end = Err(RestoreError::Unfinished(error));
+            }
+        }
+        Ok((restored, gate.counts().clone()))
+    }
+
+    /// Checks the position of an earlier restore against the files, and falls back to a comparison
+    /// if it cannot be continued.
+    fn verify_position(
+        &self,
+        cluster: Blocking<'_>,
+        begin: &mut Begin,
+        gate: &mut Gate<'_>,
+    ) -> Result<(), ImportError> {
         if let (Some(from), Some(risk)) = (begin.from, begin.risk) {
             match risk {
                 Risk::Overtaken => match self.stored_after(cluster, &begin.view, from.rows)? {
-                    Some(found) => gate.found = found,
+                    Some(found) => gate.pass_further_rows(found),
                     None => begin.compare(),
                 },
                 Risk::Complete if from.rows == self.count()?.0 => begin.compare(),
                 Risk::Complete => {}
             }
         }
+        Ok(())
+    }
+
+    /// Sets the gate up for the chosen overlap. Returns the position at which an appending restore
+    /// continues. For any other, the cluster keeps a mark.
+    fn prepare_gate<'a>(
+        &self,
+        cluster: Blocking<'a>,
+        begin: &Begin,
+        gate: &mut Gate<'a>,
+    ) -> Result<Option<FeedPosition>, ImportError> {
         let mut from = None;
         // After a comparison or a replacement, every later restore of these ticks compares.
         let position =
@@ -222,9 +257,10 @@ impl Import {
         match begin.overlap {
             Overlap::Append => {
                 let new = || self.restore.new_position(cluster.client);
-                gate.passed = from.insert(begin.from.unwrap_or_else(new)).rows;
-                gate.counts.stored_before = gate.passed;
-                gate.view = Some(Arc::clone(&begin.view));
+                let start = begin.from.unwrap_or_else(new);
+                from = Some(start);
+                gate.continue_at(&start, 0);
+                gate.rely_on(Arc::clone(&begin.view));
             }
             Overlap::Skip => {
                 record::keep(cluster, &Mark::Comparing.on(position))?;
@@ -232,24 +268,15 @@ impl Import {
                 if let Some(Epoch(since)) = begin.repeats {
                     let later =
                         deletions(cluster)?.list.into_iter().filter(|(index, _)| *index > since);
-                    gate.suspected = Deleted::new(later.map(|(_, selector)| selector));
+                    gate.suspect_deletions(Deleted::new(later.map(|(_, selector)| selector)));
                 }
             }
             Overlap::Replace => {
                 record::keep(cluster, &Mark::Replacing.on(position))?;
-                gate.record = Some(Mark::Comparing.on(position));
+                gate.record_at_close(Mark::Comparing.on(position));
             }
         }
-        let mut restored = self.restore.send_all(cluster, turn, from, from, &mut gate);
-        // To a restore that continues, its own earlier ticks would look like an overlap.
-        if restored.end.is_ok() && restored.account.refused.is_empty() && begin.from.is_none() {
-            let closed = gate.close(cluster, &restored.names, replacement.as_mut());
-            let finish = |old: Replacement| old.finish(cluster, &mut gate.counts);
-            if let Err(error) = closed.and_then(|()| replacement.map_or(Ok(()), finish)) {
-                restored.end = Err(RestoreError::Unfinished(error));
-            }
-        }
-        Ok((restored, gate.counts))
+        Ok(from)
     }
 
     /// Asks the snapshot hook about the snapshot at this path, and has the cluster keep which

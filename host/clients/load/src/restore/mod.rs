@@ -17,9 +17,9 @@ use core::ops::RangeInclusive;
 use core::time::Duration;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use zepto_client::blocking::Blocking;
+use zepto_client::lease::Lease;
 use zepto_client::producer::Account;
 use zepto_client::sending::{Gauges, STALLED_AFTER, SendError, Sending};
-use zepto_client::turn::Turn;
 use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions};
 use zepto_cluster::topology::deletions::Selector;
 use zepto_core::hash::{digest, mix};
@@ -43,7 +43,8 @@ pub struct Restore {
     selection: Selection,
     /// Ticks that are left out.
     deleted: Vec<Selector>,
-    /// Identifies all three.
+    /// A digest of the sources, the selection and the deletions. Positions of this restore have it
+    /// as their first row and checksum.
     id: u64,
     /// How far feeds were, if everything is restored.
     feeds: Vec<FeedPosition>,
@@ -91,7 +92,12 @@ pub struct Restored {
     names: Vec<String>,
 }
 
-type Batch = Result<(Vec<String>, Vec<Tick>), SnapshotError>;
+/// What the reading thread hands to the sender.
+struct Batch {
+    /// The names that no earlier batch had.
+    names: Vec<String>,
+    ticks: Vec<Tick>,
+}
 
 impl Restore {
     /// What to restore from a snapshot.
@@ -106,7 +112,8 @@ impl Restore {
             parts.collect::<Vec<_>>().join(";")
         );
         // The restores of another cluster say nothing about this one.
-        let is_of_file = |it: &&FeedPosition| it.checksum != it.first_row && !Attempt::is_one(it);
+        let is_of_file =
+            |it: &&FeedPosition| it.checksum != it.first_row && !Attempt::is_attempt(it);
         let feeds = manifest.feeds.iter().filter(|_| selection.is_all());
         let feeds = feeds.filter(is_of_file).copied().collect();
         Self { sources, selection, deleted: Vec::new(), id: mix(digest(text.as_bytes())), feeds }
@@ -165,8 +172,8 @@ impl Restore {
         FeedPosition { checksum: self.id, ..client.new_feed(0, self.id) }
     }
 
-    /// The same under a producer id that no other ticks have. It sends all ticks and keeps no
-    /// position: owners recognise those that they have.
+    /// As [`Self::run`], under a producer id that no other ticks have. It sends all ticks and keeps
+    /// no position: owners recognise those that they have.
     pub fn run_as(&self, client: &Client, producer: ProducerId, gauges: &Gauges) -> Restored {
         let feed = FeedPosition { feed: producer, ..client.new_feed(0, 0) };
         self.send_all(Blocking { client, gauges }, None, Some(feed), None, &mut Gate::default())
@@ -175,14 +182,16 @@ impl Restore {
     fn send_all(
         &self,
         Blocking { client, gauges }: Blocking<'_>,
-        turn: Option<&Turn>,
+        lease: Option<&Lease>,
         feed: Option<FeedPosition>,
         from: Option<FeedPosition>,
         gate: &mut Gate<'_>,
     ) -> Restored {
         let options = ProducerOptions { feed, ..ProducerOptions::default() };
         let mut sending = Sending::new(client.producer(options), from, (0, 0), gauges);
-        turn.iter().for_each(|turn| turn.bind(&mut sending.producer));
+        if let Some(lease) = lease {
+            lease.bind(&mut sending.producer);
+        }
         let mut names = Vec::new();
         let mut ticks = 0;
         if let Err(error) = gate.begin(&mut sending) {
@@ -207,7 +216,7 @@ impl Restore {
     }
 
     /// Reads ahead of the sender.
-    fn read(&self, full: &SyncSender<Batch>) {
+    fn read(&self, full: &SyncSender<Result<Batch, SnapshotError>>) {
         let mut ticks = match Ticks::new(&self.sources, self.selection.clone()) {
             Ok(ticks) => ticks,
             Err(error) => return drop(full.send(Err(error))),
@@ -218,10 +227,8 @@ impl Restore {
             let read = ticks.next_batch(&mut batch);
             let names = ticks.names()[known..].to_vec();
             known += names.len();
-            let (is_last, batch) = match read {
-                Ok(more) => (!more, Ok((names, batch))),
-                Err(error) => (true, Err(error)),
-            };
+            let is_last = !matches!(read, Ok(true));
+            let batch = read.map(|_| Batch { names, ticks: batch });
             // If the sender has given up, nobody reads the batches any more.
             if full.send(batch).is_err() || is_last {
                 return;
@@ -231,7 +238,7 @@ impl Restore {
 
     fn send(
         &self,
-        batches: &Receiver<Batch>,
+        batches: &Receiver<Result<Batch, SnapshotError>>,
         sending: &mut Sending<'_>,
         gate: &mut Gate<'_>,
         texts: &mut Vec<String>,
@@ -240,7 +247,7 @@ impl Restore {
         let mut ids: Vec<u32> = Vec::new();
         let mut deleted = Deleted::new(self.deleted.clone());
         while let Ok(batch) = batches.recv() {
-            let (names, ticks) = batch?;
+            let Batch { names, ticks } = batch?;
             if !names.is_empty() {
                 let new = sending.producer.symbols(&names, INTERN_WITHIN);
                 ids.extend(new.map_err(RestoreError::Symbols)?);
@@ -256,6 +263,7 @@ impl Restore {
                 gate.take(sending, names, &Tick { sequence: *rows, ..*tick })?;
                 *rows += 1;
             }
+            gate.check();
             sending.report(*rows)?;
         }
         Ok(gate.release(sending, Names { texts, ids: &ids })?)

@@ -5,7 +5,7 @@
 //! on if the stored ticks of each series are its first ones in the snapshot.
 
 use super::{INTERN_WITHIN, Import, ImportError};
-use crate::overlap::compare::market_digest;
+use crate::overlap::checksums::DigestSum;
 use crate::overlap::extent::Extent;
 use crate::overlap::{Names, OverlapError};
 use core::ops::RangeInclusive;
@@ -18,14 +18,14 @@ use zepto_core::kinds::KindSet;
 struct Unmatched {
     times: RangeInclusive<u64>,
     ticks: u64,
-    digests: u64,
+    digests: DigestSum,
     /// Whether the snapshot has ticks of the series after the position.
     goes_on: bool,
 }
 
 impl Unmatched {
-    fn is_none(&self) -> bool {
-        (self.ticks, self.digests) == (0, 0)
+    fn is_empty(&self) -> bool {
+        self.ticks == 0 && self.digests.is_zero()
     }
 }
 
@@ -39,7 +39,7 @@ impl Import {
         rows: u64,
     ) -> Result<Option<Vec<u64>>, ImportError> {
         let mut all = self.sum_stored(cluster)?;
-        let mut unmatched = all.values().filter(|it| !it.is_none()).count();
+        let mut unmatched = all.values().filter(|it| !it.is_empty()).count();
         let mut ticks = self.ticks()?;
         let mut batch = Vec::new();
         let mut ids = Vec::new();
@@ -65,15 +65,15 @@ impl Import {
                     0 if is_further => has_gap[partition] = true,
                     1.. if !has_gap[partition] => {
                         series.ticks -= 1;
-                        series.digests = series.digests.wrapping_sub(market_digest(&tick));
-                        unmatched -= usize::from(series.is_none());
+                        series.digests.subtract(&tick);
+                        unmatched -= usize::from(series.is_empty());
                         found[partition] += u64::from(is_further);
                     }
                     _ => return Ok(None),
                 }
             }
         }
-        Ok(all.values().all(|it| it.is_none() || !it.goes_on).then_some(found))
+        Ok(all.values().all(|it| it.is_empty() || !it.goes_on).then_some(found))
     }
 
     /// The stored ticks, by table and symbol id.
@@ -87,17 +87,17 @@ impl Import {
         let mut extent = Extent::default();
         for (name, (total, id)) in self.totals.iter().zip(ids).enumerate() {
             let times = self.restore.selected_times(total);
-            extent.add_series((total.table, name), KindSet::ALL, &times);
+            extent.add_series(total.table, name, KindSet::ALL, &times);
             all.insert(
                 (total.table, id),
-                Unmatched { times, ticks: 0, digests: 0, goes_on: false },
+                Unmatched { times, ticks: 0, digests: DigestSum::default(), goes_on: false },
             );
         }
         extent.scan(cluster, &names, |tick| {
             let series = all.get_mut(&(tick.table, tick.symbol));
             if let Some(series) = series.filter(|it| it.times.contains(&tick.event_time_ns)) {
                 series.ticks += 1;
-                series.digests = series.digests.wrapping_add(market_digest(tick));
+                series.digests.add(tick);
             }
             Ok(())
         })?;

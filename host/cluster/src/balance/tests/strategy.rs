@@ -139,7 +139,7 @@ fn restarted_or_changed_strategy_is_asked_at_once() {
     let mut led = Led::new();
     led.plugin.restarts += 1;
     assert_eq!(led.lead(&FAILS), [Reason::Again]);
-    led.plugin.edition += 1;
+    led.plugin.revision += 1;
     assert_eq!(led.lead(&FAILS), [Reason::Renewed]);
 }
 
@@ -272,7 +272,7 @@ fn operator_overrules_the_strategy() {
     }))));
     led.new_leader().settle(&balanced);
     assert_eq!(led.log.held(D), (2, 2));
-    led.plugin.edition += 1;
+    led.plugin.revision += 1;
     led.settle(&balanced);
     assert!(is_balanced(&led.log.0.placement));
 }

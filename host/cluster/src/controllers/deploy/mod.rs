@@ -25,7 +25,7 @@ pub enum Action {
     Advance(Module),
     /// Return to an earlier module, or with `None` to the configured file. There is no probation,
     /// whose failure would bring the unwanted version back, and no quarantine stands in the way.
-    Return(Option<Module>),
+    RollBack(Option<Module>),
     /// Propose this to the log.
     Propose(DeployChange),
 }
@@ -130,7 +130,7 @@ impl Follower {
             (Some(failure), _) if failure.retry_at > now => Action::Rest(Some(failure.retry_at)),
             (None, _) if self.runs == wanted => Action::Rest(None),
             (_, Some(module)) if !self.is_withdrawn(deploy) => Action::Advance(module),
-            _ => Action::Return(wanted),
+            _ => Action::RollBack(wanted),
         }
     }
 

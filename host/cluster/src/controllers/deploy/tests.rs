@@ -86,7 +86,8 @@ impl World {
     }
 
     fn kill(&mut self, place: usize) {
-        (self.nodes[place].is_up, self.nodes[place].follower) = (false, None);
+        self.nodes[place].is_up = false;
+        self.nodes[place].follower = None;
         let (node, incarnation) = self.member(place);
         self.apply(&Command::DeclareDead { node, incarnation });
     }
@@ -104,7 +105,7 @@ impl World {
             Action::Rest(_) => return None,
             Action::Propose(change) => return Some(change),
             Action::Advance(module) => (Some(module), true),
-            Action::Return(to) => (to, false),
+            Action::RollBack(to) => (to, false),
         };
         if let Some(deploy) = deploy.filter(|one| one.is_rolling() && to != one.previous) {
             assert!(deploy.is_turn_of(id) || deploy.answers.contains_key(&id), "out of turn");
@@ -118,7 +119,8 @@ impl World {
             follower.switched(deploy);
             follower.kept();
             assert!(is_tried || to == node.noted || follower.probation().is_none());
-            (node.noted, node.probation) = (to, follower.probation());
+            node.noted = to;
+            node.probation = follower.probation();
         }
         None
     }
@@ -134,7 +136,8 @@ impl World {
         let node = &mut self.nodes[place];
         if let Some(follower) = node.follower.as_mut().filter(|_| node.probation.is_some()) {
             follower.fell_back(deploy.as_ref(), "trap", self.now);
-            (node.noted, node.probation) = (follower.runs(), None);
+            node.noted = follower.runs();
+            node.probation = None;
         }
     }
 

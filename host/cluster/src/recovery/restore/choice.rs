@@ -1,8 +1,8 @@
 //! Chooses the file from which the ticks of one partition return.
 
-use super::{Inputs, Return};
+use super::{Inputs, RestorePolicy};
 use crate::recovery::files::{Saved, Writer};
-use crate::topology::returns::{Awaited, Returned, Source};
+use crate::topology::auto_restores::{Awaited, Returned, Source};
 use std::collections::BTreeMap;
 use zepto_abi::{NodeId, PartitionId};
 use zepto_core::defect::Defect;
@@ -90,7 +90,7 @@ pub(super) fn choose<'a>(
     awaited: &Awaited,
     chosen: &Chosen<'a>,
 ) -> Choice<'a> {
-    if input.which == Return::Never {
+    if input.which == RestorePolicy::Never {
         return Choice::Nothing;
     }
     let fits = |saved: &&Saved| {
@@ -127,7 +127,7 @@ impl<'a> Search<'a, '_> {
     /// A node that may be about to start. An earlier file may be in the folder of any node.
     fn starting(&self) -> Option<String> {
         let input = self.input;
-        let may_be_earlier = input.which == Return::Latest || self.awaited.is_interrupted;
+        let may_be_earlier = input.which == RestorePolicy::Latest || self.awaited.is_interrupted;
         let mut members = input.placement.members.iter().map(|member| member.id);
         let missing = members.find(|node| input.is_missing(*node));
         missing.filter(|_| input.is_patient && may_be_earlier).map(|node| input.for_node(node))
@@ -136,8 +136,8 @@ impl<'a> Search<'a, '_> {
     /// What to wait for, because a node that may have saved the partition has not told.
     fn unknown(&self, is_enough: bool) -> Option<String> {
         let input = self.input;
-        let may_return =
-            input.which == Return::Latest || input.folders.values().any(|folder| folder.saves);
+        let may_return = input.which == RestorePolicy::Latest
+            || input.folders.values().any(|folder| folder.saves);
         if is_enough && !self.needs_all() {
             return None;
         }
@@ -217,7 +217,7 @@ impl<'a> Search<'a, '_> {
         let is_own = |saved: &&Saved| saved.offer.cluster == self.input.placement.cluster;
         let mut later =
             self.input.all_saved().filter(is_own).filter(|one| one.offer.index >= origin);
-        self.input.which == Return::Latest
+        self.input.which == RestorePolicy::Latest
             && self.awaited.inherited.is_none()
             && later.all(|saved| saved.ticks == 0)
             && self.usable().any(|saved| saved.ticks > 0)
@@ -233,9 +233,9 @@ impl<'a> Search<'a, '_> {
         })
     }
 
-    /// The file of the last return, if the partition has had no other ticks since.
+    /// The file of the last automatic restore, if the partition has had no other ticks since.
     fn unchanged(&self) -> Option<Returned> {
-        let history = self.input.placement.returns.history(self.partition)?;
+        let history = self.input.placement.auto_restores.history(self.partition)?;
         history.returned.filter(|_| self.is_unchanged())
     }
 
@@ -256,14 +256,15 @@ impl<'a> Search<'a, '_> {
     /// The best file if no stop has saved all ticks.
     fn of_earlier_time(&self) -> Option<Take<'a>> {
         let Self { input, partition, awaited, .. } = *self;
-        // Without `Return::Latest`, nothing returns after a crash. These are no crashes.
+        // Without `RestorePolicy::Latest`, nothing returns after a crash. These are no crashes.
         let may_return_again = self.is_unchanged()
             || awaited.is_interrupted
             || self.files.iter().any(|saved| self.is_last_stop(saved));
-        let source = input.placement.returns.history(partition).and_then(|history| history.source);
+        let source =
+            input.placement.auto_restores.history(partition).and_then(|history| history.source);
         let is_allowed = |saved: &&Saved| {
             let has_returned = source.is_some_and(|source| saved.offer.index >= source);
-            input.which == Return::Latest
+            input.which == RestorePolicy::Latest
                 || self.is_last_stop(saved)
                 || (saved.is_stop() && may_return_again && has_returned)
         };

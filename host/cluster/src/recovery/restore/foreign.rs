@@ -1,7 +1,7 @@
 //! Chooses the files of another cluster with which a new cluster begins.
 
 use super::choice::{Chosen, Take};
-use super::{Inputs, Return};
+use super::{Inputs, RestorePolicy};
 use crate::recovery::files::Saved;
 use std::collections::BTreeMap;
 use zepto_abi::PartitionId;
@@ -16,7 +16,7 @@ fn group(saved: &Saved) -> Group<'_> {
 
 /// Chooses the newest snapshot with ticks of which all partitions are there.
 pub(super) fn choose<'a>(input: &Inputs<'a>, chosen: &mut Chosen<'a>) {
-    if input.which != Return::Latest {
+    if input.which != RestorePolicy::Latest {
         return;
     }
     let mut groups: BTreeMap<Group<'_>, Vec<&Saved>> = BTreeMap::new();
@@ -37,13 +37,13 @@ pub(super) fn choose<'a>(input: &Inputs<'a>, chosen: &mut Chosen<'a>) {
 
 /// Chooses other copies for the partitions that could not be sent. Returns what parts wait for.
 pub(super) fn replace_failed<'a>(input: &Inputs<'a>, chosen: &mut Chosen<'a>) -> Option<String> {
-    let returns = &input.placement.returns;
+    let auto_restores = &input.placement.auto_restores;
     let is_open = |partition: &PartitionId| {
-        let mut others = returns.parts.iter().filter(|part| !part.has_failed());
-        !returns.has_begun(*partition)
+        let mut others = auto_restores.parts.iter().filter(|part| !part.has_failed());
+        !auto_restores.has_begun(*partition)
             && !others.any(|part| part.source.partitions.contains(*partition))
     };
-    let failed = returns.parts.iter().filter(|part| part.has_failed());
+    let failed = auto_restores.parts.iter().filter(|part| part.has_failed());
     let open: BTreeMap<PartitionId, &Saved> = failed
         .filter_map(|part| Some((part, input.saved(&part.source)?)))
         .flat_map(|(part, saved)| part.source.partitions.iter().map(move |one| (one, saved)))
@@ -54,7 +54,7 @@ pub(super) fn replace_failed<'a>(input: &Inputs<'a>, chosen: &mut Chosen<'a>) ->
             input.all_saved().filter(|one| group(one) == group(damaged)).collect();
         take(input, &files, partition, chosen);
     }
-    returns.parts.iter().find_map(|part| input.obstacle(part))
+    auto_restores.parts.iter().find_map(|part| input.obstacle(part))
 }
 
 /// Takes a partition from the file that has most of it. Returns false if none has it.

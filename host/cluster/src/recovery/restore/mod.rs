@@ -1,4 +1,4 @@
-//! Leads a [return](crate::topology::returns) to its end. Runs at the leader of the log.
+//! Leads a [return](crate::topology::auto_restores) to its end. Runs at the leader of the log.
 //!
 //! It remembers nothing: what to do next follows from the log and from what the nodes tell about
 //! their folders. So any leader goes on where the last one was. It gives ticks up only when every
@@ -12,7 +12,7 @@ mod tests;
 pub use super::files::Offer;
 
 use super::files::{Folder, Saved};
-use crate::topology::returns::{Awaited, Part, ReturnStep, Source, shortened};
+use crate::topology::auto_restores::{AutoRestoreStep, Awaited, Part, Source, shortened};
 use crate::topology::{Member, Placement};
 use choice::{Choice, Chosen};
 use core::time::Duration;
@@ -28,7 +28,7 @@ pub const PATIENCE: Duration = Duration::from_secs(10);
 /// Which snapshots return by themselves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Return {
+pub enum RestorePolicy {
     /// None.
     Never,
     /// Those of an orderly stop.
@@ -46,7 +46,7 @@ pub struct Inputs<'a> {
     /// What members have told just now.
     pub folders: &'a BTreeMap<NodeId, Folder>,
     /// Which snapshots return.
-    pub which: Return,
+    pub which: RestorePolicy,
     /// Whether this node has founded the cluster, and nothing has returned since.
     pub is_new: bool,
     /// Whether members have changed less than [`PATIENCE`] ago.
@@ -56,38 +56,38 @@ pub struct Inputs<'a> {
 }
 
 /// What to propose next, if anything.
-pub fn next(input: &Inputs<'_>) -> Option<ReturnStep> {
-    let returns = &input.placement.returns;
-    let seen = returns.changed;
+pub fn next(input: &Inputs<'_>) -> Option<AutoRestoreStep> {
+    let auto_restores = &input.placement.auto_restores;
+    let seen = auto_restores.changed;
     let at_ms = input.now_ms;
     let mut chosen = Chosen::default();
-    let mut waits_for = if returns.parts.iter().any(|part| part.source.is_foreign) {
+    let mut waits_for = if auto_restores.parts.iter().any(|part| part.source.is_foreign) {
         foreign::replace_failed(input, &mut chosen)
     } else {
         choose_own(input, &mut chosen)
     };
-    if chosen.is_empty() && returns.parts.is_empty() && input.is_new {
+    if chosen.is_empty() && auto_restores.parts.is_empty() && input.is_new {
         foreign::choose(input, &mut chosen);
     }
     if !chosen.is_empty() {
-        return Some(ReturnStep::Assign { seen, at_ms, sources: chosen.into_sources() });
+        return Some(AutoRestoreStep::Assign { seen, at_ms, sources: chosen.into_sources() });
     }
     let partitions = resumable(input);
     if !partitions.is_empty() {
-        return Some(ReturnStep::Resume { seen: input.placement.index, partitions });
+        return Some(AutoRestoreStep::Resume { seen: input.placement.index, partitions });
     }
-    if !returns.is_running() {
+    if !auto_restores.is_running() {
         return None;
     }
     let is_sending = |part: &Part| part.is_open() && input.member(part.source.node).is_some();
-    if waits_for.is_none() && !returns.parts.iter().any(is_sending) {
+    if waits_for.is_none() && !auto_restores.parts.iter().any(is_sending) {
         waits_for = input.last_obstacle();
         if waits_for.is_none() {
-            return Some(ReturnStep::End { seen, at_ms, cancelled_by: String::new() });
+            return Some(AutoRestoreStep::End { seen, at_ms, cancelled_by: String::new() });
         }
     }
     let why = shortened(&waits_for.unwrap_or_default());
-    (why != returns.waits_for).then_some(ReturnStep::Wait(why))
+    (why != auto_restores.waits_for).then_some(AutoRestoreStep::Wait(why))
 }
 
 /// The offline partitions of which other nodes have saved all ticks. The log waits for the node
@@ -96,7 +96,7 @@ fn resumable(input: &Inputs<'_>) -> Partitions {
     let placement = input.placement;
     let is_saved = |partition: &PartitionId| {
         let (Some(assignment), Some(history)) =
-            (placement.assignment(*partition), placement.returns.history(*partition))
+            (placement.assignment(*partition), placement.auto_restores.history(*partition))
         else {
             return false;
         };
@@ -119,13 +119,13 @@ fn resumable(input: &Inputs<'_>) -> Partitions {
 
 /// Chooses files for the partitions that need one. Returns what the others wait for.
 fn choose_own<'a>(input: &Inputs<'a>, chosen: &mut Chosen<'a>) -> Option<String> {
-    let returns = &input.placement.returns;
+    let auto_restores = &input.placement.auto_restores;
     let mut waits_for = None;
-    for (partition, awaited) in returns.awaited() {
-        let part = returns.parts_of(partition).find(|part| !part.has_failed());
+    for (partition, awaited) in auto_restores.awaited() {
+        let part = auto_restores.parts_of(partition).find(|part| !part.has_failed());
         let obstacle = part.and_then(|part| input.obstacle(part));
         // It has ticks of its own, so it cannot begin again with another file.
-        let is_bound = awaited.is_mixed && returns.has_begun(partition);
+        let is_bound = awaited.is_mixed && auto_restores.has_begun(partition);
         let is_removed =
             part.is_some_and(|part| part.is_open() && input.member(part.source.node).is_none());
         let stays = part.is_some() && !is_removed && (obstacle.is_none() || input.is_patient);
@@ -176,7 +176,7 @@ impl<'a> Inputs<'a> {
 
     /// Whether a part has failed that was to send a partition from a snapshot.
     fn has_failed(&self, saved: &Saved, partition: PartitionId) -> bool {
-        let mut failed = self.placement.returns.parts.iter().filter(|part| part.has_failed());
+        let mut failed = self.placement.auto_restores.parts.iter().filter(|part| part.has_failed());
         failed.any(|Part { source, .. }| {
             (source.node, &source.snapshot) == (saved.offer.node, &saved.offer.snapshot)
                 && source.partitions.contains(partition)
@@ -196,16 +196,16 @@ impl<'a> Inputs<'a> {
         }
     }
 
-    /// Why a return whose parts are all sent does not end yet. After the end, a kill would lose the
-    /// ticks like any others.
+    /// Why an automatic restore whose parts are all sent does not end yet. After the end, a kill
+    /// would lose the ticks like any others.
     fn last_obstacle(&self) -> Option<String> {
-        let returns = &self.placement.returns;
+        let auto_restores = &self.placement.auto_restores;
         let mut all = (0..).map(PartitionId).zip(&self.placement.assignments);
         let missing = all.find_map(|(partition, assignment)| {
             let owner = assignment.owner().filter(|owner| self.is_missing(*owner))?;
-            let is_needed = returns.parts_of(partition).any(|part| !part.has_failed());
-            // The partitions of a node that starts late join this return.
-            (is_needed || (self.is_patient && !returns.parts.is_empty())).then_some(owner)
+            let is_needed = auto_restores.parts_of(partition).any(|part| !part.has_failed());
+            // The partitions of a node that starts late join this automatic restore.
+            (is_needed || (self.is_patient && !auto_restores.parts.is_empty())).then_some(owner)
         });
         missing.map(|node| self.for_node(node))
     }
@@ -223,7 +223,7 @@ impl<'a> Inputs<'a> {
     }
 }
 
-/// Says that a return waits for the folder of a node.
+/// Says that an automatic restore waits for the folder of a node.
 pub fn for_folder(node: &str, why: &str) -> String {
     format!("the folder of node {node} ({why}); mount or repair it")
 }

@@ -3,9 +3,9 @@
 use super::*;
 use crate::compat::next_before_returns;
 use crate::recovery::files::{Unsaved, Writer, replaced, rotated};
+use crate::topology::auto_restores::Outcome;
 use crate::topology::restores::RestoreEnd;
 use crate::topology::restores::RestoreStep;
-use crate::topology::returns::Outcome;
 use crate::topology::snapshots::SnapshotStep;
 use crate::topology::{Applied, Command, Topology};
 use zepto_abi::Incarnation;
@@ -18,14 +18,14 @@ const NODE: NodeId = NodeId(1);
 struct World {
     topology: Topology,
     folder: Folder,
-    which: Return,
+    which: RestorePolicy,
     is_new: bool,
     now_ms: u64,
 }
 
 impl World {
     /// One node with four partitions.
-    fn of(version: Version, which: Return) -> Self {
+    fn of(version: Version, which: RestorePolicy) -> Self {
         let folder = Folder { saves: true, ..Folder::default() };
         let mut world =
             Self { topology: Topology::empty(), folder, which, is_new: false, now_ms: 1 };
@@ -36,7 +36,7 @@ impl World {
         world
     }
 
-    fn new(which: Return) -> Self {
+    fn new(which: RestorePolicy) -> Self {
         Self::of(Version::RETURNS, which)
     }
 
@@ -111,28 +111,32 @@ impl World {
     /// Proposes what the leader decides, until it has nothing more to propose.
     fn lead(&mut self) {
         while let Some(step) = self.with_input(next) {
-            self.apply(Command::Return(Box::new(step)));
+            self.apply(Command::AutoRestore(Box::new(step)));
         }
     }
 
     fn report(&mut self, outcome: Outcome) {
-        let parts = &self.placement().returns.parts;
+        let parts = &self.placement().auto_restores.parts;
         let part = parts.iter().find(|part| part.is_open()).unwrap().producer;
         let begun = self.placement().index;
-        self.apply(Command::Return(Box::new(ReturnStep::Report { part, begun, outcome })));
+        self.apply(Command::AutoRestore(Box::new(AutoRestoreStep::Report {
+            part,
+            begun,
+            outcome,
+        })));
     }
 
-    /// Leads a return to its end. Returns its snapshot, and whether that has all ticks.
+    /// Leads an automatic restore to its end. Returns its snapshot, and whether that has all ticks.
     fn finish(&mut self) -> Option<(String, bool)> {
         self.lead();
-        let open = self.placement().returns.parts.iter().find(|part| part.is_open());
+        let open = self.placement().auto_restores.parts.iter().find(|part| part.is_open());
         let source = open.map(|part| (part.source.snapshot.clone(), part.source.is_whole));
         if source.is_some() {
             self.report(Outcome::Checked);
             self.report(Outcome::Sent { ticks: 1, feeds: Vec::new(), numbers: Vec::new() });
             self.lead();
         }
-        assert!(!self.placement().returns.is_running());
+        assert!(!self.placement().auto_restores.is_running());
         source
     }
 
@@ -156,7 +160,7 @@ fn from(name: &str, is_whole: bool) -> Option<(String, bool)> {
 
 #[test]
 fn stop_is_deleted_once_a_later_one_has_returned() {
-    let mut world = World::new(Return::Stopped);
+    let mut world = World::new(RestorePolicy::Stopped);
     world.save("stop1", 8);
     assert_eq!(world.morning(), from("stop1", true));
     world.save("stop2", 16);
@@ -172,23 +176,23 @@ fn stop_is_deleted_once_a_later_one_has_returned() {
 
 #[test]
 fn return_begins_again_after_a_kill() {
-    let mut world = World::new(Return::Stopped);
+    let mut world = World::new(RestorePolicy::Stopped);
     world.save("stop1", 8);
     world.start();
     world.lead();
     world.report(Outcome::Checked);
-    let part = world.placement().returns.parts[0].producer;
+    let part = world.placement().auto_restores.parts[0].producer;
     let begun = world.placement().index;
     world.start();
     let outcome = Outcome::Sent { ticks: 8, feeds: Vec::new(), numbers: Vec::new() };
-    let late = Command::Return(Box::new(ReturnStep::Report { part, begun, outcome }));
+    let late = Command::AutoRestore(Box::new(AutoRestoreStep::Report { part, begun, outcome }));
     assert!(matches!(world.try_to(&late), Applied::Refused(_)), "these ticks are gone again");
     assert_eq!(world.finish(), from("stop1", true));
 }
 
 #[test]
 fn return_that_ends_during_a_stop_is_repeated() {
-    let mut world = World::new(Return::Stopped);
+    let mut world = World::new(RestorePolicy::Stopped);
     world.save("stop1", 8);
     world.start();
     let index = world.placement().index;
@@ -200,21 +204,21 @@ fn return_that_ends_during_a_stop_is_repeated() {
 
 #[test]
 fn return_waits_for_a_folder_and_for_a_node() {
-    let mut world = World::new(Return::Stopped);
+    let mut world = World::new(RestorePolicy::Stopped);
     world.save("stop1", 8);
     world.folder.saved[0].absence = Some("not there".into());
     world.start();
     world.lead();
-    assert_eq!(world.placement().returns.waits_for, for_folder("a", "not there"));
+    assert_eq!(world.placement().auto_restores.waits_for, for_folder("a", "not there"));
     let nobody = world.with_input(|input| next(&Inputs { folders: &BTreeMap::new(), ..*input }));
-    assert!(matches!(nobody, Some(ReturnStep::Wait(why)) if why.starts_with("node a")));
+    assert!(matches!(nobody, Some(AutoRestoreStep::Wait(why)) if why.starts_with("node a")));
     world.folder.saved[0].absence = None;
     assert_eq!(world.finish(), from("stop1", true));
 }
 
 #[test]
 fn damaged_stop_stays_and_the_one_before_returns() {
-    let mut world = World::new(Return::Stopped);
+    let mut world = World::new(RestorePolicy::Stopped);
     world.save("stop1", 8);
     world.morning();
     world.save("stop2", 16);
@@ -229,7 +233,7 @@ fn damaged_stop_stays_and_the_one_before_returns() {
 
 #[test]
 fn latest_takes_the_newest_file_of_any_kind() {
-    let mut world = World::new(Return::Latest);
+    let mut world = World::new(RestorePolicy::Latest);
     world.save("first", 4);
     world.save("stop1", 8);
     assert_eq!(world.morning(), from("stop1", true));
@@ -241,13 +245,13 @@ fn latest_takes_the_newest_file_of_any_kind() {
 
 #[test]
 fn snapshots_after_a_loss_neither_replace_nor_outrank_the_one_before() {
-    let mut world = World::new(Return::Stopped);
+    let mut world = World::new(RestorePolicy::Stopped);
     world.save("good", 1_000);
     assert_eq!(world.morning(), None);
     world.save("empty", 0);
     world.save("few", 4);
     assert_eq!(world.deleted(), ["empty"]);
-    world.which = Return::Latest;
+    world.which = RestorePolicy::Latest;
     assert_eq!(world.morning(), from("good", false));
     world.now_ms += LOSS_REPORTED_MS;
     world.save("next day", 8);
@@ -256,7 +260,7 @@ fn snapshots_after_a_loss_neither_replace_nor_outrank_the_one_before() {
 
 #[test]
 fn retention_does_not_make_an_older_snapshot_better() {
-    let mut world = World::new(Return::Latest);
+    let mut world = World::new(RestorePolicy::Latest);
     world.save("first", 1_000);
     world.save("damaged", 1_000);
     world.start();
@@ -269,7 +273,7 @@ fn retention_does_not_make_an_older_snapshot_better() {
 
 #[test]
 fn files_of_another_cluster_are_never_deleted_and_begin_a_new_one() {
-    let mut world = World::new(Return::Latest);
+    let mut world = World::new(RestorePolicy::Latest);
     for name in ["stop1", "old", "whole", "half"] {
         world.now_ms += 1;
         world.save(name, 8);
@@ -289,7 +293,7 @@ fn files_of_another_cluster_are_never_deleted_and_begin_a_new_one() {
 
 #[test]
 fn older_cluster_restores_once_and_is_upgraded_afterwards() {
-    let mut world = World::of(Version::PLACEMENT_NEWS, Return::Stopped);
+    let mut world = World::of(Version::PLACEMENT_NEWS, RestorePolicy::Stopped);
     let decide = |world: &World| {
         world.with_input(|input| next_before_returns(input, &world.topology.snapshots.restores))
     };

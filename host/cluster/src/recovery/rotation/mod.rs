@@ -53,7 +53,7 @@ impl Stops {
         // Until the node is active again, it may know only the log from before its stop.
         let member = placement.member(self.node)?;
         let is_current = member.incarnation == self.incarnation && member.is_active();
-        if !is_current || !placement.journals.is_on() || placement.returns.is_running() {
+        if !is_current || !placement.journals.is_on() || placement.auto_restores.is_running() {
             return None;
         }
         let (newest, earlier) = self.saved.split_last()?;

@@ -57,11 +57,13 @@ impl Topology {
         };
         let goes_on = job.changed == changed && plan.asked_by == Requester::Cluster;
         if !(renews_reason && goes_on) {
-            (job.changed, job.trigger) = (changed, trigger);
+            job.changed = changed;
+            job.trigger = trigger;
         }
         job.begun_ms = if job.begun_ms == 0 { plan.at_ms } else { job.begun_ms };
         if plan.asked_by != Requester::Cluster || (renews_reason && !goes_on) {
-            (job.asked_by, job.why) = (plan.asked_by.clone(), plan.why.clone());
+            job.asked_by = plan.asked_by.clone();
+            job.why = plan.why.clone();
         }
         job.parallel = plan.parallel;
         for one in &plan.moves {
@@ -131,7 +133,8 @@ impl Topology {
     pub(in super::super) fn end_job(
         &mut self,
         id: JobId,
-        (begun_ms, at_ms): (u64, u64),
+        begun_ms: u64,
+        at_ms: u64,
         changed: u64,
     ) -> Result {
         let jobs = Arc::make_mut(&mut self.jobs);
@@ -222,7 +225,8 @@ impl Topology {
         self.placed = epoch.0;
         if let Some(trigger) = trigger_of(command) {
             let jobs = Arc::make_mut(&mut self.jobs);
-            (jobs.changed, jobs.trigger) = (epoch.0, trigger);
+            jobs.changed = epoch.0;
+            jobs.trigger = trigger;
         }
         let is_open = |partition: &PartitionId| {
             self.jobs.running().any(|job| job.open.contains_key(partition))
@@ -279,7 +283,8 @@ impl Topology {
         job.open = open;
         for (partition, mut one) in failed {
             self.placement.cancel_move(epoch, partition, one.planned.to);
-            (one.session, one.obstacle) = (Epoch(0), Some(Obstacle::Group));
+            one.session = Epoch(0);
+            one.obstacle = Some(Obstacle::Group);
             job.failed.insert(partition, one);
         }
     }
@@ -299,7 +304,8 @@ impl Topology {
             }
             let jobs = Arc::make_mut(&mut self.jobs);
             let mut job = Job::new(jobs.next_id(epoch), purpose);
-            (job.changed, job.trigger) = (jobs.changed, jobs.trigger);
+            job.changed = jobs.changed;
+            job.trigger = jobs.trigger;
             job.partitions = partitions as u32;
             jobs.list.push(job);
         };

@@ -15,14 +15,7 @@ impl Log {
         log.ok(Command::Bootstrap { cluster: 7, bits: 4, copies: 2 });
         log.ok(Command::Upgrade { version: Version::JOBS });
         for name in ["a", "b", "c"] {
-            log.ok(Command::Join {
-                name: name.into(),
-                incarnation: Incarnation(1),
-                address: "h:1".into(),
-                shards: 1,
-                weight: 100,
-                zone: String::new(),
-            });
+            log.ok(Command::test_join(name));
             let node = log.0.placement.member_named(name).unwrap().id;
             log.ok(Command::Activate { node, incarnation: Incarnation(1) });
         }

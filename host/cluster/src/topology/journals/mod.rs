@@ -11,7 +11,7 @@ use super::{Event, Member, MemberState, Placement, Refused, Topology};
 pub use zepto_core::journaled::{Condition, IncarnationRecord, OfferedCopy};
 use zepto_core::limits::{IN_SYNC_MAX, JOURNAL_INCARNATIONS_MAX};
 
-use crate::recovery::holes::{HoledCopy, Holes, Mended};
+use crate::recovery::holes::{HoledCopy, Holes, Repaired};
 use crate::recovery::unfinished::Unfinished;
 use core::ops::Range;
 use serde::{Deserialize, Serialize};
@@ -31,16 +31,17 @@ pub struct Journals {
     pub(crate) offers: BTreeMap<NodeId, Offer>,
     /// The last time that each partition went on from a copy that may have lacked ticks.
     pub(crate) shortened: BTreeMap<PartitionId, Shortened>,
-    /// The holes in offered copies. Snapshots of the log have them apart.
+    /// The holes in offered copies. Snapshots of the log store this field and the following ones
+    /// separately.
     #[serde(skip)]
     pub holes: Holes,
-    /// The same for the fills that have lost their owners.
+    /// The copies that were being filled when their partitions went offline.
     #[serde(skip)]
     pub unfinished: Unfinished,
     /// Whether members evict ticks instead of dropping or refusing them.
     #[serde(skip)]
     pub has_history: bool,
-    /// All else about that. Snapshots of the log have both apart.
+    /// How long history is kept, and which members are restarting.
     #[serde(skip)]
     pub history: History,
 }
@@ -92,7 +93,7 @@ pub enum JournalStep {
         /// What it has.
         offer: Offer,
     },
-    /// The same for a journal with holes.
+    /// An offer of a journal that has holes.
     HoledOffer {
         /// The member.
         node: NodeId,
@@ -103,8 +104,8 @@ pub enum JournalStep {
         /// Those of its copies that have holes.
         holed: Vec<HoledCopy>,
     },
-    /// A node has mended copies as far as it could.
-    Mended(Vec<Mended>),
+    /// A node has repaired copies as far as it could.
+    Repaired(Vec<Repaired>),
     /// Switches history on, or changes it.
     History(HistoryStep),
     /// The same as [`Self::Create`], with history.
@@ -121,7 +122,8 @@ pub enum JournalStep {
 impl JournalStep {
     /// The entry with the offer of a member, in a cluster of some version.
     pub fn offering(
-        (node, incarnation): (NodeId, Incarnation),
+        node: NodeId,
+        incarnation: Incarnation,
         offer: Offer,
         holed: Vec<HoledCopy>,
         version: Version,
@@ -136,7 +138,7 @@ impl JournalStep {
     pub(super) fn since(&self) -> Version {
         match self {
             Self::Create { .. } | Self::On | Self::Offer { .. } => Version::JOURNAL,
-            Self::HoledOffer { .. } | Self::Mended(_) => Version::CHUNKS,
+            Self::HoledOffer { .. } | Self::Repaired(_) => Version::CHUNKS,
             Self::History(_) | Self::CreateWithHistory { .. } => Version::HISTORY,
         }
     }
@@ -195,6 +197,15 @@ impl Journals {
         self.offers.get(&node)?.copy(partition)
     }
 
+    /// Removes a member from the eligible holders of a partition, and leaves no empty list.
+    pub(crate) fn remove_eligible(&mut self, node: NodeId, partition: PartitionId) {
+        let Some(holders) = self.eligible.get_mut(&partition) else { return };
+        holders.retain(|(holder, _)| *holder != node);
+        if holders.is_empty() {
+            self.eligible.remove(&partition);
+        }
+    }
+
     fn is_eligible(&self, node: NodeId, partition: PartitionId) -> bool {
         self.eligible.get(&partition).is_some_and(|all| all.iter().any(|(one, _)| *one == node))
     }
@@ -234,12 +245,12 @@ impl Topology {
                 Ok(vec![Event::JournalOn])
             }
             JournalStep::Offer { node, incarnation, offer } => {
-                placement.take_offer((*node, *incarnation), offer, &[])
+                placement.take_offer(*node, *incarnation, offer, &[])
             }
             JournalStep::HoledOffer { node, incarnation, offer, holed } => {
-                placement.take_offer((*node, *incarnation), offer, holed)
+                placement.take_offer(*node, *incarnation, offer, holed)
             }
-            JournalStep::Mended(all) => Ok(placement.note_mended(epoch, all)),
+            JournalStep::Repaired(all) => Ok(placement.note_repaired(epoch, all)),
             JournalStep::History(step) => placement.step_history(epoch, step, self.version),
         }
     }
@@ -260,7 +271,8 @@ impl Topology {
 impl Placement {
     fn take_offer(
         &mut self,
-        (node, incarnation): (NodeId, Incarnation),
+        node: NodeId,
+        incarnation: Incarnation,
         offer: &Offer,
         holed: &[HoledCopy],
     ) -> Result<Vec<Event>, Refused> {
@@ -319,7 +331,8 @@ impl Placement {
             })
     }
 
-    /// An incarnation is over. Call it before the member loses its copies.
+    /// Makes an incarnation that has ended an eligible holder of its in-sync copies. Call it before
+    /// the assignments lose the member.
     pub(super) fn make_eligible(&mut self, ended: &Member) {
         if !self.journals.is_on() {
             return;
@@ -330,8 +343,8 @@ impl Placement {
         journals.holes.tidy(&journals.offers);
         let all = (0..).map(PartitionId).zip(&self.assignments);
         for (partition, _) in all.filter(|(_, one)| ended.takes_part() && one.holds(ended.id)) {
-            // An incarnation that was mending the copy has never had all its ticks.
-            if journals.holes.end_mending(partition) {
+            // An incarnation that was repairing the copy has never had all its ticks.
+            if journals.holes.end_repair(partition) {
                 continue;
             }
             let holders = journals.eligible.entry(partition).or_default();
@@ -342,15 +355,15 @@ impl Placement {
 
     /// A partition goes on without its eligible holders and claims. Returns whether it had any.
     pub(crate) fn release(&mut self, partition: PartitionId) -> bool {
-        if self.is_mending(partition) {
-            self.holes_mut().end_mending(partition);
+        if self.is_repairing(partition) {
+            self.holes_mut().end_repair(partition);
         }
         let had_holders = self.journals.has_eligible(partition)
             && Arc::make_mut(&mut self.journals).eligible.remove(&partition).is_some();
         self.end_claims(partition) || had_holders
     }
 
-    /// A member is no longer waited for.
+    /// Removes a member from all lists of eligible holders, so that no partition waits for it.
     pub(super) fn forget_holder(&mut self, node: NodeId) {
         if self.journals.is_on() {
             Arc::make_mut(&mut self.journals).eligible.retain(|_, holders| {
@@ -386,16 +399,13 @@ impl Placement {
         if self.journals.offered(node, partition).is_none() {
             return;
         }
-        let Journals { offers, eligible, .. } = Arc::make_mut(&mut self.journals);
-        offers.entry(node).and_modify(|offer| offer.copies.retain(|it| it.partition != partition));
+        let journals = Arc::make_mut(&mut self.journals);
+        if let Some(offer) = journals.offers.get_mut(&node) {
+            offer.copies.retain(|copy| copy.partition != partition);
+        }
         // An eligible holder without a copy would prove that the partition is empty.
-        if version.releases_dropped_holders()
-            && let Some(holders) = eligible.get_mut(&partition)
-        {
-            holders.retain(|(holder, _)| *holder != node);
-            if holders.is_empty() {
-                eligible.remove(&partition);
-            }
+        if version.releases_dropped_holders() {
+            journals.remove_eligible(node, partition);
         }
     }
 
@@ -413,13 +423,13 @@ impl Placement {
             offer.copies.retain(|copy| {
                 let assignment = &self.assignments[copy.partition.0 as usize];
                 // The owner may yet turn out to be dead, and to have holes.
-                let may_mend = version.has_chunks()
+                let may_repair = version.has_chunks()
                     && !assignment.holds(*node)
                     && assignment.in_sync().count() < self.copies.into();
                 self.journals.is_eligible(*node, copy.partition)
-                    || self.is_mending(copy.partition)
+                    || self.is_repairing(copy.partition)
                     || self.claims(copy.partition).any(|(claimant, _)| claimant == *node)
-                    || (may_mend || assignment.is_filling(*node))
+                    || (may_repair || assignment.is_filling(*node))
                         && (!self.has_surplus(copy.partition, *node)
                             || self.outlasts_below(*node, copy).is_some())
                     || !self.member(assignment.copies[0]).is_some_and(Member::takes_part)

@@ -1,8 +1,8 @@
 //! The receivers' ends of the lanes of a connection, which shards or a subscriber read.
 //!
-//! One of their threads, the *watcher*, reads the socket, and fills all rings. It is drawn by lot,
-//! so that the connections of a node spread over its shards. Each thread sends its own credit. No
-//! round waits for another thread: if that has the socket, the next round tries again.
+//! One of their threads, the *watcher*, reads the socket, and fills all rings. It is chosen at
+//! random, so that the connections of a node spread over its shards. Each thread sends its own
+//! credit. No round waits for another thread: if that has the socket, the next round tries again.
 
 use super::sink::{Reader, Ring, refusal, sink};
 use crate::real::random_128;
@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, TryLockError};
 use std::task::Waker;
 use zepto_core::hash::mix;
 use zepto_core::lock::Lock;
+use zepto_rpc::Rejection;
 use zepto_rpc::lane::FIRST_LANE;
 use zepto_rpc::{LaneEnd, LaneSink, OfferedLane, ReceivingConnection};
 use zepto_transport::Shm;
@@ -30,8 +31,11 @@ pub fn accept_lane(
     take: Option<TakeLane>,
 ) -> Option<LaneReceiver<Shm>> {
     match sink(slots).map_err(refusal) {
-        Ok((sink, ring)) => Some(receiver(offered.accept(sink)?, ring, take.zip(Some(slots)))),
-        Err((reason, text)) => {
+        Ok((sink, ring)) => {
+            let further = take.map(|take| FurtherLanes { take, slots });
+            Some(receiver(offered.accept(sink)?, ring, further))
+        }
+        Err(Rejection { reason, text }) => {
             offered.refuse(reason, &text);
             None
         }
@@ -42,7 +46,7 @@ pub fn accept_lane(
 pub(super) fn receiver(
     connection: ReceivingConnection,
     ring: Ring,
-    further: Option<(TakeLane, u32)>,
+    further: Option<FurtherLanes>,
 ) -> LaneReceiver<Shm> {
     let socket = Socket {
         connection: Watched::new(connection, Carries::Data),
@@ -50,8 +54,8 @@ pub(super) fn receiver(
         has_ended: false,
     };
     let watcher = AtomicU64::new(FIRST_LANE);
-    let lot = random_128() as u64;
-    let shared = Shared { socket: Mutex::new(socket), watcher, lot, further };
+    let seed = random_128() as u64;
+    let shared = Shared { socket: Mutex::new(socket), watcher, seed, further };
     FromSocket::receiver(Arc::new(shared), FIRST_LANE, ring)
 }
 
@@ -60,23 +64,36 @@ struct Shared {
     socket: Mutex<Socket>,
     /// The lane whose thread reads the socket. It changes only under the lock.
     watcher: AtomicU64,
-    lot: u64,
-    /// Who takes further lanes, and their slots.
-    further: Option<(TakeLane, u32)>,
+    /// The watcher is the lane whose id has the highest hash with this random number.
+    seed: u64,
+    /// `None` if no lane may join the connection.
+    further: Option<FurtherLanes>,
 }
 
 struct Socket {
     connection: Watched<ReceivingConnection>,
-    /// By lane: those that have a thread.
+    /// By lane id: the readers of the lanes that a thread watches already.
     readers: BTreeMap<u64, Arc<Reader>>,
     has_ended: bool,
 }
 
-/// A lane that has joined: its id, its shard and its ring.
-type Joined = (u64, u16, Ring);
+/// How a connection accepts the lanes that join it.
+pub(super) struct FurtherLanes {
+    take: TakeLane,
+    /// The capacity of each ring.
+    slots: u32,
+}
+
+/// A lane that has joined, before it is handed to its shard.
+struct Joined {
+    lane: u64,
+    shard: u16,
+    ring: Ring,
+}
 
 impl Socket {
-    /// Does something with the connection and sends the credit, unless the connection has ended.
+    /// Runs `first` and sends the credit. An error ends the connection; after that, this does
+    /// nothing.
     fn run(&mut self, first: impl FnOnce(&mut ReceivingConnection) -> Result<(), LaneEnd>) {
         if self.has_ended {
             return;
@@ -100,17 +117,17 @@ impl Socket {
 
 impl Shared {
     fn join(&self, lane: u64, open: &[u8]) -> Result<(Box<dyn LaneSink>, Joined), LaneEnd> {
-        let (Some((_, slots)), Ok(shard)) = (&self.further, open.try_into()) else {
-            return Err(LaneEnd::Protocol("a lane that cannot join this connection".to_owned()));
-        };
-        let (sink, ring) = sink(*slots).map_err(super::failed)?;
-        Ok((sink, (lane, u16::from_le_bytes(shard), ring)))
+        let refused = || LaneEnd::Protocol("a lane that cannot join this connection".to_owned());
+        let further = self.further.as_ref().ok_or_else(refused)?;
+        let shard = u16::from_le_bytes(open.try_into().map_err(|_| refused())?);
+        let (sink, ring) = sink(further.slots).map_err(super::failed)?;
+        Ok((sink, Joined { lane, shard, ring }))
     }
 
-    /// Draws the watcher again, because a lane has come or gone.
-    fn draw_watcher(&self, socket: &mut Socket) -> io::Result<()> {
-        let drawn = socket.readers.iter().max_by_key(|(lane, _)| mix(self.lot ^ **lane));
-        if let Some((&lane, reader)) = drawn.filter(|_| !socket.has_ended)
+    /// Chooses the watcher again, because a lane has come or gone.
+    fn choose_watcher(&self, socket: &mut Socket) -> io::Result<()> {
+        let chosen = socket.readers.iter().max_by_key(|(lane, _)| mix(self.seed ^ **lane));
+        if let Some((&lane, reader)) = chosen.filter(|_| !socket.has_ended)
             && let Some(poller) = reader.poller.get()
             && (self.watcher.swap(lane, Relaxed) != lane || !socket.connection.is_watched())
         {
@@ -129,14 +146,17 @@ struct FromSocket {
     /// Whether credit waits, because another thread had the socket.
     has_credit: bool,
     /// Whether the sender is still to learn that the lane has reached its thread.
-    is_new: bool,
+    is_unconfirmed: bool,
 }
 
 impl FromSocket {
     fn receiver(shared: Arc<Shared>, lane: u64, ring: Ring) -> LaneReceiver<Shm> {
         let Ring { receiver, reader } = ring;
-        let is_new = lane != FIRST_LANE;
-        LaneReceiver::new(receiver, Self { shared, lane, reader, has_credit: is_new, is_new })
+        let is_unconfirmed = lane != FIRST_LANE;
+        LaneReceiver::new(
+            receiver,
+            Self { shared, lane, reader, has_credit: is_unconfirmed, is_unconfirmed },
+        )
     }
 
     fn is_watcher(&self) -> bool {
@@ -145,13 +165,13 @@ impl FromSocket {
 
     /// Sends the credit that waits; with `may_read`, reads the socket first if it is ready.
     fn exchange(&mut self, may_read: bool) {
-        let Self { shared, lane, has_credit, is_new, .. } = self;
+        let Self { shared, lane, has_credit, is_unconfirmed, .. } = self;
         let mut socket = match shared.socket.try_lock() {
             Ok(socket) => socket,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
             Err(TryLockError::WouldBlock) => return,
         };
-        if core::mem::take(is_new) {
+        if core::mem::take(is_unconfirmed) {
             socket.connection.confirm(*lane);
         }
         let had_credit = core::mem::take(has_credit);
@@ -166,10 +186,10 @@ impl FromSocket {
         } else if had_credit {
             socket.run(|_| Ok(()));
         }
-        // A lane needs the socket when it is watched or dropped.
+        // Unlock before `take`: watching or dropping a lane locks the socket again.
         drop(socket);
-        if let Some((take, _)) = &shared.further {
-            for (lane, shard, ring) in joined {
+        if let Some(FurtherLanes { take, .. }) = &shared.further {
+            for Joined { lane, shard, ring } in joined {
                 take(shard, Self::receiver(Arc::clone(shared), lane, ring));
             }
         }
@@ -177,11 +197,11 @@ impl FromSocket {
 }
 
 impl Link for FromSocket {
-    fn rest(&mut self, rouse: Waker) -> bool {
+    fn rest(&mut self, waker: Waker) -> bool {
         let Ok(mut socket) = self.shared.socket.try_lock() else { return false };
         !self.has_credit
             && (!self.is_watcher() || socket.connection.rest(Arc::clone(&self.reader).into()))
-            && self.reader.rest(rouse)
+            && self.reader.rest(waker)
     }
 
     fn published(&mut self, _: bool) {
@@ -208,14 +228,15 @@ impl Link for FromSocket {
         self.reader.poller.get_or_init(|| Arc::clone(poller));
         let mut socket = self.shared.socket.locked();
         socket.readers.insert(self.lane, Arc::clone(&self.reader));
-        self.shared.draw_watcher(&mut socket)
+        self.shared.choose_watcher(&mut socket)
     }
 }
 
 impl Drop for FromSocket {
     fn drop(&mut self) {
         if Arc::strong_count(&self.shared) == 1 {
-            // The connection closes. If the lane was never read, the peer learns of no open one.
+            // This is the last lane, so the connection closes. Nothing is flushed: the peer must
+            // not get a LaneOpened frame for a lane that no thread has read.
             return;
         }
         let mut socket = self.shared.socket.locked();
@@ -224,7 +245,7 @@ impl Drop for FromSocket {
             socket.connection.unwatch();
         }
         socket.run(|connection| connection.answer().map(|()| connection.leave(self.lane)));
-        if let Err(error) = self.shared.draw_watcher(&mut socket) {
+        if let Err(error) = self.shared.choose_watcher(&mut socket) {
             tracing::error!(%error, "cannot watch the socket of some lanes; they are closed");
         }
     }

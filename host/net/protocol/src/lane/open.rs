@@ -31,7 +31,7 @@ pub async fn open_lane(
     address: &str,
     request: LaneRequest,
 ) -> Result<Opened<Shm>, AskError> {
-    Connections::default().open_lane((peers, host), address, request).await
+    Connections::default().open_lane(peers, host, address, request).await
 }
 
 /// Opens a lane to a shard of the node at an address, over RPC.
@@ -68,10 +68,12 @@ type Connection = Arc<tokio::sync::Mutex<Joinable>>;
 pub(super) struct Connections(Mutex<BTreeMap<NodeId, (Incarnation, Connection)>>);
 
 impl Connections {
-    /// As [`open_lane`]. The requests of a producer differ only in their destinations.
+    /// As [`open_lane`]. A producer's lane joins an existing connection and sends only its shard,
+    /// so all requests of one producer must be equal apart from their destinations.
     pub async fn open_lane(
         &self,
-        (peers, host): (&Peers, &[u8]),
+        peers: &Peers,
+        host: &[u8],
         address: &str,
         request: LaneRequest,
     ) -> Result<Opened<Shm>, AskError> {
@@ -140,7 +142,7 @@ async fn open_shared(
     let is_sparse = connection.version().has_lean_lanes();
     let connected = tokio::task::spawn_blocking(move || {
         if is_sparse {
-            connect_sparse((&socket, user), spec, &[], OPEN_WITHIN)
+            connect_sparse(&socket, user, spec, &[], OPEN_WITHIN)
         } else {
             connect_shm(&socket, spec, &[], OPEN_WITHIN)
         }

@@ -6,6 +6,7 @@ use std::task::{Wake, Waker};
 use tokio::sync::Notify;
 use zepto_core::Refusal;
 use zepto_core::lock::Lock;
+use zepto_rpc::Rejection;
 use zepto_rpc::{LaneEnd, LaneFailure, LaneSink, RefusedRange};
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link};
 use zepto_transport::waiting::Poller;
@@ -37,23 +38,23 @@ pub fn accept_shared_lane(
     slots: u32,
     poller: Arc<Poller>,
     credit: Arc<Notify>,
-) -> Result<SharedEnds, (Refusal, String)> {
+) -> Result<SharedEnds, Rejection> {
     let (sink, Ring { receiver, reader }) = sink(slots).map_err(refusal)?;
     reader.poller.get_or_init(|| poller);
     Ok((sink, LaneReceiver::new(receiver, ToTask { credit, reader })))
 }
 
-pub(super) fn refusal(error: LaneError) -> (Refusal, String) {
+pub(super) fn refusal(error: LaneError) -> Rejection {
     match error {
-        LaneError::Slots { .. } => (Refusal::LimitReached, error.to_string()),
-        _ => (Refusal::Overloaded, error.to_string()),
+        LaneError::Slots { .. } => Rejection::new(Refusal::LimitReached, error.to_string()),
+        _ => Rejection::new(Refusal::Overloaded, error.to_string()),
     }
 }
 
 /// The thread that reads a ring, as others see it.
 #[derive(Default)]
 pub(super) struct Reader {
-    /// What it sleeps on.
+    /// The poller on which the thread sleeps.
     pub poller: OnceLock<Arc<Poller>>,
     is_left: AtomicBool,
     rest: Mutex<Rest>,
@@ -74,24 +75,24 @@ impl Reader {
         self.is_left.load(Ordering::Acquire)
     }
 
-    /// Has the next signal call `rouse`; false if one has come already.
-    pub fn rest(&self, rouse: Waker) -> bool {
+    /// Stores the waker that the next signal fires. Returns false if a signal has come already.
+    pub fn rest(&self, waker: Waker) -> bool {
         let mut rest = self.rest.locked();
         let may_rest = !matches!(*rest, Rest::Signalled);
-        *rest = if may_rest { Rest::Resting(rouse) } else { Rest::Awake };
+        *rest = if may_rest { Rest::Resting(waker) } else { Rest::Awake };
         may_rest
     }
 
     /// Makes the thread look at the lane, also if that rests.
     pub fn signal(&self) {
-        self.rouse();
+        self.wake_lane();
         self.wake_thread();
     }
 
-    fn rouse(&self) {
+    fn wake_lane(&self) {
         let mut rest = self.rest.locked();
         match core::mem::take(&mut *rest) {
-            Rest::Resting(rouse) => rouse.wake(),
+            Rest::Resting(waker) => waker.wake(),
             Rest::Awake | Rest::Signalled => *rest = Rest::Signalled,
         }
     }
@@ -101,10 +102,10 @@ impl Reader {
     }
 }
 
-/// For the reader's own poller.
+/// The reader's own poller calls this. Its thread is awake then, so only the lane needs waking.
 impl Wake for Reader {
     fn wake(self: Arc<Self>) {
-        self.rouse();
+        self.wake_lane();
     }
 }
 

@@ -15,7 +15,8 @@ use zepto_transport::mailbox::{LaneReceiver, LaneSender};
 use zepto_transport::waiting::{Poller, Wakeup};
 use zepto_transport::{ConnectError, LaneSpec, Listener, Shm};
 
-/// What the request for such a lane over TCP begins with. A message begins with its version.
+/// What the request for such a lane over TCP begins with. Other requests cannot be mistaken for it,
+/// since an encoded message begins with its version.
 const MARK: &[u8] = b"subscriber";
 
 fn socket(nonce: u128) -> String {
@@ -28,7 +29,8 @@ fn socket(nonce: u128) -> String {
 /// # Errors
 /// The node cannot be reached, or refuses.
 pub async fn open_subscriber_lane(
-    (peers, host): (&Peers, &[u8]),
+    peers: &Peers,
+    host: &[u8],
     address: &str,
     request: SubscribeRequest,
     poller: &Arc<Poller>,
@@ -105,7 +107,7 @@ async fn open_shared(
 /// The subscriber does not listen, or memory cannot be shared with it.
 pub fn connect_to_subscriber(spec: LaneSpec) -> Result<LaneSender<Shm>, ConnectError> {
     let connected = zepto_transport::connect_shm(&socket(spec.nonce), spec, &[], OPEN_WITHIN)?;
-    Ok(connected.into_wary_sender())
+    Ok(connected.into_sender_to_untrusted())
 }
 
 /// The nonce of a lane over TCP, if a subscriber asks for it.
@@ -116,7 +118,9 @@ pub fn subscriber_nonce(offered: &OfferedLane) -> Option<u128> {
 /// The node's end of a lane to a subscriber that has connected. `None` if it had to be refused.
 pub fn accept_subscriber_lane(offered: OfferedLane, slots: u32) -> Option<LaneSender<Shm>> {
     match super::ring(slots) {
-        Ok(ring) => Some(super::to_socket::with_ring(offered.turn(slots.into())?, ring).0),
+        Ok(ring) => {
+            Some(super::to_socket::with_ring(offered.into_return_lane(slots.into())?, ring).0)
+        }
         Err(error) => {
             offered.refuse(Refusal::LimitReached, &error.to_string());
             None

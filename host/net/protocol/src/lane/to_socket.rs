@@ -22,18 +22,19 @@ pub(super) fn sender(
     Ok(with_ring(connection, ring))
 }
 
-/// The same with a ring of the size of its window.
+/// As [`sender`], with an existing ring. Its capacity must be the connection's window.
 pub(super) fn with_ring(connection: SendingConnection, ring: Ends) -> (LaneSender<Shm>, Joinable) {
+    let (sender, receiver) = ring;
     let slots = connection.window() as u32;
     let socket = Arc::new(Mutex::new(Socket {
         connection: Watched::new(connection, Carries::Data),
-        rings: [(FIRST_LANE, ring.1)].into(),
+        rings: [(FIRST_LANE, receiver)].into(),
         refusing: BTreeSet::new(),
         has_ended: false,
     }));
     let joinable = Joinable { socket: Arc::downgrade(&socket), slots };
     let link = ToSocket { socket, lane: FIRST_LANE, joined_for: None, is_left: false };
-    (LaneSender::new(ring.0, link), joinable)
+    (LaneSender::new(sender, link), joinable)
 }
 
 /// A connection to a node, for as long as it has lanes.
@@ -69,7 +70,7 @@ impl Joinable {
 
 struct Socket {
     connection: Watched<SendingConnection>,
-    /// By lane.
+    /// By lane id: the rings' receiving ends, from which the socket takes the slots.
     rings: BTreeMap<u64, Receiver<Shm>>,
     /// The shards that have closed a lane that had joined.
     refusing: BTreeSet<u16>,
@@ -99,7 +100,7 @@ impl Socket {
         })
     }
 
-    /// Does something with the connection, unless that has ended.
+    /// Runs `work`. An error ends the connection; after that, this does nothing.
     fn run(&mut self, work: impl FnOnce(&mut Self) -> Result<(), LaneEnd>) {
         if self.has_ended {
             return;
@@ -151,7 +152,8 @@ impl Link for ToSocket {
         self.run(|socket| socket.exchange(Some(lane)));
     }
 
-    /// A system call for every part would take most of the time of a busy thread.
+    /// Sends only if the lane is idle or a frame is full: a system call for every part would take
+    /// most of the time of a busy thread.
     fn published_part(&mut self, _: bool) {
         let lane = self.lane;
         self.run(|socket| {
@@ -174,7 +176,7 @@ impl Link for ToSocket {
         self.is_left
     }
 
-    /// All lanes have the same poller.
+    /// Only the first call has an effect, since all lanes of a connection have the same poller.
     fn watch(&mut self, poller: &Arc<Poller>) -> io::Result<()> {
         let mut socket = self.socket.locked();
         let is_due = !socket.has_ended && !socket.connection.is_watched();

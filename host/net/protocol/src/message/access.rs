@@ -169,7 +169,7 @@ impl Request {
             | Self::Gaps { .. }
             // For a reader it only looks names up.
             | Self::Intern { .. } => Role::Reader,
-            Self::Writer(_, WriterStep::Take { scope: Scope::Turn(None), .. }) => Role::Operator,
+            Self::Writer(_, WriterStep::Take { scope: Scope::Lease(None), .. }) => Role::Operator,
             Self::FeedPositions
             | Self::KeepFeedPosition(_)
             | Self::Sync

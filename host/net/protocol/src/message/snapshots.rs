@@ -136,7 +136,7 @@ pub enum SnapshotAnswer {
     Folder(Folder),
     /// To [`SnapshotRequest::CancelReturn`].
     Cancelled {
-        /// Index of a log entry after the end of the return.
+        /// Index of a log entry after the end of the automatic restore.
         index: u64,
     },
     /// To [`SnapshotRequest::Parts`].

@@ -755,7 +755,7 @@ fn of_verification() -> (Vec<Request>, Vec<Response>) {
 fn of_fetches() -> (Vec<Request>, Vec<Response>) {
     use zepto_core::fetch::{Fetch, NoPage, Page, Purpose, Retained};
     let purposes = [
-        Purpose::Mend { base_epoch: Epoch(3), to: 9, series: ((0, 4), (1, 5)) },
+        Purpose::Repair { base_epoch: Epoch(3), to: 9, series: ((0, 4), (1, 5)) },
         Purpose::Fill {
             attempt: (Incarnation(3), 4),
             node: NODE,
@@ -820,7 +820,7 @@ fn of_checks() -> (Vec<Request>, Vec<Response>) {
 fn of_writers() -> (Vec<Request>, Vec<Response>) {
     use zepto_cluster::topology::writers::{Scope, Writer, WriterStep};
     let numbers = || [(PARTITION, 6)].into();
-    let take = WriterStep::Take { scope: Scope::Turn(Some(2)), seen: Epoch(3) };
+    let take = WriterStep::Take { scope: Scope::Lease(Some(2)), seen: Epoch(3) };
     let keep = WriterStep::Keep { position: 5, numbers: numbers() };
     let steps = [take, WriterStep::Renew, keep, WriterStep::End].map(|it| Request::Writer(7, it));
     let scope = Scope::Name("a".into());

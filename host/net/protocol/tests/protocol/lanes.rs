@@ -157,7 +157,7 @@ fn lanes_share_one_connection_and_miss_no_wakeup() {
     for seed in 0..10 {
         let peers = Peers::new(Config::default(), 1, || Hello::new(Identity::client("producer")));
         let poller = Poller::new().unwrap();
-        let dialer = Dialer::new((peers, Vec::new()), poller.clone(), None, LaneList::default());
+        let dialer = Dialer::new(peers, Vec::new(), poller.clone(), None, LaneList::default());
         let open = |shard| {
             let node = NodeId(1);
             let incarnation = Incarnation(1);

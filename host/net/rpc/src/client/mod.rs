@@ -85,7 +85,7 @@ pub(crate) async fn greet(
     let mut wire = Wire::new(connect_any(address, config, until).await?);
     let mut reader = FrameReader::new(config.payload_bytes_max);
     let until = until.min(Instant::now() + config.hello_timeout);
-    let reply = send_hello(&mut wire, &mut reader, (address, hello), config.secret.as_ref());
+    let reply = send_hello(&mut wire, &mut reader, address, hello, config.secret.as_ref());
     let reply = timeout_at(until, reply).await;
     let address = address.to_owned();
     let (reason, text) = match reply {

@@ -24,7 +24,7 @@ use crate::client::connect::ConnectError;
 use crate::config::Config;
 use crate::counters::{PeerCounters, PeerTally};
 use crate::hello::Hello;
-use crate::lane::{LaneSink, ReceivingConnection, SendingConnection, SideChannel};
+use crate::lane::{Dial, LaneSink, ReceivingConnection, SendingConnection, SideChannel};
 
 /// Connections to many peers, by address. Cheap to clone.
 #[derive(Clone)]
@@ -152,9 +152,7 @@ impl Peers {
         open: &[u8],
         deadline: Duration,
     ) -> Result<SendingConnection, CallError> {
-        let Pool { hello, config, .. } = &*self.pool;
-        let traffic = Arc::clone(&self.pool.peer(address)?.tally.traffic);
-        SendingConnection::open(address, hello(), (config, traffic), open, deadline).await
+        SendingConnection::open(self.dial(address, open, deadline)?).await
     }
 
     /// Like [`Self::open_lane`], for a lane whose slots go another way.
@@ -167,9 +165,7 @@ impl Peers {
         open: &[u8],
         deadline: Duration,
     ) -> Result<SideChannel, CallError> {
-        let Pool { hello, config, .. } = &*self.pool;
-        let traffic = Arc::clone(&self.pool.peer(address)?.tally.traffic);
-        SideChannel::open(address, hello(), (config, traffic), open, deadline).await
+        SideChannel::open(self.dial(address, open, deadline)?).await
     }
 
     /// Like [`Self::open_lane`], for a lane in which the server sends the slots to `sink`.
@@ -183,9 +179,18 @@ impl Peers {
         sink: Box<dyn LaneSink>,
         deadline: Duration,
     ) -> Result<ReceivingConnection, CallError> {
+        ReceivingConnection::open(self.dial(address, open, deadline)?, sink).await
+    }
+
+    fn dial<'a>(
+        &'a self,
+        address: &'a str,
+        open: &'a [u8],
+        deadline: Duration,
+    ) -> Result<Dial<'a>, CallError> {
         let Pool { hello, config, .. } = &*self.pool;
         let traffic = Arc::clone(&self.pool.peer(address)?.tally.traffic);
-        ReceivingConnection::open(address, hello(), (config, traffic), (open, sink), deadline).await
+        Ok(Dial { address, hello: hello(), config, traffic, open, deadline })
     }
 
     /// The counters of every peer.

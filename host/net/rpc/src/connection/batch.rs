@@ -24,6 +24,21 @@ enum Part {
     Payload(usize),
 }
 
+/// What the outbox has charged for the frames of a batch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Charged {
+    pub bytes: usize,
+    pub frames: usize,
+}
+
+/// A request in a batch.
+#[derive(Debug)]
+struct Call {
+    id: u64,
+    /// The offset in the batch at which its frame ends.
+    end: usize,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     frames: Vec<OutFrame>,
@@ -34,10 +49,8 @@ pub(crate) struct Batch {
     part_written: usize,
     total_bytes: usize,
     written_bytes: usize,
-    /// Bytes and frames that the outbox has charged for this batch.
-    charged: (usize, usize),
-    /// For each call, where it ends in the batch, and its id.
-    calls: Vec<(usize, u64)>,
+    charged: Charged,
+    calls: Vec<Call>,
 }
 
 impl Batch {
@@ -46,14 +59,14 @@ impl Batch {
     }
 
     /// Bytes and frames to release in the outbox once the batch is written.
-    pub(crate) fn charged(&self) -> (usize, usize) {
+    pub(crate) fn charged(&self) -> Charged {
         self.charged
     }
 
     /// Adds a frame from the outbox.
     pub(crate) fn add(&mut self, frame: OutFrame) {
-        self.charged.0 += frame.cost_bytes();
-        self.charged.1 += 1;
+        self.charged.bytes += frame.cost_bytes();
+        self.charged.frames += 1;
         self.add_own(frame);
     }
 
@@ -82,7 +95,7 @@ impl Batch {
         }
         self.total_bytes += HEADER_BYTES + payload_bytes;
         if frame.call.is_some() {
-            self.calls.push((self.total_bytes, frame.id));
+            self.calls.push(Call { id: frame.id, end: self.total_bytes });
         }
         self.frames.push(frame);
     }
@@ -118,8 +131,8 @@ impl Batch {
 
     /// The id of the first call that the kernel does not have in full.
     pub(crate) fn first_unsent_call(&self) -> Option<u64> {
-        let position = self.calls.partition_point(|(end, _)| *end <= self.written_bytes);
-        self.calls.get(position).map(|(_, id)| *id)
+        let position = self.calls.partition_point(|call| call.end <= self.written_bytes);
+        self.calls.get(position).map(|call| call.id)
     }
 
     /// Empties the batch and drops its frames.
@@ -129,8 +142,11 @@ impl Batch {
         self.scratch.shrink_to(SCRATCH_BYTES_KEPT);
         self.parts.clear();
         self.calls.clear();
-        (self.part, self.part_written) = (0, 0);
-        (self.total_bytes, self.written_bytes, self.charged) = (0, 0, (0, 0));
+        self.part = 0;
+        self.part_written = 0;
+        self.total_bytes = 0;
+        self.written_bytes = 0;
+        self.charged = Charged::default();
     }
 
     fn bytes_of(&self, part: &Part) -> &[u8] {

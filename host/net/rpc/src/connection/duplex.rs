@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
 use crate::config::Config;
-use crate::connection::batch::Batch;
+use crate::connection::batch::{Batch, Charged};
 use crate::connection::close::CloseReason;
 use crate::connection::outbox::{OutFrame, Outbox};
 use crate::connection::wire::Wire;
@@ -94,15 +94,22 @@ pub(crate) struct Duplex<R> {
     /// When the kernel last accepted bytes of the batch, or when the batch was made.
     writing_since: Instant,
     /// Progress of the frame that is being received, and since when.
-    incoming: (Progress, Instant),
+    incoming: Progress,
+    incoming_since: Instant,
     ping_due: bool,
     /// Number of pings sent, and the last one while its answer is outstanding.
     pings: u64,
-    ping: Option<(u64, Instant)>,
+    ping: Option<SentPing>,
     pong_due: Option<u64>,
     paused: bool,
     ending: Option<CloseReason>,
     timer: Pin<Box<Sleep>>,
+}
+
+#[derive(Clone, Copy)]
+struct SentPing {
+    id: u64,
+    sent_at: Instant,
 }
 
 /// Why the task woke up.
@@ -138,7 +145,8 @@ impl<R: Role> Duplex<R> {
             last_sent: now,
             last_ping: now,
             writing_since: now,
-            incoming: (Progress::Between, now),
+            incoming: Progress::Between,
+            incoming_since: now,
             ping_due: false,
             pings: 0,
             ping: None,
@@ -162,13 +170,13 @@ impl<R: Role> Duplex<R> {
             Err(reason) => reason,
         };
         let reason = self.role.explain(reason);
-        let whole = self.batch.is_empty();
+        let is_between_frames = self.batch.is_empty();
         self.role.closing(&reason);
         let queued = self.outbox.close(reason.clone());
         self.role.ended(&reason, self.batch.first_unsent_call(), queued);
         self.batch.clear();
         tracing::debug!(%reason, "connection ended");
-        self.close_gracefully(&reason, whole).await;
+        self.close_gracefully(&reason, is_between_frames).await;
     }
 
     async fn step(&mut self) -> Result<(), CloseReason> {
@@ -208,7 +216,7 @@ impl<R: Role> Duplex<R> {
         if self.paused && !paused {
             // This side did not read, so the peer's timeouts start now.
             self.last_received = self.now;
-            self.incoming.1 = self.now;
+            self.incoming_since = self.now;
         }
         self.paused = paused;
     }
@@ -241,7 +249,7 @@ impl<R: Role> Duplex<R> {
         self.last_sent = self.now;
         self.writing_since = self.now;
         if self.batch.advance(self.wire.wrote(bytes)) {
-            let (bytes, frames) = self.batch.charged();
+            let Charged { bytes, frames } = self.batch.charged();
             self.batch.clear();
             self.outbox.release(bytes, frames);
         }
@@ -294,23 +302,24 @@ impl<R: Role> Duplex<R> {
     }
 
     fn handle_plain(&mut self, mut input: &[u8]) -> Result<(), CloseReason> {
-        let mut whole = false;
+        let mut has_completed_frame = false;
         while let Some(frame) = self.reader.read(&mut input, &mut self.role)? {
-            whole = true;
+            has_completed_frame = true;
             match frame.header.kind {
                 Kind::Ping => self.pong_due = Some(frame.header.id),
                 Kind::Pong => self.pong(frame.header.id),
                 _ => self.role.frame(frame, self.now)?,
             }
         }
-        self.note_progress(whole);
+        self.note_progress(has_completed_frame);
         Ok(())
     }
 
-    fn note_progress(&mut self, whole: bool) {
+    fn note_progress(&mut self, has_completed_frame: bool) {
         let progress = self.progress();
-        if whole || progress != self.incoming.0 {
-            self.incoming = (progress, self.now);
+        if has_completed_frame || progress != self.incoming {
+            self.incoming = progress;
+            self.incoming_since = self.now;
         }
     }
 
@@ -321,11 +330,11 @@ impl<R: Role> Duplex<R> {
 
     /// Measures the round trip. Late answers to earlier pings are ignored.
     fn pong(&mut self, id: u64) {
-        if let Some((awaited, sent)) = self.ping
-            && awaited == id
+        if let Some(ping) = self.ping
+            && ping.id == id
         {
             self.ping = None;
-            self.role.traffic().round_trip(self.now.saturating_duration_since(sent));
+            self.role.traffic().round_trip(self.now.saturating_duration_since(ping.sent_at));
         }
     }
 
@@ -339,7 +348,7 @@ impl<R: Role> Duplex<R> {
         }
         if std::mem::take(&mut self.ping_due) {
             self.pings += 1;
-            self.ping = Some((self.pings, self.now));
+            self.ping = Some(SentPing { id: self.pings, sent_at: self.now });
             self.batch.add_own(OutFrame::new(Kind::Ping, self.pings, Vec::new()));
         }
         self.outbox.take(&mut self.taken);
@@ -375,7 +384,7 @@ impl<R: Role> Duplex<R> {
             return Err(CloseReason::Silent(silent));
         }
         if let Some(limit) = self.incoming_limit()
-            && since(self.incoming.1) >= limit
+            && since(self.incoming_since) >= limit
         {
             return Err(CloseReason::SlowFrame(limit));
         }
@@ -392,7 +401,7 @@ impl<R: Role> Duplex<R> {
 
     /// Time limit for the frame that is being received; none while this side does not read.
     fn incoming_limit(&self) -> Option<Duration> {
-        match self.incoming.0 {
+        match self.incoming {
             _ if self.paused => None,
             Progress::Between => None,
             Progress::Header => Some(self.config.header_timeout),
@@ -415,7 +424,7 @@ impl<R: Role> Duplex<R> {
             due = due.min(self.last_received + self.config.ping_dead);
         }
         if let Some(limit) = self.incoming_limit() {
-            due = due.min(self.incoming.1 + limit);
+            due = due.min(self.incoming_since + limit);
         }
         if !self.batch.is_empty() {
             due = due.min(self.writing_since + self.config.body_timeout);
@@ -429,13 +438,13 @@ impl<R: Role> Duplex<R> {
 
     /// Sends the reason to the peer if possible, and waits until the peer has closed, too. Closing
     /// a socket with unread bytes would discard the last frame.
-    async fn close_gracefully(mut self, reason: &CloseReason, whole: bool) {
+    async fn close_gracefully(mut self, reason: &CloseReason, is_between_frames: bool) {
         let last_frame = match reason {
             CloseReason::Finished | CloseReason::GoAway(_) | CloseReason::Stopped => None,
             CloseReason::Frame(_)
             | CloseReason::Protocol(_)
             | CloseReason::Secure(_)
-            | CloseReason::SlowFrame(_) => whole.then(|| {
+            | CloseReason::SlowFrame(_) => is_between_frames.then(|| {
                 let text = encode_reason(0, &reason.to_string());
                 encode_frame(Kind::GoAway, self.role.last_accepted(), 0, &text)
             }),

@@ -99,7 +99,8 @@ impl HandshakeError {
 pub(crate) async fn receive_hello(
     wire: &mut Wire,
     reader: &mut FrameReader,
-    (secret, handler): (Option<&ClusterSecret>, &impl Handler),
+    secret: Option<&ClusterSecret>,
+    handler: &impl Handler,
 ) -> Result<(Hello, Authentication), HandshakeError> {
     wire.stream.set_nodelay(true)?;
     let Some(secret) = secret else {
@@ -136,7 +137,7 @@ async fn receive_secure_hello(
     if first.header.kind != Kind::Noise {
         return Err(HandshakeError::Plain);
     }
-    let proof = whole(first)?;
+    let proof = payload_of(first)?;
     let id = noise::key_id(&proof)?;
     let key = match handler.key(id).await {
         Some(key) => key,
@@ -153,7 +154,8 @@ async fn receive_secure_hello(
 pub(crate) async fn send_hello(
     wire: &mut Wire,
     reader: &mut FrameReader,
-    (address, hello): (&str, &Hello),
+    address: &str,
+    hello: &Hello,
     secret: Option<&ClusterSecret>,
 ) -> Result<HelloReply, HandshakeError> {
     let payload = hello.encode()?;
@@ -189,7 +191,7 @@ async fn prove(
         wire.write_all(&encode_frame(Kind::Noise, 0, 0, &proof)).await?;
         let answer = wire.read_frame(reader).await?;
         if answer.header.kind == Kind::Noise {
-            wire.secure(initiator.finish(&whole(answer)?)?);
+            wire.secure(initiator.finish(&payload_of(answer)?)?);
             return Ok(());
         }
         answer
@@ -205,14 +207,14 @@ async fn prove(
 
 fn hello(frame: Frame) -> Result<Hello, HandshakeError> {
     match frame.header.kind {
-        Kind::Hello => Ok(Hello::decode(&whole(frame)?)?),
+        Kind::Hello => Ok(Hello::decode(&payload_of(frame)?)?),
         _ => Err(HandshakeError::NoHello),
     }
 }
 
 fn reply(frame: Frame) -> Result<HelloReply, HandshakeError> {
     match frame.header.kind {
-        Kind::HelloReply => Ok(HelloReply::decode(&whole(frame)?)?),
+        Kind::HelloReply => Ok(HelloReply::decode(&payload_of(frame)?)?),
         kind => {
             let text = format!("the peer answered with a {kind:?} frame");
             Err(HelloError::Malformed(text).into())
@@ -220,7 +222,7 @@ fn reply(frame: Frame) -> Result<HelloReply, HandshakeError> {
     }
 }
 
-fn whole(frame: Frame) -> Result<Vec<u8>, HandshakeError> {
+fn payload_of(frame: Frame) -> Result<Vec<u8>, HandshakeError> {
     match frame.body {
         Body::Whole(payload) => Ok(payload),
         Body::Discarded => Err(io::Error::from(io::ErrorKind::OutOfMemory).into()),

@@ -114,9 +114,9 @@ impl Wire {
             self.unread = input.to_vec();
             // After an error, this is the alert that tells the peer why.
             let sent = self.send_pending(&mut records).await;
-            let is_whole = opened?;
+            let is_complete = opened?;
             sent?;
-            if !is_whole {
+            if !is_complete {
                 self.read_more().await?;
             }
         }

@@ -45,8 +45,8 @@ impl SharedLane {
         loop {
             let mut payloads = Vec::new();
             match self.receiving.locked().as_mut() {
-                Some(receiving) => receiving.credit(|indices, refusals| {
-                    encode_credit(indices, refusals, payloads.push_mut(Vec::new()));
+                Some(receiving) => receiving.credit(|cursors, refusals| {
+                    encode_credit(cursors, refusals, payloads.push_mut(Vec::new()));
                 })?,
                 None => return Ok(()),
             }

@@ -14,19 +14,27 @@ use crate::counters::Traffic;
 use crate::frame::{Body, Kind, decode_reason, encode_frame};
 use crate::hello::Hello;
 
+/// What a client needs to open a lane over a new connection.
+pub(crate) struct Dial<'a> {
+    pub address: &'a str,
+    pub hello: Hello,
+    pub config: &'a Config,
+    /// Counts the bytes of the connection.
+    pub traffic: Arc<Traffic>,
+    /// The description of the lane, which only the server's handler interprets.
+    pub open: &'a [u8],
+    /// Time for connecting, the handshake and the server's answer together.
+    pub deadline: Duration,
+}
+
 pub(super) fn failed(text: String) -> CallError {
     CallError::Unknown(Unknown::Peer(text))
 }
 
-/// Connects, and asks the server to open the lane that `open` describes. Returns the payload of its
+/// Connects, and asks the server to open the lane that `dial` describes. Returns the payload of its
 /// LaneOpened frame, too.
-pub(super) async fn connect(
-    address: &str,
-    hello: Hello,
-    (config, traffic): (&Config, Arc<Traffic>),
-    open: &[u8],
-    deadline: Duration,
-) -> Result<(LaneSocket, Vec<u8>), CallError> {
+pub(super) async fn connect(dial: Dial<'_>) -> Result<(LaneSocket, Vec<u8>), CallError> {
+    let Dial { address, hello, config, traffic, open, deadline } = dial;
     let bytes_max = Kind::LaneOpen.payload_bytes_max() as usize;
     if open.len() > bytes_max {
         return Err(CallError::NotSent(NotSent::TooLong { bytes: open.len(), bytes_max }));

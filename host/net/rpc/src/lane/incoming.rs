@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::time::timeout;
 use zepto_abi::Refusal;
 use zepto_core::limits::SHARDS_MAX;
 
-use super::connect::{connect, failed};
+use super::connect::{Dial, connect, failed};
 use super::notes::Notes;
 use super::receiving::{Receiving, encode_credit};
 use super::socket::LaneSocket;
@@ -20,9 +19,9 @@ use crate::connection::handshake::HandshakeError;
 use crate::connection::wire::Wire;
 use crate::counters::Traffic;
 use crate::frame::{Body, FrameReader, Kind, encode_reason};
-use crate::hello::Hello;
 
-/// Lanes of a connection, with those that have ended since the peer last had room for an answer.
+/// Most lanes of a connection. Ended lanes count until the socket has taken all queued frames, so
+/// that a peer that never reads cannot make the queue grow.
 const LANES_MAX: usize = 4 * SHARDS_MAX as usize;
 
 /// A peer's request for a lane, with its connection. No method waits. Dropping it closes the
@@ -43,8 +42,9 @@ impl OfferedLane {
         reader.establish_for_lane();
         let first = timeout(config.hello_timeout, wire.read_frame(&mut reader)).await;
         let first = first.map_err(std::io::Error::from)??;
-        let (Kind::LaneOpen, Body::Whole(open)) = (first.header.kind, first.body) else {
-            return Err(HandshakeError::NoLane);
+        let open = match first.body {
+            Body::Whole(open) if first.header.kind == Kind::LaneOpen => open,
+            _ => return Err(HandshakeError::NoLane),
         };
         Ok(OfferedLane { socket: LaneSocket::new(wire, reader, config, traffic)?, open })
     }
@@ -61,11 +61,12 @@ impl OfferedLane {
 
     /// Accepts the lane as a return lane, whose client takes this many slots. `None` if that is no
     /// valid window, or if the connection has failed.
-    pub fn turn(mut self, window: u64) -> Option<SendingConnection> {
+    pub fn into_return_lane(mut self, window: u64) -> Option<SendingConnection> {
         let opened = window.to_le_bytes();
         let sending = Sending::new(&opened).ok()?;
         self.socket.queue(Kind::LaneOpened, FIRST_LANE, |payload| payload.extend(opened));
-        // At once: the client reads a record with this frame alone.
+        // Flush before any slot is queued: the client's handshake expects an encrypted record with
+        // this frame alone.
         (self.socket.flush() == Ok(true)).then(|| SendingConnection::new(self.socket, sending))
     }
 
@@ -95,8 +96,8 @@ impl OfferedLane {
                 self.socket.queue(Kind::LaneOpened, FIRST_LANE, |payload| payload.extend(opened));
                 Some(ReceivingConnection::new(self.socket, receiving))
             }
-            Err(text) => {
-                self.refuse(Refusal::LimitReached, &text);
+            Err(error) => {
+                self.refuse(Refusal::LimitReached, &error.to_string());
                 None
             }
         }
@@ -114,16 +115,13 @@ pub struct ReceivingConnection {
 }
 
 impl ReceivingConnection {
-    /// Connects, and asks the server to open the return lane that `open` describes.
+    /// Connects, and asks the server to open the return lane that `dial` describes.
     pub(crate) async fn open(
-        address: &str,
-        hello: Hello,
-        (config, traffic): (&Config, Arc<Traffic>),
-        (open, sink): (&[u8], Box<dyn LaneSink>),
-        deadline: Duration,
+        dial: Dial<'_>,
+        sink: Box<dyn LaneSink>,
     ) -> Result<ReceivingConnection, CallError> {
-        let receiving = Receiving::new(sink).map_err(failed)?;
-        let (socket, opened) = connect(address, hello, (config, traffic), open, deadline).await?;
+        let receiving = Receiving::new(sink).map_err(|error| failed(error.to_string()))?;
+        let (socket, opened) = connect(dial).await?;
         if opened != receiving.opened() {
             return Err(failed("the server has opened the lane with another window".to_owned()));
         }
@@ -147,7 +145,8 @@ impl ReceivingConnection {
         let read = socket.read(|kind, id, payload| match kind {
             Kind::LaneOpen if id == *newest + 1 && lanes.len() + *ended < LANES_MAX => {
                 *newest = id;
-                lanes.insert(id, Receiving::new(join(id, payload)?).map_err(LaneEnd::Failed)?);
+                let lane = Receiving::new(join(id, payload)?);
+                lanes.insert(id, lane.map_err(|error| LaneEnd::Failed(error.to_string()))?);
                 Ok(())
             }
             // A lane may have left while frames for it were on their way.
@@ -174,8 +173,8 @@ impl ReceivingConnection {
         if socket.flush()? {
             *ended = 0;
             for (&id, lane) in lanes {
-                lane.credit(|indices, refusals| {
-                    socket.queue(Kind::LaneCredit, id, |out| encode_credit(indices, refusals, out));
+                lane.credit(|cursors, refusals| {
+                    socket.queue(Kind::LaneCredit, id, |out| encode_credit(cursors, refusals, out));
                 })?;
                 if let Some(synced) = lane.synced() {
                     socket.queue(Kind::LaneCredit, id, |out| out.extend(synced));

@@ -44,10 +44,11 @@ mod sending;
 mod side;
 mod socket;
 
+pub(crate) use connect::Dial;
 pub use incoming::{OfferedLane, ReceivingConnection};
 pub use notes::Notes;
 pub use outgoing::{FRAME_SLOTS, SendingConnection};
-pub use receiving::Receiving;
+pub use receiving::{Receiving, UnsupportedWindow};
 pub use sending::Sending;
 pub use side::SideChannel;
 pub use zepto_core::refusals::RefusedRange;

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 
-/// No method waits. Dropping it closes the connection.
+/// A connection for notes. No method waits. Dropping it closes the connection.
 pub struct Notes {
     socket: LaneSocket,
     /// The notes of the last read.

@@ -5,24 +5,19 @@
 
 use std::collections::BTreeMap;
 use std::os::fd::{AsFd, BorrowedFd};
-use std::sync::Arc;
-use std::time::Duration;
 
 use zepto_core::limits::LANE_FRAME_SLOTS_MAX;
 
-use super::connect::{connect, failed};
+use super::connect::{Dial, connect, failed};
 use super::sending::Sending;
 use super::socket::LaneSocket;
 use super::{FIRST_LANE, LaneEnd};
 use crate::client::call::CallError;
-use crate::config::Config;
-use crate::counters::Traffic;
 use crate::frame::{Kind, SLOT_BYTES};
-use crate::hello::Hello;
 
 /// Slots of a full frame. It fits into one encrypted record.
 pub const FRAME_SLOTS: u64 = LANE_FRAME_SLOTS_MAX as u64 - 1;
-/// Frames of a lane in one round trip above which the kernel collects them. A thread that sends
+/// Frames of a lane in one round trip above which the kernel coalesces them. A thread that sends
 /// every slot alone would otherwise spend all its time on packets.
 const FRAMES_PER_TRIP_MAX: usize = 8;
 
@@ -32,15 +27,24 @@ pub struct SendingConnection {
     lanes: BTreeMap<u64, Lane>,
     /// The id of the lane that has joined last.
     newest: u64,
-    /// The rules of a lane that has sent nothing.
-    unused: Sending,
-    /// The slots of all lanes so far.
+    /// The state in which each lane begins: the common window, and nothing sent.
+    initial: Sending,
+    /// The number of slots sent, over all lanes.
     sent: u64,
     /// The server is stopping: sent slots are settled, and no others are sent.
     is_going_away: bool,
-    /// The round trip that is under way ends when so many are settled; and the frames sent in it.
-    trip: (u64, usize),
-    is_collecting: bool,
+    trip: RoundTrip,
+    /// Whether Nagle's algorithm is on; see [`FRAMES_PER_TRIP_MAX`].
+    is_coalescing: bool,
+}
+
+/// The round trip that is under way. It is measured in slots, so that no clock is needed.
+#[derive(Default)]
+struct RoundTrip {
+    /// The trip ends when this many slots of the connection are settled.
+    ends_at: u64,
+    /// The frames sent since the trip began.
+    frames: usize,
 }
 
 struct Lane {
@@ -58,35 +62,37 @@ enum State {
 }
 
 impl SendingConnection {
-    /// Connects, and asks the server to open the lane that `open` describes.
-    pub(crate) async fn open(
-        address: &str,
-        hello: Hello,
-        (config, traffic): (&Config, Arc<Traffic>),
-        open: &[u8],
-        deadline: Duration,
-    ) -> Result<SendingConnection, CallError> {
-        let (socket, opened) = connect(address, hello, (config, traffic), open, deadline).await?;
+    /// Connects, and asks the server to open the lane that `dial` describes.
+    pub(crate) async fn open(dial: Dial<'_>) -> Result<SendingConnection, CallError> {
+        let (socket, opened) = connect(dial).await?;
         let sending = Sending::new(&opened).map_err(|end| failed(end.to_string()))?;
         Ok(SendingConnection::new(socket, sending))
     }
 
-    pub(super) fn new(socket: LaneSocket, unused: Sending) -> SendingConnection {
-        let lanes = [(FIRST_LANE, Lane { sending: unused.clone(), state: State::Open })].into();
-        let (sent, is_going_away, trip, is_collecting) = Default::default();
-        Self { socket, lanes, newest: FIRST_LANE, unused, sent, is_going_away, trip, is_collecting }
+    pub(super) fn new(socket: LaneSocket, initial: Sending) -> SendingConnection {
+        let lanes = [(FIRST_LANE, Lane { sending: initial.clone(), state: State::Open })].into();
+        Self {
+            socket,
+            lanes,
+            newest: FIRST_LANE,
+            initial,
+            sent: 0,
+            is_going_away: false,
+            trip: RoundTrip::default(),
+            is_coalescing: false,
+        }
     }
 
     /// The window of each lane.
     pub fn window(&self) -> u64 {
-        self.unused.window()
+        self.initial.window()
     }
 
     /// Opens a further lane, which `open` describes, and returns its id. Its slots wait until the
-    /// server has confirmed it. A server of an earlier release does not know this.
+    /// server has confirmed it. A server of an earlier release does not let lanes join.
     pub fn join(&mut self, open: &[u8]) -> u64 {
         self.newest += 1;
-        self.lanes.insert(self.newest, Lane { sending: self.unused.clone(), state: State::Asked });
+        self.lanes.insert(self.newest, Lane { sending: self.initial.clone(), state: State::Asked });
         self.socket.queue(Kind::LaneOpen, self.newest, |payload| payload.extend(open));
         self.newest
     }
@@ -125,9 +131,9 @@ impl SendingConnection {
                 break;
             }
             self.sent += slots.end - slots.start;
-            self.trip.1 += 1;
-            if self.are_many(self.trip.1) {
-                self.set_collecting(true)?;
+            self.trip.frames += 1;
+            if self.are_too_many(self.trip.frames) {
+                self.set_coalescing(true)?;
             }
             self.socket.queue(Kind::LaneData, id, |payload| {
                 payload.extend_from_slice(&slots.start.to_le_bytes());
@@ -172,14 +178,15 @@ impl SendingConnection {
         })?;
         let open = self.lanes.values().filter(|lane| lane.state == State::Open);
         let unsettled: u64 = open.map(|lane| lane.sending.sent() - lane.sending.settled()).sum();
-        if self.sent - unsettled >= self.trip.0 {
-            let frames = std::mem::replace(&mut self.trip, (self.sent, 0)).1;
-            self.set_collecting(self.are_many(frames) && unsettled > 0)?;
+        if self.sent - unsettled >= self.trip.ends_at {
+            let frames = self.trip.frames;
+            self.trip = RoundTrip { ends_at: self.sent, frames: 0 };
+            self.set_coalescing(self.are_too_many(frames) && unsettled > 0)?;
         }
         if self.is_going_away && unsettled == 0 { Err(LaneEnd::GoAway) } else { Ok(()) }
     }
 
-    fn are_many(&self, frames: usize) -> bool {
+    fn are_too_many(&self, frames: usize) -> bool {
         frames > FRAMES_PER_TRIP_MAX * self.lanes.len()
     }
 
@@ -193,11 +200,11 @@ impl SendingConnection {
         self.socket.close(&end.encode());
     }
 
-    fn set_collecting(&mut self, is_collecting: bool) -> Result<(), LaneEnd> {
-        if std::mem::replace(&mut self.is_collecting, is_collecting) == is_collecting {
+    fn set_coalescing(&mut self, is_coalescing: bool) -> Result<(), LaneEnd> {
+        if std::mem::replace(&mut self.is_coalescing, is_coalescing) == is_coalescing {
             return Ok(());
         }
-        self.socket.set_collecting(is_collecting)
+        self.socket.set_coalescing(is_coalescing)
     }
 }
 

@@ -8,13 +8,27 @@ use zepto_core::limits::{LANE_REFUSALS, LANE_SLOTS_MAX};
 use super::{LaneEnd, LaneSink, RefusedRange};
 use crate::frame::SLOT_BYTES;
 
+/// The capacity of a sink is zero, or above the limit for a lane.
+#[derive(Debug, thiserror::Error)]
+#[error("a window of {slots} slots is not supported")]
+pub struct UnsupportedWindow {
+    slots: u64,
+}
+
+/// The receiver's progress, with which a LaneCredit frame begins.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Cursors {
+    pub consumed: u64,
+    pub settled: u64,
+}
+
 /// What a receiver has got, and what it has answered.
 pub struct Receiving {
     sink: Box<dyn LaneSink>,
     window: u64,
     received: u64,
-    /// Consumed and settled, as last sent to the peer.
-    reported: (u64, u64),
+    /// The cursors that were last sent to the peer.
+    reported: Cursors,
     synced: u64,
     refusals: Vec<RefusedRange>,
 }
@@ -24,18 +38,18 @@ impl Receiving {
     ///
     /// # Errors
     /// The capacity of the sink is no valid window. The sink is told so.
-    pub fn new(mut sink: Box<dyn LaneSink>) -> Result<Receiving, String> {
+    pub fn new(mut sink: Box<dyn LaneSink>) -> Result<Receiving, UnsupportedWindow> {
         let window = sink.capacity();
         if !(1..=LANE_SLOTS_MAX as u64).contains(&window) {
-            let text = format!("a window of {window} slots is not supported");
-            sink.closed(&LaneEnd::Failed(text.clone()));
-            return Err(text);
+            let error = UnsupportedWindow { slots: window };
+            sink.closed(&LaneEnd::Failed(error.to_string()));
+            return Err(error);
         }
         Ok(Receiving {
             sink,
             window,
             received: 0,
-            reported: (0, 0),
+            reported: Cursors::default(),
             synced: 0,
             refusals: Vec::new(),
         })
@@ -60,15 +74,15 @@ impl Receiving {
             return Err(LaneEnd::Protocol("a data frame without an index".to_owned()));
         };
         let first = u64::from_le_bytes(*first);
-        let (whole @ [_, ..], []) = slots.as_chunks::<SLOT_BYTES>() else {
+        let (complete @ [_, ..], []) = slots.as_chunks::<SLOT_BYTES>() else {
             return Err(LaneEnd::Protocol(format!("invalid slot data of {} bytes", slots.len())));
         };
         if first != self.received {
             let expected = self.received;
             return Err(LaneEnd::Protocol(format!("received slot {first}, expected {expected}")));
         }
-        let count = whole.len() as u64;
-        let unsettled = self.received - self.reported.1 + count;
+        let count = complete.len() as u64;
+        let unsettled = self.received - self.reported.settled + count;
         let window = self.window;
         if unsettled > window {
             let text = format!("{unsettled} unsettled slots in a window of {window}");
@@ -82,23 +96,24 @@ impl Receiving {
         Ok(())
     }
 
-    /// Calls `send` with the indices and the refusals of each LaneCredit frame that is due.
+    /// Calls `send` with the cursors and the refusals of each LaneCredit frame that is due.
     pub(crate) fn credit(
         &mut self,
-        mut send: impl FnMut((u64, u64), &[RefusedRange]),
+        mut send: impl FnMut(Cursors, &[RefusedRange]),
     ) -> Result<(), LaneEnd> {
         self.refusals.clear();
         let polled = self.sink.poll_credit(&mut self.refusals);
         let before = self.reported;
-        let now = polled.map_err(|failure| LaneEnd::Failed(failure.0))?.unwrap_or(before);
-        let (consumed, settled) = now;
+        let polled = polled.map_err(|failure| LaneEnd::Failed(failure.0))?;
+        let (consumed, settled) = polled.unwrap_or((before.consumed, before.settled));
+        let now = Cursors { consumed, settled };
         let is_ordered = settled <= consumed && consumed <= self.received;
-        if !is_ordered || consumed < before.0 || settled < before.1 {
+        if !is_ordered || consumed < before.consumed || settled < before.settled {
             let text =
                 format!("invalid credit of the sink: consumed {consumed}, settled {settled}");
             return Err(LaneEnd::Failed(text));
         }
-        // The last refusals go with the new indices; all others are sent before.
+        // The last refusals go with the new cursors; all others are sent before.
         let mut frames = self.refusals.chunks(LANE_REFUSALS);
         let last = frames.next_back().unwrap_or_default();
         frames.for_each(|refusals| send(before, refusals));
@@ -117,13 +132,9 @@ impl Receiving {
 }
 
 /// Appends the payload of a LaneCredit frame.
-pub(super) fn encode_credit(
-    (consumed, settled): (u64, u64),
-    refusals: &[RefusedRange],
-    payload: &mut Vec<u8>,
-) {
-    payload.extend_from_slice(&consumed.to_le_bytes());
-    payload.extend_from_slice(&settled.to_le_bytes());
+pub(super) fn encode_credit(cursors: Cursors, refusals: &[RefusedRange], payload: &mut Vec<u8>) {
+    payload.extend_from_slice(&cursors.consumed.to_le_bytes());
+    payload.extend_from_slice(&cursors.settled.to_le_bytes());
     for range in refusals {
         payload.extend_from_slice(&range.first.to_le_bytes());
         payload.extend_from_slice(&range.count.to_le_bytes());

@@ -119,7 +119,8 @@ impl Sending {
             let reason = u16::from_le_bytes([r0, r1]);
             self.refusals.push_back(RefusedRange { first, count, reason });
         }
-        (self.consumed, self.settled) = (consumed, settled);
+        self.consumed = consumed;
+        self.settled = settled;
         Ok(())
     }
 }
@@ -128,6 +129,7 @@ impl Sending {
 mod tests {
     use super::super::receiving::encode_credit;
     use super::*;
+    use crate::lane::receiving::Cursors;
 
     fn range(first: u64, count: u32) -> RefusedRange {
         RefusedRange { first, count, reason: 1 }
@@ -135,7 +137,7 @@ mod tests {
 
     fn credit(consumed: u64, settled: u64, refusals: &[RefusedRange]) -> Vec<u8> {
         let mut payload = Vec::new();
-        encode_credit((consumed, settled), refusals, &mut payload);
+        encode_credit(Cursors { consumed, settled }, refusals, &mut payload);
         payload
     }
 

@@ -2,18 +2,12 @@
 //! its end tells that the peer is gone.
 
 use std::io;
-use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::io::unix::AsyncFd;
 
 use super::notes::Notes;
-use super::{LaneEnd, connect};
+use super::{Dial, LaneEnd, connect};
 use crate::client::call::CallError;
-use crate::config::Config;
-use crate::counters::Traffic;
-
-use crate::hello::Hello;
 
 /// A connection for a few small notes, used by a task. Dropping it closes it.
 pub struct SideChannel {
@@ -25,16 +19,9 @@ fn failed(error: io::Error) -> LaneEnd {
 }
 
 impl SideChannel {
-    /// Connects, and asks the server to open the lane that `open` describes.
-    pub(crate) async fn open(
-        address: &str,
-        hello: Hello,
-        (config, traffic): (&Config, Arc<Traffic>),
-        open: &[u8],
-        deadline: Duration,
-    ) -> Result<Self, CallError> {
-        let (socket, _) =
-            connect::connect(address, hello, (config, traffic), open, deadline).await?;
+    /// Connects, and asks the server to open the lane that `dial` describes.
+    pub(crate) async fn open(dial: Dial<'_>) -> Result<Self, CallError> {
+        let (socket, _) = connect::connect(dial).await?;
         Self::new(Notes::new(socket)).map_err(|end| connect::failed(end.to_string()))
     }
 

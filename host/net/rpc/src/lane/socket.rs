@@ -1,8 +1,8 @@
 //! A connection for lanes after its handshake. The threads that own the lanes read and write
 //! it; nothing here waits, and nothing is allocated once the buffers have grown.
 //!
-//! They may be away for a long time, so it sends no pings: the kernel notices a peer that
-//! is gone. It answers the pings of a server of an earlier release.
+//! These threads may be away for a long time, so the connection sends no pings: the kernel notices
+//! a peer that is gone. It answers the pings of a server of an earlier release.
 
 use std::io::{self, ErrorKind, Read as _};
 use std::net::{Shutdown, TcpStream};
@@ -21,7 +21,8 @@ use crate::counters::Traffic;
 use crate::frame::{Body, FrameReader, HEADER_BYTES, Header, Kind, Unmetered};
 use crate::secure::records::Records;
 
-/// Most bytes of one read: the largest record. A thread has other lanes, too.
+/// Most bytes of one read: the largest record. The limit keeps one connection from starving the
+/// other lanes of its thread.
 const READ_BYTES: usize = (64 << 10) + 2;
 
 pub(super) struct LaneSocket {
@@ -56,7 +57,6 @@ impl LaneSocket {
         SockRef::from(&stream).set_tcp_user_timeout(Some(config.ping_dead))?;
         let unread = buffer.len();
         buffer.resize(unread.max(READ_BYTES), 0);
-        let (plain, frames, written, pong_due) = Default::default();
         Ok(LaneSocket {
             stream,
             records,
@@ -64,10 +64,10 @@ impl LaneSocket {
             traffic,
             buffer,
             unread,
-            plain,
-            frames,
-            written,
-            pong_due,
+            plain: Vec::new(),
+            frames: Vec::new(),
+            written: 0,
+            pong_due: None,
         })
     }
 
@@ -127,8 +127,8 @@ impl LaneSocket {
 
     /// Writes queued frames; returns whether the kernel has all of them.
     ///
-    /// A connection that has failed has no room. The next reads return what the peer had sent
-    /// before, and then the failure.
+    /// A failed write counts as a full socket, not as an error. The next reads return what the peer
+    /// had sent before, and then the failure.
     pub fn flush(&mut self) -> Result<bool, LaneEnd> {
         loop {
             if self.written == self.frames.len() {
@@ -159,9 +159,9 @@ impl LaneSocket {
         !self.frames.is_empty()
     }
 
-    /// Sets whether the kernel collects small frames while earlier ones are on their way.
-    pub fn set_collecting(&self, is_collecting: bool) -> Result<(), LaneEnd> {
-        self.stream.set_nodelay(!is_collecting).map_err(|error| broken(CloseReason::io(&error)))
+    /// Sets whether the kernel coalesces small frames while earlier ones are on their way.
+    pub fn set_coalescing(&self, is_coalescing: bool) -> Result<(), LaneEnd> {
+        self.stream.set_nodelay(!is_coalescing).map_err(|error| broken(CloseReason::io(&error)))
     }
 
     /// Queues the end of a single lane.

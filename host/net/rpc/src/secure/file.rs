@@ -266,7 +266,7 @@ fn parse(path: &Path, bytes: &[u8]) -> Result<Keys, SecretError> {
     if bytes.len() as u64 > SECRET_FILE_BYTES_MAX {
         return Err(malformed(format!("more than {SECRET_FILE_BYTES_MAX} bytes")));
     }
-    Keys::parse(bytes).map_err(malformed)
+    Keys::parse(bytes).map_err(|error| malformed(error.to_string()))
 }
 
 /// The bytes of a file, and its metadata.

@@ -94,6 +94,19 @@ impl fmt::Debug for Key {
     }
 }
 
+/// Why the text of a secret file is invalid. Lines are numbered from 1.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum KeysError {
+    #[error("no key")]
+    NoKey,
+    #[error("{0} keys")]
+    TooMany(usize),
+    #[error("line {line}: a character that is not printable ASCII, or white space")]
+    Character { line: usize },
+    #[error("line {line}: {count} characters")]
+    Length { line: usize, count: usize },
+}
+
 /// The keys of a file. The first one is used to connect and to sign; all are accepted.
 /// A file with a certificate has none.
 #[derive(Debug, Default)]
@@ -102,20 +115,20 @@ pub(crate) struct Keys(Vec<Arc<Key>>);
 impl Keys {
     /// Reads one or two keys, one per line; empty lines and lines that begin with `#` are ignored.
     /// The error never contains what was read.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Keys, String> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Keys, KeysError> {
         let mut keys = Vec::new();
         for (index, line) in bytes.split(|byte| *byte == b'\n').enumerate() {
             let line = line.trim_ascii();
             if line.is_empty() || line.starts_with(b"#") {
                 continue;
             }
-            check(line).map_err(|text| format!("line {}: {text}", index + 1))?;
+            check_line(line, index + 1)?;
             keys.push(Arc::new(Key::new(line)));
         }
         match keys.len() {
-            0 => Err("no key".into()),
+            0 => Err(KeysError::NoKey),
             1..=SECRET_KEYS_MAX => Ok(Keys(keys)),
-            count => Err(format!("{count} keys")),
+            count => Err(KeysError::TooMany(count)),
         }
     }
 
@@ -128,15 +141,15 @@ impl Keys {
     }
 }
 
-fn check(line: &[u8]) -> Result<(), String> {
+fn check_line(line: &[u8], number: usize) -> Result<(), KeysError> {
     if !line.iter().all(u8::is_ascii_graphic) {
-        return Err("a character that is not printable ASCII, or white space".to_owned());
+        return Err(KeysError::Character { line: number });
     }
     let count = line.len();
     if (SECRET_KEY_CHARACTERS_MIN..=SECRET_KEY_CHARACTERS_MAX).contains(&count) {
         return Ok(());
     }
-    Err(format!("{count} characters"))
+    Err(KeysError::Length { line: number, count })
 }
 
 fn derive(root: &KeyBytes, label: &[&[u8]]) -> KeyBytes {
@@ -173,7 +186,7 @@ mod tests {
         assert!(shown.contains("KeyId(") && !shown.contains("old-key"), "{shown}");
         let session = format!("{:?}", keys.0[0].session());
         assert!(!shown.contains(&session[1..20]), "{shown}");
-        let error = Keys::parse(b"my password").expect_err("too short");
+        let error = Keys::parse(b"my password").expect_err("too short").to_string();
         assert!(!error.contains("password"), "{error}");
     }
 
@@ -193,7 +206,7 @@ mod tests {
             (format!("{TEXT}\u{e9}"), "line 1: a character"),
         ];
         for (text, error) in cases {
-            assert!(ids(&text).expect_err(error).starts_with(error), "{error}");
+            assert!(ids(&text).expect_err(error).to_string().starts_with(error), "{error}");
         }
     }
 }

@@ -22,13 +22,19 @@ pub(crate) struct Records {
     pub cipher: Cipher,
     /// The beginning of an incomplete record.
     incoming: Vec<u8>,
-    /// Encrypted records, how many of their bytes are written, and for each record its end and its
-    /// number of plain bytes.
+    /// Encrypted records, and how many of their bytes are written.
     sealed: Vec<u8>,
     written: usize,
-    ends: VecDeque<(usize, usize)>,
+    unwritten: VecDeque<SealedRecord>,
     /// The plain bytes of the record that is being made.
     plain: Vec<u8>,
+}
+
+/// An encrypted record that the kernel does not have in full.
+struct SealedRecord {
+    /// The offset in `sealed` at which the record ends.
+    end: usize,
+    plain_bytes: usize,
 }
 
 impl Records {
@@ -38,7 +44,7 @@ impl Records {
             incoming: Vec::new(),
             sealed: Vec::new(),
             written: 0,
-            ends: VecDeque::new(),
+            unwritten: VecDeque::new(),
             plain: Vec::new(),
         }
     }
@@ -112,7 +118,8 @@ impl Records {
 
     fn seal_one(&mut self) -> Result<(), SecureError> {
         self.cipher.seal(&self.plain, &mut self.sealed)?;
-        self.ends.push_back((self.sealed.len(), self.plain.len()));
+        self.unwritten
+            .push_back(SealedRecord { end: self.sealed.len(), plain_bytes: self.plain.len() });
         self.plain.clear();
         Ok(())
     }
@@ -127,11 +134,11 @@ impl Records {
     pub(crate) fn wrote(&mut self, bytes: usize) -> usize {
         self.written += bytes;
         let mut plain_bytes = 0;
-        while let Some((end, plain)) = self.ends.front()
-            && *end <= self.written
+        while let Some(record) = self.unwritten.front()
+            && record.end <= self.written
         {
-            plain_bytes += plain;
-            self.ends.pop_front();
+            plain_bytes += record.plain_bytes;
+            self.unwritten.pop_front();
         }
         if self.written == self.sealed.len() {
             self.sealed.clear();

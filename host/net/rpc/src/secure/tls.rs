@@ -30,10 +30,11 @@ pub struct TlsFiles {
     pub cert: PathBuf,
     /// Its private key.
     pub key: PathBuf,
-    /// The authorities that sign the certificates of peers. The own one among them does not count.
+    /// The authorities that sign the certificates of peers. If the file also has this process's
+    /// certificate, that is ignored.
     pub ca: Option<PathBuf>,
     /// The address of a server. Its certificate must name the host if the server connects with it,
-    /// too, or if the one before did.
+    /// too, or if the certificate that it replaces did.
     pub address: Option<String>,
     /// Whether the certificate must be one for a client.
     pub connects: bool,
@@ -44,7 +45,7 @@ pub struct TlsFiles {
 pub struct Chain(Arc<[Vec<u8>]>);
 
 impl Chain {
-    /// That of the peer of a connection, if it has shown any.
+    /// The chain of the peer of a connection, if it has shown one.
     pub fn of_peer(connection: &rustls::CommonState) -> Option<Self> {
         Some(Self(connection.peer_certificates()?.iter().map(|it| it.to_vec()).collect()))
     }
@@ -63,12 +64,19 @@ pub struct Certificates {
     current: Arc<Mutex<Arc<Loaded>>>,
 }
 
-type Texts = [Zeroizing<Vec<u8>>; 3];
+/// The contents of the [`TlsFiles`].
+#[derive(PartialEq)]
+struct Texts {
+    cert: Zeroizing<Vec<u8>>,
+    key: Zeroizing<Vec<u8>>,
+    /// Empty without a file of authorities.
+    ca: Zeroizing<Vec<u8>>,
+}
 
 struct Loaded {
     texts: Texts,
     https: Arc<ServerConfig>,
-    /// With authorities.
+    /// The settings for mutual TLS; `None` if no authority is trusted.
     mutual: Option<Mutual>,
 }
 
@@ -151,41 +159,42 @@ impl TlsFiles {
             Err(_) => Err(invalid(path, "it is too large, or not a regular file")),
         };
         let ca = self.ca.as_deref().map(read).transpose()?;
-        Ok([read(&self.cert)?, read(&self.key)?, ca.unwrap_or_default()])
+        Ok(Texts { cert: read(&self.cert)?, key: read(&self.key)?, ca: ca.unwrap_or_default() })
     }
 
     fn load(&self, texts: Texts, needs_host: bool) -> Result<Loaded, SecretError> {
-        let chain = certificates(&self.cert, &texts[0])?;
-        let key = PrivateKeyDer::from_pem_slice(&texts[1])
+        let chain = certificates(&self.cert, &texts.cert)?;
+        let key = PrivateKeyDer::from_pem_slice(&texts.key)
             .map_err(|_| invalid(&self.key, "it has no private key in PEM without a password"))?;
         let mut roots = RootCertStore::empty();
         if let Some(path) = &self.ca {
-            for one in certificates(path, &texts[2])?.into_iter().filter(|it| *it != chain[0]) {
+            for one in certificates(path, &texts.ca)?.into_iter().filter(|it| *it != chain[0]) {
                 roots.add(one).map_err(|error| invalid(path, error))?;
             }
             if roots.is_empty() {
                 return Err(invalid(path, "it lacks the certificate of an authority"));
             }
         }
-        configure((self, needs_host), texts, (chain, key), Arc::new(roots)).map_err(|error| {
-            match error {
-                rustls::Error::InconsistentKeys(_) => {
-                    invalid(&self.key, "the private key is not that of the first certificate")
-                }
-                rustls::Error::InvalidCertificate(why) => invalid(&self.cert, in_words(&why)),
-                rustls::Error::General(why) if why.contains("private key") => {
-                    invalid(&self.key, "the private key must be RSA, P-256, P-384 or Ed25519")
-                }
-                error => invalid(&self.cert, error),
+        configure(self, needs_host, texts, chain, key, Arc::new(roots)).map_err(|error| match error
+        {
+            rustls::Error::InconsistentKeys(_) => {
+                invalid(&self.key, "the private key is not that of the first certificate")
             }
+            rustls::Error::InvalidCertificate(why) => invalid(&self.cert, in_words(&why)),
+            rustls::Error::General(why) if why.contains("private key") => {
+                invalid(&self.key, "the private key must be RSA, P-256, P-384 or Ed25519")
+            }
+            error => invalid(&self.cert, error),
         })
     }
 }
 
 fn configure(
-    (files, needs_host): (&TlsFiles, bool),
+    files: &TlsFiles,
+    needs_host: bool,
     texts: Texts,
-    (chain, key): (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>),
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
     roots: Arc<RootCertStore>,
 ) -> Result<Loaded, rustls::Error> {
     let provider = Arc::new(default_provider());
@@ -194,7 +203,7 @@ fn configure(
             .with_protocol_versions(&[&TLS13])?
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain.clone(), key.clone_key())?;
-        // Each connection shows its certificate again.
+        // No session is resumed, so that each connection shows its certificate again.
         config.send_tls13_tickets = 0;
         Ok::<_, rustls::Error>(Arc::new(config))
     };

@@ -28,6 +28,23 @@ pub struct PeerInfo {
     pub authentication: Authentication,
 }
 
+/// A refusal of a request or a lane, as the peer gets it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub struct Rejection {
+    /// The cause, by which the peer decides whether to try again.
+    pub reason: Refusal,
+    /// What the peer shows to its user.
+    pub text: String,
+}
+
+impl Rejection {
+    /// A refusal with its explanation.
+    pub fn new(reason: Refusal, text: impl Into<String>) -> Self {
+        Self { reason, text: text.into() }
+    }
+}
+
 /// Why a request has no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HandlerError {
@@ -37,8 +54,8 @@ pub enum HandlerError {
     Unknown(String),
 }
 
-impl From<(Refusal, String)> for HandlerError {
-    fn from((reason, text): (Refusal, String)) -> HandlerError {
+impl From<Rejection> for HandlerError {
+    fn from(Rejection { reason, text }: Rejection) -> HandlerError {
         HandlerError::Refused(reason, text)
     }
 }
@@ -93,8 +110,8 @@ pub trait Handler: Send + Sync + 'static {
         _peer: &PeerInfo,
         _open: &[u8],
         _credit: Arc<Notify>,
-    ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
-        Err((Refusal::NotReady, NO_LANES.to_owned()))
+    ) -> Result<Box<dyn LaneSink>, Rejection> {
+        Err(Rejection::new(Refusal::NotReady, NO_LANES))
     }
 
     /// The connection of an accepted peer ended. Must not block.

@@ -154,8 +154,14 @@ struct AcceptLoop<H: Handler> {
     refusing: JoinSet<()>,
     accepted: u64,
     refused: usize,
-    /// After accepting failed: the length of the pause, and its end.
-    paused: Option<(Duration, Instant)>,
+    /// Set after accepting has failed.
+    paused: Option<Pause>,
+}
+
+#[derive(Clone, Copy)]
+struct Pause {
+    length: Duration,
+    until: Instant,
 }
 
 impl<H: Handler> AcceptLoop<H> {
@@ -174,7 +180,7 @@ impl<H: Handler> AcceptLoop<H> {
         let AcceptLoop { listener, sessions, refusing, paused, .. } = self;
         let accepting = refusing.len() < REFUSING_MAX;
         let accept = async {
-            if let Some((_, until)) = *paused {
+            if let Some(Pause { until, .. }) = *paused {
                 sleep_until(until).await;
             }
             listener.accept().await
@@ -234,9 +240,9 @@ impl<H: Handler> AcceptLoop<H> {
                 tracing::warn!(%error, "cannot accept connections; retrying");
                 ACCEPT_PAUSE_MIN
             }
-            Some((pause, _)) => (pause * 2).min(ACCEPT_PAUSE_MAX),
+            Some(last) => (last.length * 2).min(ACCEPT_PAUSE_MAX),
         };
-        self.paused = Some((pause, Instant::now() + pause));
+        self.paused = Some(Pause { length: pause, until: Instant::now() + pause });
     }
 
     async fn drain(mut self, within: Duration) -> DrainReport {
@@ -353,6 +359,7 @@ async fn serve_connection<H: Handler>(
     }
 }
 
+/// An accepted peer, the handler's means to end its connection, and a client's share of the limit.
 type Admitted = (Arc<PeerInfo>, Admission, Option<OwnedSemaphorePermit>);
 
 /// A connection during its handshake.
@@ -374,9 +381,9 @@ impl NewConnection {
         let tally = &shared.tally;
         let address = self.address;
         let until = Instant::now() + config.hello_timeout;
-        let keys = (config.secret.as_ref(), &*shared.handler);
-        let received =
-            timeout_at(until, receive_hello(&mut self.wire, &mut self.reader, keys)).await;
+        let secret = config.secret.as_ref();
+        let receiving = receive_hello(&mut self.wire, &mut self.reader, secret, &*shared.handler);
+        let received = timeout_at(until, receiving).await;
         let (hello, authentication) = match received {
             Ok(Ok(received)) => received,
             Ok(Err(error)) => {

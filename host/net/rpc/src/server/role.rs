@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use zepto_abi::Refusal;
 
+use crate::Rejection;
 use crate::connection::budget::Charge;
 use crate::connection::close::CloseReason;
 use crate::connection::duplex::Role;
@@ -107,7 +108,7 @@ impl<H: Handler> ServerRole<H> {
         let _arrival = self.session.server.tally.load.arrival();
         let receiving = match self.admit_lane(open, &credit) {
             Ok(receiving) => receiving,
-            Err((reason, text)) => {
+            Err(Rejection { reason, text }) => {
                 let payload = encode_reason(reason.code(), &text);
                 session.send(OutFrame::new(Kind::LaneClose, id, payload));
                 return Ok(());
@@ -125,20 +126,17 @@ impl<H: Handler> ServerRole<H> {
         Ok(())
     }
 
-    fn admit_lane(
-        &self,
-        open: &[u8],
-        credit: &Arc<Notify>,
-    ) -> Result<Receiving, (Refusal, String)> {
+    fn admit_lane(&self, open: &[u8], credit: &Arc<Notify>) -> Result<Receiving, Rejection> {
         let server = &self.session.server;
         if self.goaway_sent || self.session.stage() > Stage::Serving {
-            return Err((Refusal::Draining, "the server is stopping".to_owned()));
+            return Err(Rejection::new(Refusal::Draining, "the server is stopping"));
         }
         if self.session.lanes().len() >= server.config.lanes_per_connection_max {
-            return Err((Refusal::LimitReached, "too many lanes on this connection".to_owned()));
+            return Err(Rejection::new(Refusal::LimitReached, "too many lanes on this connection"));
         }
         let sink = server.handler.open_shared_lane(&self.session.peer, open, Arc::clone(credit))?;
-        Receiving::new(sink).map_err(|text| (Refusal::LimitReached, text))
+        Receiving::new(sink)
+            .map_err(|error| Rejection::new(Refusal::LimitReached, error.to_string()))
     }
 
     fn lane_data(&self, id: u64, payload: &[u8]) -> Result<(), CloseReason> {

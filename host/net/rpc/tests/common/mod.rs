@@ -18,6 +18,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use zepto_abi::Refusal;
+use zepto_rpc::Rejection;
 use zepto_rpc::frame::{Body, Frame, FrameReader, Kind, Unmetered, encode_frame};
 use zepto_rpc::{
     Authentication, CallError, ClusterSecret, Config, Connection, DrainReport, Handler,
@@ -90,7 +91,7 @@ impl Handler for TestHandler {
         match request.first() {
             Some(&SLEEP) => tokio::time::sleep(ms(u64::from(number()))).await,
             Some(&PANIC) => panic!("requested by the test"),
-            Some(&REFUSE) => return Err((Refusal::NotOwner, "not mine".to_owned()).into()),
+            Some(&REFUSE) => return Err(Rejection::new(Refusal::NotOwner, "not mine").into()),
             Some(&EFFECT) => {
                 *self.effects.lock().unwrap().entry(request[1..].to_vec()).or_default() += 1;
             }
@@ -110,9 +111,9 @@ impl Handler for TestHandler {
         _: &PeerInfo,
         _: &[u8],
         credit: Arc<Notify>,
-    ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
+    ) -> Result<Box<dyn LaneSink>, Rejection> {
         let next = self.lanes.lock().unwrap().pop_front();
-        Ok(next.ok_or((Refusal::NotReady, "no lane expected".to_owned()))?(credit))
+        Ok(next.ok_or(Rejection::new(Refusal::NotReady, "no lane expected"))?(credit))
     }
 
     fn closed(&self, _: &PeerInfo) {

@@ -81,14 +81,14 @@ impl<T: Transport> LaneReceiver<T> {
         self.link.published(self.receiver.wakeup_due());
     }
 
-    /// Lets the lane rest if it can, and has no slot. Then it needs no call until `rouse` is
-    /// called, and `set_parked` with `false` after that.
-    pub fn rest(&mut self, rouse: impl FnOnce() -> Waker) -> bool {
+    /// Lets an empty lane rest, and returns whether it does. The thread may skip a resting lane
+    /// until the waker fires, and must then call `set_parked` with `false`.
+    pub fn rest(&mut self, waker: impl FnOnce() -> Waker) -> bool {
         if !self.receiver.may_rest() {
             return false;
         }
         self.receiver.set_resting();
-        let rests = matches!(self.poll(), Ok(0)) && !self.is_left() && self.link.rest(rouse());
+        let rests = matches!(self.poll(), Ok(0)) && !self.is_left() && self.link.rest(waker());
         if !rests {
             self.receiver.set_parked(false);
         }

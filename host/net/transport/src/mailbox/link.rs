@@ -22,9 +22,9 @@ pub trait Link: Send {
         self.published(true);
     }
 
-    /// Has the poller of this end call `rouse` once, when the other end signals or leaves. False if
-    /// it cannot.
-    fn rest(&mut self, _rouse: Waker) -> bool {
+    /// Asks the poller of this end to fire the waker once, when the other end signals or leaves.
+    /// Returns false if the link cannot do that.
+    fn rest(&mut self, _waker: Waker) -> bool {
         false
     }
 
@@ -34,7 +34,8 @@ pub trait Link: Send {
     /// This end is about to sleep, or has woken.
     fn set_parked(&mut self, _: bool) {}
 
-    /// Whether work may arrive without a wakeup. `by_mailbox`: what the peer's header says to that.
+    /// Whether work may arrive without a wakeup. `by_mailbox` is the mailbox's own answer, from the
+    /// peer's header.
     fn needs_polling(&self, by_mailbox: bool) -> bool {
         by_mailbox
     }
@@ -60,7 +61,8 @@ pub trait Supervisor: Send {
 }
 
 /// The supervisors of an end. After one of them has ended the lane, the end reads the peer's
-/// cursors one last time: a thread keeps a lane for as long as it makes progress.
+/// cursors one last time: a thread keeps a lane for as long as it makes progress, so further reads
+/// would let the peer keep it open.
 #[derive(Default)]
 pub(super) struct Supervision {
     pub supervisors: Vec<Box<dyn Supervisor>>,

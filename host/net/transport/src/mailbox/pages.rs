@@ -54,7 +54,8 @@ impl Pages {
         while self.end < end {
             let first = released >> self.shift;
             let next = self.end >> self.shift;
-            // Otherwise the next page follows the slots of the last lap in the same place.
+            // If the window spans all pages, none is free. The entry then stays, and new slots
+            // replace those of the last lap as they are released.
             if next - first < PAGES {
                 let place = |page| (self.line(page << self.shift) - SLOTS) >> self.shift;
                 let used = (first..next).fold(0u64, |used, page| used | 1 << place(page));

@@ -6,7 +6,7 @@
 use crate::sync::{Ordering, fence};
 use crate::transport::{Region, Remote};
 
-/// The bit of a lane that rests.
+/// Set in `parked` while the lane rests: it stays parked, although its thread may work on others.
 const RESTING: u64 = 1 << 63;
 
 /// How often this end has parked, and for which sleep of the other end a wakeup was last due.
@@ -24,7 +24,7 @@ impl Parking {
         }
     }
 
-    /// The same for a lane that is about to rest.
+    /// Parks this end with the [`RESTING`] bit.
     pub fn rest(&mut self, region: &mut impl Region, line: usize) {
         self.store(region, line, true, RESTING);
     }
@@ -38,7 +38,7 @@ impl Parking {
         }
     }
 
-    /// Whether the last wakeup was due to a lane that rests.
+    /// Whether the other end was resting when [`Self::wakeup_due`] last returned true.
     pub fn is_peer_resting(&self) -> bool {
         self.woken & RESTING != 0
     }

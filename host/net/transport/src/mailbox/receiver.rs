@@ -73,9 +73,14 @@ impl<T: Transport> Receiver<T> {
         Ok((receiver, address))
     }
 
-    /// The memory that this end writes, and the memory that it reads.
-    pub fn regions(&self) -> (&T::Region, &T::Remote) {
-        (&self.region, &self.slots)
+    /// The memory that this end writes.
+    pub fn region(&self) -> &T::Region {
+        &self.region
+    }
+
+    /// The memory that this end reads.
+    pub fn remote(&self) -> &T::Remote {
+        &self.slots
     }
 
     /// The same end of the lane, as one of a transport that includes this one.
@@ -136,7 +141,8 @@ impl<T: Transport> Receiver<T> {
         self.slots.get(self.pages.line(index))
     }
 
-    /// The same for the first slots of a range: at least one, unless it is empty.
+    /// Copies of the first slots of a range, as far as they are consecutive in memory: at least
+    /// one, unless the range is empty.
     #[inline(always)]
     pub fn slots(&self, Range { start, end }: Range<u64>) -> impl Iterator<Item = Line> {
         debug_assert!(self.settled <= start && end <= self.tail);
@@ -152,7 +158,7 @@ impl<T: Transport> Receiver<T> {
         self.region.store(CURSORS, layout::SYNCED, upto);
     }
 
-    /// Whether the sender signals for a lane that rests.
+    /// Whether the lane may rest. Only the sender of a sparse ring is known to signal.
     pub fn may_rest(&self) -> bool {
         self.pages.has_table()
     }

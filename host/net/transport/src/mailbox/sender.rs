@@ -86,9 +86,14 @@ impl<T: Transport> Sender<T> {
         Ok((Offer { region, pages, spec }, address))
     }
 
-    /// The memory that this end writes, and the memory that it reads.
-    pub fn regions(&self) -> (&T::Region, &T::Remote) {
-        (&self.region, &self.credit)
+    /// The memory that this end writes.
+    pub fn region(&self) -> &T::Region {
+        &self.region
+    }
+
+    /// The memory that this end reads.
+    pub fn remote(&self) -> &T::Remote {
+        &self.credit
     }
 
     /// The same end of the lane, as one of a transport that includes this one.
@@ -194,7 +199,8 @@ impl<T: Transport> Sender<T> {
         self.seen.settled != self.tail && !layout::peer_wakes(&self.credit)
     }
 
-    /// Whether the last wakeup that was due is for a lane that rests.
+    /// Whether the receiver was resting when a wakeup was last due. It then needs a signal, which
+    /// names the lane.
     pub fn is_resting(&self) -> bool {
         self.parking.is_peer_resting()
     }

@@ -139,25 +139,28 @@ pub fn connect_shm(
     request: &[u8],
     timeout: Duration,
 ) -> Result<Connected, ConnectError> {
-    connect_over(&Shm, (name, None), spec, request, timeout)
+    connect_over(&Shm, name, None, spec, request, timeout)
 }
 
-/// The same with a ring of [`SparseShm`]. The listener may run as this other user.
+/// As [`connect_shm`], with a ring of [`SparseShm`]. The listener must run as this process's user,
+/// or as `user`.
 ///
 /// # Errors
 /// As for [`connect_shm`].
 pub fn connect_sparse(
-    (name, user): (&str, Option<u32>),
+    name: &str,
+    user: Option<u32>,
     spec: LaneSpec,
     request: &[u8],
     timeout: Duration,
 ) -> Result<Connected, ConnectError> {
-    connect_over(&SparseShm, (name, user), spec, request, timeout)
+    connect_over(&SparseShm, name, user, spec, request, timeout)
 }
 
 fn connect_over(
     transport: &impl Transport<Region = ShmRegion, Remote = ShmRemote, Address = OwnedFd>,
-    (name, user): (&str, Option<u32>),
+    name: &str,
+    user: Option<u32>,
     spec: LaneSpec,
     request: &[u8],
     timeout: Duration,

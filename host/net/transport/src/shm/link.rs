@@ -33,7 +33,7 @@ impl Link for ShmLink {
         if !is_asleep {
             return;
         }
-        // It fails if earlier signals are unread, or if the other end is gone, which `receive`
+        // Waking fails if earlier signals are unread, or if the other end is gone, which `receive`
         // notices. Neither needs another signal.
         match &self.wakeup {
             Some(wakeup) => drop(wakeup.wake()),
@@ -45,8 +45,8 @@ impl Link for ShmLink {
         rustix::net::send(&*self.socket, &[0], SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok();
     }
 
-    fn rest(&mut self, rouse: Waker) -> bool {
-        self.socket.rest(rouse)
+    fn rest(&mut self, waker: Waker) -> bool {
+        self.socket.rest(waker)
     }
 
     fn receive(&mut self) {
@@ -74,7 +74,7 @@ impl Link for ShmLink {
 impl Connected {
     /// The end of a lane to a receiver that is not trusted. It wakes the receiver through the
     /// socket, because the receiver could make a write to its wakeup wait for ever.
-    pub fn into_wary_sender(self) -> LaneSender<Shm> {
+    pub fn into_sender_to_untrusted(self) -> LaneSender<Shm> {
         LaneSender::new(self.sender, ShmLink::new(self.peer, None))
     }
 }

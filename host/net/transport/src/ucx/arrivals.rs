@@ -326,9 +326,10 @@ impl Incoming {
     ) -> Option<()> {
         let (chunks, rest) = data.as_chunks::<{ size_of::<Line>() }>();
         let lines = self.lines.get(first..first.checked_add(count)?)?;
-        let is_whole = rest.is_empty() && chunks.len() == count && count <= UCX_MESSAGE_LINES_MAX;
+        let is_complete =
+            rest.is_empty() && chunks.len() == count && count <= UCX_MESSAGE_LINES_MAX;
         let place = store.map(|it| Some((self.lines.get(it.line)?, it)));
-        if sequence != self.sequence || !is_whole || matches!(place, Some(None)) {
+        if sequence != self.sequence || !is_complete || matches!(place, Some(None)) {
             return None;
         }
         if store.is_some_and(|it| it.word >= size_of::<Line>() / size_of::<u64>()) {

@@ -38,6 +38,14 @@ pub struct Sent {
     pub messages: u64,
 }
 
+/// The peer's memory as a put names it.
+#[derive(Clone, Copy)]
+struct PutTarget {
+    /// The start of the region in the peer's address space.
+    address: u64,
+    key: sys::RemoteKey,
+}
+
 /// A channel. Used under its worker's lock.
 pub struct Channel {
     context: &'static Context,
@@ -48,8 +56,8 @@ pub struct Channel {
     sequence: u64,
     /// The region's memory, if it is mapped here.
     mapped: Option<Segment>,
-    /// Its address and remote key, if lines are put there.
-    key: Option<(u64, sys::RemoteKey)>,
+    /// Set if lines reach the region by puts.
+    target: Option<PutTarget>,
     pub sent: Sent,
     /// Whether it takes no more operations.
     pub is_shut: bool,
@@ -79,9 +87,9 @@ impl Channel {
         let mapped =
             segment.map(|it| Segment::attach(it, region_address.lines, number)).transpose()?;
         let key = key.filter(|_| peer.has_puts && mapped.is_none());
-        let key = key.map(|key| unpack(context, &peer, key)).transpose()?;
+        let target = key.map(|key| unpack(context, &peer, key)).transpose()?;
         Ok(Self {
-            key,
+            target,
             sent: Sent::default(),
             is_shut: false,
             context,
@@ -124,7 +132,7 @@ impl Channel {
 
     /// How lines are sent; `None` if there are none. Never changes.
     pub fn way(&self) -> Option<Way> {
-        let way = match (&self.mapped, self.key) {
+        let way = match (&self.mapped, self.target) {
             (Some(_), _) => Way::Mapped,
             (None, Some(_)) => Way::Puts,
             (None, None) => Way::Messages,
@@ -173,7 +181,7 @@ impl Channel {
             if self.peer.has_failed() {
                 self.queue.clear();
             }
-            let Some(next) = self.queue.next(self.key.is_none()) else { return work };
+            let Some(next) = self.queue.next(self.target.is_none()) else { return work };
             work += 1;
             match self.send(next) {
                 Outcome::Done => {}
@@ -185,7 +193,7 @@ impl Channel {
 
     fn send(&mut self, next: Next) -> Outcome {
         let number = self.number;
-        match (next, self.key) {
+        match (next, self.target) {
             (Next::Reply(region_address), _) => {
                 self.reply = region_address;
                 self.message(Head::Reply { number }, self.reply.as_ptr().cast(), self.reply.len())
@@ -193,17 +201,17 @@ impl Channel {
             (Next::Gone, _) => self.message(Head::Gone { number }, null(), 0),
             (Next::Tell(store), _) => self.message_with(0..0, store),
             (Next::Lines(lines, store), None) => self.message_with(lines, store),
-            (Next::Lines(lines, None), Some(key)) => {
+            (Next::Lines(lines, None), Some(target)) => {
                 let offset = lines.start * size_of::<Line>();
                 let lines = &self.staging[lines];
-                self.put(key, offset, lines.as_ptr().cast(), size_of_val(lines))
+                self.put(target, offset, lines.as_ptr().cast(), size_of_val(lines))
             }
-            (Next::Lines(_, Some(Word { line, word, value })), Some(key)) => {
+            (Next::Lines(_, Some(Word { line, word, value })), Some(target)) => {
                 self.head[0] = value;
                 let offset = line * size_of::<Line>() + word * size_of::<u64>();
                 // SAFETY: the worker is open and locked.
                 match unsafe { (self.context.ucp.functions.ucp_worker_fence)(self.peer.worker) } {
-                    OK => self.put(key, offset, self.head.as_ptr().cast(), size_of::<u64>()),
+                    OK => self.put(target, offset, self.head.as_ptr().cast(), size_of::<u64>()),
                     status => Outcome::Failed(status),
                 }
             }
@@ -212,7 +220,7 @@ impl Channel {
 
     fn put(
         &mut self,
-        (start, key): (u64, sys::RemoteKey),
+        target: PutTarget,
         offset: usize,
         data: *const c_void,
         bytes: usize,
@@ -220,10 +228,12 @@ impl Channel {
         self.sent.puts += 1;
         let put = self.context.ucp.functions.ucp_put_nbx;
         let params = sys::RequestParams::default();
-        let to = start.wrapping_add(offset as u64);
+        let to = target.address.wrapping_add(offset as u64);
         // SAFETY: the endpoint is open, and the channel keeps key and data until the request is
         // done. The peer's device checks the target.
-        Outcome::of(unsafe { put(self.peer.endpoint, data, bytes, to, key, &raw const params) })
+        Outcome::of(unsafe {
+            put(self.peer.endpoint, data, bytes, to, target.key, &raw const params)
+        })
     }
 
     fn message_with(&mut self, lines: Range<usize>, store: Option<Word>) -> Outcome {
@@ -264,24 +274,22 @@ impl Channel {
     pub fn release(&mut self) {
         self.free_request();
         self.mapped = None;
-        if let Some((_, key)) = self.key.take() {
+        if let Some(PutTarget { key, .. }) = self.target.take() {
             // SAFETY: no put waits for the key: all are done, or the endpoint is closed next.
             unsafe { (self.context.ucp.functions.ucp_rkey_destroy)(key) };
         }
     }
 }
 
-fn unpack(
-    context: &Context,
-    peer: &Peer,
-    key: &Key,
-) -> Result<(u64, sys::RemoteKey), TransportError> {
+fn unpack(context: &Context, peer: &Peer, key: &Key) -> Result<PutTarget, TransportError> {
     let unpack = context.ucp.functions.ucp_ep_rkey_unpack;
     let mut unpacked = null_mut();
     // SAFETY: the endpoint is open. The key is as UCX has packed it: the checksum of its grant was
     // correct, and peers that may open lanes are trusted not to forge one.
     let status = unsafe { unpack(peer.endpoint, key.packed.as_ptr().cast(), &raw mut unpacked) };
-    context.check("ucp_ep_rkey_unpack", status).map(|()| (key.address, unpacked))
+    context
+        .check("ucp_ep_rkey_unpack", status)
+        .map(|()| PutTarget { address: key.address, key: unpacked })
 }
 
 impl Drop for Channel {

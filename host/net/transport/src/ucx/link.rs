@@ -20,8 +20,9 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::fence;
 use std::time::{Duration, Instant};
 
-/// Far more than a round trip over RDMA.
-const PASSING: Duration = Duration::from_micros(500);
+/// How long an end polls for a publication that has passed its request for a wakeup. This is far
+/// more than a round trip over RDMA.
+const POLL_AFTER_REQUEST: Duration = Duration::from_micros(500);
 
 /// One end's view of both directions of a lane, for any thread. It keeps this end's key valid.
 #[derive(Clone)]
@@ -34,7 +35,7 @@ pub struct Path {
 
 impl Path {
     /// The path of an end; `None` unless its region has opened with the peer's grant.
-    pub fn new((region, remote): (&UcxRegion, &UcxRemote)) -> Option<Self> {
+    pub fn new(region: &UcxRegion, remote: &UcxRemote) -> Option<Self> {
         let out = Arc::clone(region.channel()?);
         let mirror = Arc::clone(&remote.mirror);
         Some(Self { out, line: region.lines(), mirror })
@@ -71,8 +72,8 @@ impl Path {
         region::close(&self.out, self.line);
     }
 
-    /// Whether the peer's last put has arrived. One with a void key would break all its lanes to
-    /// this worker.
+    /// Whether the peer's last put has arrived. Until then, this end must keep its key valid: a put
+    /// with a revoked key would break all lanes of the peer to this worker.
     pub fn is_closed(&self) -> bool {
         self.load(CLOSED) != 0
     }
@@ -82,20 +83,28 @@ impl Path {
         self.out.is_left()
     }
 
-    /// Closes the endpoint with all its lanes. The next lane gets a new one. One that still
-    /// connects goes on trying.
+    /// Closes the endpoint with all its lanes. The next lane gets a new one. An endpoint that is
+    /// still connecting is not closed.
     pub fn abort(&self) {
         self.out.abort();
     }
 
     /// The link of this end, once the lane is open. If the peer's thread may be away, and so may
-    /// not see a request, this end looks once more after each one.
+    /// not see a request, this end polls for a short time after each request.
     pub fn link(&self, may_peer_be_away: bool) -> impl Link + use<> {
         let path = self.clone();
         let way_in = self.way_in();
         let is_local = (way_in, self.way_out()) == (Way::Mapped, Way::Mapped);
-        let (asked, answered, owes, looks_again) = Default::default();
-        UcxLink { path, way_in, is_local, may_peer_be_away, asked, answered, owes, looks_again }
+        UcxLink {
+            path,
+            way_in,
+            is_local,
+            may_peer_be_away,
+            asked: 0,
+            answered: 0,
+            owes_wakeup: false,
+            polls_until: None,
+        }
     }
 
     fn word(&self, word: usize, value: u64) -> Word {
@@ -117,16 +126,16 @@ struct UcxLink {
     asked: u64,
     answered: u64,
     /// Whether this end has published something for which the peer had no wakeup.
-    owes: bool,
+    owes_wakeup: bool,
     /// Until when a publication may arrive that has passed the last request.
-    looks_again: Option<Instant>,
+    polls_until: Option<Instant>,
 }
 
 impl UcxLink {
     fn answer(&mut self) {
         let asked = self.path.load(ASKED);
         if core::mem::replace(&mut self.answered, asked) != asked {
-            self.owes = false;
+            self.owes_wakeup = false;
             self.path.out.push(Op::Tell(Some(self.path.word(WOKEN, asked))));
         }
     }
@@ -137,7 +146,7 @@ impl Link for UcxLink {
         let out = &self.path.out;
         if out.way != Way::Messages && out.has_news.load(Relaxed) {
             out.has_news.store(false, Relaxed);
-            self.owes = !self.is_local;
+            self.owes_wakeup = !self.is_local;
             // Pairs with the fence in `set_parked`.
             fence(SeqCst);
             self.answer();
@@ -151,7 +160,7 @@ impl Link for UcxLink {
     }
 
     fn receive(&mut self) {
-        if self.owes {
+        if self.owes_wakeup {
             self.answer();
         }
     }
@@ -170,13 +179,13 @@ impl Link for UcxLink {
                 path.out.push(Op::Tell(None));
             }
             if self.may_peer_be_away && !self.is_local {
-                self.looks_again = Some(now() + PASSING);
+                self.polls_until = Some(now() + POLL_AFTER_REQUEST);
             }
         }
-        self.looks_again.take_if(|until| now() >= *until);
+        self.polls_until.take_if(|until| now() >= *until);
     }
 
     fn needs_polling(&self, _: bool) -> bool {
-        self.looks_again.is_some()
+        self.polls_until.is_some()
     }
 }

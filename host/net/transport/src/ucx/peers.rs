@@ -149,7 +149,7 @@ impl Peers {
     /// Closes an endpoint whose peer takes no messages any more. Messages in transit are lost, and
     /// all other channels to this peer find that it has failed.
     pub fn abort(&mut self, context: &Context, peer: &Arc<Peer>) {
-        // In that mode, endpoints can be closed only after everything is sent.
+        // With `ErrorMode::None`, endpoints can be closed only after everything is sent.
         if self.mode == ErrorMode::None || peer.is_connecting(context) {
             return;
         }
@@ -321,7 +321,7 @@ fn create(
         return Err(status);
     }
     let info = describe(context, endpoint);
-    // In the other mode, a put with a void key ends the process.
+    // With `ErrorMode::None`, a put with a revoked key ends the process.
     let has_puts = mode == ErrorMode::Peer && printed::has_ordered_puts(&info);
     Ok(Peer {
         worker,

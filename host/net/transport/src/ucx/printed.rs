@@ -67,7 +67,10 @@ pub fn has_ordered_puts(endpoint: &str) -> bool {
     let is_put = |usage: &&str| ["rma", "rma_bw"].contains(usage);
     let mut used =
         connections(endpoint).filter(|(_, uses)| uses.contains(&"am") || uses.iter().any(is_put));
-    let (Some((transport, uses)), None) = (used.next(), used.next()) else { return false };
+    let Some((transport, uses)) = used.next() else { return false };
+    if used.next().is_some() {
+        return false;
+    }
     (transport.starts_with("rc_") || transport.starts_with("dc_")) && uses.iter().any(is_put)
 }
 

@@ -53,13 +53,21 @@ pub(super) struct Idle {
     since: Option<Nanos>,
     /// The round before the yield that is under way.
     yielded: Option<Nanos>,
-    /// Until when the thread does not yield, and for how long that was.
-    crowded: (Nanos, Duration),
+    /// After a slow yield, the thread does not yield until this time.
+    crowded_until: Nanos,
+    /// The length of that period, from which the next one grows.
+    crowded_for: Duration,
 }
 
 impl Idle {
     pub fn new(policy: IdlePolicy) -> Self {
-        Self { policy, since: None, yielded: None, crowded: (Nanos(0), Duration::ZERO) }
+        Self {
+            policy,
+            since: None,
+            yielded: None,
+            crowded_until: Nanos(0),
+            crowded_for: Duration::ZERO,
+        }
     }
 
     pub fn policy(&self) -> &IdlePolicy {
@@ -67,18 +75,18 @@ impl Idle {
     }
 
     pub fn restart(&mut self) {
-        (self.since, self.yielded) = (None, None);
+        self.since = None;
+        self.yielded = None;
     }
 
     /// Decides after a round that began at `now` and did `work`.
     #[inline]
     pub fn after(&mut self, work: usize, now: Nanos) -> Rest {
         if let Some(began) = self.yielded.take().filter(|at| now.since(*at) > YIELD_TIME_MAX) {
-            let (until, time) = self.crowded;
-            let is_again = began.since(until) < CROWDED_FOR;
-            let time = if is_again { time * 4 } else { Duration::ZERO };
-            let time = time.clamp(CROWDED_FOR, CROWDED_FOR_MAX);
-            self.crowded = (now.after(time), time);
+            let is_again = began.since(self.crowded_until) < CROWDED_FOR;
+            let time = if is_again { self.crowded_for * 4 } else { Duration::ZERO };
+            self.crowded_for = time.clamp(CROWDED_FOR, CROWDED_FOR_MAX);
+            self.crowded_until = now.after(self.crowded_for);
         }
         if work > 0 {
             self.since = None;
@@ -87,7 +95,7 @@ impl Idle {
         let idle = now.since(*self.since.get_or_insert(now));
         match idle.checked_sub(self.policy.spin) {
             None => Rest::Spin,
-            Some(time) if time < self.policy.yielding && now >= self.crowded.0 => {
+            Some(time) if time < self.policy.yielding && now >= self.crowded_until => {
                 self.yielded = Some(now);
                 Rest::Yield
             }

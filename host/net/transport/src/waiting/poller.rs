@@ -24,9 +24,9 @@ use std::task::Waker;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
 
-/// Time between two looks of a thread that never sleeps at sockets that carry only signals.
+/// How often a thread that never sleeps polls the sockets that carry only signals.
 const SIGNALS_EVERY: Duration = Duration::from_millis(10);
-/// Events of one look. Further sockets get their turn in the next.
+/// Most events of one `epoll_wait`. The next call reports the other sockets.
 const EVENTS_MAX: usize = 64;
 /// The key of the wakeup and of the alarm. The key of a socket is its descriptor.
 const OWN: u64 = u64::MAX;
@@ -47,18 +47,27 @@ pub struct Poller {
     wakeup: Wakeup,
     /// By key: whether the socket was reported since its owner last asked.
     reported: Mutex<BTreeMap<u64, Arc<AtomicBool>>>,
-    /// The sockets whose owners do not ask.
+    /// By key: the wakers of resting lanes, which do not check `reported` by themselves.
     resting: Mutex<BTreeMap<u64, Waker>>,
-    /// Set if the wakeup is edge-triggered: whether a look has met it since the last wait.
+    /// `Some` if the wakeup is edge-triggered. True if [`Poller::check`] has consumed an edge,
+    /// which epoll does not report again: the next wait must then return at once.
     edge: Option<AtomicBool>,
-    /// Number of sockets that carry data, and of those that rest.
-    with_data: AtomicUsize,
+    /// Number of sockets that carry data, plus those of resting lanes. While there are any, every
+    /// round polls.
+    urgent_sockets: AtomicUsize,
     /// See [`Poller::set_awake`].
     is_awake: AtomicBool,
-    /// When the last look was made.
+    /// When [`Poller::check`] last polled the sockets, in nanoseconds.
     checked: AtomicU64,
     alarm: Mutex<Option<OwnedFd>>,
     ucx: OnceLock<Ucx>,
+}
+
+/// The result of one `epoll_wait`.
+struct Polled {
+    events: usize,
+    /// Whether a wakeup or the alarm is among the events.
+    is_woken: bool,
 }
 
 impl Poller {
@@ -70,7 +79,7 @@ impl Poller {
         Self::with(None)
     }
 
-    /// The same for a thread that sleeps only in [`Poller::wait`], never in an event loop of its
+    /// A poller for a thread that sleeps only in [`Poller::wait`], never in an event loop of its
     /// own. Its wakeup need not be read, which saves a system call.
     ///
     /// # Errors
@@ -85,18 +94,17 @@ impl Poller {
         let wakeup = Wakeup::new()?;
         epoll::add(&epoll, &wakeup, EventData::new_u64(OWN), flags)
             .map_err(TransportError::os("epoll_ctl"))?;
-        let (is_awake, resting, reported, with_data, checked, alarm, ucx) = Default::default();
         Ok(Arc::new(Self {
             epoll,
             wakeup,
-            resting,
+            reported: Mutex::default(),
+            resting: Mutex::default(),
             edge,
-            is_awake,
-            reported,
-            with_data,
-            checked,
-            alarm,
-            ucx,
+            urgent_sockets: AtomicUsize::new(0),
+            is_awake: AtomicBool::new(false),
+            checked: AtomicU64::new(0),
+            alarm: Mutex::new(None),
+            ucx: OnceLock::new(),
         }))
     }
 
@@ -117,7 +125,8 @@ impl Poller {
         self.ucx.get()
     }
 
-    /// The last call before the thread sleeps in an event loop of its own.
+    /// Arms the UCX worker; if that allows no unlimited sleep, wakes the poller. Call it last
+    /// before the thread sleeps in an event loop of its own.
     pub fn arm(&self) {
         if self.ucx().is_some_and(|ucx| ucx.arm() != Duration::MAX) {
             self.wake();
@@ -152,7 +161,8 @@ impl Poller {
         self.wakeup.wake().ok();
     }
 
-    /// Says whether the thread will do a whole round before it sleeps. After `false`, it must.
+    /// While this is `true`, [`Poller::ask_for_round`] saves its system call. So after setting
+    /// `false`, the thread must do one complete round before it sleeps.
     pub fn set_awake(&self, is_awake: bool) {
         self.is_awake.store(is_awake, Relaxed);
         fence(SeqCst);
@@ -175,9 +185,11 @@ impl Poller {
     pub fn check(&self, now: Nanos) -> io::Result<()> {
         self.ucx().map(Ucx::progress);
         let is_due = now.since(Nanos(self.checked.load(Relaxed))) >= SIGNALS_EVERY;
-        if is_due || self.with_data.load(Relaxed) > 0 {
+        if is_due || self.urgent_sockets.load(Relaxed) > 0 {
             self.checked.store(now.0, Relaxed);
-            if let ((_, true), Some(edge)) = (self.look(Duration::ZERO)?, &self.edge) {
+            if self.poll(Duration::ZERO)?.is_woken
+                && let Some(edge) = &self.edge
+            {
                 edge.store(true, Relaxed);
             }
         }
@@ -210,7 +222,7 @@ impl Poller {
                 polled => polled?,
             };
         }
-        let (events, is_woken) = self.look(whole)?;
+        let Polled { events, is_woken } = self.poll(whole)?;
         if is_woken && self.edge.is_none() {
             self.wakeup.clear()?;
         }
@@ -238,8 +250,8 @@ impl Poller {
         Ok(())
     }
 
-    /// Returns the number of events, and whether the wakeup or the alarm is among them.
-    fn look(&self, timeout: Duration) -> io::Result<(usize, bool)> {
+    /// Calls `epoll_wait` once, marks the sockets that are ready, and wakes their resting lanes.
+    fn poll(&self, timeout: Duration) -> io::Result<Polled> {
         let mut events = [MaybeUninit::<Event>::uninit(); EVENTS_MAX];
         let events = match epoll::wait(&self.epoll, &mut events, Some(&timespec(timeout))) {
             Ok((events, _)) => &*events,
@@ -255,13 +267,13 @@ impl Poller {
                 self.end_rest(key).into_iter().for_each(Waker::wake);
             }
         }
-        Ok((events.len(), is_woken))
+        Ok(Polled { events: events.len(), is_woken })
     }
 
     fn end_rest(&self, key: u64) -> Option<Waker> {
-        let rouse = self.resting.locked().remove(&key)?;
-        self.with_data.fetch_sub(1, Relaxed);
-        Some(rouse)
+        let waker = self.resting.locked().remove(&key)?;
+        self.urgent_sockets.fetch_sub(1, Relaxed);
+        Some(waker)
     }
 }
 
@@ -290,7 +302,7 @@ pub struct Watched<S: AsFd> {
 impl<S: AsFd> Watched<S> {
     /// A socket that no poller watches yet.
     pub fn new(socket: S, carries: Carries) -> Self {
-        // Bytes may have been read before, and wait in the socket's owner.
+        // Begin as ready: the socket's owner may have buffered bytes, which epoll cannot report.
         let reported = Arc::new(AtomicBool::new(true));
         Self { socket, carries, poller: None, reported, wants_room: false }
     }
@@ -303,7 +315,7 @@ impl<S: AsFd> Watched<S> {
         self.unwatch();
         epoll::add(&poller.epoll, &self.socket, EventData::new_u64(self.key()), self.interest())?;
         poller.reported.locked().insert(self.key(), Arc::clone(&self.reported));
-        poller.with_data.fetch_add(usize::from(self.carries == Carries::Data), Relaxed);
+        poller.urgent_sockets.fetch_add(usize::from(self.carries == Carries::Data), Relaxed);
         self.poller = Some(Arc::clone(poller));
         Ok(())
     }
@@ -320,7 +332,7 @@ impl<S: AsFd> Watched<S> {
         epoll::delete(&poller.epoll, &self.socket).ok();
         poller.reported.locked().remove(&self.key());
         poller.end_rest(self.key());
-        poller.with_data.fetch_sub(usize::from(self.carries == Carries::Data), Relaxed);
+        poller.urgent_sockets.fetch_sub(usize::from(self.carries == Carries::Data), Relaxed);
     }
 
     /// Whether the socket may be ready. Each report counts once.
@@ -329,11 +341,11 @@ impl<S: AsFd> Watched<S> {
         self.poller.is_none() || self.reported.load(Relaxed) && self.reported.swap(false, Relaxed)
     }
 
-    /// Has the poller call `rouse` once, when the socket is ready; false if it has no poller.
-    pub fn rest(&mut self, rouse: Waker) -> bool {
+    /// Has the poller fire the waker once, when the socket is ready; false if it has no poller.
+    pub fn rest(&mut self, waker: Waker) -> bool {
         let Some(poller) = &self.poller else { return false };
-        let earlier = poller.resting.locked().insert(self.key(), rouse);
-        poller.with_data.fetch_add(earlier.is_none().into(), Relaxed);
+        let earlier = poller.resting.locked().insert(self.key(), waker);
+        poller.urgent_sockets.fetch_add(earlier.is_none().into(), Relaxed);
         true
     }
 

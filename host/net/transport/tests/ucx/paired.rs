@@ -52,7 +52,8 @@ impl Lane {
             assert!(!tx.is_left() && !rx.is_left());
             tx.open().expect("our credit") & rx.open().expect("our slots")
         });
-        let paths = [tx.regions(), rx.regions()].map(|it| Path::new(it).expect("an open end"));
+        let paths = [Path::new(tx.region(), tx.remote()), Path::new(rx.region(), rx.remote())]
+            .map(|it| it.expect("an open end"));
         if std::env::var_os("ZEPTO_UCX_WAY").is_some() {
             assert_eq!(paths.each_ref().map(Path::way_out), [Way::Puts; 2]);
         }
@@ -191,8 +192,8 @@ fn late_writer_reaches_no_memory() {
     drop((rx, other));
     // The system is likely to give this region the addresses of the last one.
     let ends = workers.clone().map(Paired::new);
-    let (_region, address) = ends[0].register(tx.regions().0.lines()).expect("a region");
-    let next = ends[1].connect(address, tx.regions().0.lines()).expect("its reader");
+    let (_region, address) = ends[0].register(tx.region().lines()).expect("a region");
+    let next = ends[1].connect(address, tx.region().lines()).expect("its reader");
     (1..=64).for_each(|index| assert!(tx.push(&pattern(index)).is_ok()));
     let mut rounds = 0;
     until("the device refuses the key", || {
@@ -210,7 +211,7 @@ fn endpoint_can_be_aborted_while_it_connects() {
     let (mut tx, _rx) = lane(&ends[0], &ends[1], spec(256)).expect("a lane");
     exchange_grants(&ends);
     tx.open().expect("our credit");
-    Path::new(tx.regions()).expect("an open end").abort();
+    Path::new(tx.region(), tx.remote()).expect("an open end").abort();
     let mut next = Lane::between([workers[0].clone(), ucx()]);
     next.send(1);
     next.settle();

@@ -5,7 +5,8 @@ use crate::testing::feed_position;
 use proptest::prelude::*;
 use zepto_cluster::recovery::RecoveryStep;
 use zepto_cluster::recovery::disks::{DiskReport, DiskState};
-use zepto_cluster::recovery::holes::{HoledCopy, Mended};
+use zepto_cluster::recovery::holes::{HoledCopy, Repaired};
+use zepto_cluster::topology::auto_restores::{AutoRestoreStep, FeedNumbers, Outcome, Source};
 use zepto_cluster::topology::deletions::{Deletion, Selector};
 use zepto_cluster::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_cluster::topology::history::{HistoryStep, Keep};
@@ -14,7 +15,6 @@ use zepto_cluster::topology::journals::{
     Condition, IncarnationRecord, JournalStep, Offer, OfferedCopy,
 };
 use zepto_cluster::topology::restores::{RestoreEnd, RestorePart, RestoreStep};
-use zepto_cluster::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_cluster::topology::snapshots::SnapshotStep;
 use zepto_cluster::topology::strategy::{Call, Change, Choice};
 use zepto_cluster::topology::writers::WriterStep;
@@ -116,7 +116,7 @@ fn every_command() -> Vec<(Command, &'static str)> {
             Command::CreateCluster { cluster: 0x0123_4567_89ab_cdef, bits: 12, copies: 0 },
             "07 17 ef9bafcdf8acd19101 0c 00",
         ),
-        (Command::Return(Box::new(ReturnStep::Wait("w".into()))), "0b 18 01 01 77"),
+        (Command::AutoRestore(Box::new(AutoRestoreStep::Wait("w".into()))), "0b 18 01 01 77"),
         (Command::Journal(Box::new(JournalStep::On)), "0c 19 01"),
         (Command::Delete(Box::new(deletion())), "0c 1a 01 01 02 03 ac02 04 05 01 06 07 08 09"),
         (
@@ -186,8 +186,8 @@ fn of_journals() -> Vec<(Command, &'static str)> {
     let changes = vec![AssignmentChange { partition, epoch: Epoch(9), what: ChangeKind::Release }];
     let holed = vec![HoledCopy { partition, ticks: 2, settled: 5 }];
     let holed = JournalStep::HoledOffer { node, incarnation, offer: Offer::default(), holed };
-    let mended =
-        JournalStep::Mended(vec![Mended { partition, since: Epoch(9), left: Some((4, 2)) }]);
+    let repaired =
+        JournalStep::Repaired(vec![Repaired { partition, since: Epoch(9), left: Some((4, 2)) }]);
     let keep = Keep { age_ns: Some(1), tables: [(2, None)].into(), swept_ns: 3 };
     let old = Deletion {
         selector: Selector::new(1, None, 0..=2),
@@ -212,7 +212,7 @@ fn of_journals() -> Vec<(Command, &'static str)> {
         (HistoryStep::Restart(node, incarnation).into(), "14 19 05 04 07 ac02"),
         (HistoryStep::Overdue(node, incarnation).into(), "14 19 05 05 07 ac02"),
         (Command::Journal(Box::new(holed)), "13 19 03 07 ac02 00 00 01 03 02 05"),
-        (Command::Journal(Box::new(mended)), "13 19 04 01 03 09 01 04 02"),
+        (Command::Journal(Box::new(repaired)), "13 19 04 01 03 09 01 04 02"),
         (Command::Journal(Box::new(create)), "0c 19 00 ac02 0c 02"),
         (
             Command::Journal(Box::new(offer)),
@@ -286,7 +286,7 @@ fn snapshot_steps() -> Vec<(SnapshotStep, &'static str)> {
 }
 
 /// The other steps of a return.
-fn return_steps() -> Vec<(ReturnStep, &'static str)> {
+fn auto_restore_steps() -> Vec<(AutoRestoreStep, &'static str)> {
     let source = Source {
         node: NodeId(7),
         snapshot: "s".into(),
@@ -297,11 +297,11 @@ fn return_steps() -> Vec<(ReturnStep, &'static str)> {
         is_whole: true,
         is_newest: true,
     };
-    let report = |outcome| ReturnStep::Report { part: ProducerId(300), begun: 9, outcome };
+    let report = |outcome| AutoRestoreStep::Report { part: ProducerId(300), begun: 9, outcome };
     let numbers = vec![FeedNumbers { feed: ProducerId(300), last: vec![(PartitionId(3), 4)] }];
     vec![
         (
-            ReturnStep::Assign { seen: 9, at_ms: 1, sources: vec![source] },
+            AutoRestoreStep::Assign { seen: 9, at_ms: 1, sources: vec![source] },
             "0b 18 00 09 01 01 07 01 73 ac02 02 01 00 ab02 00 01 01",
         ),
         (report(Outcome::Checked), "0b 18 02 ac02 09 00"),
@@ -314,8 +314,14 @@ fn return_steps() -> Vec<(ReturnStep, &'static str)> {
             report(Outcome::Failed(Partitions::all(2), "w".into())),
             "0b 18 02 ac02 09 03 01 00 01 01 77",
         ),
-        (ReturnStep::End { seen: 9, at_ms: 1, cancelled_by: "o".into() }, "0b 18 03 09 01 01 6f"),
-        (ReturnStep::Resume { seen: 9, partitions: Partitions::all(2) }, "0b 18 04 09 01 00 01"),
+        (
+            AutoRestoreStep::End { seen: 9, at_ms: 1, cancelled_by: "o".into() },
+            "0b 18 03 09 01 01 6f",
+        ),
+        (
+            AutoRestoreStep::Resume { seen: 9, partitions: Partitions::all(2) },
+            "0b 18 04 09 01 00 01",
+        ),
     ]
 }
 
@@ -346,7 +352,7 @@ fn number(command: &Command) -> usize {
         Command::Snapshot(_) => 21,
         Command::Copies { .. } => 22,
         Command::CreateCluster { .. } => 23,
-        Command::Return(_) => 24,
+        Command::AutoRestore(_) => 24,
         Command::Journal(_) => 25,
         Command::Delete(_) => 26,
         Command::Deploy(_) => 27,
@@ -374,10 +380,11 @@ fn bytes_of_every_command_are_stable() {
     assert_eq!(commands.len(), 33);
     let snapshots = snapshot_steps().into_iter();
     let snapshots = snapshots.map(|(step, pinned)| (Command::Snapshot(Box::new(step)), pinned));
-    let returns = return_steps().into_iter();
-    let returns = returns.map(|(step, pinned)| (Command::Return(Box::new(step)), pinned));
+    let auto_restores = auto_restore_steps().into_iter();
+    let auto_restores =
+        auto_restores.map(|(step, pinned)| (Command::AutoRestore(Box::new(step)), pinned));
     for (command, pinned) in
-        snapshots.chain(returns).chain(of_journals()).chain(of_plugins()).chain(of_disks())
+        snapshots.chain(auto_restores).chain(of_journals()).chain(of_plugins()).chain(of_disks())
     {
         let bytes = encode(&command).unwrap();
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");

@@ -75,13 +75,14 @@ impl Raft {
         let last = state.map_err(|error| Reason::Failed(error.to_string()))?.last_log_id;
         let metrics = self.metrics();
         let term = vote_term(&metrics.vote) + 1;
-        self.check_others(&others, lost, (term, last)).await?;
+        self.check_others(&others, lost, term, last).await?;
         let Some(sender) = others.iter().find(|peer| lost.contains(&peer.name)) else {
             return Err(Reason::Invalid("no node is said to be lost".into()));
         };
         let membership = metrics.membership_config.membership();
         let is_lost = |id: &_| others.iter().any(|it| it.id == *id && lost.contains(&it.name));
-        // Otherwise each decision has needed a survivor, and none of those knows more.
+        // Decisions can be lost only with a majority. Otherwise a survivor took part in each one,
+        // and `check_others` has found that no survivor knows more than this peer.
         let were_majority =
             2 * membership.voter_ids().filter(is_lost).count() > membership.voter_ids().count();
         let nodes = membership.nodes().map(|(id, contact)| (*id, contact.clone()));
@@ -126,7 +127,8 @@ impl Raft {
         &self,
         others: &[Peer],
         lost: &BTreeSet<String>,
-        (term, last): (u64, Option<LogId>),
+        term: u64,
+        last: Option<LogId>,
     ) -> Result<(), Reason> {
         let vote = Vote { leader_id: LeaderId::new(term, self.id), committed: false };
         let question = VoteRequest { vote, last_log_id: last, leadership_transfer: false };

@@ -21,10 +21,14 @@ use serde::de::DeserializeOwned;
 use std::path::Path;
 use zepto_core::hash::{digest, mix};
 
+/// A stored entry: term, kind, digest and payload. redb stores the type of a table in the file, so
+/// this has to stay a tuple.
+type Row<'a> = (u64, u8, u64, &'a [u8]);
+
 /// Version of the tables below; format 1 is the log of a single node.
 const FORMAT: u64 = 2;
 const META_VOTER: &str = "voter";
-const ENTRIES: TableDefinition<u64, (u64, u8, u64, &[u8])> = TableDefinition::new("entries");
+const ENTRIES: TableDefinition<u64, Row<'_>> = TableDefinition::new("entries");
 const NOTES: TableDefinition<&str, &[u8]> = TableDefinition::new("notes");
 const NOTE_VOTE: &str = "vote";
 const NOTE_COMMITTED: &str = "committed";
@@ -61,7 +65,7 @@ pub(crate) enum Change {
     /// The names that it needs are in the file already.
     Snapshot(SnapshotMeta, Bytes),
     /// Writes a block of names, unless the stored one has as many.
-    Names(u32, u32, Bytes),
+    Names { block: u32, count: u32, names: Bytes },
 }
 
 /// The contents of the file besides its entries.
@@ -162,10 +166,11 @@ impl Disk {
         for row in rows.range(range).map_err(LogError::disk)? {
             let (index, row) = row.map_err(LogError::disk)?;
             let row = row.value();
-            if row.3.len() > bytes_left && !entries.is_empty() {
+            let (.., payload) = row;
+            if payload.len() > bytes_left && !entries.is_empty() {
                 break;
             }
-            bytes_left = bytes_left.saturating_sub(row.3.len());
+            bytes_left = bytes_left.saturating_sub(payload.len());
             entries.push(decode(index.value(), row)?);
         }
         Ok(entries)
@@ -273,12 +278,12 @@ fn apply(transaction: &WriteTransaction, change: &Change) -> Result<(), WriteErr
                 stored.transpose().map_err(|error| WriteError::Encoding(error.to_string()))?;
             let index = |meta: &SnapshotMeta| meta.last_log_id.map(|last| last.index);
             if stored.is_none_or(|stored| index(&stored) <= index(meta)) {
-                let meta = print(meta)?;
+                let meta = to_bytes(meta)?;
                 let sum = digest(&meta) ^ mix(digest(&data.0));
                 table.insert(0, (meta.as_slice(), sum, &*data.0))?;
             }
         }
-        Change::Names(block, count, names) => {
+        Change::Names { block, count, names } => {
             let mut table = transaction.open_table(NAMES)?;
             let stored = table.get(block)?.map_or(0, |row| row.value().0);
             if stored < *count {
@@ -294,11 +299,11 @@ fn note(
     name: &str,
     value: &impl Serialize,
 ) -> Result<(), WriteError> {
-    transaction.open_table(NOTES)?.insert(name, print(value)?.as_slice())?;
+    transaction.open_table(NOTES)?.insert(name, to_bytes(value)?.as_slice())?;
     Ok(())
 }
 
-fn print(value: &impl Serialize) -> Result<Vec<u8>, WriteError> {
+fn to_bytes(value: &impl Serialize) -> Result<Vec<u8>, WriteError> {
     postcard::to_stdvec(value).map_err(|error| WriteError::Encoding(error.to_string()))
 }
 
@@ -314,11 +319,11 @@ fn encode(payload: &Payload) -> Result<(u8, std::borrow::Cow<'_, [u8]>), WriteEr
     Ok(match payload {
         Payload::Blank => (BLANK, [].as_slice().into()),
         Payload::Normal(bytes) => (COMMAND, (&*bytes.0).into()),
-        Payload::Membership(membership) => (MEMBERSHIP, print(membership)?.into()),
+        Payload::Membership(membership) => (MEMBERSHIP, to_bytes(membership)?.into()),
     })
 }
 
-fn decode(index: u64, row: (u64, u8, u64, &[u8])) -> Result<Entry, LogError> {
+fn decode(index: u64, row: Row<'_>) -> Result<Entry, LogError> {
     let (term, kind, expected, bytes) = row;
     if sum(term, index, kind, bytes) != expected {
         return Err(LogError::Damaged(format!("the digest of entry {index} does not match")));

@@ -1,4 +1,4 @@
-//! Proposals in flight through this leader: limited in number, and one per subject (C7).
+//! Proposals in flight through this leader: limited in number, and one per subject.
 
 use crate::claims::Claims;
 use crate::outcome::{Reason, Subject};

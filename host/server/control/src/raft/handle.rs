@@ -12,6 +12,7 @@ use crate::outcome::{BarrierError, Outcome, Reason};
 use core::time::Duration;
 use futures_util::future::BoxFuture;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse};
+use std::sync::atomic::Ordering;
 use zepto_core::lock::Lock;
 
 /// Why a node ends whose log has other entries than that of its cluster, and what helps.
@@ -56,18 +57,19 @@ impl Raft {
     /// # Errors
     /// The message is not valid or for another voter, or consensus has ended here.
     pub fn handle(&self, request: Vec<u8>) -> BoxFuture<'_, Result<Vec<u8>, HandleError>> {
-        Box::pin(self.take(request))
+        Box::pin(self.decode_and_answer(request))
     }
 
-    async fn take(&self, request: Vec<u8>) -> Result<Vec<u8>, HandleError> {
-        let envelope: Envelope = wire::decode(&request).map_err(HandleError::Malformed)?;
+    async fn decode_and_answer(&self, request: Vec<u8>) -> Result<Vec<u8>, HandleError> {
+        let envelope: Envelope =
+            wire::decode(&request).map_err(|error| HandleError::Malformed(error.to_string()))?;
         drop(request);
         if envelope.to != self.id {
             return Err(HandleError::OtherPeer { wanted: envelope.to, me: self.id });
         }
-        wire::vet(&envelope.request).map_err(HandleError::Malformed)?;
+        wire::vet(&envelope.request).map_err(|error| HandleError::Malformed(error.to_string()))?;
         let response = self.answer(envelope.request).await?;
-        wire::encode(&response).map_err(HandleError::Ended)
+        wire::encode(&response).map_err(|error| HandleError::Ended(error.to_string()))
     }
 
     async fn answer(&self, request: Request) -> Result<Response, HandleError> {
@@ -104,8 +106,14 @@ impl Raft {
         }
     }
 
+    /// Whether consensus has ended here because a leader has contradicted applied entries.
+    pub fn has_forked(&self) -> bool {
+        self.has_forked.load(Ordering::Acquire)
+    }
+
     /// Ends consensus on this peer, which has applied entries that the cluster does not have.
     async fn end_contradicted(&self) -> HandleError {
+        self.has_forked.store(true, Ordering::Release);
         self.flights.close(Reason::Failed(CONTRADICTED.into()));
         if let Err(error) = self.core.shutdown().await {
             tracing::error!(%error, "consensus stopped with an error");
@@ -150,7 +158,7 @@ impl Raft {
         let meta = chunk.meta.clone();
         let bytes = {
             let mut incoming = self.incoming.locked();
-            match Incoming::take(&mut incoming, &chunk) {
+            match Incoming::add_piece(&mut incoming, &chunk) {
                 Some(have) => return Ok(ChunkAnswer::Have(have)),
                 None => incoming.take().map(|incoming| incoming.bytes).unwrap_or_default(),
             }
@@ -163,7 +171,8 @@ impl Raft {
         }
         drop(topology);
         // A late snapshot may end before entries that this leader has sent since, which openraft
-        // does not expect. If the log has its last entry, committing that makes it needless.
+        // does not expect. If the log has the snapshot's last entry, committing that entry makes
+        // the snapshot needless.
         let now = self.metrics();
         let last = meta.last_log_id;
         if vote == now.vote && vote.committed && now.last_log_index > last.map(|last| last.index) {
@@ -182,15 +191,13 @@ impl Raft {
 
 impl Incoming {
     /// Adds a piece. Returns the number of received bytes, or `None` if the snapshot is complete.
-    fn take(slot: &mut Option<Self>, chunk: &Chunk) -> Option<u64> {
+    fn add_piece(slot: &mut Option<Self>, chunk: &Chunk) -> Option<u64> {
         let same = slot.as_ref().is_some_and(|incoming| {
             (incoming.vote, incoming.digest, incoming.total)
                 == (chunk.vote, chunk.digest, chunk.total)
         });
         if !same {
-            let vote = chunk.vote;
-            let digest = chunk.digest;
-            let total = chunk.total;
+            let Chunk { vote, digest, total, .. } = *chunk;
             *slot = Some(Self { vote, digest, total, bytes: Vec::new() });
         }
         let incoming = slot.as_mut()?;

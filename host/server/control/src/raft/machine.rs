@@ -6,7 +6,7 @@
 //! differ.
 
 use super::disk::Change;
-use super::snapshot::{self, BLOCK_NAMES, SnapshotError};
+use super::snapshot::{self, BLOCK_NAMES, SnapshotError, Split};
 use super::store::LogStore;
 use super::types::{
     Answer, Bytes, Entry, LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, Types,
@@ -41,8 +41,8 @@ pub(crate) struct Builder {
     store: LogStore,
     state: Arc<State>,
     meta: SnapshotMeta,
-    /// For the file, and the number of names that the file needs besides.
-    split: Result<(Vec<u8>, u32), SnapshotError>,
+    /// The topology, encoded when the builder was made.
+    split: Result<Split, SnapshotError>,
 }
 
 impl Machine {
@@ -113,17 +113,18 @@ impl Machine {
 async fn store_snapshot(
     store: &LogStore,
     meta: &SnapshotMeta,
-    split: Result<(Vec<u8>, u32), SnapshotError>,
+    split: Result<Split, SnapshotError>,
     encode_names: impl Fn(Range<u32>) -> Result<Vec<u8>, SnapshotError>,
 ) -> io::Result<Bytes> {
-    let (bytes, names) = split.map_err(io::Error::other)?;
+    let Split { bytes, names } = split.map_err(io::Error::other)?;
     let mut stored = if names > 0 { store.disk().names().map_err(io::Error::other)? } else { 0 };
     while stored < names {
         let block = stored / BLOCK_NAMES;
         let first = block * BLOCK_NAMES;
         stored = names.min(first + BLOCK_NAMES);
         let block_names = encode_names(first..stored).map_err(io::Error::other)?;
-        store.write(Change::Names(block, stored - first, Bytes(block_names.into()))).await?;
+        let count = stored - first;
+        store.write(Change::Names { block, count, names: Bytes(block_names.into()) }).await?;
     }
     let bytes = Bytes(bytes.into());
     store.write(Change::Snapshot(meta.clone(), bytes.clone())).await?;

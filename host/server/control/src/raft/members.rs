@@ -30,6 +30,21 @@ pub enum Demoted {
     Removed,
 }
 
+/// Why a node may not become a peer.
+#[derive(Debug, thiserror::Error)]
+enum NotAdmitted {
+    #[error("a peer has an id, a name and an address")]
+    Incomplete,
+    #[error("a peer's name has up to 64 bytes and its address up to 256")]
+    TooLong,
+    #[error("the control log has the maximum number of peers")]
+    TooManyPeers,
+    #[error("the name {0:?} belongs to the leader, which is alive")]
+    NameOfLeader(String),
+    #[error("the name {name:?} belongs to voter {voter:016x}")]
+    NameTaken { name: String, voter: u64 },
+}
+
 type Change = ChangeMembers<u64, Contact>;
 
 impl Raft {
@@ -48,8 +63,8 @@ impl Raft {
             .filter(|(id, contact)| **id != peer.id && contact.name == peer.name)
             .map(|(id, _)| *id)
             .collect();
-        if let Err(why) = self.may_admit(&metrics, &peer, &namesakes, replace) {
-            return Outcome::refused(Reason::Invalid(why));
+        if let Err(why) = self.check_admission(&metrics, &peer, &namesakes, replace) {
+            return Outcome::refused(Reason::Invalid(why.to_string()));
         }
         let id = peer.id;
         let contact = peer.contact();
@@ -59,45 +74,45 @@ impl Raft {
                 let index = metrics.membership_config.log_id().map_or(0, |id| id.index);
                 Outcome::Committed { index }
             }
-            Some(_) => self.change(Change::SetNodes(nodes), true, end).await,
-            None => self.change(Change::AddNodes(nodes), true, end).await,
+            Some(_) => self.change(Change::SetNodes(nodes), Demoted::Learner, end).await,
+            None => self.change(Change::AddNodes(nodes), Demoted::Learner, end).await,
         };
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         for old in namesakes {
             let Outcome::Committed { .. } = outcome else { break };
             let old_set = BTreeSet::from([old]);
             outcome = if voters.contains(&old) {
-                self.change(Change::RemoveVoters(old_set), false, end).await
+                self.change(Change::RemoveVoters(old_set), Demoted::Removed, end).await
             } else {
-                self.change(Change::RemoveNodes(old_set), false, end).await
+                self.change(Change::RemoveNodes(old_set), Demoted::Removed, end).await
             };
         }
         outcome
     }
 
-    fn may_admit(
+    fn check_admission(
         &self,
         metrics: &RaftMetrics<Types>,
         peer: &Peer,
         namesakes: &[u64],
         replace: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), NotAdmitted> {
         let known = metrics.membership_config.membership();
         if peer.id == 0 || peer.name.is_empty() || peer.address.is_empty() {
-            return Err("a peer has an id, a name and an address".into());
+            return Err(NotAdmitted::Incomplete);
         }
         if peer.name.len() > NODE_NAME_BYTES_MAX || peer.address.len() > ADDRESS_BYTES_MAX {
-            return Err("a peer's name has up to 64 bytes and its address up to 256".into());
+            return Err(NotAdmitted::TooLong);
         }
         if known.get_node(&peer.id).is_none() && known.nodes().count() >= LOG_PEERS_MAX {
-            return Err("the control log has the maximum number of peers".into());
+            return Err(NotAdmitted::TooManyPeers);
         }
         if namesakes.contains(&self.id) {
-            return Err(format!("the name {:?} belongs to the leader, which is alive", peer.name));
+            return Err(NotAdmitted::NameOfLeader(peer.name.clone()));
         }
         match namesakes.first() {
             Some(old) if !replace => {
-                Err(format!("the name {:?} belongs to voter {old:016x}", peer.name))
+                Err(NotAdmitted::NameTaken { name: peer.name.clone(), voter: *old })
             }
             _ => Ok(()),
         }
@@ -132,7 +147,7 @@ impl Raft {
             }
             sleep(self.wire.times.heartbeat).await;
         }
-        self.change(Change::ReplaceAllVoters(voters), demoted == Demoted::Learner, end).await
+        self.change(Change::ReplaceAllVoters(voters), demoted, end).await
     }
 
     /// Removes a learner. Succeeds if it is already removed.
@@ -149,7 +164,8 @@ impl Raft {
             let index = metrics.membership_config.log_id().map_or(0, |id| id.index);
             return Outcome::Committed { index };
         }
-        self.change(Change::RemoveNodes(BTreeSet::from([id])), false, end_of(deadline)).await
+        self.change(Change::RemoveNodes(BTreeSet::from([id])), Demoted::Removed, end_of(deadline))
+            .await
     }
 
     /// Asks another voter to lead, before this node stops. May fail: check the leader afterwards.
@@ -181,9 +197,10 @@ impl Raft {
         while shown() < Some(index) && metrics.changed().await.is_ok() {}
     }
 
-    fn change(&self, change: Change, retain: bool, end: Instant) -> BoxFuture<'_, Outcome> {
+    fn change(&self, change: Change, demoted: Demoted, end: Instant) -> BoxFuture<'_, Outcome> {
         Box::pin(async move {
             let core = self.core.clone();
+            let retain = demoted == Demoted::Learner;
             let steps = match change {
                 Change::ReplaceAllVoters(_) | Change::RemoveVoters(_) => 2,
                 _ => 1,

@@ -68,6 +68,7 @@ use flights::Flights;
 use handle::Incoming;
 use machine::Machine;
 use net::Wire;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use store::LogStore;
 use tokio::time::Instant;
@@ -92,7 +93,9 @@ pub struct Raft {
     incoming: Mutex<Option<Incoming>>,
     transactions: Arc<AtomicU64>,
     /// When a leader last sent something to this peer.
-    led: Mutex<Option<Instant>>,
+    leader_heard_at: Mutex<Option<Instant>>,
+    /// See [`Self::has_forked`].
+    has_forked: AtomicBool,
 }
 
 impl fmt::Debug for Raft {

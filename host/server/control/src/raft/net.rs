@@ -93,9 +93,12 @@ impl Wire {
         deadline: Duration,
     ) -> core::result::Result<Response, LinkFailure> {
         let envelope = Envelope { from: self.me, to: to.id, request };
-        let bytes = wire::encode(&envelope).map_err(LinkFailure::Unreachable)?;
+        let bytes =
+            wire::encode(&envelope).map_err(|error| LinkFailure::Unreachable(error.to_string()))?;
         match timeout(deadline, self.link.call(to, bytes, deadline)).await {
-            Ok(answer) => wire::decode(&answer?).map_err(LinkFailure::Unknown),
+            Ok(answer) => {
+                wire::decode(&answer?).map_err(|error| LinkFailure::Unknown(error.to_string()))
+            }
             Err(_) => Err(LinkFailure::Unknown(format!("the deadline of {deadline:?} passed"))),
         }
     }
@@ -110,13 +113,13 @@ impl Channel {
     }
 
     /// The deadline of a small message, whose answer may wait for the peer's disk.
-    fn short(&self) -> Duration {
+    fn short_deadline(&self) -> Duration {
         self.wire.times.connect + self.wire.times.send
     }
 
     /// The deadline of entries: short, so that lost ones are soon sent again, but longer for large
     /// ones.
-    fn long(&self, append: &AppendEntriesRequest<Types>) -> Duration {
+    fn append_deadline(&self, append: &AppendEntriesRequest<Types>) -> Duration {
         let bytes: usize = append.entries.iter().map(store::weight).sum();
         let transfer = Duration::from_millis((bytes as u64 * APPEND_MIB_MS) >> 20);
         self.wire.times.election_min + transfer
@@ -175,7 +178,11 @@ impl RaftNetworkV2<Types> for Channel {
         append: AppendEntriesRequest<Types>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>> {
-        let deadline = if append.entries.is_empty() { self.short() } else { self.long(&append) };
+        let deadline = if append.entries.is_empty() {
+            self.short_deadline()
+        } else {
+            self.append_deadline(&append)
+        };
         let from_start = append.prev_log_id.is_none();
         match self.ask(Request::Append(append), deadline).await? {
             // Nothing can conflict with the beginning of the log.

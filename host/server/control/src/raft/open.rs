@@ -60,7 +60,8 @@ impl Raft {
     /// wrong.
     pub fn open(
         path: &Path,
-        (name, address): (&str, &str),
+        name: &str,
+        address: &str,
         link: impl PeerLink,
         times: Times,
         events: EventSink,
@@ -211,7 +212,8 @@ impl Unstarted {
             flights: Arc::new(Flights::default()),
             incoming: Mutex::new(None),
             transactions: self.transactions,
-            led: Mutex::default(),
+            has_forked: false.into(),
+            leader_heard_at: Mutex::default(),
         });
         // It ends with consensus.
         drop(tokio::spawn(super::pace::run(&raft)));

@@ -34,7 +34,7 @@ async fn step(raft: &Weak<Raft>, is_leader: bool) -> Option<Duration> {
         raft.core.trigger().heartbeat().await.ok()?;
         return Some(times.heartbeat);
     }
-    let silence = raft.led.locked().map_or(Duration::MAX, |heard| heard.elapsed());
+    let silence = raft.leader_heard_at.locked().map_or(Duration::MAX, |heard| heard.elapsed());
     let until_election = times.election_min.saturating_sub(silence);
     raft.core.runtime_config().tick(until_election.is_zero());
     Some(if until_election.is_zero() { times.election_min } else { until_election })

@@ -23,7 +23,8 @@ pub(crate) struct Places(BTreeMap<u64, ReportedAddress>);
 #[derive(Debug, Default)]
 struct ReportedAddress {
     address: String,
-    /// The address in the log at the time of the report, or empty. If the log changes, it is newer.
+    /// The address in the log at the time of the report, or empty. Once the log has another
+    /// address, the report is outdated.
     logged_then: String,
     /// Whether the log's address is next.
     prefers_logged: bool,
@@ -41,7 +42,8 @@ impl Places {
         }
         let place = self.0.entry(id).or_default();
         if place.address != address || place.logged_then != logged {
-            (place.address, place.logged_then) = (address.into(), logged.into());
+            place.address = address.into();
+            place.logged_then = logged.into();
             place.prefers_logged = false;
         }
     }

@@ -3,29 +3,29 @@
 //! They are one byte for the format, a digest of the rest, the placement, and all symbol names in
 //! order of their ids. Format 2 has the cluster version before the placement. From version 3 on, it
 //! has the feed positions and the state of the balancing after the placement, from version 4 on
-//! also the jobs, from version 5 on the snapshots of ticks, from version 6 on whether the
-//! number of copies is still open, from version 10 on the return of ticks, from version 11 on
-//! journals and deletions, from version 12 on deploys and the state of the strategy, from version
-//! 15 on losses, disks and drains, from version 17 on the writers that must be alone, from
-//! version 18 on holes and unfinished fills, from version 19 on history, and from version 24 on
-//! the claims of identities. From version 6 on, the first name may be empty: no symbol has its id.
-//! Clusters of version 1 use format 1, because their members may know no other. The format is
-//! stable, on disk and on the wire. A snapshot is not trusted more than a message: [`decode`]
-//! returns only a topology that obeys every rule.
+//! also the jobs, from version 5 on the snapshots of ticks, from version 6 on whether the number of
+//! copies is still open, from version 10 on automatic restores, from version 11 on journals and
+//! deletions, from version 12 on deploys and the state of the strategy, from version 15 on losses,
+//! disks and drains, from version 17 on the writers that must be alone, from version 18 on holes
+//! and unfinished fills, from version 19 on history, and from version 24 on the claims of
+//! identities. From version 6 on, the first name may be empty: no symbol has its id. Clusters of
+//! version 1 use format 1, because their members may know no other. The format is stable, on disk
+//! and on the wire. A snapshot is not trusted more than a message: [`decode`] returns only a
+//! topology that obeys every rule.
 //!
 //! There may be millions of names, and they never change. So the file of the log has them in blocks
-//! of their own, and each is written once ([`split`], [`join`]). Only clusters in which nobody can
-//! go back to a program that does not know this use it.
+//! of their own, and each is written once ([`split`], [`join`]). This begins with
+//! `Version::EXCHANGE_NAMES`, when no node can go back to a program that cannot read blocks.
 
 use core::ops::Range;
 use serde::Deserialize;
 use std::sync::Arc;
 use zepto_cluster::recovery::Recovery;
+use zepto_cluster::topology::auto_restores::AutoRestores;
 use zepto_cluster::topology::deletions::Deletions;
 use zepto_cluster::topology::deploys::Deploys;
 use zepto_cluster::topology::jobs::Jobs;
 use zepto_cluster::topology::journals::Journals;
-use zepto_cluster::topology::returns::Returns;
 use zepto_cluster::topology::snapshots::Snapshots;
 use zepto_cluster::topology::{Balancing, FeedPosition, FeedPositions, Placement, Topology};
 use zepto_core::hash::digest;
@@ -33,9 +33,9 @@ use zepto_core::limits::{FEED_POSITIONS_MAX, SNAPSHOT_BYTES_MAX, SYMBOLS_MAX};
 use zepto_core::symbols::Symbols;
 use zepto_core::version::Version;
 
-/// For clusters of version 1.
+/// The format for clusters of version 1.
 const FIRST: u8 = 1;
-/// With the cluster version.
+/// The format that has the cluster version.
 const NEWEST: u8 = 2;
 const HEAD: usize = 9;
 /// Only in the file: the number of names, and all that is before the names in format 2.
@@ -101,7 +101,7 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
         bytes = postcard::to_extend(&topology.copies_are_open, bytes).map_err(malformed)?;
     }
     if *version >= Version::RETURNS {
-        bytes = postcard::to_extend(&*placement.returns, bytes).map_err(malformed)?;
+        bytes = postcard::to_extend(&*placement.auto_restores, bytes).map_err(malformed)?;
     }
     if *version >= Version::JOURNAL {
         let both = (&*placement.journals, &*placement.deletions);
@@ -152,15 +152,23 @@ pub(crate) fn encode_names(symbols: &Symbols, ids: Range<u32>) -> Result<Vec<u8>
         .try_fold(Vec::new(), |bytes, name| postcard::to_extend(name, bytes).map_err(malformed))
 }
 
-/// Encodes a topology for the file. Returns the number of names that the file needs besides.
-pub(crate) fn split(topology: &Topology) -> Result<(Vec<u8>, u32), SnapshotError> {
+/// A snapshot as the file stores it.
+#[derive(Clone)]
+pub(crate) struct Split {
+    pub bytes: Vec<u8>,
+    /// The number of names that `bytes` leaves out, and that the file must have in its blocks.
+    pub names: u32,
+}
+
+/// Encodes a topology for the file.
+pub(crate) fn split(topology: &Topology) -> Result<Split, SnapshotError> {
     if topology.version < Version::EXCHANGE_NAMES {
-        return Ok((encode(topology)?, 0));
+        return Ok(Split { bytes: encode(topology)?, names: 0 });
     }
     let names = topology.symbols.len();
     let mut bytes = vec![SPLIT];
     bytes.extend(names.to_le_bytes());
-    Ok((extend_without_names(bytes, topology)?, names))
+    Ok(Split { bytes: extend_without_names(bytes, topology)?, names })
 }
 
 /// Makes the bytes of a snapshot from what the file has. `block` returns a block of names: how many
@@ -197,6 +205,18 @@ pub(crate) fn join<E: From<SnapshotError>>(
 
 /// Decodes and checks a topology.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
+    let (version, body) = take_head(bytes)?;
+    let (mut topology, body) = take_without_names(body, version)?;
+    let rest = take_names(body, &mut topology)?;
+    match rest.len() {
+        0 => Ok(topology),
+        rest => Err(malformed(format!("{rest} bytes follow it"))),
+    }
+}
+
+/// Checks the length, the format and the digest, and reads the cluster version. Like all `take`
+/// functions, it also returns the bytes that follow.
+fn take_head(bytes: &[u8]) -> Result<(Version, &[u8]), SnapshotError> {
     if bytes.len() > SNAPSHOT_BYTES_MAX {
         return Err(SnapshotError::Length(bytes.len()));
     }
@@ -214,6 +234,11 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
     if !(Version::FIRST..=Version::NEWEST).contains(&version) {
         return Err(SnapshotError::Upgraded(version));
     }
+    Ok((version, body))
+}
+
+/// Reads and checks what [`extend_without_names`] has written after the version.
+fn take_without_names(body: &[u8], version: Version) -> Result<(Topology, &[u8]), SnapshotError> {
     let (placement, mut body) = take::<Placement>(body)?;
     placement.check().map_err(malformed)?;
     let mut topology = Topology { placement, version, ..Topology::empty() };
@@ -237,10 +262,10 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
         (topology.copies_are_open, body) = take::<bool>(body)?;
     }
     if version >= Version::RETURNS {
-        let returns: Returns;
-        (returns, body) = take::<Returns>(body)?;
-        returns.check(&topology.placement).map_err(malformed)?;
-        topology.placement.returns = Arc::new(returns);
+        let auto_restores: AutoRestores;
+        (auto_restores, body) = take::<AutoRestores>(body)?;
+        auto_restores.check(&topology.placement).map_err(malformed)?;
+        topology.placement.auto_restores = Arc::new(auto_restores);
     }
     if version >= Version::JOURNAL {
         let ((journals, deletions), rest) = take::<(Journals, Deletions)>(body)?;
@@ -283,6 +308,12 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
         (*Arc::make_mut(&mut topology.placement.unkept), body) = take(body)?;
         (Arc::make_mut(&mut topology.placement.recovery).forks, body) = take(body)?;
     }
+    Ok((topology, body))
+}
+
+/// Adds the symbol names to a topology that has none.
+fn take_names<'a>(body: &'a [u8], topology: &mut Topology) -> Result<&'a [u8], SnapshotError> {
+    let version = topology.version;
     let (count, mut body) = take::<u32>(body)?;
     if count > SYMBOLS_MAX {
         return Err(malformed("too many symbols"));
@@ -299,10 +330,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
         }
     }
     topology.placement.is_blank = topology.symbols.is_blank();
-    match body.len() {
-        0 => Ok(topology),
-        rest => Err(malformed(format!("{rest} bytes follow it"))),
-    }
+    Ok(body)
 }
 
 fn take_feeds(body: &[u8]) -> Result<(FeedPositions, &[u8]), SnapshotError> {

@@ -132,20 +132,23 @@ impl Raft {
 
     /// Notes that a leader has sent something.
     pub(super) fn note_leader(&self) {
-        *self.led.locked() = Some(Instant::now());
+        *self.leader_heard_at.locked() = Some(Instant::now());
     }
 
     /// Whether a majority has answered this node within this time, or the leader was heard if
     /// another node leads.
     fn is_led(&self, metrics: &RaftMetrics<Types>, within: Duration) -> bool {
-        let contact = match metrics.state.is_leader() {
-            true if self.disk_failure().is_some() => return false,
-            true if metrics.membership_config.membership().voter_ids().count() < 2 => return true,
-            true => metrics.last_quorum_acked.as_ref().map(|at| at.elapsed()),
-            false => {
-                let led = *self.led.locked();
-                led.map(|at| at.elapsed())
+        let contact = if metrics.state.is_leader() {
+            if self.disk_failure().is_some() {
+                return false;
             }
+            if metrics.membership_config.membership().voter_ids().count() < 2 {
+                return true;
+            }
+            metrics.last_quorum_acked.as_ref().map(|at| at.elapsed())
+        } else {
+            let heard_at = *self.leader_heard_at.locked();
+            heard_at.map(|at| at.elapsed())
         };
         contact.is_some_and(|ago| ago < within)
     }

@@ -57,7 +57,7 @@ pub(crate) enum Response {
 pub(crate) struct Chunk {
     pub vote: Vote,
     pub meta: SnapshotMeta,
-    /// Of the whole snapshot.
+    /// The digest of the complete snapshot, not of this piece.
     pub digest: u64,
     pub total: u64,
     pub offset: u64,
@@ -73,53 +73,113 @@ pub(crate) enum ChunkAnswer {
     Done(SnapshotResponse<Types>),
 }
 
+/// Why a message cannot be encoded or decoded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CodecError {
+    #[error("a message has up to {LOG_MESSAGE_BYTES_MAX} bytes, not {0}")]
+    TooLongToSend(usize),
+    #[error("a message has up to {LOG_MESSAGE_BYTES_MAX} bytes")]
+    TooLong,
+    #[error("the message is empty")]
+    Empty,
+    #[error("the message has version {0}, this build knows {VERSION}")]
+    Version(u8),
+    #[error("{0} bytes follow the message")]
+    TrailingBytes(usize),
+    #[error(transparent)]
+    Postcard(#[from] postcard::Error),
+}
+
 /// Encodes a message.
-pub(crate) fn encode(message: &impl Serialize) -> Result<Vec<u8>, String> {
-    let bytes = postcard::to_extend(message, vec![VERSION]).map_err(|error| error.to_string())?;
+pub(crate) fn encode(message: &impl Serialize) -> Result<Vec<u8>, CodecError> {
+    let bytes = postcard::to_extend(message, vec![VERSION])?;
     match bytes.len() {
         0..=LOG_MESSAGE_BYTES_MAX => Ok(bytes),
-        length => Err(format!("a message has up to {LOG_MESSAGE_BYTES_MAX} bytes, not {length}")),
+        length => Err(CodecError::TooLongToSend(length)),
     }
 }
 
 /// Decodes a complete message.
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     if bytes.len() > LOG_MESSAGE_BYTES_MAX {
-        return Err(format!("a message has up to {LOG_MESSAGE_BYTES_MAX} bytes"));
+        return Err(CodecError::TooLong);
     }
-    let (version, message) = bytes.split_first().ok_or("the message is empty")?;
+    let (version, message) = bytes.split_first().ok_or(CodecError::Empty)?;
     if *version != VERSION {
-        return Err(format!("the message has version {version}, this build knows {VERSION}"));
+        return Err(CodecError::Version(*version));
     }
     match postcard::take_from_bytes(message) {
         Ok((message, [])) => Ok(message),
-        Ok((_, rest)) => Err(format!("{} bytes follow the message", rest.len())),
-        Err(error) => Err(error.to_string()),
+        Ok((_, rest)) => Err(CodecError::TrailingBytes(rest.len())),
+        Err(error) => Err(error.into()),
     }
 }
 
+/// Why a request that decodes must not reach openraft.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidRequest {
+    #[error("a candidate claims to be elected")]
+    ElectedCandidate,
+    #[error("the leader was not elected")]
+    UnelectedLeader,
+    #[error("there is a gap between entries")]
+    Gap,
+    #[error("the term of an entry is too low")]
+    TermTooLow,
+    #[error("the first entry is not a membership")]
+    NoInitialMembership,
+    #[error("the snapshot covers no entry")]
+    EmptySnapshot,
+    #[error("the membership is later than the snapshot")]
+    MembershipAfterSnapshot,
+    #[error("the length of the snapshot is not valid")]
+    SnapshotLength,
+    #[error("the piece of the snapshot is too large")]
+    PieceTooLarge,
+    #[error("the piece exceeds the snapshot")]
+    PieceOutsideSnapshot,
+    #[error("there are neither one nor two sets of voters")]
+    VoterSets,
+    #[error("there are too many peers")]
+    TooManyPeers,
+    #[error("the membership has no voters")]
+    NoVoters,
+    #[error("a voter is not a peer")]
+    UnknownVoter,
+    #[error("a name is too long")]
+    NameTooLong,
+    #[error("an address is too long")]
+    AddressTooLong,
+    #[error("the term is too large")]
+    TermTooLarge,
+    #[error("the index is too large")]
+    IndexTooLarge,
+    #[error("the entry has a later term than its sender")]
+    EntryFromLaterTerm,
+}
+
 /// Checks a request before openraft sees it.
-pub(crate) fn vet(request: &Request) -> Result<(), String> {
+pub(crate) fn vet(request: &Request) -> Result<(), InvalidRequest> {
     match request {
         Request::Append(append) => vet_append(append),
         Request::Vote(ask) | Request::PreVote(ask) => {
             vet_vote(&ask.vote)?;
             vet_id(ask.last_log_id.as_ref(), &ask.vote)?;
-            rule(!ask.vote.is_committed(), "a candidate claims to be elected")
+            ensure(!ask.vote.is_committed(), InvalidRequest::ElectedCandidate)
         }
         Request::TransferLeader(transfer) => {
             vet_vote(transfer.from_leader())?;
             vet_id(transfer.last_log_id(), transfer.from_leader())?;
-            rule(transfer.from_leader().is_committed(), "the leader was not elected")
+            ensure(transfer.from_leader().is_committed(), InvalidRequest::UnelectedLeader)
         }
         Request::Snapshot(chunk) => vet_chunk(chunk),
         Request::Propose { .. } | Request::Barrier { .. } => Ok(()),
     }
 }
 
-fn vet_append(append: &AppendEntriesRequest<Types>) -> Result<(), String> {
+fn vet_append(append: &AppendEntriesRequest<Types>) -> Result<(), InvalidRequest> {
     vet_vote(&append.vote)?;
-    rule(append.vote.is_committed(), "the leader was not elected")?;
+    ensure(append.vote.is_committed(), InvalidRequest::UnelectedLeader)?;
     vet_id(append.prev_log_id.as_ref(), &append.vote)?;
     vet_id(append.leader_commit.as_ref(), &append.vote)?;
     let mut last = append.prev_log_id;
@@ -127,68 +187,65 @@ fn vet_append(append: &AppendEntriesRequest<Types>) -> Result<(), String> {
         let id = &entry.log_id;
         vet_id(Some(id), &append.vote)?;
         let follows = last.map_or(0, |last| last.index + 1) == id.index;
-        rule(follows, "there is a gap between entries")?;
-        rule(last.is_none_or(|last| last < *id), "the term of an entry is too low")?;
+        ensure(follows, InvalidRequest::Gap)?;
+        ensure(last.is_none_or(|last| last < *id), InvalidRequest::TermTooLow)?;
         vet_entry(entry)?;
         last = Some(*id);
     }
     Ok(())
 }
 
-fn vet_entry(entry: &Entry) -> Result<(), String> {
+fn vet_entry(entry: &Entry) -> Result<(), InvalidRequest> {
     match &entry.payload {
         Payload::Membership(membership) => vet_membership(membership),
         // Only the initial membership has index 0.
-        _ => rule(entry.log_id.index > 0, "the first entry is not a membership"),
+        _ => ensure(entry.log_id.index > 0, InvalidRequest::NoInitialMembership),
     }
 }
 
-fn vet_chunk(chunk: &Chunk) -> Result<(), String> {
+fn vet_chunk(chunk: &Chunk) -> Result<(), InvalidRequest> {
     vet_vote(&chunk.vote)?;
-    rule(chunk.vote.is_committed(), "the leader was not elected")?;
+    ensure(chunk.vote.is_committed(), InvalidRequest::UnelectedLeader)?;
     vet_id(chunk.meta.last_log_id.as_ref(), &chunk.vote)?;
     vet_id(chunk.meta.last_membership.log_id().as_ref(), &chunk.vote)?;
-    rule(chunk.meta.last_log_id.is_some(), "the snapshot covers no entry")?;
+    ensure(chunk.meta.last_log_id.is_some(), InvalidRequest::EmptySnapshot)?;
     let covered = *chunk.meta.last_membership.log_id() <= chunk.meta.last_log_id;
-    rule(covered, "the membership is later than the snapshot")?;
+    ensure(covered, InvalidRequest::MembershipAfterSnapshot)?;
     vet_membership(chunk.meta.last_membership.membership())?;
-    rule(
-        (1..=SNAPSHOT_BYTES_MAX as u64).contains(&chunk.total),
-        "the length of the snapshot is not valid",
-    )?;
+    ensure((1..=SNAPSHOT_BYTES_MAX as u64).contains(&chunk.total), InvalidRequest::SnapshotLength)?;
     let length = chunk.bytes.0.len();
-    rule(length <= SNAPSHOT_CHUNK_BYTES, "the piece of the snapshot is too large")?;
+    ensure(length <= SNAPSHOT_CHUNK_BYTES, InvalidRequest::PieceTooLarge)?;
     let end = chunk.offset.checked_add(length as u64);
-    rule(end.is_some_and(|end| end <= chunk.total), "the piece exceeds the snapshot")
+    ensure(end.is_some_and(|end| end <= chunk.total), InvalidRequest::PieceOutsideSnapshot)
 }
 
-fn vet_membership(membership: &Membership) -> Result<(), String> {
+fn vet_membership(membership: &Membership) -> Result<(), InvalidRequest> {
     let configs = membership.get_joint_config();
-    rule((1..=2).contains(&configs.len()), "there are neither one nor two sets of voters")?;
-    rule(membership.nodes().count() <= LOG_PEERS_MAX, "there are too many peers")?;
+    ensure((1..=2).contains(&configs.len()), InvalidRequest::VoterSets)?;
+    ensure(membership.nodes().count() <= LOG_PEERS_MAX, InvalidRequest::TooManyPeers)?;
     for config in configs {
-        rule(!config.is_empty(), "the membership has no voters")?;
+        ensure(!config.is_empty(), InvalidRequest::NoVoters)?;
         let known = config.iter().all(|id| membership.get_node(id).is_some());
-        rule(known, "a voter is not a peer")?;
+        ensure(known, InvalidRequest::UnknownVoter)?;
     }
     for (_, contact) in membership.nodes() {
-        rule(contact.name.len() <= NODE_NAME_BYTES_MAX, "a name is too long")?;
-        rule(contact.address.len() <= ADDRESS_BYTES_MAX, "an address is too long")?;
+        ensure(contact.name.len() <= NODE_NAME_BYTES_MAX, InvalidRequest::NameTooLong)?;
+        ensure(contact.address.len() <= ADDRESS_BYTES_MAX, InvalidRequest::AddressTooLong)?;
     }
     Ok(())
 }
 
-fn vet_vote(vote: &Vote) -> Result<(), String> {
-    rule(vote_term(vote) < NUMBER_MAX, "the term is too large")
+fn vet_vote(vote: &Vote) -> Result<(), InvalidRequest> {
+    ensure(vote_term(vote) < NUMBER_MAX, InvalidRequest::TermTooLarge)
 }
 
 /// An entry never has a later term than its sender.
-fn vet_id(id: Option<&LogId>, vote: &Vote) -> Result<(), String> {
+fn vet_id(id: Option<&LogId>, vote: &Vote) -> Result<(), InvalidRequest> {
     let Some(id) = id else { return Ok(()) };
-    rule(id.index < NUMBER_MAX, "the index is too large")?;
-    rule(term_of(id) <= vote_term(vote), "the entry has a later term than its sender")
+    ensure(id.index < NUMBER_MAX, InvalidRequest::IndexTooLarge)?;
+    ensure(term_of(id) <= vote_term(vote), InvalidRequest::EntryFromLaterTerm)
 }
 
-fn rule(holds: bool, what: &str) -> Result<(), String> {
-    if holds { Ok(()) } else { Err(what.into()) }
+fn ensure(holds: bool, error: InvalidRequest) -> Result<(), InvalidRequest> {
+    if holds { Ok(()) } else { Err(error) }
 }

@@ -178,7 +178,7 @@ impl core::fmt::Debug for Write {
 fn weight(change: &Change) -> usize {
     match change {
         Change::Append(entries) => entries.iter().map(store::weight).sum(),
-        Change::Snapshot(_, bytes) | Change::Names(_, _, bytes) => bytes.0.len(),
+        Change::Snapshot(_, bytes) | Change::Names { names: bytes, .. } => bytes.0.len(),
         _ => 0,
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The file is opened for each write, so it can be renamed at any time. Lines are ASCII.
 
-use super::Caller;
+use super::{AccessError, Caller};
 use crate::config::Config;
 use crate::service::refusal::refused;
 use core::fmt::Write as _;
@@ -38,9 +38,18 @@ const LOGINS_REMEMBERED: usize = 1 << 14;
 const ARGUMENT_BYTES: usize = 1 << 20;
 
 /// A line, and who waits until it is synced.
-type Line = (String, Option<oneshot::Sender<()>>);
+struct Line {
+    text: String,
+    synced: Option<oneshot::Sender<()>>,
+}
+
 /// An event, an identity, and its machine.
-type Visit = (&'static str, String, IpAddr);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Visit {
+    pub event: &'static str,
+    pub identity: String,
+    pub machine: IpAddr,
+}
 
 pub(crate) struct Audit {
     path: PathBuf,
@@ -57,13 +66,20 @@ impl Audit {
         let path = config.audit_file.clone().unwrap_or_else(|| config.data_dir.join("audit.log"));
         let (lines, waiting) = mpsc::channel(WAITING_LINES);
         let node = config.node_id.clone();
-        let (denials, visits, problem) = Default::default();
-        Self { path, node, lines, waiting: waiting.into(), denials, visits, problem }
+        Self {
+            path,
+            node,
+            lines,
+            waiting: waiting.into(),
+            denials: Mutex::default(),
+            visits: Mutex::default(),
+            problem: Mutex::default(),
+        }
     }
 
     /// Checks that the file can be opened.
-    pub fn check(&self) -> Result<(), String> {
-        append(&self.path, "", false).map_err(|error| self.explain(&error))
+    pub fn check(&self) -> Result<(), AccessError> {
+        append(&self.path, "", false).map_err(|error| self.failed(error))
     }
 
     /// Why the last write has failed.
@@ -98,30 +114,32 @@ impl Audit {
     }
 
     async fn write(&self, lines: Vec<Line>) {
-        let text = String::from_iter(lines.iter().flat_map(|(line, _)| [line, "\n"]));
+        let text = String::from_iter(lines.iter().flat_map(|line| [&line.text, "\n"]));
         let path = self.path.clone();
-        let syncs = lines.iter().any(|(_, it)| it.is_some());
+        let syncs = lines.iter().any(|line| line.synced.is_some());
         let written = tokio::task::spawn_blocking(move || append(&path, &text, syncs)).await;
-        let problem = written.unwrap_or_else(|it| Err(it.into())).err().map(|it| self.explain(&it));
+        let problem =
+            written.unwrap_or_else(|it| Err(it.into())).err().map(|it| self.failed(it).to_string());
         self.problem.locked().clone_from(&problem);
-        for (line, synced) in lines {
+        for Line { text, synced } in lines {
             if let Some(problem) = &problem {
-                tracing::error!("{problem}; it lacks {line}");
+                tracing::error!("{problem}; it lacks {text}");
             } else if synced.is_some_and(|synced| synced.send(()).is_err()) {
                 tracing::debug!("a line of the audit log was synced late");
             }
         }
     }
 
-    fn explain(&self, error: &io::Error) -> String {
-        format!("cannot write the audit log {}: {error}", self.path.display())
+    fn failed(&self, source: io::Error) -> AccessError {
+        AccessError::Audit { path: self.path.clone(), source }
     }
 
     fn send(&self, event: &str, mut line: Value, synced: Option<oneshot::Sender<()>>) {
         line["time"] = json!(format!("{:.6}", Timestamp::now()));
-        (line["node"], line["event"]) = (json!(self.node), json!(event));
-        if let Err(full) = self.lines.try_send((in_ascii(&line), synced)) {
-            tracing::error!("the audit log is too slow; it lacks {}", full.into_inner().0);
+        line["node"] = json!(self.node);
+        line["event"] = json!(event);
+        if let Err(full) = self.lines.try_send(Line { text: in_ascii(&line), synced }) {
+            tracing::error!("the audit log is too slow; it lacks {}", full.into_inner().text);
         }
     }
 
@@ -180,11 +198,15 @@ fn in_ascii(line: &Value) -> String {
 }
 
 /// A command whose end is still to be noted.
-pub(super) struct Begun<'a>(&'a Audit, Option<Value>);
+pub(super) struct Begun<'a> {
+    audit: &'a Audit,
+    /// The fields of the line about the outcome; `None` once that line is sent.
+    line: Option<Value>,
+}
 
 impl Begun<'_> {
     pub async fn end(mut self, answer: &Result<Vec<u8>, HandlerError>) {
-        let mut line = self.1.take().unwrap_or_default();
+        let mut line = self.line.take().unwrap_or_default();
         let (outcome, key, value) = match answer.as_deref().map(Response::decode) {
             Ok(Ok(Response::Operated { index })) => ("done", "index", json!(index)),
             Ok(Ok(Response::Version { .. })) => ("refused", "why", json!("the cluster is too old")),
@@ -192,17 +214,18 @@ impl Begun<'_> {
             Err(HandlerError::Refused(_, why)) => ("refused", "why", json!(why)),
             Err(HandlerError::Unknown(why)) => ("unknown", "why", json!(why)),
         };
-        (line["outcome"], line[key]) = (json!(outcome), value);
-        self.0.sync("outcome", line).await;
+        line["outcome"] = json!(outcome);
+        line[key] = value;
+        self.audit.sync("outcome", line).await;
     }
 }
 
 /// The caller has gone, or its time is over.
 impl Drop for Begun<'_> {
     fn drop(&mut self) {
-        if let Some(mut line) = self.1.take() {
+        if let Some(mut line) = self.line.take() {
             line["outcome"] = json!("unknown");
-            self.0.note("outcome", line);
+            self.audit.note("outcome", line);
         }
     }
 }
@@ -218,7 +241,7 @@ impl Caller {
         let audit = &self.access.audit;
         let line = self.line(json!({ "id": format!("{:016x}", random()), "request": name }));
         let mut first = line.clone();
-        let begun = Begun(audit, Some(line));
+        let begun = Begun { audit, line: Some(line) };
         let mut text = arguments.to_string();
         let is_long = text.len() > ARGUMENT_BYTES;
         text.truncate(text.floor_char_boundary(ARGUMENT_BYTES));

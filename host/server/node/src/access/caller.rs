@@ -1,5 +1,7 @@
 //! A peer with an identity: how it comes in, and how it is told of a denial.
 
+use super::audit::Visit;
+use super::error::LoginError;
 use super::logins::{Identity, Login};
 use super::{Access, Use};
 use serde_json::{Value, json};
@@ -9,6 +11,7 @@ use zepto_control::{ControlLog, State};
 use zepto_core::Refusal;
 use zepto_protocol::host;
 use zepto_protocol::message::{Restriction, Role, Whoami};
+use zepto_rpc::Rejection;
 use zepto_rpc::secure::{Chain, Key};
 use zepto_rpc::{Admission, Authentication, HelloRefusal, PeerInfo, Welcome};
 
@@ -24,28 +27,31 @@ pub(crate) struct Caller {
 
 impl Access {
     /// Who a peer is now.
-    pub fn caller(self: &Arc<Self>, peer: &PeerInfo) -> Result<Caller, (Refusal, String)> {
+    pub fn caller(self: &Arc<Self>, peer: &PeerInfo) -> Result<Caller, Rejection> {
         let denial =
             if peer.hello.version().knows_roles() { Refusal::Denied } else { Refusal::Malformed };
         // Its connection is about to end, and the next one may have another key.
-        let login = self.login(&peer.authentication).map_err(|why| (Refusal::NotReady, why))?;
+        let login = self
+            .login(&peer.authentication)
+            .map_err(|why| Rejection::new(Refusal::NotReady, why.to_string()))?;
         Ok(Caller { access: Arc::clone(self), login, address: peer.address, denial })
     }
 
     /// Who a client of the admin server is, by the text of its key or else by its certificate.
     pub async fn web_caller(
         self: &Arc<Self>,
-        (text, chain): (Option<&[u8]>, Option<Chain>),
+        text: Option<&[u8]>,
+        chain: Option<Chain>,
         address: SocketAddr,
-    ) -> Result<Caller, String> {
+    ) -> Result<Caller, LoginError> {
         let login = match text.map(Key::new) {
             Some(key) if self.key(key.id()).await.is_some_and(|known| *known == key) => {
                 self.login(&Authentication::Key(key.id()))
             }
-            Some(_) => Err("no identity has this key".into()),
+            Some(_) => Err(LoginError::UnknownKey),
             None => self.login(&chain.map_or(Authentication::Nothing, Authentication::Certificate)),
         };
-        let login = login.inspect_err(|why| self.note_stranger(address, why))?;
+        let login = login.inspect_err(|why| self.note_stranger(address, &why.to_string()))?;
         let caller = Caller { access: Arc::clone(self), login, address, denial: Refusal::Denied };
         caller.note_once("login");
         Ok(caller)
@@ -57,16 +63,16 @@ impl Access {
         peer: &PeerInfo,
         welcome: &mut Welcome,
     ) -> Result<Admission, (HelloRefusal, String)> {
-        let denied = |(_, why)| (HelloRefusal::Secret, why);
+        let denied = |why: Rejection| (HelloRefusal::Secret, why.text);
         let caller =
-            self.caller(peer).inspect_err(|(_, why)| self.note_stranger(peer.address, why));
+            self.caller(peer).inspect_err(|why| self.note_stranger(peer.address, &why.text));
         let caller = caller.map_err(denied)?;
         let theirs = &peer.hello.identity;
         match theirs.role {
             zepto_rpc::Role::Node => caller.need(Role::Node, || "join".into()).map_err(denied)?,
             zepto_rpc::Role::Client => caller.note_once("login"),
         }
-        let place = caller.take(Use::Connection).map_err(|(_, why)| (HelloRefusal::Full, why))?;
+        let place = caller.take(Use::Connection).map_err(|why| (HelloRefusal::Full, why.text))?;
         let is_beside = |user: &u32| host::is_same(&host::identity_as(*user), &theirs.host);
         if peer.hello.version().knows_roles()
             && welcome.identity.host != theirs.host
@@ -116,11 +122,7 @@ impl Caller {
     }
 
     /// Denies a request unless the caller has a role.
-    pub fn need(
-        &self,
-        role: Role,
-        request: impl FnOnce() -> String,
-    ) -> Result<(), (Refusal, String)> {
+    pub fn need(&self, role: Role, request: impl FnOnce() -> String) -> Result<(), Rejection> {
         match self.role() {
             own if own >= role => Ok(()),
             own => Err(self.deny(&request(), &format!("the role {role}: it has the role {own}"))),
@@ -128,7 +130,7 @@ impl Caller {
     }
 
     /// Notes that it lacks a right; returns the refusal.
-    pub fn deny(&self, request: &str, right: &str) -> (Refusal, String) {
+    pub fn deny(&self, request: &str, right: &str) -> Rejection {
         let name = &self.identity().name;
         let why = format!("denied: the identity {name:?} lacks {right}");
         self.access.audit.note_limited(
@@ -136,21 +138,22 @@ impl Caller {
             "denied",
             self.line(json!({ "request": request, "why": why })),
         );
-        (self.denial, why)
+        Rejection::new(self.denial, why)
     }
 
     /// Notes an event, unless the identity has had it from the same machine lately.
     pub(super) fn note_once(&self, event: &'static str) {
         let audit = &self.access.audit;
         let name = &self.identity().name;
-        if audit.is_new((event, name.clone(), self.address.ip())) {
+        if audit.is_new(Visit { event, identity: name.clone(), machine: self.address.ip() }) {
             audit.note(event, self.line(json!({})));
         }
     }
 
     /// A line of the audit log with its name and address.
     pub(super) fn line(&self, mut line: Value) -> Value {
-        (line["identity"], line["address"]) = (json!(self.identity().name), json!(self.address));
+        line["identity"] = json!(self.identity().name);
+        line["address"] = json!(self.address);
         line
     }
 }

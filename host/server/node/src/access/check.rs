@@ -8,7 +8,6 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use zepto_cluster::topology::writers::{Scope, WriterStep};
 use zepto_control::State;
-use zepto_core::Refusal;
 use zepto_core::limits::SYMBOL_NAME_BYTES_MAX;
 use zepto_protocol::lane::ucx::Wanted;
 use zepto_protocol::message::{
@@ -16,6 +15,7 @@ use zepto_protocol::message::{
     SnapshotRequest,
 };
 use zepto_rpc::HandlerError;
+use zepto_rpc::Rejection;
 
 impl Caller {
     /// Has `answer` carry out a request if the caller may send it, and leaves in the answer what
@@ -53,18 +53,13 @@ impl Caller {
     }
 
     /// Denies a series that the caller does not have, for a request that is no message.
-    pub fn check_series(
-        &self,
-        request: &str,
-        table: u16,
-        symbol: &str,
-    ) -> Result<(), (Refusal, String)> {
+    pub fn check_series(&self, request: &str, table: u16, symbol: &str) -> Result<(), Rejection> {
         let lacks = |own| lacking_table(own, table).or_else(|| lacking_symbol(own, symbol));
         self.restriction().and_then(lacks).map_or(Ok(()), |right| Err(self.deny(request, &right)))
     }
 
     /// Denies a lane that the caller may not open. Shards check the ticks in it.
-    pub fn check_lane(&self, lane: &LaneKind) -> Result<(), (Refusal, String)> {
+    pub fn check_lane(&self, lane: &LaneKind) -> Result<(), Rejection> {
         let role = match lane {
             LaneKind::Queries | LaneKind::Subscriber(_) | LaneKind::Ucx(Wanted::Subscriber(_)) => {
                 Role::Reader
@@ -106,7 +101,7 @@ fn lacking_symbol(own: &Restriction, name: &str) -> Option<String> {
 fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> Option<String> {
     let table = |table| lacking_table(own, table);
     let symbol = |name: &String| lacking_symbol(own, name);
-    let lacks = |table, id| state.and_then(|it| is_within(it, own, (table, id))) == Some(false);
+    let lacks = |table, id| state.and_then(|it| is_within(it, own, table, id)) == Some(false);
     match request {
         Request::Query(Query {
             ask: QueryKind::Series { table: of, symbol: name, .. }, ..
@@ -114,7 +109,7 @@ fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> 
         | Request::Gaps { series: Some((of, name)) } => table(*of).or_else(|| symbol(name)),
         Request::Intern { names } => names.iter().find_map(symbol),
         Request::KeepFeedPosition(position) => table(position.table),
-        Request::Writer(_, WriterStep::Take { scope: Scope::Turn(Some(of)), .. }) => table(*of),
+        Request::Writer(_, WriterStep::Take { scope: Scope::Lease(Some(of)), .. }) => table(*of),
         Request::Read(read) | Request::ReadAt(_, read) => match read {
             ReadRequest::Step(step) => {
                 // The owner would skip a symbol that the caller has lost since the scan began.

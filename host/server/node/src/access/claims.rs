@@ -66,7 +66,7 @@ impl Caller {
                     .collect()
             });
             let is_foreign = |holder| self.rival(ProducerId(holder)).is_some();
-            if matches!(scope, Scope::Turn(_)) && holders.into_iter().any(is_foreign) {
+            if matches!(scope, Scope::Lease(_)) && holders.into_iter().any(is_foreign) {
                 sleep(RENEW_WITHIN).await;
             }
         }

@@ -1,5 +1,6 @@
 //! The access file: identities in TOML. It holds the hashes of their keys, which are secret.
 
+use super::error::{AccessFileError, IdentityError};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,9 +17,9 @@ use zepto_rpc::secure::Key;
 
 /// The name of every holder of the cluster secret.
 pub(super) const NODE: &str = "node";
-const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 1;
 
-/// What an access file has.
+/// The content of an access file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessFile {
@@ -76,15 +77,15 @@ impl AccessFile {
     ///
     /// # Errors
     /// What is wrong, and where. It repeats no key.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, AccessFileError> {
         let file: Self = toml::from_str(text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            // A long word may be a key.
             let words = error.message().split(' ').map(|it| if it.len() < 32 { it } else { "..." });
-            format!(
-                "line {}: {}",
-                1 + before.matches('\n').count(),
-                Vec::from_iter(words).join(" ")
-            )
+            AccessFileError::Syntax {
+                line: 1 + before.matches('\n').count(),
+                message: Vec::from_iter(words).join(" "),
+            }
         })?;
         file.check().map(|()| file)
     }
@@ -93,20 +94,18 @@ impl AccessFile {
     ///
     /// # Errors
     /// A node would refuse it.
-    pub fn print(&self) -> Result<String, String> {
+    pub fn print(&self) -> Result<String, AccessFileError> {
         self.check()?;
-        let text = toml::to_string(self).map_err(|error| error.to_string())?;
+        let text = toml::to_string(self)?;
         match text.len() as u64 {
             ..=ACCESS_FILE_BYTES_MAX => Ok(text),
-            _ => {
-                Err(format!("it would have over {ACCESS_FILE_BYTES_MAX} bytes; remove identities"))
-            }
+            _ => Err(AccessFileError::TooLarge),
         }
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), AccessFileError> {
         if self.format != FORMAT {
-            return Err(format!("it has format {}, and this program knows {FORMAT}", self.format));
+            return Err(AccessFileError::Format(self.format));
         }
         let mut proofs = BTreeSet::new();
         for (name, entry) in &self.identities {
@@ -114,9 +113,9 @@ impl AccessFile {
             let checked = if own.all(|proof| proofs.insert(proof.to_ascii_lowercase())) {
                 check_name(name).and_then(|()| entry.check())
             } else {
-                Err("another identity has the same key or certificate".into())
+                Err(IdentityError::SharedProof)
             };
-            checked.map_err(|why| format!("identity {name:?}: {why}"))?;
+            checked.map_err(|source| AccessFileError::Identity { name: name.clone(), source })?;
         }
         Ok(())
     }
@@ -132,22 +131,19 @@ fn time<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<String>, D::
     Ok(Some(if text.len() == "2030-01-31".len() { text + "T00:00:00Z" } else { text }))
 }
 
-fn check_name(name: &str) -> Result<(), String> {
+fn check_name(name: &str) -> Result<(), IdentityError> {
     let is_valid = name.len() <= IDENTITY_NAME_BYTES_MAX
         && name.starts_with(char::is_alphanumeric)
         && name.chars().all(|it| it.is_alphanumeric() || "-_.@".contains(it));
     match name {
-        NODE => Err("that name stands for the cluster secret; choose another one".into()),
+        NODE => Err(IdentityError::ReservedName),
         _ if is_valid => Ok(()),
-        _ => Err(format!(
-            "a name has up to {IDENTITY_NAME_BYTES_MAX} bytes: a letter or digit, and then also \
-             - _ . and @"
-        )),
+        _ => Err(IdentityError::InvalidName),
     }
 }
 
 impl Entry {
-    /// Its series.
+    /// The symbols and tables to which the identity is limited.
     pub fn restriction(&self) -> Restriction {
         Restriction { symbols: self.symbols.clone(), tables: self.tables.clone() }
     }
@@ -157,7 +153,7 @@ impl Entry {
         self.expires.as_ref().is_some_and(|end| !end.parse().is_ok_and(|end: Timestamp| now < end))
     }
 
-    /// Gives it a new key; returns the text of that.
+    /// Gives the identity a new key, and returns it. The entry keeps only its hash.
     pub fn add_key(&mut self) -> String {
         let text = format!("{:032x}{:032x}", random_128(), random_128());
         self.keys
@@ -165,7 +161,7 @@ impl Entry {
         text
     }
 
-    /// Its keys.
+    /// The keys whose hashes are well-formed.
     pub fn valid_keys(&self) -> impl Iterator<Item = Key> + '_ {
         self.keys.iter().filter_map(|text| {
             let digits: Vec<u32> = text.chars().map(|it| it.to_digit(16)).collect::<Option<_>>()?;
@@ -176,34 +172,34 @@ impl Entry {
         })
     }
 
-    fn check(&self) -> Result<(), String> {
-        let rule = |holds: bool, text: &str| if holds { Ok(()) } else { Err(text.to_owned()) };
-        rule(self.certificate.is_some() || !self.keys.is_empty(), "it has no key or certificate")?;
-        rule(self.keys.len() <= SECRET_KEYS_MAX, "it may have two keys; remove the old one first")?;
-        rule(self.valid_keys().count() == self.keys.len(), "a key has 64 hexadecimal digits")?;
-        rule(self.role < Role::Node || self.keys.is_empty(), "a node needs a certificate, no key")?;
+    fn check(&self) -> Result<(), IdentityError> {
+        let rule = |holds: bool, broken| if holds { Ok(()) } else { Err(broken) };
+        rule(self.certificate.is_some() || !self.keys.is_empty(), IdentityError::NoProof)?;
+        rule(self.keys.len() <= SECRET_KEYS_MAX, IdentityError::TooManyKeys)?;
+        rule(self.valid_keys().count() == self.keys.len(), IdentityError::InvalidKey)?;
+        rule(self.role < Role::Node || self.keys.is_empty(), IdentityError::NodeWithKey)?;
         let is_dns = |name: &String| {
             !name.is_empty()
                 && name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.*".contains(it))
         };
-        rule(self.certificate.iter().all(is_dns), "a certificate is known by a DNS name in it")?;
+        rule(self.certificate.iter().all(is_dns), IdentityError::InvalidCertificate)?;
         let is_time = self.expires.iter().all(|end| end.parse::<Timestamp>().is_ok());
-        rule(is_time, "write `expires` like \"2030-01-31T00:00:00Z\"")?;
+        rule(is_time, IdentityError::InvalidExpiry)?;
         rule(
             self.restriction().is_none() || matches!(self.role, Role::Reader | Role::Producer),
-            "only readers and producers can be limited to symbols or tables",
+            IdentityError::RestrictedRole,
         )?;
         let may_send = self.role >= Role::Producer;
-        rule(self.unix_users.is_empty() || may_send, "only producers can have Unix users")?;
+        rule(self.unix_users.is_empty() || may_send, IdentityError::UnixUsersOfReader)?;
         let are_tables = self.tables.iter().flatten().all(|table| *table < TABLES_MAX);
-        rule(are_tables, &format!("a table is a number below {TABLES_MAX}"))?;
+        rule(are_tables, IdentityError::InvalidTable)?;
         let words = self.symbols.as_deref().unwrap_or_default();
-        let too_many = format!("it may list {IDENTITY_SYMBOLS_MAX} symbols; use prefixes");
-        rule(words.len() <= IDENTITY_SYMBOLS_MAX, &too_many)?;
+        rule(words.len() <= IDENTITY_SYMBOLS_MAX, IdentityError::TooManySymbols)?;
         words.iter().try_for_each(|word| {
-            Symbols::check(word).map_err(|why| format!("{word:?}: {why}"))?;
+            Symbols::check(word)
+                .map_err(|source| IdentityError::InvalidSymbol { word: word.clone(), source })?;
             let is_plain = !word.strip_suffix('*').unwrap_or(word).contains(['*', '?']);
-            rule(is_plain, &format!("{word:?} is neither a name nor a prefix such as ES*"))
+            rule(is_plain, IdentityError::Pattern(word.clone()))
         })
     }
 }
@@ -238,7 +234,7 @@ mod tests {
             (String::new(), "format"),
         ];
         for (text, words) in cases {
-            let error = AccessFile::parse(&text).unwrap_err();
+            let error = AccessFile::parse(&text).unwrap_err().to_string();
             assert!(error.contains(words) && !error.contains("abab"), "{error}");
         }
     }

@@ -80,7 +80,7 @@ impl Caller {
                 concerns(&mut it.selector)
             }),
             Response::Writers(all) => all.retain(|it| {
-                matches!(it.scope, Scope::Turn(_)) || self.rival(it.producer).is_none()
+                matches!(it.scope, Scope::Lease(_)) || self.rival(it.producer).is_none()
             }),
             _ => {}
         }

@@ -13,6 +13,7 @@ use zepto_core::limits::{
 use zepto_core::lock::Lock;
 use zepto_core::{ProducerId, Refusal};
 use zepto_protocol::message::{Query, QueryKind, ReadRequest, Request, Role, SeriesQuery};
+use zepto_rpc::Rejection;
 use zepto_shard::{Guard, Rights, Verdicts};
 use zepto_store::reading::Wanted;
 use zepto_transport::AnyTransport;
@@ -81,7 +82,7 @@ impl Supervisor for Permit {
 
 impl Caller {
     /// Takes one of the permits of its identity. Nodes have no limit of their own.
-    pub fn take(&self, wanted: Use) -> Result<Permit, (Refusal, String)> {
+    pub fn take(&self, wanted: Use) -> Result<Permit, Rejection> {
         let (all, what) = match wanted {
             _ if self.role() == Role::Node => {
                 return Ok(Permit { caller: self.clone(), _permit: None });
@@ -95,7 +96,7 @@ impl Caller {
         let free = Arc::clone(self.login.shares.held.locked().entry(wanted).or_insert_with(new));
         let permit = free.try_acquire_owned().map_err(|_| {
             let right = format!("room for more than {} {what}; close some", all / 2);
-            (Refusal::LimitReached, self.deny("connect", &right).1)
+            Rejection::new(Refusal::LimitReached, self.deny("connect", &right).text)
         })?;
         Ok(Permit { caller: self.clone(), _permit: Some(permit) })
     }
@@ -120,7 +121,8 @@ impl Caller {
 
 /// A lane to a shard as its caller may have it.
 pub(crate) fn guard_receiver(
-    (caller, shard): (Option<&Caller>, u16),
+    caller: Option<&Caller>,
+    shard: u16,
     lane: LaneReceiver<AnyTransport>,
 ) -> Option<(LaneReceiver<AnyTransport>, Option<Guard>)> {
     let Some(caller) = caller else { return Some((lane, None)) };
@@ -133,7 +135,8 @@ pub(crate) fn guard_receiver(
 
 /// The same for a lane from a shard.
 pub(crate) fn guard_sender(
-    (caller, shard): (Option<&Caller>, u16),
+    caller: Option<&Caller>,
+    shard: u16,
     lane: LaneSender<AnyTransport>,
 ) -> Option<(LaneSender<AnyTransport>, Option<Guard>)> {
     let Some(caller) = caller else { return Some((lane, None)) };
@@ -159,11 +162,7 @@ struct LaneRights {
 
 impl Rights for LaneRights {
     fn has_series(&self, table: u16, symbol: u32) -> Option<bool> {
-        symbols::is_within(
-            self.caller.state()?,
-            &self.caller.identity().restriction,
-            (table, symbol),
-        )
+        symbols::is_within(self.caller.state()?, &self.caller.identity().restriction, table, symbol)
     }
 
     fn has_producer(&self, producer: ProducerId) -> bool {
@@ -172,6 +171,6 @@ impl Rights for LaneRights {
 
     fn deny(&mut self) -> Refusal {
         let right = "the right to the symbol, the table or the producer of a tick";
-        *self.denial.get_or_insert_with(|| self.caller.deny("tick", right).0)
+        *self.denial.get_or_insert_with(|| self.caller.deny("tick", right).reason)
     }
 }

@@ -1,6 +1,7 @@
 //! Finds the identity of a key or a certificate, and ends the logins that have lost theirs.
 
 use super::Access;
+use super::error::{AccessFileError, LoginError};
 use super::file::{AccessFile, NODE};
 use super::lanes::Shares;
 use jiff::Timestamp;
@@ -27,7 +28,7 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    pub fn parse(text: String) -> Result<Self, String> {
+    pub fn parse(text: String) -> Result<Self, AccessFileError> {
         let file = AccessFile::parse(&text)?;
         let mut keys = BTreeMap::new();
         let mut certificates = BTreeMap::new();
@@ -57,7 +58,7 @@ pub(super) struct Identity {
 /// An identity under one of its keys or certificates.
 pub(super) struct Login {
     pub identity: Identity,
-    /// Those of all logins of the identity.
+    /// What the identity holds of the node. All its logins count against the same limits.
     pub shares: Arc<Shares>,
     pub verdicts: OnceLock<Verdicts>,
     pub ended: SetOnce<()>,
@@ -67,7 +68,7 @@ pub(super) type Logins = Mutex<BTreeMap<Authentication, Arc<Login>>>;
 
 impl Access {
     /// The login of a peer, or why it has none.
-    pub(super) fn login(&self, proved: &Authentication) -> Result<Arc<Login>, String> {
+    pub(super) fn login(&self, proved: &Authentication) -> Result<Arc<Login>, LoginError> {
         if let Some(login) = self.logins.locked().get(proved) {
             return Ok(Arc::clone(login));
         }
@@ -79,7 +80,7 @@ impl Access {
         Ok(Arc::clone(all.entry(proved.clone()).or_insert(Arc::new(login))))
     }
 
-    /// Ends the logins that would be other ones now; returns whether there were any.
+    /// Ends the logins whose identities are gone or changed; returns whether there were any.
     pub(super) fn end_logins(&self) -> bool {
         self.logins.locked().retain(|_, login| Arc::strong_count(login) > 1);
         let all = self.logins.locked().clone();
@@ -95,7 +96,7 @@ impl Access {
                     }
                     "its rights have changed".into()
                 }
-                Err(why) => why,
+                Err(error) => error.to_string(),
             };
             self.logins.locked().remove(&proved);
             has_ended |= login.ended.set(()).is_ok();
@@ -105,27 +106,26 @@ impl Access {
         has_ended
     }
 
-    fn identity(&self, proved: &Authentication) -> Result<Identity, String> {
+    fn identity(&self, proved: &Authentication) -> Result<Identity, LoginError> {
         let directory = self.directory.load();
         let name = match proved {
-            Authentication::Nothing => return Err("a key or a certificate is needed".into()),
+            Authentication::Nothing => return Err(LoginError::NoProof),
             Authentication::Key(id) if self.secret.key(*id).is_some() => {
-                let (restriction, unix_users) = Default::default();
                 return Ok(Identity {
                     name: NODE.into(),
                     role: Role::Node,
-                    restriction,
-                    unix_users,
+                    restriction: Restriction::default(),
+                    unix_users: Vec::new(),
                 });
             }
             Authentication::Key(id) => {
-                &directory.keys.get(id).ok_or_else(|| format!("no identity has the key {id}"))?.1
+                &directory.keys.get(id).ok_or(LoginError::UnknownKeyId(*id))?.1
             }
             Authentication::Certificate(chain) => self.name_in(chain, &directory)?,
         };
         let entry = &directory.file.identities[name];
         if let Some(end) = entry.expires.as_ref().filter(|_| entry.has_expired(Timestamp::now())) {
-            return Err(format!("the identity {name:?} has expired at {end}; ask for a new one"));
+            return Err(LoginError::Expired { name: name.clone(), at: end.clone() });
         }
         let restriction = entry.restriction();
         let unix_users = entry.unix_users.clone();
@@ -133,15 +133,14 @@ impl Access {
     }
 
     /// The identity of the first name of a certificate that has one.
-    fn name_in<'a>(&self, chain: &Chain, directory: &'a Directory) -> Result<&'a String, String> {
-        let certificates = self.certificates.as_ref().ok_or("this node has no certificates")?;
-        let names = certificates.names(chain).map_err(|error| error.to_string())?;
+    fn name_in<'a>(
+        &self,
+        chain: &Chain,
+        directory: &'a Directory,
+    ) -> Result<&'a String, LoginError> {
+        let certificates = self.certificates.as_ref().ok_or(LoginError::NoCertificates)?;
+        let names = certificates.names(chain)?;
         let found = names.iter().find_map(|name| directory.certificates.get(&name.to_lowercase()));
-        found.ok_or_else(|| {
-            format!(
-                "no identity has the certificate, whose alternative DNS names are {names:?}; add \
-                 one with `zepto-host access add --certificate`"
-            )
-        })
+        found.ok_or(LoginError::UnknownCertificate(names))
     }
 }

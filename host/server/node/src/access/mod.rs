@@ -10,6 +10,7 @@ mod audit;
 mod caller;
 mod check;
 mod claims;
+mod error;
 mod file;
 mod hide;
 mod lanes;
@@ -17,6 +18,7 @@ mod logins;
 mod narrowing;
 
 pub(crate) use caller::Caller;
+pub use error::{AccessError, AccessFileError, IdentityError};
 pub use file::{AccessFile, Entry};
 pub(crate) use lanes::{Permit, Use, guard_receiver, guard_sender, is_crowding};
 
@@ -55,7 +57,7 @@ pub(crate) struct Access {
     directory: ArcSwap<Directory>,
     /// When the last read of the files began. It is locked during one.
     read_at: tokio::sync::Mutex<Instant>,
-    /// Why a file is not followed, by what it is.
+    /// Why the last read of "identities" or "certificates" failed.
     problems: Mutex<BTreeMap<&'static str, String>>,
     logins: Logins,
     narrowings: Narrowings,
@@ -71,8 +73,7 @@ pub(crate) fn open(
     let Some(path) = &config.secret_file else { return Ok((None, None)) };
     let mut secret = ClusterSecret::open(path)?;
     if secret.key_ids().is_empty() {
-        let why = "a node needs the cluster secret there; give its certificate with --tls-cert";
-        return Err(StartError::Access(format!("{}: {why}", path.display())));
+        return Err(AccessError::NoSecret(path.clone()).into());
     }
     let certificates = config.tls_files().map(Certificates::open).transpose()?;
     if let Some(certificates) = certificates.clone().filter(|_| config.tls.ca.is_some()) {
@@ -84,7 +85,7 @@ pub(crate) fn open(
     }
     let mut directory = Directory::default();
     if let Some(path) = &path {
-        directory = read(path, &directory).map_err(StartError::Access)?.unwrap_or_default();
+        directory = read(path, &directory)?.unwrap_or_default();
         if path.metadata().is_ok_and(|file| file.mode() & 0o007 != 0) {
             tracing::warn!(path = %path.display(), "all users can read the access file; chmod 600");
         }
@@ -105,11 +106,11 @@ pub(crate) fn open(
 }
 
 /// The identities of a file, unless they are the known ones.
-fn read(path: &Path, known: &Directory) -> Result<Option<Directory>, String> {
-    let text = AccessFile::read(path).map_err(|error| error.to_string());
+fn read(path: &Path, known: &Directory) -> Result<Option<Directory>, AccessError> {
+    let text = AccessFile::read(path).map_err(AccessFileError::from);
     let changed = |text| (known.text.as_ref() != Some(&text)).then(|| Directory::parse(text));
     text.and_then(|text| changed(text).transpose())
-        .map_err(|why| format!("cannot use the access file {}: {why}", path.display()))
+        .map_err(|source| AccessError::File { path: path.into(), source })
 }
 
 /// What every client is at a node that checks no roles.

@@ -43,17 +43,23 @@ pub(crate) async fn read(shards: &[ShardPort], of: &[ContentsOf]) -> Vec<Option<
 }
 
 /// The result of a comparison with a next owner.
-pub(crate) type Compared = (PartitionId, Epoch, NodeId, Outcome);
+pub(crate) struct Compared {
+    pub partition: PartitionId,
+    pub epoch: Epoch,
+    pub next_owner: NodeId,
+    pub outcome: Outcome,
+}
 
 /// Compares partitions of this node with the copies of their next owner.
 pub(crate) async fn compare(
-    (log, shards): (Log, Vec<ShardPort>),
+    log: Log,
+    shards: Vec<ShardPort>,
     peers: Peers,
     address: String,
     question: Question,
 ) -> Vec<Compared> {
     let compared = compare_once(&shards, &peers, &address, question.clone()).await;
-    let differs = compared.iter().any(|(.., outcome)| matches!(outcome, Outcome::Different(_)));
+    let differs = compared.iter().any(|one| matches!(one.outcome, Outcome::Different(_)));
     if !differs || !log.state().version().can_delete() {
         return compared;
     }
@@ -93,12 +99,15 @@ async fn compare_once(
         own.and_then(|own| Some(Outcome::of(own, theirs.next()?))).unwrap_or(Outcome::Unknown)
     });
     let compared = partitions.iter().zip(epochs).zip(outcomes);
-    let compared: Vec<Compared> =
-        compared.map(|((of, epoch), outcome)| (of.partition, epoch, next_owner, outcome)).collect();
-    if compared
-        .iter()
-        .any(|(.., outcome)| matches!(outcome, Outcome::TooMany(_) | Outcome::Unknown))
-    {
+    let compared: Vec<Compared> = compared
+        .map(|((of, epoch), outcome)| Compared {
+            partition: of.partition,
+            epoch,
+            next_owner,
+            outcome,
+        })
+        .collect();
+    if compared.iter().any(|one| matches!(one.outcome, Outcome::TooMany(_) | Outcome::Unknown)) {
         tokio::time::sleep(AGAIN_AFTER).await;
     }
     compared

@@ -84,7 +84,8 @@ pub(crate) fn check_leave(
 /// The entry that undoes a job.
 pub(crate) fn undo(
     jobs: &Jobs,
-    (job, asked_by): (u64, &str),
+    job: u64,
+    asked_by: &str,
     placement: &Placement,
     placed: u64,
     now_ms: u64,

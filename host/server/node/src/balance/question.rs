@@ -48,7 +48,8 @@ pub(super) fn question<'a>(
     placed: u64,
     jobs: &Jobs,
     loads: &'a BTreeMap<NodeId, NodeLoad>,
-    (occasion, with_waiting): (Occasion, bool),
+    occasion: Occasion,
+    with_waiting: bool,
 ) -> (abi::PlanRequest<'a>, abi::Details<'a>) {
     let index = |node: NodeId| placement.position(node).map_or(u32::MAX, |at| at as u32);
     let nodes = placement.members.iter().map(|member| {

@@ -71,8 +71,8 @@ impl Strategy {
     /// The plugin as the controller sees it.
     pub fn at(&self, now: Nanos) -> Plugin {
         let report = self.handle.report.borrow();
-        let edition = report.reloads + report.rollbacks + report.configurations;
-        Plugin { now, edition, restarts: report.restarts }
+        let revision = report.reloads + report.rollbacks + report.configurations;
+        Plugin { now, revision, restarts: report.restarts }
     }
 
     /// Whether it wants nothing to move if it fails.
@@ -94,7 +94,7 @@ impl Strategy {
             });
             let with_waiting = self.handle.report.borrow().minor >= WAITING_SINCE;
             let (request, details) =
-                question(&placement, placed, &jobs, &loads, (occasion, with_waiting));
+                question(&placement, placed, &jobs, &loads, occasion, with_waiting);
             let event = Delivery::question(EV_MIG_PLAN, self.message(&request, &details)?);
             let bytes = self.handle.ask(event).await?;
             match self.answer(&request, &bytes, &placement) {

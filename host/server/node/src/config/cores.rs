@@ -17,14 +17,26 @@ impl CoreList {
     }
 }
 
-impl FromStr for CoreList {
-    type Err = String;
+/// Why a text is not a [`CoreList`].
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum CoreListError {
+    #[error("{0:?} is not a list of cores; write 2,3 or 2-5")]
+    Syntax(String),
+    #[error("core {0} is too high; use one below {max}", max = CpuSet::MAX_CPU)]
+    TooHigh(usize),
+    #[error("{text:?} has core {core} twice; list each core once")]
+    Twice { text: String, core: usize },
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not a list of cores; write 2,3 or 2-5");
+impl FromStr for CoreList {
+    type Err = CoreListError;
+
+    fn from_str(text: &str) -> Result<Self, CoreListError> {
+        let wrong = || CoreListError::Syntax(text.into());
         let number = |text: &str| match text.trim().parse() {
             Ok(core) if core < CpuSet::MAX_CPU => Ok(core),
-            Ok(core) => Err(format!("core {core} is too high; use one below {}", CpuSet::MAX_CPU)),
+            Ok(core) => Err(CoreListError::TooHigh(core)),
             Err(_) => Err(wrong()),
         };
         let mut cores = Vec::new();
@@ -35,7 +47,7 @@ impl FromStr for CoreList {
                 return Err(wrong());
             }
             if let Some(core) = cores.iter().find(|core| range.contains(*core)) {
-                return Err(format!("{text:?} has core {core} twice; list each core once"));
+                return Err(CoreListError::Twice { text: text.into(), core: *core });
             }
             cores.extend(range);
         }
@@ -50,9 +62,9 @@ impl fmt::Display for CoreList {
 }
 
 impl TryFrom<String> for CoreList {
-    type Error = String;
+    type Error = CoreListError;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, CoreListError> {
         text.parse()
     }
 }
@@ -76,7 +88,7 @@ mod tests {
 
     #[test]
     fn wrong_list_is_refused() {
-        let refused = |text: &str| text.parse::<CoreList>().unwrap_err();
+        let refused = |text: &str| text.parse::<CoreList>().unwrap_err().to_string();
         for text in ["", "1,", "-1", "1-", "3-2", "1-2-3", "all"] {
             assert!(refused(text).contains("write 2,3 or 2-5"), "{text}");
         }

@@ -3,7 +3,7 @@
 use super::{Config, ConfigError, value};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use zepto_cluster::recovery::restore::Return;
+use zepto_cluster::recovery::restore::RestorePolicy;
 use zepto_core::size::Size;
 
 /// The journal, which keeps the ticks of a node on its disk.
@@ -35,7 +35,7 @@ impl Config {
     pub(crate) fn founds_with_journal(&self) -> bool {
         self.journal.enabled.unwrap_or(
             self.history.enabled == Some(true)
-                || !self.embedded && self.snapshots.restore != Return::Never,
+                || !self.embedded && self.snapshots.restore != RestorePolicy::Never,
         )
     }
 

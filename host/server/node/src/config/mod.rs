@@ -10,7 +10,7 @@ mod journal;
 mod shards;
 mod tls;
 
-pub use cores::CoreList;
+pub use cores::{CoreList, CoreListError};
 pub use history::HistoryConfig;
 pub use idle::IdleConfig;
 pub use journal::JournalConfig;
@@ -19,7 +19,7 @@ pub use tls::{TlsConfig, TlsMode};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use zepto_cluster::detect::Profile;
-use zepto_cluster::recovery::restore::Return;
+use zepto_cluster::recovery::restore::RestorePolicy;
 use zepto_control::raft::Times;
 use zepto_core::limits::{
     CONFIG_BYTES_MAX, COPIES_MAX, NODE_NAME_BYTES_MAX, PARTITION_BITS_DEFAULT, PARTITION_BITS_MAX,
@@ -180,7 +180,7 @@ pub struct SnapshotsConfig {
     /// What returns by itself after the cluster has lost ticks. `stopped`: what the nodes wrote
     /// when they were stopped. `latest`: also the newest other snapshot, and into a new cluster.
     /// `never`: nothing.
-    pub restore: Return,
+    pub restore: RestorePolicy,
 }
 
 impl Default for Config {
@@ -279,6 +279,11 @@ pub enum ConfigError {
     },
 }
 
+/// A text is not TOML, or has a key or a type that no configuration has.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .0.to_string().trim_end())]
+pub struct SyntaxError(toml::de::Error);
+
 impl Config {
     /// Reads a file.
     ///
@@ -292,15 +297,16 @@ impl Config {
             return Err(ConfigError::Malformed { path: path.into(), text });
         }
         let text = std::fs::read_to_string(path).map_err(unreadable)?;
-        Self::parse(&text).map_err(|text| ConfigError::Malformed { path: path.into(), text })
+        Self::parse(&text)
+            .map_err(|error| ConfigError::Malformed { path: path.into(), text: error.to_string() })
     }
 
     /// Parses text.
     ///
     /// # Errors
     /// The line and the reason.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())
+    pub fn parse(text: &str) -> Result<Self, SyntaxError> {
+        toml::from_str(text).map_err(SyntaxError)
     }
 
     /// The configuration in the format of the file.
@@ -361,7 +367,9 @@ impl Config {
     fn check_plugins(&self) -> Result<(), ConfigError> {
         value("plugins", self.plugins.len() <= PLUGINS_MAX, || format!("at most {PLUGINS_MAX}"))?;
         for (index, plugin) in self.plugins.iter().enumerate() {
-            plugin.check().map_err(|text| ConfigError::Value { key: "plugins", text })?;
+            plugin
+                .check()
+                .map_err(|error| ConfigError::Value { key: "plugins", text: error.to_string() })?;
             let name = plugin.called();
             let twice = self.plugins.iter().take(index).any(|other| other.called() == name);
             value("plugins", !twice, || {
@@ -432,9 +440,9 @@ mod tests {
 
     #[test]
     fn unknown_key_is_named_with_line() {
-        let error = Config::parse("node_id = \"a\"\nlissten = \"x\"\n").unwrap_err();
+        let error = Config::parse("node_id = \"a\"\nlissten = \"x\"\n").unwrap_err().to_string();
         assert!(error.contains("lissten") && error.contains("line 2"), "{error}");
-        let nested = Config::parse("[heartbeat]\nprofil = \"fast\"\n").unwrap_err();
+        let nested = Config::parse("[heartbeat]\nprofil = \"fast\"\n").unwrap_err().to_string();
         assert!(nested.contains("profil"), "{nested}");
     }
 
@@ -458,7 +466,10 @@ mod tests {
             ("expect", |c| c.expect = Some(0)),
             ("expect", |c| c.expect = Some(3)),
             ("shards", |c| c.shards = Some(3)),
-            ("idle.spins", |c| (c.idle.spins, c.idle.spin_us) = (Some(64), 5)),
+            ("idle.spins", |c| {
+                c.idle.spins = Some(64);
+                c.idle.spin_us = 5;
+            }),
             ("weight", |c| c.weight = Some(1001)),
             ("cluster.copies", |c| c.cluster.copies = Some(5)),
             ("memory", |c| c.memory = Size(1)),

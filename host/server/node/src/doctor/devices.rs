@@ -1,8 +1,8 @@
-//! The RDMA devices as the kernel lists them. UCX passes over those that it cannot use.
+//! The RDMA devices as the kernel lists them. UCX silently skips those that it cannot use.
 
 use super::{Finding, Level};
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Checks each device and port. `root` has the folders `sys` and `dev`.
 pub(super) fn check(root: &Path) -> Vec<Finding> {
@@ -23,16 +23,28 @@ pub(super) fn check(root: &Path) -> Vec<Finding> {
     findings
 }
 
-fn open(root: &Path, device: &str) -> Result<File, String> {
+/// Why an RDMA device cannot be opened.
+#[derive(Debug, thiserror::Error)]
+enum DeviceError {
+    #[error("it has no file for verbs; run `modprobe ib_uverbs`")]
+    NoVerbs,
+    #[error(
+        "{file}: {source}; let the node's user read and write it, and pass it into a container"
+    )]
+    Open { file: PathBuf, source: std::io::Error },
+}
+
+fn open(root: &Path, device: &str) -> Result<File, DeviceError> {
     let verbs = root.join("sys/class/infiniband_verbs");
     let is_its = |name: &String| last_word(&verbs.join(name).join("ibdev")) == device;
     let name = names(&verbs).into_iter().find(is_its);
-    let name = name.ok_or("it has no file for verbs; run `modprobe ib_uverbs`")?;
+    let name = name.ok_or(DeviceError::NoVerbs)?;
     let file = root.join("dev/infiniband").join(name);
-    File::options().read(true).write(true).open(&file).map_err(|error| {
-        let remedy = "let the node's user read and write it, and pass it into a container";
-        format!("{}: {error}; {remedy}", file.display())
-    })
+    File::options()
+        .read(true)
+        .write(true)
+        .open(&file)
+        .map_err(|source| DeviceError::Open { file, source })
 }
 
 /// The sorted names in a folder. A machine without RDMA lacks these folders.

@@ -12,6 +12,7 @@ use crate::node::advertise;
 use crate::observe::admin::Admin;
 use crate::start_error::StartError;
 use crate::transport;
+use crate::transport::report::{self, Line};
 use core::fmt::{self, Display};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -87,16 +88,14 @@ pub fn check_ucx(config: &Config) -> Vec<Finding> {
         Ok(transports) => transports,
         Err(error) => return vec![Level::Error.of("ucx", error)],
     };
-    let is_about_peers = |line: &String| {
-        line.split_once(':').is_some_and(|(of, _)| of.contains("lanes") || of.contains("endpoints"))
-    };
-    let lines = transport::report(&transports).into_iter().filter(|line| !is_about_peers(line));
     let remedy = "for RDMA, install the card's library for verbs (ibverbs-providers), listen \
                   beyond loopback, and check UCX_TLS and UCX_NET_DEVICES";
-    let judge = |line: String| {
-        Level::Ok.of("ucx", &line).warn_if(line.starts_with("RDMA devices: none"), remedy)
+    let judge = |line| match line {
+        Line::Process(text) => Some(Level::Ok.of("ucx", text)),
+        Line::NoRdma(text) => Some(Level::Ok.of("ucx", text).warn_if(true, remedy)),
+        Line::Peers(_) => None,
     };
-    lines.map(judge).collect()
+    report::lines(&transports).into_iter().filter_map(judge).collect()
 }
 
 /// The address that a node would listen on. It is tried with another port.

@@ -241,7 +241,8 @@ impl FailureDetector {
         }
         // A shard without work may sleep for longer than an interval.
         self.setup.shards.iter().for_each(ShardPort::wake);
-        (self.skipped, self.held_back) = (0, None);
+        self.skipped = 0;
+        self.held_back = None;
         self.sent = Some(now);
         self.seq += 1;
         let position = self.setup.state.position();

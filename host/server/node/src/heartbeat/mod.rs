@@ -22,7 +22,8 @@ use zepto_rpc::HeartbeatKeys;
 
 /// Starts the failure detector. Returns the changes of its opinions.
 pub(crate) fn start(
-    (socket, profile): (UdpSocket, Profile),
+    socket: UdpSocket,
+    profile: Profile,
     local: &Local,
     joined: &Joined,
     tally: &Arc<HeartbeatTally>,

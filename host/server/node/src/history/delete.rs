@@ -32,12 +32,13 @@ use zepto_store::{Extent, ReadError};
 
 /// Time for which a deletion waits for a partition to become ready, as after a failover.
 const HINDERED_MAX: Duration = Duration::from_secs(3);
-/// Time for which it waits until another copy has mended one more partition that it cannot count.
+/// Time for which it waits until another copy has repaired one more partition that it cannot count.
 const MENDED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Counts the selected ticks, and deletes them unless the request is dry.
 pub(crate) async fn delete(
-    (joined, peers): (&Joined, &Peers),
+    joined: &Joined,
+    peers: &Peers,
     request: DeleteRequest,
     until: Instant,
 ) -> Result<Response, HandlerError> {
@@ -50,7 +51,7 @@ pub(crate) async fn delete(
     let Some(selector) = selector(joined, &request)? else {
         return Ok(Response::Deleted(Deleted::default()));
     };
-    let deleted = selected((joined, peers), &selector, |_| !request.is_dry, &plain_entry, until);
+    let deleted = selected(joined, peers, &selector, |_| !request.is_dry, &plain_entry, until);
     Ok(Response::Deleted(deleted.await?))
 }
 
@@ -61,20 +62,21 @@ fn plain_entry(deletion: Deletion) -> Command {
     Command::Delete(Box::new(deletion))
 }
 
-/// Counts the selected ticks, and deletes them if it `goes_on` with their number.
+/// Counts the selected ticks, and deletes them if it `should_delete` with their number.
 pub(crate) async fn selected(
-    (joined, peers): (&Joined, &Peers),
+    joined: &Joined,
+    peers: &Peers,
     selector: &Selector,
-    goes_on: impl Fn(u64) -> bool,
+    should_delete: impl Fn(u64) -> bool,
     entry: Entry<'_>,
     until: Instant,
 ) -> Result<Deleted, HandlerError> {
     loop {
         let seen = joined.log.state().index();
-        let cuts = collect_cuts((joined, peers), seen, selector, until).await?;
+        let cuts = collect_cuts(joined, peers, seen, selector, until).await?;
         let ticks = cuts.iter().map(|cut| cut.selected.ticks).sum();
         let deleted = Deleted { ticks, symbols: cuts.iter().map(|cut| cut.selected.symbols).sum() };
-        if !goes_on(ticks) {
+        if !should_delete(ticks) {
             return Ok(deleted);
         }
         // Other copies, journals and snapshots may have ticks that the owner no longer has.
@@ -82,7 +84,7 @@ pub(crate) async fn selected(
         let cut = cut.map(|cut| (cut.partition, cut.end)).collect();
         let deletion = Deletion { selector: selector.clone(), cut, seen, ticks };
         // Otherwise a node has failed meanwhile.
-        if decide((joined, peers), deletion, entry, until).await?.is_ok() {
+        if decide(joined, peers, deletion, entry, until).await?.is_ok() {
             return Ok(deleted);
         }
     }
@@ -90,7 +92,8 @@ pub(crate) async fn selected(
 
 /// Deletes the ticks below the cut of a client.
 pub(crate) async fn below(
-    (joined, peers): (&Joined, &Peers),
+    joined: &Joined,
+    peers: &Peers,
     deletion: Deletion,
     until: Instant,
 ) -> Result<Response, HandlerError> {
@@ -105,7 +108,7 @@ pub(crate) async fn below(
     {
         sleep(AGAIN_AFTER).await;
     }
-    let Err(partition) = decide((joined, peers), deletion, &plain_entry, until).await? else {
+    let Err(partition) = decide(joined, peers, deletion, &plain_entry, until).await? else {
         return Ok(Response::Deleted(Deleted::default()));
     };
     let changed = || format!("partition {partition} has begun again meanwhile; try again");
@@ -115,20 +118,21 @@ pub(crate) async fn below(
 
 /// Steps 2 to 4. The inner error is a partition whose cut no longer holds.
 async fn decide(
-    (joined, peers): (&Joined, &Peers),
+    joined: &Joined,
+    peers: &Peers,
     deletion: Deletion,
     entry: Entry<'_>,
     until: Instant,
 ) -> Result<Result<(), PartitionId>, HandlerError> {
     let ticks = in_words(deletion.ticks);
-    sync::members((joined, peers), deletion.seen, until).await?;
+    sync::members(joined, peers, deletion.seen, until).await?;
     let index = match joined.log.propose(entry(deletion), left(until)).await {
         Outcome::Refused { why: Reason::Topology(Refused::Changed { partition, .. }), .. } => {
             return Ok(Err(partition));
         }
         outcome => committed(outcome)?,
     };
-    match sync::members((joined, peers), index, until).await {
+    match sync::members(joined, peers, index, until).await {
         Ok(()) => Ok(Ok(())),
         Err(HandlerError::Refused(_, why) | HandlerError::Unknown(why)) => {
             Err(HandlerError::Unknown(format!(
@@ -182,7 +186,8 @@ fn selector(joined: &Joined, request: &DeleteRequest) -> Result<Option<Selector>
 
 /// Asks the owners until each partition that may have selected ticks has a cut.
 async fn collect_cuts(
-    (joined, peers): (&Joined, &Peers),
+    joined: &Joined,
+    peers: &Peers,
     index: u64,
     selector: &Selector,
     until: Instant,
@@ -242,7 +247,7 @@ async fn collect_cuts(
 }
 
 /// An owner's part: the cuts of its partitions among those that are asked for. It reads all, so
-/// that the damaged ones are mended together, and fails only if it can count none.
+/// that the damaged ones are repaired together, and fails only if it can count none.
 pub(crate) async fn cut(
     joined: &Joined,
     CutRequest { index, selector, partitions }: CutRequest,
@@ -253,7 +258,7 @@ pub(crate) async fn cut(
     let known = state.wait_for(index, left(until)).await;
     known.map_err(|error| refused(Refusal::NotReady, &error.to_string()))?;
     let view = state.view();
-    let ends = confirmed_ends(&shards, (&view, joined.node), &partitions).await?;
+    let ends = confirmed_ends(&shards, &view, joined.node, &partitions).await?;
     let counted = tokio::task::spawn_blocking(move || {
         let mut named = BTreeMap::<_, Vec<_>>::new();
         for &symbol in selector.named() {

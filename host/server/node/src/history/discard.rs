@@ -55,7 +55,7 @@ impl History {
         if !is_dry && !lost.is_empty() {
             let step = HistoryStep::Discard(joined.node, lost.iter().map(|it| it.0).collect());
             let index = self.propose(step, until).await?;
-            sync::members((joined, &self.local.peers), index, until).await?;
+            sync::members(joined, &self.local.peers, index, until).await?;
             for port in &joined.shards {
                 port.send(ShardCommand::Discard(lost.clone()));
             }
@@ -76,7 +76,7 @@ impl History {
 
     /// Fails if a checkpoint that is awaited since some time still finds no room.
     fn check_room(&self, since: Instant, purpose: &str) -> Result<(), HandlerError> {
-        if since.elapsed() > STUCK_MAX && self.journal.get().is_some_and(Journal::lacks_room) {
+        if since.elapsed() > STUCK_MAX && self.journal.get().and_then(Journal::blocked).is_some() {
             let why = format!(
                 "its disk has no room for the checkpoint that {purpose}; free some MiB there, and \
                  try again"

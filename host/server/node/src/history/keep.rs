@@ -79,7 +79,8 @@ impl History {
     /// Answers [`HistoryRequest::Keep`].
     pub(super) async fn keep(
         &self,
-        (table, age_ns): (Option<u16>, Option<u64>),
+        table: Option<u16>,
+        age_ns: Option<u64>,
         is_dry: bool,
         until: Instant,
     ) -> Result<Vec<OldTicks>> {
@@ -120,17 +121,17 @@ impl History {
                 tables.extend(some);
             }
         }
-        let members = (&self.joined, &self.local.peers);
+        let peers = &self.local.peers;
         let entry = |deletion| HistoryStep::Sweep(keep.clone(), deletion).into();
         for (table, last_ns) in
             tables.into_iter().filter_map(|it| Some((it, last_ns(keep.of(it))?)))
         {
             let selector = Selector::new(table, None, 0..=last_ns);
             // Any deletion interrupts scans.
-            let ticks =
-                delete::selected(members, &selector, |ticks| !is_dry && ticks > 0, &entry, until)
-                    .await?
-                    .ticks;
+            let should_delete = |ticks| !is_dry && ticks > 0;
+            let deleted =
+                delete::selected(&self.joined, peers, &selector, should_delete, &entry, until);
+            let ticks = deleted.await?.ticks;
             swept.extend((ticks > 0).then_some(OldTicks { table, before_ns: last_ns + 1, ticks }));
         }
         Ok(swept)

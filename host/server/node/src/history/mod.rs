@@ -41,7 +41,8 @@ impl History {
     /// Starts its tasks.
     pub fn start(
         config: &Config,
-        (local, joined): (&Arc<Local>, &Joined),
+        local: &Arc<Local>,
+        joined: &Joined,
         journal: Arc<NodeJournal>,
         tasks: &mut Tasks,
     ) -> Arc<Self> {
@@ -78,7 +79,7 @@ impl History {
                 ));
             }
             HistoryRequest::Keep { table, age_ns, is_dry } => {
-                HistoryAnswer::Keep(self.keep((table, age_ns), is_dry, until).await?)
+                HistoryAnswer::Keep(self.keep(table, age_ns, is_dry, until).await?)
             }
             HistoryRequest::Discard { is_dry } => self.discard(is_dry, until).await?,
         })

@@ -67,7 +67,7 @@ impl NodeJournal {
         timeout(REWRITE_WITHIN.min(patience), rewritten).await == Ok(true) && is_checked
     }
 
-    /// Puts the ticks of the logs into checkpoints, which other copies can mend.
+    /// Puts the ticks of the logs into checkpoints, which other copies can repair.
     pub async fn write_last_checkpoint(&self, patience: Duration) {
         let Some(journal) = self.journal.get() else { return };
         let is_coming = journal.empty_logs();

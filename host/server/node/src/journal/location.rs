@@ -1,6 +1,7 @@
 //! The folder of the journal. The data directory notes where it was: a folder that is not mounted
 //! looks like a lost disk, and the cluster would go on without its ticks.
 
+use super::error::OpenError;
 use crate::config::Config;
 use core::fmt::Display;
 use std::fs::{self, File};
@@ -62,31 +63,20 @@ impl Location {
         FolderGuard(Arc::clone(&self.folder))
     }
 
-    /// The error of a replay, with what helps.
-    pub fn refusal(&self, error: &JournalError) -> String {
-        let advice = match error {
-            JournalError::Unreadable { .. } => {
-                "; no file was changed, so check the disk and start the node again; if the error \
-                 stays, `zepto-host journal export` saves what can be read, and the node starts \
-                 once that file is moved to another folder"
-            }
-            JournalError::Renamed { .. } => {
-                ", because its control log went backward; move the data directory and the journal \
-                 away, start the node on empty ones, and bring the ticks back with `zepto-host \
-                 journal restore --all OLD_DIR`"
-            }
-            _ => "",
-        };
-        self.describe(error) + advice
+    /// The error of a replay, which comes with advice.
+    pub fn replay_failed(&self, source: JournalError) -> OpenError {
+        OpenError::Replay { dir: self.dir.clone(), source }
     }
 
-    fn lock(&self) -> Result<(), String> {
+    /// Any other error of the journal.
+    pub fn failed(&self, source: JournalError) -> OpenError {
+        OpenError::Journal { dir: self.dir.clone(), source }
+    }
+
+    fn lock(&self) -> Result<(), OpenError> {
         self.folder.lock().map_err(|error| match error.kind() {
-            io::ErrorKind::WouldBlock => self.describe(
-                &"another node or `journal export` uses it; give each node an empty folder of its \
-                  own under [journal]",
-            ),
-            _ => self.describe(&error),
+            io::ErrorKind::WouldBlock => OpenError::InUse(self.dir.clone()),
+            _ => OpenError::Folder { dir: self.dir.clone(), source: error },
         })
     }
 
@@ -99,33 +89,27 @@ impl Location {
     ///
     /// # Errors
     /// What is wrong with the folder, and what to do.
-    pub fn find(&self, node: &str) -> Result<Found, String> {
+    pub fn find(&self, node: &str) -> Result<Found, OpenError> {
         // Without a boot id, every start counts as one after a loss of power.
         let boot = fs::read_to_string(BOOT_ID).unwrap_or_default();
-        let dir = self.dir.display();
         let note = self.data_dir.join(NOTE);
         self.lock()?;
         let found = Found::read(self.folder.clone(), node, boot.trim());
-        let found = found.map_err(|error| self.refusal(&error))?;
+        let found = found.map_err(|error| self.replay_failed(error))?;
         let earlier = match fs::read_to_string(&note) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(found),
-            read => read.map_err(|error| format!("cannot read {}: {error}", note.display()))?,
+            read => read.map_err(|source| OpenError::ReadNote { note: note.clone(), source })?,
         };
         if !found.is_empty() || (earlier.is_empty() && !self.is_configured) {
             return Ok(found);
         }
         let earlier = if earlier.is_empty() { "the data directory" } else { &earlier };
-        Err(format!(
-            "there is no journal in {dir}, but this node had one in {earlier}; mount the folder or \
-             move the files there; to start without its ticks, remove {}",
-            note.display()
-        ))
+        Err(OpenError::Missing { dir: self.dir.clone(), earlier: earlier.into(), note })
     }
 
     /// Creates and locks the folder. Blocks on the disk.
-    pub fn make(&self) -> Result<(), String> {
-        let dir = self.dir.display();
-        self.folder.make().map_err(|error| format!("cannot create the folder {dir}: {error}"))?;
+    pub fn make(&self) -> Result<(), OpenError> {
+        self.folder.make().map_err(|source| OpenError::Create { dir: self.dir.clone(), source })?;
         if self.folder.is_in_memory() {
             tracing::warn!("{}", in_memory_warning(&self.dir));
         }
@@ -133,8 +117,9 @@ impl Location {
     }
 
     /// Notes the folder, once it has a journal. Blocks on the disk.
-    pub fn note(&self) -> Result<(), String> {
-        let dir = std::path::absolute(&self.dir).map_err(|error| self.describe(&error))?;
+    pub fn note(&self) -> Result<(), OpenError> {
+        let dir = std::path::absolute(&self.dir)
+            .map_err(|error| OpenError::Folder { dir: self.dir.clone(), source: error })?;
         let text = if self.is_configured { dir.display().to_string() } else { String::new() };
         let note = self.data_dir.join(NOTE);
         if fs::read_to_string(&note).is_ok_and(|noted| noted == text) {
@@ -145,6 +130,6 @@ impl Location {
             file.sync_all()?;
             File::open(&self.data_dir)?.sync_all()
         });
-        written.map_err(|error| format!("cannot write {}: {error}", note.display()))
+        written.map_err(|source| OpenError::WriteNote { note, source })
     }
 }

@@ -10,6 +10,7 @@
 //! * [`report`]: tells the log about its disk.
 //! * [`offline`]: reads it without the node. [`restore`] sends a cluster the ticks that it lacks.
 
+pub(crate) mod error;
 mod files;
 pub(crate) mod location;
 mod names;
@@ -34,7 +35,7 @@ use workers::WorkerThreads;
 use zepto_control::ControlLog;
 use zepto_core::Incarnation;
 use zepto_core::size::Size;
-use zepto_journal::{Format, Grain, Journal, Setup};
+use zepto_journal::{DiskState, Format, Grain, Journal, Setup};
 use zepto_protocol::message::{JournalCounters, JournalState, JournalStatus};
 
 /// Free bytes of the disk below which ticks are refused. They are for the ticks that are on their
@@ -81,7 +82,7 @@ impl NodeJournal {
         }
     }
 
-    fn setup(&self, log: &Log, (cluster, bits): (u128, u8)) -> Setup {
+    fn setup(&self, log: &Log, cluster: u128, bits: u8) -> Setup {
         let state = Arc::clone(log.state());
         Setup {
             cluster,
@@ -136,7 +137,7 @@ impl NodeJournal {
         let dir = self.location.dir.display().to_string();
         let (state, problem) = match self.failure() {
             Some(why) => (JournalState::Failed, Some(why)),
-            None if journal.is_some_and(|it| it.is_full() && it.is_at_limit()) => {
+            None if journal.is_some_and(|it| it.disk_state() == DiskState::AtHistoryLimit) => {
                 let text = format!(
                     "the history in {dir} is full: it has reached `max_bytes` under [history], so \
                      ticks are refused; raise that{LESS_HISTORY}"
@@ -170,12 +171,6 @@ impl NodeJournal {
         };
         let damage = journal.map(|journal| journal.damage().to_vec()).unwrap_or_default();
         JournalStatus { state, dir, problem, damage, shortened: Vec::new(), counters }
-    }
-
-    /// The format of its checkpoints, and the files that were found damaged after the start. Both
-    /// are zero without a journal.
-    pub fn format_and_repairs(&self) -> (u8, u64) {
-        self.journal.get().map_or((0, 0), |it| (it.format() as u8, it.findings().damaged_files))
     }
 
     /// Ends the threads and notes a clean stop. The shards must have ended. Blocks on the disk.

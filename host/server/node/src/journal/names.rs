@@ -57,7 +57,7 @@ impl NodeJournal {
         let first = on_own_thread(failure, move || {
             let name_of = |id| state.symbol_name(id).unwrap_or_default();
             let added = found.add_placeholders(sure..last + 1, &name_of);
-            added.map_err(|error| this.location.describe(&error))
+            added.map_err(|error| this.location.failed(error))
         });
         if let Some(name) = first.await?.map(placeholder_name) {
             tracing::warn!(
@@ -83,7 +83,7 @@ impl NodeJournal {
         let names = on_own_thread(failure, move || {
             let name_of = |id| state.symbol_name(id).unwrap_or_default();
             let later = found.later_symbols(state.symbols_len(), name_of);
-            later.map_err(|error| this.location.refusal(&error))
+            later.map_err(|error| this.location.replay_failed(error))
         });
         let names = names.await?;
         if names.is_empty() {
@@ -118,7 +118,7 @@ impl NodeJournal {
             let name_of = |id| state.symbol_name(id).unwrap_or_default();
             let found = this.location.find(&this.name)?;
             let added = found.add_symbols(count, &name_of);
-            added.map_err(|error| this.location.describe(&error))
+            added.map_err(|error| this.location.failed(error))
         })
         .await
     }

@@ -1,5 +1,6 @@
 //! The ticks in the journal of a node that does not run. Reading them changes no file.
 
+use super::error::OfflineError;
 use super::location;
 use crate::config::Config;
 use std::cell::OnceCell;
@@ -8,6 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use zepto_cluster::topology::Topology;
+use zepto_control::LogError;
 use zepto_control::datadir::LOG_FILE;
 use zepto_control::raft::read_topology;
 use zepto_core::limits::BLOCK_ROWS_MAX;
@@ -27,8 +29,8 @@ pub struct OfflineJournal {
     pub(super) folder: Arc<Folder>,
     pub(super) salvage: Salvage,
     control_log: PathBuf,
-    /// It is read only for what the journal does not tell.
-    topology: OnceCell<Result<Topology, String>>,
+    /// The state in `control_log`. It is read only if the journal lacks names or partitions.
+    topology: OnceCell<Result<Topology, Arc<LogError>>>,
 }
 
 /// What a journal has beside the ticks that were read, and what is wrong with it.
@@ -78,15 +80,15 @@ impl OfflineJournal {
     ///
     /// # Errors
     /// There is no journal, it cannot be read, or its node runs.
-    pub fn open(path: &Path) -> Result<Self, String> {
+    pub fn open(path: &Path) -> Result<Self, OfflineError> {
         Self::open_with(path, Folder::lock)
     }
 
-    /// The same while the node may run. Only files that are set aside can then be read.
+    /// Opens a journal whose node may run. Only files that are set aside can then be read.
     ///
     /// # Errors
     /// There is no journal, or it cannot be read.
-    pub fn open_beside_node(path: &Path) -> Result<Self, String> {
+    pub fn open_beside_node(path: &Path) -> Result<Self, OfflineError> {
         Self::open_with(path, |_| Ok(()))
     }
 
@@ -95,26 +97,21 @@ impl OfflineJournal {
         Some(self.salvage.cluster()?.0)
     }
 
-    fn open_with(path: &Path, lock: fn(&Folder) -> io::Result<()>) -> Result<Self, String> {
+    fn open_with(path: &Path, lock: fn(&Folder) -> io::Result<()>) -> Result<Self, OfflineError> {
         let default = Config { data_dir: path.into(), ..Config::default() }.journal_dir();
         let within = location::noted(path).or_else(|| default.is_dir().then_some(default));
         let control_log =
             if within.is_some() { path.into() } else { path.join("..") }.join(LOG_FILE);
         let dir = within.unwrap_or_else(|| path.into());
         let folder = Arc::new(Folder::read_only(&dir));
-        let shown = dir.display();
         lock(&folder).map_err(|error| match error.kind() {
-            io::ErrorKind::WouldBlock => {
-                format!("a node runs on {shown}; stop it, or ask it with `zepto-host export`")
-            }
-            _ => format!("cannot open {shown}: {error}"),
+            io::ErrorKind::WouldBlock => OfflineError::NodeRuns(dir.clone()),
+            _ => OfflineError::Lock { dir: dir.clone(), source: error },
         })?;
-        let salvage = Salvage::open(folder.clone()).map_err(|error| format!("{shown}: {error}"))?;
+        let salvage = Salvage::open(folder.clone())
+            .map_err(|source| OfflineError::Journal { dir: dir.clone(), source })?;
         if salvage.current().is_none() {
-            return Err(format!(
-                "there is no journal in {shown}; give the data directory of one node, or the \
-                 folder of its journal"
-            ));
+            return Err(OfflineError::NoJournal(dir));
         }
         Ok(Self { dir, folder, salvage, control_log, topology: OnceCell::new() })
     }
@@ -128,15 +125,16 @@ impl OfflineJournal {
         &mut self,
         generation: Option<u64>,
         table: u16,
-        mut take: impl FnMut(Block) -> Result<(), String>,
-    ) -> Result<OfflineReport, String> {
+        mut take: impl FnMut(Block) -> Result<(), OfflineError>,
+    ) -> Result<OfflineReport, OfflineError> {
         let generation = generation.or(self.salvage.current()).unwrap_or_default();
         let mut others = self.salvage.generations();
         let shards = others.remove(&generation);
         let other_generations = Vec::from_iter(others.into_keys());
-        let dir = self.dir.display();
-        let shards = shards.ok_or_else(|| {
-            format!("{dir} has no generation {generation}, only {other_generations:?}")
+        let shards = shards.ok_or_else(|| OfflineError::NoGeneration {
+            dir: self.dir.clone(),
+            generation,
+            others: other_generations.clone(),
         })?;
         let mut report = OfflineReport { other_generations, ..<_>::default() };
         if self.salvage.cluster().is_none() {
@@ -146,7 +144,7 @@ impl OfflineJournal {
         for shard in shards {
             let source = Source { generation, shard, loose: None };
             let Replayed { reader, parts, .. } = self.replay(source, &mut report)?;
-            self.blocks((&reader, &parts), table, &mut report, |block| {
+            self.blocks(&reader, &parts, table, &mut report, |block| {
                 ticks += block.len() as u64;
                 take(block)
             })?;
@@ -159,11 +157,12 @@ impl OfflineJournal {
     /// Passes the ticks of a table to `take`, with the names of their symbols.
     pub(super) fn blocks(
         &mut self,
-        (reader, parts): (&StoreReader, &[Part]),
+        reader: &StoreReader,
+        parts: &[Part],
         table: u16,
         report: &mut OfflineReport,
-        mut take: impl FnMut(Block) -> Result<(), String>,
-    ) -> Result<(), String> {
+        mut take: impl FnMut(Block) -> Result<(), OfflineError>,
+    ) -> Result<(), OfflineError> {
         scan(reader, parts, Some(table), Wanted::Ticks(ColumnSet::ALL), |mut page| {
             for series in &mut page.block.series {
                 series.name = self
@@ -179,22 +178,23 @@ impl OfflineJournal {
         &self,
         source: Source,
         report: &mut OfflineReport,
-    ) -> Result<Replayed, String> {
-        let failed = |why: &dyn core::fmt::Display| format!("{}: {why}", self.dir.display());
-        let bits = self.bits().map_err(|why| failed(&why))?;
+    ) -> Result<Replayed, OfflineError> {
+        let failed = |source| OfflineError::Store { dir: self.dir.clone(), source };
+        let bits = self.bits()?;
         let config = StoreConfig {
             partition_bits: bits,
             bytes_max: STORE_BYTES,
             retention: Retention::default(),
         };
-        let (mut store, reader) = zepto_store::open(config).map_err(|error| failed(&error))?;
+        let (mut store, reader) = zepto_store::open(config).map_err(failed)?;
         let replayed = self.salvage.replay(source, bits, &mut store);
-        let (damage, deleted) = replayed.map_err(|error| failed(&error))?;
+        let (damage, deleted) =
+            replayed.map_err(|source| OfflineError::Journal { dir: self.dir.clone(), source })?;
         report.damage.extend(damage);
         let mut parts = Vec::new();
         for partition in (0..1 << bits).map(PartitionId) {
             let Some(sequence) = store.next_sequence(partition) else { continue };
-            store.raise_watermark(partition, sequence).map_err(|error| failed(&error))?;
+            store.raise_watermark(partition, sequence).map_err(failed)?;
             parts.push(Part { end: End { partition, life: Epoch(0), sequence }, symbols: None });
         }
         scan(&reader, &parts, None, Wanted::Count, |page| {
@@ -206,20 +206,17 @@ impl OfflineJournal {
         Ok(Replayed { reader, parts, deleted })
     }
 
-    fn bits(&self) -> Result<u8, String> {
+    fn bits(&self) -> Result<u8, OfflineError> {
         match self.salvage.cluster() {
             Some((_, bits)) => Ok(bits),
             None => self.topology().map(|topology| topology.placement.bits).map_err(|why| {
-                format!(
-                    "the file `journal` is lost, so only a control log knows the partitions \
-                     ({why}); put a copy of that of another node there"
-                )
+                OfflineError::NoPartitions { dir: self.dir.clone(), source: Arc::clone(why) }
             }),
         }
     }
 
-    fn topology(&self) -> Result<&Topology, &String> {
-        let read = || read_topology(&self.control_log).map_err(|error| error.to_string());
+    fn topology(&self) -> Result<&Topology, &Arc<LogError>> {
+        let read = || read_topology(&self.control_log).map_err(Arc::new);
         self.topology.get_or_init(read).as_ref()
     }
 
@@ -242,14 +239,13 @@ fn scan(
     parts: &[Part],
     table: Option<u16>,
     wanted: Wanted,
-    mut take: impl FnMut(Page) -> Result<(), String>,
-) -> Result<(), String> {
+    mut take: impl FnMut(Page) -> Result<(), OfflineError>,
+) -> Result<(), OfflineError> {
     let question = Question { table, times: TimeRange::ALL, kinds: KindSet::ALL, wanted };
     let rows_max = BLOCK_ROWS_MAX as u32;
     let mut step = Step { question, index: 0, parts: parts.to_vec(), cursor: None, rows_max };
     while !step.parts.is_empty() {
-        let page = reading::read(&step, |_| Ok((reader, Epoch(0))));
-        let page = page.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+        let page = reading::read(&step, |_| Ok((reader, Epoch(0))))??;
         step.parts.drain(..page.done as usize);
         step.cursor = page.cursor;
         take(page)?;

@@ -1,5 +1,6 @@
 //! Sends a cluster the ticks that it lacks from the files of a journal.
 
+use super::error::OfflineError;
 use super::offline::{OfflineJournal, OfflineReport, Replayed};
 use zepto_journal::{AsideFile, Disk, Source};
 use zepto_load::merge::{Merge, Merged};
@@ -15,11 +16,12 @@ impl OfflineJournal {
     pub fn restore(
         &mut self,
         mut merge: Merge<'_>,
-        (has_current, is_own): (bool, bool),
-    ) -> Result<(Merged, OfflineReport), String> {
+        has_current: bool,
+        is_own: bool,
+    ) -> Result<(Merged, OfflineReport), OfflineError> {
         let mut report = OfflineReport::default();
         let mut done = Vec::new();
-        for file in AsideFile::all(&*self.folder).map_err(text)? {
+        for file in AsideFile::all(&*self.folder).map_err(OfflineError::List)? {
             merge.begin_source(Some(file.deleted).filter(|index| is_own && *index > 0));
             let mut sent = Ok(());
             let read = file.read(&*self.folder, |name, tick| {
@@ -29,10 +31,10 @@ impl OfflineJournal {
                 };
                 sent.is_ok()
             });
-            let is_used_up = sent.and_then(|()| merge.end_source()).map_err(text)?;
+            let is_used_up = sent.and_then(|()| merge.end_source())?;
             match read {
                 Ok(()) => done.extend(is_used_up.then(|| file.name())),
-                Err(error) => report.damage.push(text(error)),
+                Err(error) => report.damage.push(error.to_string()),
             }
         }
         let mut generations = self.salvage.generations();
@@ -48,7 +50,7 @@ impl OfflineJournal {
             }
             self.merge_shard(replayed, &mut merge, &mut report)?;
         }
-        let merged = merge.finish().map_err(text)?;
+        let merged = merge.finish()?;
         for name in done.iter().filter(|_| is_own) {
             let failed = self.folder.remove(name).err();
             report.damage.extend(failed.map(|error| format!("cannot remove {name}: {error}")));
@@ -56,32 +58,28 @@ impl OfflineJournal {
         Ok((merged, report))
     }
 
-    /// Copies that have carried out the same deletions are one source.
+    /// Merges one shard. Copies that have carried out the same deletions are one source.
     fn merge_shard(
         &mut self,
         Replayed { reader, mut parts, deleted }: Replayed,
         merge: &mut Merge<'_>,
         report: &mut OfflineReport,
-    ) -> Result<(), String> {
+    ) -> Result<(), OfflineError> {
         let tables = core::mem::take(&mut report.tables);
         let index = |part: &Part| deleted.get(&part.end.partition).copied();
         parts.sort_by_key(index);
         for parts in parts.chunk_by(|a, b| index(a) == index(b)) {
             merge.begin_source(index(&parts[0]));
             for table in tables.keys() {
-                self.blocks((&reader, parts), *table, report, |block| {
+                self.blocks(&reader, parts, *table, report, |block| {
                     block
                         .ticks()
                         .try_for_each(|(name, it)| merge.push_in_order(name, it))
-                        .map_err(text)
+                        .map_err(OfflineError::Merge)
                 })?;
             }
-            merge.end_source().map_err(text)?;
+            merge.end_source()?;
         }
         Ok(())
     }
-}
-
-fn text(error: impl ToString) -> String {
-    error.to_string()
 }

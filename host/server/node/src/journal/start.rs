@@ -5,13 +5,14 @@
 //! can activate it.
 
 use super::NodeJournal;
+use super::error::OpenError;
 use super::names::Replayed;
 use super::workers::Workers;
 use crate::config::Config;
 use crate::context::{Joined, Local};
 use crate::log::Log;
 use crate::observe::condition::Condition;
-use crate::shards::{ShardStart, open_stores, prefault};
+use crate::shards::{ShardStart, ShardStore, open_stores, prefault};
 use crate::start_error::StartError;
 use crate::tasks::NodeFailure;
 use core::mem::take;
@@ -27,7 +28,7 @@ use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::NodeId;
 use zepto_core::limits::PROPOSE_MS;
 use zepto_journal::{Found, Journal, Parts, Recovered, Setup};
-use zepto_store::{Prefaulted, Store, StoreReader};
+use zepto_store::Prefaulted;
 
 /// Time between two reports of the progress of a replay, and between two log lines about it.
 const REPORT_EVERY: Duration = Duration::from_millis(200);
@@ -54,12 +55,24 @@ pub(crate) struct StartingNode<'a> {
 pub(crate) struct Starting {
     found: Arc<Found>,
     /// By shard; empty until the journal is open.
-    opened: Vec<((Store, StoreReader), Parts)>,
+    opened: Vec<OpenedShard>,
     /// Whether the control log beside the journal is gone. The ticks may then follow decisions that
     /// the cluster has given up, as after a survivor has decided alone.
     has_new_log: bool,
-    /// Until the stores are opened.
+    /// The prefaulted memory of the shards, until their stores take it.
     memory: Vec<Prefaulted>,
+}
+
+/// The store of a shard, and its parts of the open journal.
+struct OpenedShard {
+    store: ShardStore,
+    parts: Parts,
+}
+
+/// The shards and the journal's workers, ready to get their threads.
+pub(crate) struct Prepared {
+    pub starts: Vec<ShardStart>,
+    pub workers: Unstarted,
 }
 
 /// The workers of a journal whose shards have not started yet.
@@ -68,25 +81,25 @@ pub(crate) struct Unstarted(Vec<Workers>);
 /// Runs a call that may take long on a thread of its own, which no end of the runtime waits for.
 pub(super) async fn on_own_thread<T: Send + 'static>(
     failure: &NodeFailure,
-    call: impl FnOnce() -> Result<T, String> + Send + 'static,
+    call: impl FnOnce() -> Result<T, OpenError> + Send + 'static,
 ) -> Result<T, StartError> {
     let (sender, answer) = oneshot::channel();
     let spawned = failure.thread("zepto-replay", move || drop(sender.send(call())));
     spawned.map_err(|error| StartError::system("a thread", error))?;
-    answer.await.unwrap_or_else(|_| Err("the journal panicked".into())).map_err(StartError::Journal)
+    answer.await.unwrap_or(Err(OpenError::Panicked)).map_err(StartError::Journal)
 }
 
 impl Starting {
     fn replayed(&self) -> Replayed {
         let last_symbol =
-            self.opened.iter().filter_map(|((store, _), _)| store.last_symbol()).max();
+            self.opened.iter().filter_map(|shard| shard.store.writer.last_symbol()).max();
         Replayed { found: Arc::clone(&self.found), last_symbol, has_new_log: self.has_new_log }
     }
 
     /// Checks that the journal is not that of another cluster than this one.
     pub fn check_cluster(&self, journal: &NodeJournal, cluster: u128) -> Result<(), StartError> {
         let checked = self.found.check_cluster(cluster);
-        checked.map_err(|error| StartError::Journal(journal.location.describe(&error)))
+        checked.map_err(|error| StartError::Journal(journal.location.failed(error)))
     }
 }
 
@@ -118,27 +131,29 @@ impl NodeJournal {
         let replays = (0..).zip(stores).map(|(shard, mut store)| {
             let this = Arc::clone(self);
             let found = Arc::clone(&found);
-            store.0.set_clock_jump(|age| local.started.margin_ns(local.env.now(), wall_ns, age));
+            store
+                .writer
+                .set_clock_jump(|age| local.started.margin_ns(local.env.now(), wall_ns, age));
             if log.state().view().placement().journals.has_history {
                 // The manifest may be from before, and retention must not run in the replay.
-                store.0.keep_history();
+                store.writer.keep_history();
             }
             on_own_thread(failure, move || {
-                let recovered = found.replay((shard, this.shards), &mut store.0, wall_ns);
-                Ok((store, recovered.map_err(|error| this.location.refusal(&error))?))
+                let recovered = found.replay(shard, this.shards, &mut store.writer, wall_ns);
+                Ok((store, recovered.map_err(|error| this.location.replay_failed(error))?))
             })
         });
         let replayed = tokio::select! {
             replayed = try_join_all(replays) => replayed?,
             never = report(&found, self.shards, condition) => match never {},
         };
-        let ticks: u64 = replayed.iter().map(|((store, _), _)| store.rows()).sum();
+        let ticks: u64 = replayed.iter().map(|(store, _)| store.writer.rows()).sum();
         self.replayed_ticks.store(ticks, Ordering::Relaxed);
         let ms = begun.elapsed().as_millis() as u64;
         tracing::info!(ticks, ms, "the journal is replayed");
         condition.wait_for("its journal to be opened");
         starting.opened =
-            self.open(&found, self.setup(log, (cluster, bits)), replayed, failure).await?;
+            self.open(&found, self.setup(log, cluster, bits), replayed, failure).await?;
         condition.wait_for("");
         Ok(starting)
     }
@@ -148,9 +163,9 @@ impl NodeJournal {
         self: &Arc<Self>,
         found: &Arc<Found>,
         setup: Setup,
-        shards: Vec<((Store, StoreReader), Recovered)>,
+        shards: Vec<(ShardStore, Recovered)>,
         failure: &NodeFailure,
-    ) -> Result<Vec<((Store, StoreReader), Parts)>, StartError> {
+    ) -> Result<Vec<OpenedShard>, StartError> {
         let (stores, recovered): (Vec<_>, Vec<_>) = shards.into_iter().unzip();
         let this = Arc::clone(self);
         let found = Arc::clone(found);
@@ -158,8 +173,8 @@ impl NodeJournal {
         let completed = stores.into_iter().zip(parts).map(|(mut store, mut parts)| {
             let this = Arc::clone(self);
             on_own_thread(failure, move || {
-                parts.complete(&mut store.0).map_err(|error| this.location.describe(&error))?;
-                Ok((store, parts))
+                parts.complete(&mut store.writer).map_err(|error| this.location.failed(error))?;
+                Ok(OpenedShard { store, parts })
             })
         });
         try_join_all(completed).await
@@ -171,10 +186,10 @@ impl NodeJournal {
         found: &Found,
         setup: &Setup,
         shards: Vec<Recovered>,
-    ) -> Result<Vec<Parts>, String> {
+    ) -> Result<Vec<Parts>, OpenError> {
         self.location.make()?;
         let opened = Journal::open(found, setup, shards);
-        let (journal, parts) = opened.map_err(|error| self.location.describe(&error))?;
+        let (journal, parts) = opened.map_err(|error| self.location.failed(error))?;
         self.location.note()?;
         for damage in journal.damage() {
             let text = self.location.describe(damage);
@@ -193,9 +208,11 @@ impl NodeJournal {
     pub async fn offer(
         self: &Arc<Self>,
         mut starting: Starting,
-        (config, log, node): (&Config, &Log, NodeId),
+        config: &Config,
+        log: &Log,
+        node: NodeId,
         failure: &NodeFailure,
-    ) -> Result<(Vec<ShardStart>, Unstarted), StartError> {
+    ) -> Result<Prepared, StartError> {
         let view = log.state().view();
         let cluster = view.placement().cluster;
         let bits = view.placement().bits;
@@ -204,63 +221,77 @@ impl NodeJournal {
             let stores = open_stores(config, bits, take(&mut starting.memory))?.into_iter();
             if !view.placement().journals.is_on() {
                 let shards = stores.map(|store| ShardStart { store, journal: None });
-                return Ok((shards.collect(), Unstarted(Vec::new())));
+                return Ok(Prepared { starts: shards.collect(), workers: Unstarted(Vec::new()) });
             }
             let empty = stores.map(|store| (store, Recovered::default())).collect();
-            let setup = self.setup(log, (cluster, bits));
+            let setup = self.setup(log, cluster, bits);
             starting.opened = self.open(&starting.found, setup, empty, failure).await?;
         } else {
-            let copies = starting.opened.iter();
-            let copies = copies.flat_map(|((store, _), parts)| parts.recorder.offer(store));
-            let incarnations = self.journal.get().map(Journal::incarnations).unwrap_or_default();
-            let mut offer = Offer::new(incarnations, copies);
-            let incarnation = self.incarnation;
-            let mut holed = Vec::from_iter(
-                starting
-                    .opened
-                    .iter()
-                    .flat_map(|(_, parts)| parts.recorder.holed(&parts.producers)),
-            );
-            // As in the join, the others may need this node for a majority.
-            let until = config.embedded.then(|| Instant::now() + OFFER_WITHIN);
-            let replayed = starting.replayed();
-            let proposing = async {
-                if starting.has_new_log && log.state().version().weighs_disks() {
-                    let step = RecoveryStep::NewLog(node, incarnation);
-                    propose(log, Command::Recovery(Box::new(step)), until).await?;
-                }
-                if starting.has_new_log {
-                    offer.copies.iter_mut().for_each(|copy| copy.settled = 1);
-                    holed.iter_mut().for_each(|copy| copy.settled = 1);
-                }
-                self.agree_on_names(&replayed, log, failure).await?;
-                let offer =
-                    JournalStep::offering((node, incarnation), offer, holed, log.state().version());
-                propose(log, Command::Journal(Box::new(offer)), until).await
-            };
-            tokio::select! {
-                proposed = proposing => proposed?,
-                why = failure.reason() => return Err(StartError::Failed(why)),
-            }
+            self.propose_offer(&mut starting, config, log, node, failure).await?;
         }
-        let split = starting.opened.into_iter().map(|(store, parts)| {
+        let split = starting.opened.into_iter().map(|OpenedShard { store, parts }| {
             let Parts { recorder, producers, writer, syncer, checkpointer } = parts;
             let shard = ShardStart { store, journal: Some((recorder, producers)) };
-            (shard, (writer, syncer, checkpointer))
+            (shard, Workers { writer, syncer, checkpointer })
         });
-        let (shards, by_shard) = split.unzip();
-        Ok((shards, Unstarted(by_shard)))
+        let (starts, by_shard) = split.unzip();
+        Ok(Prepared { starts, workers: Unstarted(by_shard) })
+    }
+
+    /// Offers the replayed copies to the control log, and waits until it has them.
+    async fn propose_offer(
+        self: &Arc<Self>,
+        starting: &mut Starting,
+        config: &Config,
+        log: &Log,
+        node: NodeId,
+        failure: &NodeFailure,
+    ) -> Result<(), StartError> {
+        let copies = starting.opened.iter();
+        let copies =
+            copies.flat_map(|OpenedShard { store, parts }| parts.recorder.offer(&store.writer));
+        let incarnations = self.journal.get().map(Journal::incarnations).unwrap_or_default();
+        let mut offer = Offer::new(incarnations, copies);
+        let incarnation = self.incarnation;
+        let mut holed = Vec::from_iter(
+            starting
+                .opened
+                .iter()
+                .flat_map(|OpenedShard { parts, .. }| parts.recorder.holed(&parts.producers)),
+        );
+        // As in the join, the others may need this node for a majority.
+        let until = config.embedded.then(|| Instant::now() + OFFER_WITHIN);
+        let replayed = starting.replayed();
+        let proposing = async {
+            if starting.has_new_log && log.state().version().weighs_disks() {
+                let step = RecoveryStep::NewLog(node, incarnation);
+                propose(log, Command::Recovery(Box::new(step)), until).await?;
+            }
+            if starting.has_new_log {
+                offer.copies.iter_mut().for_each(|copy| copy.settled = 1);
+                holed.iter_mut().for_each(|copy| copy.settled = 1);
+            }
+            self.agree_on_names(&replayed, log, failure).await?;
+            let offer =
+                JournalStep::offering(node, incarnation, offer, holed, log.state().version());
+            propose(log, Command::Journal(Box::new(offer)), until).await
+        };
+        tokio::select! {
+            proposed = proposing => proposed,
+            why = failure.reason() => Err(StartError::Failed(why)),
+        }
     }
 
     /// Starts the threads of a journal that is open.
     pub fn start_workers(
         &self,
         Unstarted(by_shard): Unstarted,
-        (local, joined): (&Local, &Joined),
+        local: &Local,
+        joined: &Joined,
         failure: &NodeFailure,
     ) -> Result<(), StartError> {
         let Some(journal) = self.journal.get() else { return Ok(()) };
-        let started = self.workers.start(journal, by_shard, (&joined.shards, &local.env), failure);
+        let started = self.workers.start(journal, by_shard, &joined.shards, &local.env, failure);
         started.map_err(|error| StartError::system("a thread", error))
     }
 }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use zepto_cluster::topology::{Member, Placement};
 use zepto_control::ControlLog;
 use zepto_core::{Incarnation, NodeId, Refusal};
-use zepto_journal::Journal;
+use zepto_journal::{Blocked, Journal};
 use zepto_protocol::message::Request;
 use zepto_protocol::{AskError, ask_living};
 use zepto_rpc::{HandlerError, Peers};
@@ -35,7 +35,8 @@ pub(crate) async fn shards(shards: &[ShardPort], index: u64, within: Duration) -
 
 /// The same for this node and an index of the log. Returns whether the cluster keeps journals.
 pub(crate) async fn node(
-    (joined, journal): (&Joined, &NodeJournal),
+    joined: &Joined,
+    journal: &NodeJournal,
     index: u64,
     until: Instant,
 ) -> Result<bool, HandlerError> {
@@ -62,7 +63,7 @@ pub(crate) async fn node(
 async fn stays_stuck(journal: &NodeJournal) {
     loop {
         sleep(STUCK_MAX).await;
-        if journal.get().is_some_and(Journal::is_stuck) {
+        if journal.get().and_then(Journal::blocked) == Some(Blocked::Log) {
             return;
         }
     }
@@ -70,7 +71,8 @@ async fn stays_stuck(journal: &NodeJournal) {
 
 /// The same for all members that take part.
 pub(crate) async fn members(
-    (joined, peers): (&Joined, &Peers),
+    joined: &Joined,
+    peers: &Peers,
     index: u64,
     until: Instant,
 ) -> Result<(), HandlerError> {
@@ -114,7 +116,8 @@ fn incarnations(placement: &Placement) -> Vec<(NodeId, Incarnation)> {
 /// Waits until all ticks that were acknowledged before are on the disks of their copies. Returns
 /// false, at once, if the cluster keeps no journals.
 pub(crate) async fn cluster(
-    (joined, peers): (&Joined, &Peers),
+    joined: &Joined,
+    peers: &Peers,
     until: Instant,
 ) -> Result<bool, HandlerError> {
     let state = joined.log.state();
@@ -122,7 +125,7 @@ pub(crate) async fn cluster(
     if since == 0 {
         return Ok(false);
     }
-    members((joined, peers), since, until).await?;
+    members(joined, peers, since, until).await?;
     let view = state.view();
     match view.placement().offline().next().and_then(|partition| view.owner(partition)) {
         Some(Member { name, .. }) => {

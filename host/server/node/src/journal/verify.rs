@@ -39,7 +39,7 @@ pub(super) struct Schedule {
 
 impl Schedule {
     /// Call it every second. With fewer copies, a file may have become the only one with its ticks.
-    pub fn step(&mut self, (own, journal): (&NodeJournal, &Journal), second: u64, copies: u8) {
+    pub fn step(&mut self, own: &NodeJournal, journal: &Journal, second: u64, copies: u8) {
         let is_reading = journal.findings().pace.is_some();
         if core::mem::replace(&mut self.was_reading, is_reading) && !is_reading {
             *own.verified.locked() = Some(Instant::now());
@@ -80,7 +80,7 @@ impl NodeJournal {
         // In this order, because damage shows in one after the other.
         let pace = journal.findings().pace;
         let is_rewriting = journal.is_rewriting();
-        let has_room = !journal.lacks_room();
+        let has_room = journal.blocked().is_none();
         let Findings {
             done_bytes,
             bytes,
@@ -91,7 +91,7 @@ impl NodeJournal {
             mut given_up,
             ..
         } = journal.findings();
-        let is_mending = is_rewriting || !unmended(joined, &cold_holes).await;
+        let is_repairing = is_rewriting || !unmended(joined, &cold_holes).await;
         if pace.is_none() && bytes > 0 {
             *self.verified.locked() = Some(Instant::now());
         }
@@ -112,7 +112,7 @@ impl NodeJournal {
         let (missing_ticks, missing) =
             missing(joined, [(false, holes), (true, given_up), (all_run, cold_holes)]);
         Ok(Verification {
-            is_running: pace.is_some() || is_mending && has_room,
+            is_running: pace.is_some() || is_repairing && has_room,
             done_bytes,
             bytes,
             repaired: damaged,

@@ -1,6 +1,8 @@
 //! Begins the journal when the cluster switches journals on, and watches its disk.
 
+use super::error::SwitchError;
 use super::verify::Schedule;
+use super::workers::Workers;
 use super::{NodeJournal, report};
 use crate::context::Joined;
 use crate::log::wait;
@@ -13,7 +15,7 @@ use zepto_cluster::breakdown::{Broken, Reaction, reaction};
 use zepto_cluster::controllers::full_disk::FullDisk;
 use zepto_control::ControlLog;
 use zepto_core::env::Env;
-use zepto_journal::{Format, Journal, Parts, Recovered};
+use zepto_journal::{Blocked, Format, Journal, Parts, Recovered};
 use zepto_protocol::message::JournalState;
 use zepto_shard::ShardCommand;
 
@@ -30,53 +32,20 @@ const HUNG_AFTER: Duration = Duration::from_secs(30);
 
 /// Runs until the node ends.
 pub(crate) async fn run(
+    own: Arc<NodeJournal>,
     observer: Arc<Observer>,
     joined: Joined,
     env: Arc<dyn Env>,
     failure: NodeFailure,
 ) {
-    let own = Arc::clone(&observer.journal);
+    begin_when_switched_on(&own, &joined, &env, &failure).await;
     let state = joined.log.state();
-    while own.journal.get().is_none() {
-        let index = state.index();
-        if !state.view().placement().journals.is_on() {
-            wait::for_change(state, index, CHECK_EVERY).await;
-        } else if let Err(why) = switch_on(&own, &joined, &env, &failure).await {
-            own.unbegun.get_or_init(|| why);
-            break;
-        }
-    }
-    let mut calls = Calls::default();
+    let mut disk = DiskWatch::default();
     let mut reported = JournalState::On;
-    let mut looking = tokio::task::JoinSet::new();
-    let mut next_check = 0;
-    let mut full = FullDisk::default();
-    let mut stuck_looks = 0;
-    let mut schedule = Schedule::default();
     for look in 0u64.. {
         let format = Format::of(state.version());
         if let Some(journal) = own.journal.get().cloned() {
-            if calls.has_hung(&journal) {
-                journal.fail(&format!("its disk has not answered for {} s", HUNG_AFTER.as_secs()));
-            }
-            stuck_looks = if journal.is_stuck() { stuck_looks + 1 } else { 0 };
-            if stuck_looks >= STUCK_LOOKS_MAX && full.has_left() && has_to_end(&joined) {
-                journal.fail("its disk has no room even to hand the partitions over");
-            }
-            schedule.step((&own, &journal), look, state.view().placement().copies);
-            // A disk that hangs gets one question at a time.
-            looking.try_join_next();
-            if looking.is_empty() {
-                let is_due = look >= next_check;
-                next_check = if is_due { look + LOOKS_PER_CHECK } else { next_check };
-                let own = Arc::clone(&own);
-                let symbols = state.symbols_len();
-                looking.spawn_blocking(move || {
-                    journal.look_at_space();
-                    journal.convert(format);
-                    is_due && own.check_files(symbols)
-                });
-            }
+            disk.look(&own, journal, &joined, look, format);
         }
         tokio::select! {
             () = sleep(LOOK_EVERY) => {}
@@ -84,7 +53,7 @@ pub(crate) async fn run(
         }
         let status = own.status(true);
         if !observer.condition.is_draining() {
-            report::update(&own, &joined, &mut full).await;
+            report::update(&own, &joined, &mut disk.full).await;
         }
         let is_new = core::mem::replace(&mut reported, status.state) != status.state;
         match (status.state, status.problem) {
@@ -98,6 +67,76 @@ pub(crate) async fn run(
             (_, Some(why)) if is_new => tracing::error!("{why}"),
             (JournalState::On, _) if is_new => tracing::info!("the journal takes all ticks"),
             _ => {}
+        }
+    }
+}
+
+/// Waits until the journal has begun, or has failed to.
+async fn begin_when_switched_on(
+    own: &Arc<NodeJournal>,
+    joined: &Joined,
+    env: &Arc<dyn Env>,
+    failure: &NodeFailure,
+) {
+    let state = joined.log.state();
+    while own.journal.get().is_none() {
+        let index = state.index();
+        if !state.view().placement().journals.is_on() {
+            wait::for_change(state, index, CHECK_EVERY).await;
+        } else if let Err(why) = switch_on(own, joined, env, failure).await {
+            own.unbegun.get_or_init(|| why.to_string());
+            break;
+        }
+    }
+}
+
+/// What the task remembers between two looks at the disk.
+#[derive(Default)]
+struct DiskWatch {
+    calls: Calls,
+    /// The blocking part of a look, while it runs.
+    looking: tokio::task::JoinSet<bool>,
+    /// The number of the look at which the files are checked next.
+    next_check: u64,
+    full: FullDisk,
+    /// Consecutive looks at which the journal could not write at all.
+    stuck_looks: u32,
+    schedule: Schedule,
+}
+
+impl DiskWatch {
+    /// Fails a journal whose disk hangs or is stuck, and starts the checks that are due. `look`
+    /// counts the looks.
+    fn look(
+        &mut self,
+        own: &Arc<NodeJournal>,
+        journal: Journal,
+        joined: &Joined,
+        look: u64,
+        format: Format,
+    ) {
+        let state = joined.log.state();
+        if self.calls.has_hung(&journal) {
+            journal.fail(&format!("its disk has not answered for {} s", HUNG_AFTER.as_secs()));
+        }
+        self.stuck_looks =
+            if journal.blocked() == Some(Blocked::Log) { self.stuck_looks + 1 } else { 0 };
+        if self.stuck_looks >= STUCK_LOOKS_MAX && self.full.has_left() && has_to_end(joined) {
+            journal.fail("its disk has no room even to hand the partitions over");
+        }
+        self.schedule.step(own, &journal, look, state.view().placement().copies);
+        // A disk that hangs gets one question at a time.
+        self.looking.try_join_next();
+        if self.looking.is_empty() {
+            let is_due = look >= self.next_check;
+            self.next_check = if is_due { look + LOOKS_PER_CHECK } else { self.next_check };
+            let own = Arc::clone(own);
+            let symbols = state.symbols_len();
+            self.looking.spawn_blocking(move || {
+                journal.look_at_space();
+                journal.convert(format);
+                is_due && own.check_files(symbols)
+            });
         }
     }
 }
@@ -116,25 +155,25 @@ async fn switch_on(
     joined: &Joined,
     env: &Arc<dyn Env>,
     failure: &NodeFailure,
-) -> Result<(), String> {
+) -> Result<(), SwitchError> {
     let bits = joined.log.state().view().placement().bits;
     let this = Arc::clone(own);
-    let setup = own.setup(&joined.log, (joined.cluster, bits));
+    let setup = own.setup(&joined.log, joined.cluster, bits);
     let opened = tokio::task::spawn_blocking(move || {
         let empty = (0..this.shards).map(|_| Recovered::default()).collect();
         this.begin(&this.location.find(&this.name)?, &setup, empty)
     });
-    let parts = opened.await.map_err(|error| error.to_string())??;
+    let parts = opened.await??;
     let split = |Parts { recorder, writer, syncer, checkpointer, .. }| {
-        (recorder, (writer, syncer, checkpointer))
+        (recorder, Workers { writer, syncer, checkpointer })
     };
     let (recorders, by_shard): (Vec<_>, Vec<_>) = parts.into_iter().map(split).unzip();
-    let journal = own.journal.get().ok_or("it is not open")?;
-    let started = own.workers.start(journal, by_shard, (&joined.shards, env), failure);
-    started.map_err(|error| format!("cannot start a thread: {error}"))?;
+    let journal = own.journal.get().ok_or(SwitchError::NotOpen)?;
+    let started = own.workers.start(journal, by_shard, &joined.shards, env, failure);
+    started.map_err(SwitchError::Thread)?;
     for (port, recorder) in joined.shards.iter().zip(recorders) {
         if !port.send(ShardCommand::Journal(Box::new(recorder))) {
-            return Err("a shard has not taken it".into());
+            return Err(SwitchError::NotTaken);
         }
     }
     Ok(())
@@ -153,15 +192,22 @@ fn has_to_end(joined: &Joined) -> bool {
 /// The calls to the disk that were running at the last look, and for how many looks. A clock would
 /// also count the time for which the whole process was paused.
 #[derive(Default)]
-struct Calls(Vec<(Option<u64>, u32)>);
+struct Calls(Vec<RunningCall>);
+
+#[derive(Clone, Default)]
+struct RunningCall {
+    call: Option<u64>,
+    looks: u32,
+}
 
 impl Calls {
     fn has_hung(&mut self, journal: &Journal) -> bool {
         let calls = journal.calls();
-        self.0.resize(calls.len(), (None, 0));
+        self.0.resize(calls.len(), RunningCall::default());
         for (known, call) in self.0.iter_mut().zip(calls) {
-            *known = (call, if call.is_some() && known.0 == call { known.1 + 1 } else { 0 });
+            known.looks = if call.is_some() && known.call == call { known.looks + 1 } else { 0 };
+            known.call = call;
         }
-        self.0.iter().any(|(_, looks)| LOOK_EVERY * *looks >= HUNG_AFTER)
+        self.0.iter().any(|known| LOOK_EVERY * known.looks >= HUNG_AFTER)
     }
 }

@@ -17,7 +17,11 @@ use zepto_journal::{Checkpointer, Journal, Syncer, Worker, Writer};
 const NICER: i32 = 10;
 
 /// Those who work for one shard.
-pub(super) type Workers = (Writer, Syncer, Checkpointer);
+pub(super) struct Workers {
+    pub writer: Writer,
+    pub syncer: Syncer,
+    pub checkpointer: Checkpointer,
+}
 
 /// Dropping it tells the threads to end.
 #[derive(Default)]
@@ -32,27 +36,34 @@ impl WorkerThreads {
         &self,
         journal: &Journal,
         by_shard: Vec<Workers>,
-        (shards, env): (&[ShardPort], &Arc<dyn Env>),
+        shards: &[ShardPort],
+        env: &Arc<dyn Env>,
         failure: &NodeFailure,
     ) -> io::Result<()> {
         for (shard, (workers, port)) in by_shard.into_iter().zip(shards).enumerate() {
-            let (mut writer, mut syncer, mut checkpointer) = workers;
+            let Workers { mut writer, mut syncer, mut checkpointer } = workers;
             let poller = Arc::clone(port.poller());
-            let of = (journal, shard, failure);
             journal.on_wake(shard, Worker::Shard, move || poller.ask_for_round());
-            self.spawn(of, ("write", Worker::Writer), move || writer.step())?;
+            self.spawn(journal, shard, failure, "write", Worker::Writer, move || writer.step())?;
             let clock = Arc::clone(env);
-            self.spawn(of, ("sync", Worker::Syncer), move || syncer.step(clock.now()))?;
+            self.spawn(journal, shard, failure, "sync", Worker::Syncer, move || {
+                syncer.step(clock.now())
+            })?;
             let clock = Arc::clone(env);
-            self.spawn(of, ("save", Worker::Checkpointer), move || checkpointer.step(clock.now()))?;
+            self.spawn(journal, shard, failure, "save", Worker::Checkpointer, move || {
+                checkpointer.step(clock.now())
+            })?;
         }
         Ok(())
     }
 
     fn spawn(
         &self,
-        (journal, shard, failure): (&Journal, usize, &NodeFailure),
-        (name, worker): (&str, Worker),
+        journal: &Journal,
+        shard: usize,
+        failure: &NodeFailure,
+        name: &str,
+        worker: Worker,
         mut step: impl FnMut() -> Option<Duration> + Send + 'static,
     ) -> io::Result<()> {
         let stop = Arc::clone(&self.stop);

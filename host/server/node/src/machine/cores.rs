@@ -12,6 +12,29 @@ use std::{fs, io, thread};
 /// The directory in which the system describes its cores.
 const CORES: &str = "/sys/devices/system/cpu";
 
+/// Why shards cannot run on the listed cores.
+#[derive(Debug, thiserror::Error)]
+enum CoreError {
+    #[error("this machine has no core {0}; `lscpu -e` lists its cores")]
+    Absent(usize),
+    #[error(
+        "this process may not run on core {core}: {source}; list another core, or add it to the \
+         cpuset of the container or service"
+    )]
+    Forbidden { core: usize, source: io::Error },
+    #[error(
+        "shards on {0} leave no core for the other threads of the node; list fewer cores, or give \
+         the process one more"
+    )]
+    NoneLeft(CoreList),
+    #[error("cannot read those of the process: {0}")]
+    Affinity(#[source] io::Error),
+    #[error("cannot start a thread to try them: {0}")]
+    Thread(#[source] io::Error),
+    #[error("the thread that tries them panicked")]
+    Panicked,
+}
+
 /// One or more cores for a thread.
 #[derive(Clone, Copy, Debug)]
 pub struct CoreSet(CpuSet);
@@ -24,15 +47,12 @@ impl CoreSet {
     pub fn beside(shards: &CoreList) -> Result<Self, ConfigError> {
         let others = check_usable(shards).and_then(|()| {
             let own = sched_getaffinity(None);
-            let own = own.map_err(|error| format!("cannot read those of the process: {error}"))?;
-            Self(own).filter(|core| !shards.numbers().contains(&core)).ok_or_else(|| {
-                format!(
-                    "shards on {shards} leave no core for the other threads of the node; list \
-                     fewer cores, or give the process one more"
-                )
-            })
+            let own = own.map_err(|error| CoreError::Affinity(error.into()))?;
+            Self(own)
+                .filter(|core| !shards.numbers().contains(&core))
+                .ok_or_else(|| CoreError::NoneLeft(shards.clone()))
         });
-        others.map_err(|text| ConfigError::Value { key: "cores", text })
+        others.map_err(|error| ConfigError::Value { key: "cores", text: error.to_string() })
     }
 
     /// One core of a [`CoreList`].
@@ -79,25 +99,21 @@ impl CoreSet {
 }
 
 /// Tries each core with a thread of its own: only the system knows what it allows.
-fn check_usable(list: &CoreList) -> Result<(), String> {
+fn check_usable(list: &CoreList) -> Result<(), CoreError> {
     let try_core = |&core: &usize| {
         CoreSet::only(core).enter().map_err(|error| {
             if Path::new(CORES).join(format!("cpu{core}")).exists() {
-                format!(
-                    "this process may not run on core {core}: {error}; list another core, or add \
-                     it to the cpuset of the container or service"
-                )
+                CoreError::Forbidden { core, source: error }
             } else {
-                format!("this machine has no core {core}; `lscpu -e` lists its cores")
+                CoreError::Absent(core)
             }
         })
     };
     thread::scope(|scope| {
         let try_all = || list.numbers().iter().try_for_each(try_core);
         let trying = thread::Builder::new().spawn_scoped(scope, try_all);
-        let trying =
-            trying.map_err(|error| format!("cannot start a thread to try them: {error}"))?;
-        trying.join().unwrap_or_else(|_| Err("the thread that tries them panicked".into()))
+        let trying = trying.map_err(CoreError::Thread)?;
+        trying.join().unwrap_or(Err(CoreError::Panicked))
     })
 }
 

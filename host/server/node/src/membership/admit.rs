@@ -15,6 +15,7 @@ use zepto_control::{Command, ControlLog};
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::message::{JoinRequest, Request, Response};
 use zepto_protocol::{AskError, ask};
+use zepto_rpc::Rejection;
 use zepto_rpc::{HandlerError, Peers};
 
 /// Time for the log to admit a node.
@@ -120,7 +121,7 @@ async fn reason_in_use(
     me: Option<(NodeId, &Opinions)>,
     peers: &Peers,
     member: &Member,
-) -> Option<(Refusal, String)> {
+) -> Option<Rejection> {
     if member.state == MemberState::Dead {
         return None;
     }
@@ -129,11 +130,11 @@ async fn reason_in_use(
         member.name, member.address
     );
     if me.is_some_and(|(node, _)| node == member.id) {
-        return Some((Refusal::LimitReached, in_use));
+        return Some(Rejection::new(Refusal::LimitReached, in_use));
     }
     match ask(peers, &member.address, &Request::Ping, PING_WITHIN).await {
         Ok(Response::Pong { incarnation, .. }) if incarnation == member.incarnation => {
-            Some((Refusal::LimitReached, in_use))
+            Some(Rejection::new(Refusal::LimitReached, in_use))
         }
         // The earlier incarnation is over: another process answers, or none.
         Ok(_) | Err(AskError::Unreachable(_)) => None,
@@ -142,7 +143,10 @@ async fn reason_in_use(
             let heard = seen.is_some_and(|seen| seen.opinion == Opinion::Alive);
             // The node itself may have been too slow to answer at its old address. It asks again.
             heard.then(|| {
-                (Refusal::NotReady, format!("{in_use}, or wait until it is declared dead"))
+                Rejection::new(
+                    Refusal::NotReady,
+                    format!("{in_use}, or wait until it is declared dead"),
+                )
             })
         }
     }

@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::path::Path;
 use zepto_control::ControlLog;
-use zepto_control::raft::{CONTRADICTED, PeerRole};
+use zepto_control::raft::PeerRole;
 use zepto_core::limits::PROPOSE_MS;
 use zepto_protocol::ask;
 use zepto_protocol::message::{Operation, Request, Response};
@@ -25,7 +25,7 @@ pub(super) async fn check(log: &Log, local: &Local) -> Result<(), StartError> {
     let mut answers = FuturesUnordered::from_iter(voters.iter().map(|it| differs(log, local, it)));
     while let Some(answer) = answers.next().await {
         match answer {
-            Some(true) => return Err(StartError::Log(CONTRADICTED.into())),
+            Some(true) => return Err(StartError::Forked),
             Some(false) => break,
             None => {}
         }
@@ -55,8 +55,8 @@ async fn differs(log: &Log, local: &Local, voter: &str) -> Option<bool> {
 }
 
 /// Whether a start has failed because of a fork.
-pub(super) fn has_caused(error: &StartError) -> bool {
-    error.to_string().contains(CONTRADICTED)
+pub(super) fn has_caused(error: &StartError, log: &Log) -> bool {
+    log.has_forked() || matches!(error, StartError::Forked | StartError::CatchUp(_))
 }
 
 /// Has the `status` of the other nodes tell of the fork: their answers may lack the ticks of this
@@ -74,7 +74,7 @@ pub(super) async fn report(log: &Log, local: &Local, data_dir: &Path) {
     }
 }
 
-/// Their addresses.
+/// The addresses of the voters other than this node.
 fn other_voters(log: &Log, local: &Local) -> Vec<String> {
     let all = log.peers().into_iter();
     let others = all.filter(|(peer, role)| *role == PeerRole::Voter && peer.name != local.name);

@@ -63,16 +63,18 @@ enum JoinFailure {
 /// The last failure when the time was up, or the refusal of the leader.
 pub(crate) async fn join(
     log: &Log,
-    (peers, condition): (&Peers, &Condition),
+    peers: &Peers,
+    condition: &Condition,
     seeds: &Seeds,
-    (request, settings): (&JoinRequest, &mut OwnSettings),
+    request: &JoinRequest,
+    settings: &mut OwnSettings,
     time_limit: SearchTime,
 ) -> Result<Membership, StartError> {
     let (SearchTime::Limited(time) | SearchTime::Unlimited(time)) = time_limit;
     let mut until = Instant::now() + time;
     loop {
         settings.update().await;
-        let mut round = Round::new(log, peers, seeds, (request, &*settings));
+        let mut round = Round::new(log, peers, seeds, request, &*settings);
         let last = match round.run().await {
             Ok(membership) => return Ok(membership),
             Err(JoinFailure::Final(text)) => return Err(StartError::Refused(text)),
@@ -122,7 +124,8 @@ impl<'a> Round<'a> {
         log: &'a Log,
         peers: &'a Peers,
         seeds: &'a Seeds,
-        (request, settings): (&'a JoinRequest, &'a OwnSettings),
+        request: &'a JoinRequest,
+        settings: &'a OwnSettings,
     ) -> Self {
         let seeded = seeds.addresses();
         let nodes = Vec::new();
@@ -227,7 +230,7 @@ impl<'a> Round<'a> {
     /// What the log of this node has about it.
     fn logged_settings(&self) -> Option<MemberSettings> {
         let view = self.log.state().view();
-        settings_of(view.placement(), |(_, name)| name == self.request.name)
+        settings_of(view.placement(), |member| member.name == self.request.name)
     }
 
     /// The request of a node for which the log has the settings `now`.

@@ -7,7 +7,7 @@ use crate::plugins::FoundZone;
 use core::time::Duration;
 use tokio::time::sleep;
 use zepto_cluster::member_settings::{MemberSettings, Sources};
-use zepto_cluster::topology::Placement;
+use zepto_cluster::topology::{Member, Placement};
 use zepto_control::datadir::{DataDir, MemberFile};
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::NodeId;
@@ -87,7 +87,9 @@ impl OwnSettings {
     /// Proposes the zone if the log has another one. Returns whether the log has it now.
     async fn propose_zone(&self, me: NodeId, log: &Log) -> bool {
         let view = log.state().view();
-        let Some(now) = settings_of(view.placement(), |member| member.0 == me) else { return true };
+        let Some(now) = settings_of(view.placement(), |member| member.id == me) else {
+            return true;
+        };
         let zone = self.to_join(Some(&now)).zone;
         if zone == now.zone {
             return true;
@@ -102,8 +104,8 @@ impl OwnSettings {
 /// The weight and the zone that the log has for a member, chosen by id and name.
 pub(crate) fn settings_of(
     placement: &Placement,
-    is_it: impl Fn((NodeId, &str)) -> bool,
+    is_it: impl Fn(&Member) -> bool,
 ) -> Option<MemberSettings> {
-    let member = placement.members.iter().find(|member| is_it((member.id, &member.name)))?;
+    let member = placement.members.iter().find(|member| is_it(member))?;
     Some(MemberSettings { weight: member.weight, zone: member.zone.clone() })
 }

@@ -3,6 +3,7 @@
 
 use crate::config::Config;
 use crate::context::Local;
+use crate::journal::NodeJournal;
 use crate::journal::start::{Starting, StartingNode};
 use crate::log::{ConsensusLink, Log, propose_fixed};
 use crate::membership::fork;
@@ -21,7 +22,7 @@ use tokio::time::{Instant, sleep};
 use zepto_cluster::topology::Member;
 use zepto_cluster::topology::journals::JournalStep;
 use zepto_control::datadir::DataDir;
-use zepto_control::raft::{CONTRADICTED, Raft};
+use zepto_control::raft::Raft;
 use zepto_control::state::WaitError;
 use zepto_control::{Command, ControlLog, LogError, Outcome, Reason};
 use zepto_core::limits::PROPOSE_MS;
@@ -50,6 +51,16 @@ pub(crate) struct Joining {
     pub founding: Founding,
 }
 
+/// The parts of a starting node that it needs to enter a cluster.
+#[derive(Clone, Copy)]
+pub(crate) struct Entrant<'a> {
+    pub config: &'a Config,
+    pub local: &'a Local,
+    pub joining: &'a Joining,
+    pub observer: &'a Arc<Observer>,
+    pub journal: &'a Arc<NodeJournal>,
+}
+
 /// A node that is a member of its cluster.
 pub(crate) struct Entered {
     pub node: NodeId,
@@ -61,12 +72,12 @@ pub(crate) struct Entered {
 
 /// Opens the log, replays the journal, and joins or bootstraps a cluster.
 pub(crate) async fn enter(
-    config: &Config,
+    entrant: Entrant<'_>,
     data_dir: &mut DataDir,
-    node @ (local, joining, observer): (&Local, &Joining, &Arc<Observer>),
     consensus: Peers,
     tasks: &mut Tasks,
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
+    let Entrant { config, local, joining, observer, journal } = entrant;
     let seeds = Seeds::new(config, local);
     let path = data_dir.log_path();
     let name = local.name.clone();
@@ -75,7 +86,7 @@ pub(crate) async fn enter(
     let events = log_events(Arc::clone(&observer.emptied));
     let link = ConsensusLink::new(consensus, Arc::clone(&joining.checked));
     let opened = tokio::task::spawn_blocking(move || {
-        Raft::open(&path, (&name, &address), link, times, events)
+        Raft::open(&path, &name, &address, link, times, events)
     });
     let opened = opened.await.map_err(|error| StartError::Log(error.to_string()))?;
     let (unstarted, worker) = opened.map_err(|error| match error {
@@ -102,11 +113,11 @@ pub(crate) async fn enter(
     let log = started.map_err(|error| StartError::Log(error.to_string()))?;
     tasks.keep_log(log.clone());
     disk::watch(log.clone(), observer, data_dir, tasks)?;
-    // Later ones may come from another history.
+    // Symbols that the log gains from now on may come from another history.
     let own_symbols = log.state().symbols_len();
-    let entered = enter_with((config, data_dir), node, (log.clone(), fresh), &seeds, tasks).await;
-    if entered.as_ref().is_err_and(fork::has_caused) {
-        if let Err(error) = observer.journal.save_names(&log, own_symbols, &tasks.failure()).await {
+    let entered = enter_with(entrant, data_dir, log.clone(), fresh, &seeds, tasks).await;
+    if entered.as_ref().is_err_and(|error| fork::has_caused(error, &log)) {
+        if let Err(error) = journal.save_names(&log, own_symbols, &tasks.failure()).await {
             tracing::warn!(%error, "the journal may lack the names of the newest symbols");
         }
         fork::report(&log, local, data_dir.path()).await;
@@ -116,18 +127,20 @@ pub(crate) async fn enter(
 
 /// The steps after the log is open. A `fresh` log has never had an entry.
 async fn enter_with(
-    (config, data_dir): (&Config, &mut DataDir),
-    (local, joining, observer): (&Local, &Joining, &Arc<Observer>),
-    (log, fresh): (Log, bool),
+    entrant: Entrant<'_>,
+    data_dir: &mut DataDir,
+    log: Log,
+    fresh: bool,
     seeds: &Seeds,
     tasks: &mut Tasks,
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
+    let Entrant { config, local, joining, observer, journal } = entrant;
     let known = data_dir.cluster();
     // Before it talks to other voters, which might elect it.
     fork::check(&log, local).await?;
     joining.log.get_or_init(|| log.clone());
     joining.checked.set(()).map_err(|_| StartError::Log("it was opened twice".into()))?;
-    let journal = &observer.journal;
+
     let failure = tasks.failure();
     let node = StartingNode {
         config,
@@ -161,9 +174,10 @@ async fn enter_with(
     // nodes later: both wait without a limit. A program that embeds a node needs an answer.
     let waits = seeds.is_discovering() || (!fresh && !config.embedded);
     let time_limit = if waits { SearchTime::Unlimited(time) } else { SearchTime::Limited(time) };
-    let asking = (&local.peers, &observer.condition);
+    let admission =
+        join(&log, &local.peers, &observer.condition, seeds, &request, &mut settings, time_limit);
     let joined = tokio::select! {
-        joined = join(&log, asking, seeds, (&request, &mut settings), time_limit) => joined?,
+        joined = admission => joined?,
         why = failure.reason() => return Err(StartError::Failed(why)),
     };
     settings.applied();
@@ -176,7 +190,7 @@ async fn enter_with(
     fork::check(&log, local).await?;
     caught_up.map_err(|error| match error {
         WaitError::Ended { .. } if !fresh && log.disk_failure().is_none() => {
-            StartError::Log(format!("{error}; if the next start fails, too, {CONTRADICTED}"))
+            StartError::CatchUp(error)
         }
         _ => StartError::Log(error.to_string()),
     })?;

@@ -29,7 +29,8 @@ const START_WITHIN: Duration = Duration::from_secs(120);
 
 /// Starts the tasks that watch the members, their votes and their versions.
 pub(crate) fn start(
-    (transitions, profile): (Receiver<Transition>, Profile),
+    transitions: Receiver<Transition>,
+    profile: Profile,
     local: &Local,
     joined: &Joined,
     tasks: &mut Tasks,
@@ -79,8 +80,14 @@ struct Membership {
     profile: Profile,
     /// The opinions of this node's failure detector.
     opinions: Opinions,
-    /// When silent members first and last answered that they are starting.
-    starting: BTreeMap<(NodeId, Incarnation), (Instant, Instant)>,
+    /// Joining members that have sent no heartbeat in time, but seem to run.
+    starting: BTreeMap<(NodeId, Incarnation), SlowStart>,
+}
+
+/// When a member was first and last seen to be still starting.
+struct SlowStart {
+    first_seen: Instant,
+    last_seen: Instant,
 }
 
 impl Membership {
@@ -182,17 +189,18 @@ impl Membership {
         };
         if may_run {
             let now = Instant::now();
-            let (_, last) = self.starting.entry((node, incarnation)).or_insert_with(|| {
+            let slow = self.starting.entry((node, incarnation)).or_insert_with(|| {
                 tracing::warn!(name = member.name, %node, "starts slowly, and gets more time");
-                (now, now)
+                SlowStart { first_seen: now, last_seen: now }
             });
             if is_early {
-                *last = now;
+                slow.last_seen = now;
             }
         }
         // Its first heartbeat may be on its way.
-        self.starting.get(&(node, incarnation)).is_some_and(|(first, last)| {
-            first.elapsed() < START_WITHIN && last.elapsed() < Profile::DEFAULT.dead_after
+        self.starting.get(&(node, incarnation)).is_some_and(|slow| {
+            slow.first_seen.elapsed() < START_WITHIN
+                && slow.last_seen.elapsed() < Profile::DEFAULT.dead_after
         })
     }
 

@@ -1,7 +1,7 @@
 //! The disk of the control log, and what the node does when it fails.
 
-use super::Observer;
 use super::status::store_counters;
+use super::{Membership, Observer};
 use crate::log::Log;
 use crate::start_error::StartError;
 use crate::tasks::{NodeFailure, Tasks};
@@ -60,7 +60,9 @@ async fn watch_log(log: Log, observer: Arc<Observer>, directory: PathBuf, failur
 
 /// Ends the node, which would miss all later decisions, unless it is the only one and has ticks.
 fn lose_log(observer: &Observer, failure: &NodeFailure, why: String) {
-    let Some((joined, snapshots)) = observer.member.get() else { return failure.end_node(why) };
+    let Some(Membership { joined, snapshots }) = observer.member.get() else {
+        return failure.end_node(why);
+    };
     let has_ticks = store_counters(&joined.shards).rows > 0;
     let view = joined.log.state().view();
     if reaction(Broken::Log { has_ticks }, view.placement(), joined.node) == Reaction::End {

@@ -46,9 +46,9 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
                 | Event::Overtaken { .. }
                 | Event::Stopped { .. }
                 | Event::SnapshotAborted(..)
-                | Event::ReturnWaits(_)
+                | Event::AutoRestoreWaits(_)
                 | Event::Deploy(_, _, Stage::RolledBack { .. } | Stage::Unwanted)
-                | Event::ReturnCancelled(_) => tracing::warn!(index, "{text}"),
+                | Event::AutoRestoreCancelled(_) => tracing::warn!(index, "{text}"),
                 // There are many of these; `log_balance` reports the result.
                 Event::Moved { .. }
                 | Event::Filling { .. }
@@ -57,7 +57,7 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
                 | Event::Interned { .. } => tracing::debug!(index, "{text}"),
                 // `losses::log` reports the ticks that do not return.
                 Event::DataLost { .. }
-                | Event::ReturnEnded
+                | Event::AutoRestoreEnded
                 | Event::JournalOn
                 | Event::LossesCleared
                 | Event::Resumed { .. }

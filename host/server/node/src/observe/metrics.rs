@@ -12,7 +12,7 @@ mod journal;
 mod plugins;
 mod snapshots;
 
-use super::Observer;
+use super::{Membership, Observer};
 use crate::transport;
 use core::fmt;
 use prometheus_client::collector::Collector;
@@ -61,7 +61,7 @@ impl Observer {
     /// # Errors
     /// None are known: a string accepts everything.
     pub(crate) fn metrics(self: Arc<Self>) -> Result<String, fmt::Error> {
-        let status = self.member.get().map(|(joined, _)| self.status(joined));
+        let status = self.joined().map(|joined| self.status(joined));
         let numbers = Numbers { server: self.server.counters(), status, observer: self };
         let mut registry = Registry::default();
         registry.register_collector(Box::new(numbers));
@@ -76,8 +76,8 @@ impl Collector for Numbers {
         let mut page = Page(encoder);
         self.process(&mut page)?;
         self.topology(&mut page)?;
-        let Observer { local, member, switches, .. } = &*self.observer;
-        let state = member.get().map(|(joined, _)| joined.log.state());
+        let Observer { local, switches, .. } = &*self.observer;
+        let state = self.observer.joined().map(|joined| joined.log.state());
         let jobs =
             state.map(|state| state.with_topology(|all| (Arc::clone(&all.jobs), all.balancing)));
         jobs::write(
@@ -85,21 +85,19 @@ impl Collector for Numbers {
             jobs.as_ref().map(|(jobs, balancing)| (&**jobs, *balancing)),
             switches,
         )?;
-        let is_returning = member.get().is_some_and(|(_, own)| own.gaps(None).returning > 0);
+        let is_returning =
+            self.observer.snapshots().is_some_and(|own| own.gaps(None).returning > 0);
         snapshots::write(
             &mut page,
             state.and_then(|state| state.snapshots()).as_deref(),
             is_returning,
-            member.get().and_then(|(_, own)| own.every),
+            self.observer.snapshots().and_then(|own| own.every),
         )?;
-        history::write(
-            &mut page,
-            &self.observer.history.get().map(|it| it.status()).unwrap_or_default(),
-        )?;
+        history::write(&mut page, &self.observer.storage.history_status().unwrap_or_default())?;
         journal::write(
             &mut page,
             &self.observer.journal_status(),
-            self.observer.journal.format_and_repairs(),
+            self.observer.storage.journal.get(),
         )?;
         self.heartbeats(&mut page)?;
         self.shards(&mut page)?;
@@ -110,7 +108,7 @@ impl Collector for Numbers {
         self.keys(&mut page)?;
         let reports = local.plugins.get().map(|all| all.reports()).unwrap_or_default();
         plugins::backlogs(&mut page, &reports, |plugin| self.observer.backlog(plugin))?;
-        plugins::write(&mut page, &reports, (local.env.now(), local.env.wall_ns() as f64 / 1e9))
+        plugins::write(&mut page, &reports, local.env.now(), local.env.wall_ns() as f64 / 1e9)
     }
 }
 
@@ -230,7 +228,7 @@ impl Numbers {
     fn topology(&self, page: &mut Page<'_>) -> fmt::Result {
         let member = self.observer.member.get();
         let emptied = self.observer.emptied.totals();
-        let view = member.map(|(joined, _)| (joined.log.state().view(), joined.node));
+        let view = member.map(|Membership { joined, .. }| (joined.log.state().view(), joined.node));
         let of_view = |number: fn(&View, NodeId) -> u64| {
             view.iter().map(move |(view, node)| (Labels::new(), number(view, *node) as f64))
         };
@@ -253,13 +251,13 @@ impl Numbers {
         page.gauge("zepto_partitions_short_of_copies", help, samples)?;
         let help = "Partitions that began empty again since the start of this node, because no copy \
                     of their ticks was left";
-        page.counter("zepto_partitions_emptied", help, [(Labels::new(), emptied.0)])?;
+        page.counter("zepto_partitions_emptied", help, [(Labels::new(), emptied.partitions)])?;
         let help = "Ticks of partitions that began empty again, as this node had last counted them";
-        page.counter("zepto_ticks_emptied", help, [(Labels::new(), emptied.1)])?;
+        page.counter("zepto_ticks_emptied", help, [(Labels::new(), emptied.ticks)])?;
         let help = "When partitions last began empty again whose ticks do not all return by \
                     themselves, in seconds since the Unix epoch; 0 if this node has seen none";
-        let samples =
-            member.map(|(_, snapshots)| (Labels::new(), snapshots.lost_ms() as f64 / 1e3));
+        let samples = member
+            .map(|Membership { snapshots, .. }| (Labels::new(), snapshots.lost_ms() as f64 / 1e3));
         page.gauge("zepto_ticks_lost_timestamp_seconds", help, samples)?;
         let help = "Partitions that move to another owner, or have a copy that moves";
         let samples = status().map(|status| one(status.moving.into()));
@@ -297,7 +295,7 @@ impl Numbers {
         let label = |shard: usize| vec![("shard", shard.to_string())];
         let labelled = shards.iter().enumerate().map(|(shard, counters)| (label(shard), counters));
         page.all(ShardCounters::metrics(), labelled)?;
-        let ports = self.observer.member.get().map_or(&[][..], |(joined, _)| &joined.shards);
+        let ports = self.observer.joined().map_or(&[][..], |joined| &joined.shards);
         let missed = ports.iter().enumerate().map(|(at, port)| (label(at), port.missed_wakeups()));
         let help =
             "Times that a shard slept although it had been given work; it should stay near 0";

@@ -15,10 +15,9 @@ use crate::balance::Balancer;
 use crate::config::Config;
 use crate::context::{Joined, Local};
 use crate::heartbeat::tally::HeartbeatTally;
-use crate::history::History;
-use crate::journal::NodeJournal;
 use crate::replication::emptied::EmptiedPartitions;
 use crate::snapshots::{Backlog, Snapshots};
+use crate::storage::Storage;
 use crate::tasks::Tasks;
 use condition::Condition;
 use core::time::Duration;
@@ -47,24 +46,36 @@ pub(crate) struct Observer {
     pub condition: Condition,
     /// Partitions that have lost their ticks.
     pub emptied: Arc<EmptiedPartitions>,
-    /// The journal of the node.
-    pub journal: Arc<NodeJournal>,
+    /// Only read here, for the state of the journal and the history.
+    storage: Arc<Storage>,
     /// A member that runs in another cluster, or the cluster that misses this node.
     pub second_cluster: Arc<Sighting>,
     /// The commit that the program was built from, if it is known.
     pub commit: Option<String>,
     samples: Arc<activity::Samples>,
     /// Set once the node is a member.
-    member: OnceLock<(Joined, Arc<Snapshots>)>,
+    member: OnceLock<Membership>,
     balancer: OnceLock<Arc<Balancer>>,
-    pub history: OnceLock<Arc<History>>,
+}
+
+/// The parts that the observer reports on once the node is a member.
+struct Membership {
+    joined: Joined,
+    snapshots: Arc<Snapshots>,
+}
+
+/// The node has not joined its cluster yet.
+#[derive(Debug, thiserror::Error)]
+#[error("{waits_for}")]
+struct NotMember {
+    waits_for: String,
 }
 
 impl Observer {
     /// The observer of a node that has not joined yet.
-    pub fn new(config: &Config, local: Arc<Local>) -> Self {
+    pub fn new(config: &Config, local: Arc<Local>, storage: Arc<Storage>) -> Self {
         Self {
-            journal: Arc::new(NodeJournal::new(config, &local)),
+            storage,
             local,
             server: ServerTally::new(&zepto_rpc::Config::default()),
             heartbeats: Arc::default(),
@@ -76,27 +87,36 @@ impl Observer {
             samples: Arc::default(),
             member: OnceLock::new(),
             balancer: OnceLock::new(),
-            history: OnceLock::new(),
         }
     }
 
+    fn joined(&self) -> Option<&Joined> {
+        self.member.get().map(|member| &member.joined)
+    }
+
+    fn snapshots(&self) -> Option<&Snapshots> {
+        self.member.get().map(|member| &*member.snapshots)
+    }
+
     /// What the node has as a member, or what it waits for to become one.
-    fn membership(&self) -> Result<&(Joined, Arc<Snapshots>), String> {
-        self.member.get().ok_or_else(|| self.not_ready().unwrap_or_default())
+    fn membership(&self) -> Result<&Membership, NotMember> {
+        self.member
+            .get()
+            .ok_or_else(|| NotMember { waits_for: self.not_ready().unwrap_or_default() })
     }
 
     /// The journal as of now.
     pub(crate) fn journal_status(&self) -> JournalStatus {
-        let view = self.member.get().map(|(joined, _)| joined.log.state().view());
+        let view = self.joined().map(|joined| joined.log.state().view());
         let shortened =
             view.iter().flat_map(|view| self.emptied.shortened(view.placement())).collect();
         let is_on = view.is_some_and(|view| view.placement().journals.is_on());
-        JournalStatus { shortened, ..self.journal.status(is_on) }
+        JournalStatus { shortened, ..self.storage.journal.status(is_on) }
     }
 
     /// The snapshots that a plugin still needs.
     fn backlog(&self, plugin: &str) -> Backlog {
-        self.member.get().map(|(_, snapshots)| snapshots.backlog(plugin)).unwrap_or_default()
+        self.snapshots().map(|snapshots| snapshots.backlog(plugin)).unwrap_or_default()
     }
 
     /// Reports on a member from now on, and starts the tasks that watch it.
@@ -108,7 +128,10 @@ impl Observer {
         tasks: &mut Tasks,
     ) {
         self.balancer.get_or_init(|| Arc::clone(balancer));
-        self.member.get_or_init(|| (joined.clone(), Arc::clone(snapshots)));
+        self.member.get_or_init(|| Membership {
+            joined: joined.clone(),
+            snapshots: Arc::clone(snapshots),
+        });
         tasks.spawn(Arc::clone(&self.samples).run(joined.clone()));
         tasks.spawn(events::log_balance(joined.log.clone()));
         tasks.spawn(limits::log_refusals(Arc::clone(&self.server), joined.shards.clone()));

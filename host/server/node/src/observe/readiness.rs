@@ -14,7 +14,7 @@ const LEADERLESS_MAX: Duration = Duration::from_secs(5);
 impl Observer {
     /// Why the node is not alive; `None` if it is.
     pub(crate) fn not_alive(&self) -> Option<String> {
-        let (joined, _) = self.member.get()?;
+        let joined = self.joined()?;
         let mut rounds: Vec<u64> = joined.shards.iter().map(|port| port.rounds()).collect();
         rounds.push(self.heartbeats.rounds());
         let (agent, time) = self.condition.stuck(&rounds, self.local.env.now())?;
@@ -29,9 +29,10 @@ impl Observer {
     /// Why only a restart helps, unless that may cost ticks. A node whose ticks others have ends by
     /// itself.
     pub(crate) fn needs_restart(&self) -> Option<String> {
-        let (joined, _) = self.member.get()?;
-        let is_safe = self.journal.is_sound() || store_counters(&joined.shards).rows == 0;
-        self.journal
+        let joined = self.joined()?;
+        let is_safe = self.storage.journal.is_sound() || store_counters(&joined.shards).rows == 0;
+        self.storage
+            .journal
             .failure()
             .or_else(|| self.condition.log_failure.get().cloned())
             .filter(|_| is_safe)
@@ -45,14 +46,14 @@ impl Observer {
         if let Some(why) = self.condition.log_failure.get() {
             return Some(why.clone());
         }
-        if let Some(why) = self.journal.failure() {
+        if let Some(why) = self.storage.journal.failure() {
             return Some(why);
         }
         if let Some(why) = self.not_alive() {
             return Some(format!("{why}; if this lasts, start the node again"));
         }
-        match self.member.get() {
-            Some((joined, _)) => self.not_serving(joined),
+        match self.joined() {
+            Some(joined) => self.not_serving(joined),
             None => Some(self.condition.not_joined()),
         }
     }
@@ -79,7 +80,7 @@ impl Observer {
             return Some(format!("shard {shard} has not installed the view yet"));
         }
         let placement = view.placement();
-        if placement.owned_by(joined.node).any(|partition| placement.is_mending(partition)) {
+        if placement.owned_by(joined.node).any(|partition| placement.is_repairing(partition)) {
             return Some("this node is mending damaged files from other copies".to_owned());
         }
         // An operator who restarts all nodes continues with the next one when this one is ready.

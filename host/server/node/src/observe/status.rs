@@ -1,6 +1,6 @@
 //! The status of a node, with its opinions of the other members.
 
-use super::Observer;
+use super::{Membership, Observer};
 use crate::context::Joined;
 use crate::shards::ShardPort;
 use crate::snapshots::Backlog;
@@ -19,8 +19,8 @@ use zepto_store::StoreCounters;
 
 impl Observer {
     /// The status with its diagnosis, or what the node waits for to become a member.
-    pub(super) async fn report(&self) -> Result<admin::Report, String> {
-        let (joined, snapshots) = self.membership()?;
+    pub(super) async fn report(&self) -> Result<admin::Report, super::NotMember> {
+        let Membership { joined, snapshots } = self.membership()?;
         let status = self.status(joined);
         let emptied = self.emptied.last();
         let gaps = snapshots.gaps(None);
@@ -29,7 +29,7 @@ impl Observer {
         let mut report = admin::Report::with_journal(status, emptied, gaps, &restores, journal);
         report.commit.clone_from(&self.commit);
         report.add_uploads(&self.local.peers).await;
-        report.add_history(self.history.get().map(|it| it.status()));
+        report.add_history(self.storage.history_status());
         report.add_disks(&joined.log.state().view().placement().reported_disks());
         report.add_second_cluster(self.second_cluster.get());
         if self.local.secret.is_some() {
@@ -123,7 +123,7 @@ impl Observer {
                 rollbacks: report.rollbacks,
                 nodes: discovery.map(|discovery| discovery.nodes as u32),
                 answer_age_ms: answered.map(|at| now.since(at).as_millis() as u64),
-                held: discovery.and_then(|d| d.held).map(|(removes, ..)| removes as u32),
+                held: discovery.and_then(|d| d.held).map(|held| held.removes as u32),
                 last_error,
                 name: report.name,
                 version: report.version,

@@ -24,6 +24,7 @@ use std::sync::Arc;
 use zepto_core::Refusal;
 use zepto_plugin::config::PluginConfig;
 use zepto_plugin::context::Partitions;
+use zepto_plugin::error::CommandError;
 use zepto_plugin::manager::Spawn;
 use zepto_plugin::plugins::{self, Plugins, Surroundings};
 use zepto_plugin::runner::Opening;
@@ -100,13 +101,13 @@ pub(crate) async fn answer(
     request: PluginRequest,
 ) -> Result<String, HandlerError> {
     let done = match (plugins, request) {
-        (None, _) => Err("this node has no plugins".to_owned()),
+        (None, _) => Err(CommandError::NoPlugins),
         (Some(all), PluginRequest::Reload { name, path }) => all.reload(&name, path.as_ref()).await,
         (Some(all), PluginRequest::Confirm) => {
             all.confirm().await.map(|held| held.unwrap_or_else(|| "nothing is held".to_owned()))
         }
     };
-    done.map_err(|text| HandlerError::Refused(Refusal::Malformed, text))
+    done.map_err(|error| HandlerError::Refused(Refusal::Malformed, error.to_string()))
 }
 
 /// Reads the files of all plugins again, and puts changed files and configurations into service.

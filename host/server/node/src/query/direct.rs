@@ -22,6 +22,7 @@ use zepto_core::env::Env;
 use zepto_core::limits::DIRECT_CONNECTIONS_MAX;
 use zepto_core::time::Nanos;
 use zepto_protocol::message::{self, PartialResult, QueryKind, SeriesQuery};
+use zepto_rpc::Rejection;
 use zepto_rpc::{LaneEnd, Notes, OfferedLane};
 use zepto_shard::ShardCommand;
 use zepto_transport::mailbox::Supervisor;
@@ -47,7 +48,11 @@ struct Connection {
 }
 
 /// A read, and whether the replicas have confirmed it.
-type Begun = (Scan, Arc<OnceLock<bool>>);
+struct Begun {
+    scan: Scan,
+    /// Empty until the shard has answered.
+    confirmed: Arc<OnceLock<bool>>,
+}
 
 struct Server {
     owner: Owner,
@@ -101,7 +106,7 @@ impl DirectQueries {
     pub fn take(&self, offered: OfferedLane, caller: Option<&Caller>) {
         let own = match caller.map(|it| it.take(Use::DirectQueries)).transpose() {
             Ok(own) => own,
-            Err((reason, text)) => return offered.refuse(reason, &text),
+            Err(Rejection { reason, text }) => return offered.refuse(reason, &text),
         };
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
             return offered
@@ -135,13 +140,15 @@ impl Connection {
             if self.query.is_some() || self.notes.take().is_some() {
                 return Err(LaneEnd::Protocol("a query before the last answer".into()));
             }
-            self.query = begin((&note, self.own.as_ref()), owner, poller);
+            self.query = begin(&note, self.own.as_ref(), owner, poller);
             if self.query.is_none() {
                 self.answer(None)?;
             }
             work += 1;
         }
-        if let Some((scan, confirmed)) = self.query.take_if(|it| it.1.get().is_some()) {
+        if let Some(Begun { scan, confirmed }) =
+            self.query.take_if(|it| it.confirmed.get().is_some())
+        {
             self.answer(confirmed.get().filter(|it| **it).and_then(|_| scan.run_at_once()?.ok()))?;
             work += 1;
         }
@@ -153,11 +160,7 @@ impl Connection {
     }
 }
 
-fn begin(
-    (note, own): (&[u8], Option<&Permit>),
-    owner: &Owner,
-    poller: &Arc<Poller>,
-) -> Option<Begun> {
+fn begin(note: &[u8], own: Option<&Permit>, owner: &Owner, poller: &Arc<Poller>) -> Option<Begun> {
     let QueryKind::Series { table, symbol, range, of } = message::decode(note).ok()? else {
         return None;
     };
@@ -172,9 +175,10 @@ fn begin(
     if !is_own || !matches!(of, SeriesQuery::Last(_) | SeriesQuery::UnconfirmedLast(_)) {
         return None;
     }
-    let (scan, asks) = owner.check((table, id), view.epoch(partition), range, of).ok()?;
-    if !asks {
-        return Some((scan, Arc::new(true.into())));
+    let (scan, needs_confirmation) =
+        owner.check(table, id, view.epoch(partition), range, of).ok()?;
+    if !needs_confirmation {
+        return Some(Begun { scan, confirmed: Arc::new(true.into()) });
     }
     let confirmed = Arc::<OnceLock<bool>>::default();
     let answer = Arc::clone(&confirmed);
@@ -185,7 +189,7 @@ fn begin(
     });
     port_of(&owner.shards, partition)
         .send(ShardCommand::Confirm(vec![partition], reply))
-        .then_some((scan, confirmed))
+        .then_some(Begun { scan, confirmed })
 }
 
 impl Agent for Server {
@@ -199,7 +203,8 @@ impl Agent for Server {
         self.connections.retain_mut(|one| match one.serve(&self.owner, &self.poller) {
             Ok(0) => now.since(*one.used.get_or_insert(now)) < IDLE_MAX,
             Ok(done) => {
-                (work, one.used) = (work + done, Some(now));
+                work += done;
+                one.used = Some(now);
                 true
             }
             Err(end) => {

@@ -14,6 +14,7 @@ use zepto_core::limits::{BARS_MAX, RANGE_ROWS_MAX};
 use zepto_core::slot;
 use zepto_core::{Epoch, NodeId, PartitionId, Refusal, fence};
 use zepto_protocol::message::{PartialResult, SeriesQuery};
+use zepto_rpc::Rejection;
 use zepto_store::StoreReader;
 use zepto_store::query::TimeRange;
 
@@ -46,7 +47,8 @@ pub struct Scan {
     /// The epoch of the partition, and the one in which it was last empty.
     held: Epoch,
     base_epoch: Epoch,
-    series: (u16, u32),
+    table: u16,
+    symbol: u32,
     range: TimeRange,
     of: SeriesQuery,
 }
@@ -56,8 +58,9 @@ impl Scan {
     ///
     /// # Errors
     /// `NotOwner` if the partition has changed since the check.
-    pub fn run(&self) -> Result<PartialResult, (Refusal, String)> {
-        let read = || read(&self.reader, self.series, self.range, &self.of, self.base_epoch);
+    pub fn run(&self) -> Result<PartialResult, Rejection> {
+        let read =
+            || read(&self.reader, self.table, self.symbol, self.range, &self.of, self.base_epoch);
         read_unchanged(&self.reader, self.partition, self.held, read)
     }
 
@@ -65,9 +68,10 @@ impl Scan {
     ///
     /// # Errors
     /// As for [`Self::run`].
-    pub fn run_at_once(&self) -> Option<Result<PartialResult, (Refusal, String)>> {
+    pub fn run_at_once(&self) -> Option<Result<PartialResult, Rejection>> {
         let Self {
-            series: (table, symbol),
+            table,
+            symbol,
             range,
             of: SeriesQuery::Last(kinds) | SeriesQuery::UnconfirmedLast(kinds),
             ..
@@ -91,7 +95,7 @@ impl Scan {
     ///
     /// # Errors
     /// As for [`Self::run`].
-    pub fn run_if_short(self) -> Result<Checked, (Refusal, String)> {
+    pub fn run_if_short(self) -> Result<Checked, Rejection> {
         if self.is_long() { Ok(Checked::Long(self)) } else { self.run().map(Checked::Answer) }
     }
 
@@ -106,7 +110,7 @@ impl Scan {
                 SHORT_SCAN_ROWS
             }
         };
-        self.reader.scans_more_than(self.series.0, self.series.1, self.range, rows)
+        self.reader.scans_more_than(self.table, self.symbol, self.range, rows)
     }
 }
 
@@ -126,13 +130,14 @@ impl Owner {
     /// installed here; `NotReady` if not all replicas confirm that this node is the owner.
     pub async fn series(
         &self,
-        series: (u16, u32),
+        table: u16,
+        symbol: u32,
         epoch: Epoch,
         range: TimeRange,
         of: SeriesQuery,
-    ) -> Result<Scan, (Refusal, String)> {
-        let (scan, asks) = self.check(series, epoch, range, of)?;
-        if asks {
+    ) -> Result<Scan, Rejection> {
+        let (scan, needs_confirmation) = self.check(table, symbol, epoch, range, of)?;
+        if needs_confirmation {
             ask_shards(&self.shards, by_shard([scan.partition], self.shards.len())).await?;
         }
         Ok(scan)
@@ -141,37 +146,44 @@ impl Owner {
     /// The same without the replicas. It also returns whether they have to confirm the read.
     pub(super) fn check(
         &self,
-        series: (u16, u32),
+        table: u16,
+        symbol: u32,
         epoch: Epoch,
         range: TimeRange,
         of: SeriesQuery,
-    ) -> Result<(Scan, bool), (Refusal, String)> {
+    ) -> Result<(Scan, bool), Rejection> {
         let view = self.state.view();
         if view.placement().is_blank {
-            return Err((Refusal::NotReady, "this node does not know the symbol yet".into()));
+            return Err(Rejection::new(
+                Refusal::NotReady,
+                "this node does not know the symbol yet",
+            ));
         }
-        let partition = view.route(series.0, series.1).partition;
+        let partition = view.route(table, symbol).partition;
         let reader = port_of(&self.shards, partition).reader().clone();
         let held = reader.epoch(partition);
-        let absent = || (Refusal::NotOwner, "the partition is not on this node".into());
+        let absent = || Rejection::new(Refusal::NotOwner, "the partition is not on this node");
         let held = held.ok_or_else(absent)?;
-        fence::check(held, epoch).map_err(|reason| (reason, reason.to_string()))?;
+        fence::check(held, epoch).map_err(|reason| Rejection::new(reason, reason.to_string()))?;
         // At least as new as the view that the shard has installed.
         let view = self.state.view();
         let base_epoch = base_epoch(&view, partition, held)?;
-        let asks =
+        let needs_confirmation =
             is_replicated(&view, partition) && !matches!(of, SeriesQuery::UnconfirmedLast(_));
-        Ok((Scan { reader, partition, held, base_epoch, series, range, of }, asks))
+        Ok((
+            Scan { reader, partition, held, base_epoch, table, symbol, range, of },
+            needs_confirmation,
+        ))
     }
 
     /// Checks a part about all series that this node owns, and returns the view in which it does.
     ///
     /// # Errors
     /// As for [`Self::series`].
-    pub async fn everything(&self, ownership: u64) -> Result<Arc<View>, (Refusal, String)> {
+    pub async fn everything(&self, ownership: u64) -> Result<Arc<View>, Rejection> {
         let view = self.state.view();
         if view.ownership(self.me) != ownership {
-            return Err((Refusal::StaleEpoch, "this node has another view".into()));
+            return Err(Rejection::new(Refusal::StaleEpoch, "this node has another view"));
         }
         let owned: Vec<PartitionId> = view.placement().owned_by(self.me).collect();
         confirm(&self.shards, &view, &owned).await?;
@@ -182,7 +194,7 @@ impl Owner {
     ///
     /// # Errors
     /// `NotOwner` if a partition has changed since the check.
-    pub fn summaries(&self, view: &View) -> Result<PartialResult, (Refusal, String)> {
+    pub fn summaries(&self, view: &View) -> Result<PartialResult, Rejection> {
         let owned = view.placement().owned_by(self.me);
         let mut rows = Vec::new();
         for (port, owned) in self.shards.iter().zip(by_shard(owned, self.shards.len())) {
@@ -199,13 +211,14 @@ impl Owner {
 /// Reads a series.
 fn read(
     reader: &StoreReader,
-    (table, symbol): (u16, u32),
+    table: u16,
+    symbol: u32,
     range: TimeRange,
     of: &SeriesQuery,
     base_epoch: Epoch,
-) -> Result<PartialResult, (Refusal, String)> {
+) -> Result<PartialResult, Rejection> {
     if let Some(found) = reader.wrong_unit(table, symbol, range).map_err(unread)? {
-        return Err((Refusal::Malformed, found.to_string()));
+        return Err(Rejection::new(Refusal::Malformed, found.to_string()));
     }
     let rows = |limit: u32| (limit as usize).clamp(1, RANGE_ROWS_MAX);
     Ok(match of {
@@ -222,7 +235,7 @@ fn read(
         SeriesQuery::Bars { interval_ns, kinds, limit } => {
             let interval = NonZeroU64::new(*interval_ns);
             let interval =
-                interval.ok_or((Refusal::Malformed, "the interval must not be 0".into()))?;
+                interval.ok_or(Rejection::new(Refusal::Malformed, "the interval must not be 0"))?;
             let limit = (*limit as usize).clamp(1, BARS_MAX);
             let bars =
                 reader.ohlcv(table, symbol, range, interval, kinds, limit).map_err(unread)?;
@@ -251,14 +264,10 @@ pub(super) fn until(reader: &StoreReader, deadline: Instant) -> StoreReader {
 
 /// The epoch in which the partition was last empty, if the view has the same epoch as the shard.
 /// Otherwise the shard is about to install another view, in which this node may not be the owner.
-fn base_epoch(
-    view: &View,
-    partition: PartitionId,
-    held: Epoch,
-) -> Result<Epoch, (Refusal, String)> {
+fn base_epoch(view: &View, partition: PartitionId, held: Epoch) -> Result<Epoch, Rejection> {
     let assignment = view.placement().assignment(partition);
     let current = assignment.filter(|assignment| assignment.epoch == held);
-    let other = || (Refusal::StaleEpoch, "this node has another view".into());
+    let other = || Rejection::new(Refusal::StaleEpoch, "this node has another view");
     current.map(|assignment| assignment.base_epoch).ok_or_else(other)
 }
 
@@ -268,14 +277,14 @@ fn read_unchanged(
     reader: &StoreReader,
     partition: PartitionId,
     held: Epoch,
-    read: impl FnOnce() -> Result<PartialResult, (Refusal, String)>,
-) -> Result<PartialResult, (Refusal, String)> {
+    read: impl FnOnce() -> Result<PartialResult, Rejection>,
+) -> Result<PartialResult, Rejection> {
     let part = read()?;
     if reader.epoch(partition) == Some(held) { Ok(part) } else { Err(moved()) }
 }
 
-fn moved() -> (Refusal, String) {
-    (Refusal::NotOwner, "the partition moved during the query".into())
+fn moved() -> Rejection {
+    Rejection::new(Refusal::NotOwner, "the partition moved during the query")
 }
 
 #[cfg(test)]
@@ -294,13 +303,13 @@ mod tests {
         let epoch = Epoch(3);
         store.open_partition(partition, epoch, 1).unwrap();
         let of = SeriesQuery::Range { after: None, limit: 9 };
-        let page = || read(&reader, (0, 0), TimeRange::ALL, &of, Epoch(1));
+        let page = || read(&reader, 0, 0, TimeRange::ALL, &of, Epoch(1));
         assert!(read_unchanged(&reader, partition, epoch, page).is_ok());
         let closed = read_unchanged(&reader, partition, epoch, || {
             store.close_partition(partition);
             page()
         });
-        assert!(matches!(closed, Err((Refusal::NotOwner, _))), "{closed:?}");
+        assert!(matches!(closed, Err(Rejection { reason: Refusal::NotOwner, .. })), "{closed:?}");
     }
 
     /// Programs ask with any numbers.
@@ -318,13 +327,13 @@ mod tests {
         store.publish();
         let ask = |from_ns, to_ns| {
             let range = TimeRange { from_ns, to_ns };
-            read(&reader, (0, 0), range, &SeriesQuery::Summary, Epoch(1))
+            read(&reader, 0, 0, range, &SeriesQuery::Summary, Epoch(1))
         };
         assert!(ask(time_ns, TimeRange::NO_END).is_ok());
         assert!(ask(0, time_ns).is_ok());
         for (from_ns, to_ns) in [(time_ns / 1000, TimeRange::NO_END), (0, time_ns / 1_000_000)] {
             let refused = ask(from_ns, to_ns).unwrap_err();
-            assert_eq!(refused.0, Refusal::Malformed, "{refused:?}");
+            assert_eq!(refused.reason, Refusal::Malformed, "{refused:?}");
         }
     }
 
@@ -339,7 +348,7 @@ mod tests {
         assert_eq!(base_epoch(&view, PartitionId(0), Epoch(7)), Ok(Epoch(4)));
         // The log has given the partition to another owner, and the shard does not know it yet.
         let late = base_epoch(&view, PartitionId(0), Epoch(6));
-        assert!(matches!(late, Err((Refusal::StaleEpoch, _))), "{late:?}");
+        assert!(matches!(late, Err(Rejection { reason: Refusal::StaleEpoch, .. })), "{late:?}");
     }
 
     #[test]
@@ -357,7 +366,7 @@ mod tests {
         store.publish();
         let count = |life| {
             let of = SeriesQuery::Since { life, from: 4, limit: 10 };
-            match read(&reader, (0, 0), TimeRange::ALL, &of, Epoch(9)) {
+            match read(&reader, 0, 0, TimeRange::ALL, &of, Epoch(9)) {
                 Ok(PartialResult::Since { ticks, life: Epoch(9), next: 6 }) => ticks.len(),
                 other => panic!("{other:?}"),
             }

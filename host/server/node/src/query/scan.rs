@@ -18,14 +18,15 @@ impl Owner {
     /// The ends of the partitions that this node owns among those that are asked for.
     pub async fn ends(&self, partitions: &Partitions) -> Result<ReadAnswer, HandlerError> {
         let view = self.state.view();
-        let ends = confirmed_ends(&self.shards, (&view, self.me), partitions).await?;
+        let ends = confirmed_ends(&self.shards, &view, self.me, partitions).await?;
         Ok(ReadAnswer::Ends { index: view.index(), ends: cut::with_base_epochs(&view, &ends) })
     }
 
     /// The encoded page of a scan, with the names of its symbols.
     pub fn page(
         &self,
-        (own, step): &(Restriction, Step),
+        own: &Restriction,
+        step: &Step,
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
         let view = self.state.view();
@@ -36,8 +37,8 @@ impl Owner {
         }
         let readers = Vec::from_iter(self.shards.iter().map(|port| until(port.reader(), deadline)));
         let reader_of = |id| &readers[usize::from(shard_of(id, readers.len() as u16))];
-        let visible = |series| symbols::is_within(&self.state, own, series);
-        let mut page = cut::read(&view, self.me, (step, &visible), reader_of).map_err(unread)?;
+        let visible = |(table, symbol)| symbols::is_within(&self.state, own, table, symbol);
+        let mut page = cut::read(&view, self.me, step, &visible, reader_of).map_err(unread)?;
         if let Ok(page) = &mut page {
             self.name(page);
         }

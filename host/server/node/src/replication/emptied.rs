@@ -33,6 +33,13 @@ struct Seen {
     counted: BTreeMap<PartitionId, u64>,
 }
 
+/// The sum of the losses that this node has seen.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Totals {
+    pub partitions: u64,
+    pub ticks: u64,
+}
+
 impl EmptiedPartitions {
     /// Notes how many ticks partitions have now. The others keep their last number.
     pub(crate) fn count(&self, ticks: impl IntoIterator<Item = (PartitionId, u64)>) {
@@ -70,9 +77,9 @@ impl EmptiedPartitions {
     }
 
     /// The numbers of partitions, and of their ticks as far as they were counted.
-    pub(crate) fn totals(&self) -> (u64, u64) {
+    pub(crate) fn totals(&self) -> Totals {
         let seen = self.0.locked();
-        (seen.partitions, seen.ticks)
+        Totals { partitions: seen.partitions, ticks: seen.ticks }
     }
 
     /// The last losses, the newest first.
@@ -155,13 +162,17 @@ mod tests {
         apply(Command::Bootstrap { cluster: 1, bits: 2, copies: 1 });
         apply(join(1));
         apply(activate(1));
-        assert_eq!(emptied.totals(), (0, 0), "new partitions have lost nothing");
+        assert_eq!(
+            emptied.totals(),
+            Totals { partitions: 0, ticks: 0 },
+            "new partitions have lost nothing"
+        );
         emptied.count([(PartitionId(0), 5), (PartitionId(3), 6)]);
         apply(join(2));
         apply(activate(2));
         apply(join(3));
         apply(activate(3));
-        assert_eq!(emptied.totals(), (8, 11));
+        assert_eq!(emptied.totals(), Totals { partitions: 8, ticks: 11 });
         let ticks: Vec<_> = emptied.last().iter().map(|one| one.ticks).collect();
         assert_eq!(ticks, [None, Some(11)], "the newest was not counted");
         assert_eq!(emptied.all()[0].partitions, Partitions::all(4));

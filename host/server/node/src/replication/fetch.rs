@@ -84,7 +84,7 @@ async fn run(errand: Errand, joined: Arc<Joined>, peers: Peers, limit: Arc<Limit
             port.send(ShardCommand::Wake);
         }
         Errand::Fetch(node, fetch) => {
-            let answer = request((&joined, &peers), &limit, node, fetch).await;
+            let answer = request(&joined, &peers, &limit, node, fetch).await;
             port_of(&joined.shards, fetch.partition)
                 .send(ShardCommand::Fetched(node, fetch, answer));
         }
@@ -92,7 +92,8 @@ async fn run(errand: Errand, joined: Arc<Joined>, peers: Peers, limit: Arc<Limit
 }
 
 async fn request(
-    (joined, peers): (&Joined, &Peers),
+    joined: &Joined,
+    peers: &Peers,
     limit: &Limit,
     node: NodeId,
     fetch: Fetch,

@@ -47,13 +47,20 @@ const DROP_AGAIN_AFTER: Duration = Duration::from_secs(1);
 const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 /// Whether a cluster version has something, and the command that lets a shard use it.
-type Feature = (fn(Version) -> bool, fn() -> AgentCommand);
+#[derive(Clone, Copy)]
+struct Feature {
+    is_known: fn(Version) -> bool,
+    command: fn() -> AgentCommand,
+}
 
 const FEATURES: [Feature; 4] = [
-    (Version::keeps_returns, || ShardCommand::AskForRoom),
-    (Version::has_chunks, || ShardCommand::FillWithPages),
-    (Version::has_lean_lanes, || ShardCommand::SyncApart),
-    (Version::remembers_more_producers, || ShardCommand::RememberMoreProducers),
+    Feature { is_known: Version::keeps_returns, command: || ShardCommand::AskForRoom },
+    Feature { is_known: Version::has_chunks, command: || ShardCommand::FillWithPages },
+    Feature { is_known: Version::has_lean_lanes, command: || ShardCommand::SyncApart },
+    Feature {
+        is_known: Version::remembers_more_producers,
+        command: || ShardCommand::RememberMoreProducers,
+    },
 ];
 
 /// The replication task.
@@ -76,13 +83,20 @@ pub struct Replication {
     switches: Histogram,
 }
 
+/// A lane from a shard of this node to a shard of a replica.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LaneKey {
+    shard: usize,
+    to: Destination,
+}
+
 /// Lanes that are being opened, or were a moment ago.
 #[derive(Default)]
-struct Opening(BTreeSet<(usize, Destination)>);
+struct Opening(BTreeSet<LaneKey>);
 
 impl Opening {
     /// Allows another attempt to open a lane.
-    fn finish(&mut self, tried: Result<(usize, Destination), JoinError>) {
+    fn finish(&mut self, tried: Result<LaneKey, JoinError>) {
         if let Ok(tried) = tried {
             self.0.remove(&tried);
         }
@@ -115,7 +129,7 @@ impl Needs {
 fn note(comparisons: &mut Comparisons, compared: Result<Vec<Compared>, JoinError>) {
     match compared {
         Ok(compared) => {
-            for (partition, epoch, next_owner, outcome) in compared {
+            for Compared { partition, epoch, next_owner, outcome } in compared {
                 if let comparison::Outcome::Different(_) = outcome {
                     tracing::error!(
                         %partition, node = %next_owner,
@@ -175,7 +189,7 @@ impl Replication {
         loop {
             let index = state.index();
             let requests = needs.newest();
-            pending.retain(|(is_known, command)| {
+            pending.retain(|Feature { is_known, command }| {
                 !(is_known(state.version()) && self.shards.iter().all(|port| port.send(command())))
             });
             self.set_limit(&mut limit);
@@ -203,13 +217,13 @@ impl Replication {
         &self,
         requests: &[Arc<ShardRequests>],
         opening: &mut Opening,
-        lanes: &mut JoinSet<(usize, Destination)>,
+        lanes: &mut JoinSet<LaneKey>,
     ) {
         let view = self.log.state().view();
         for (shard, needs) in requests.iter().enumerate() {
             for &(to, incarnation) in &needs.wanted {
                 let Some(member) = view.placement().member(to.node) else { continue };
-                if member.incarnation != incarnation || !opening.0.insert((shard, to)) {
+                if member.incarnation != incarnation || !opening.0.insert(LaneKey { shard, to }) {
                     continue;
                 }
                 let request = LaneRequest {
@@ -231,7 +245,7 @@ impl Replication {
                     }
                     // The shard repeats its request until it has the lane.
                     tokio::time::sleep(OPEN_AGAIN_AFTER).await;
-                    (shard, to)
+                    LaneKey { shard, to }
                 });
             }
         }
@@ -256,9 +270,10 @@ impl Replication {
         let view = self.log.state().view();
         for question in comparisons.begin(view.placement(), self.me) {
             let Some(next_owner) = view.placement().member(question.next_owner) else { continue };
-            let own = (self.log.clone(), self.shards.clone());
+            let log = self.log.clone();
+            let shards = self.shards.clone();
             let peers = self.peers.clone();
-            comparing.spawn(compare(own, peers, next_owner.address.clone(), question));
+            comparing.spawn(compare(log, shards, peers, next_owner.address.clone(), question));
         }
     }
 

@@ -25,12 +25,13 @@ pub(crate) async fn positions(log: &Log, within: Duration) -> Result<Response, H
 
 /// Keeps a position, once its rows are synced: it must still be true after a loss of power.
 pub(crate) async fn keep(
-    (joined, peers): (&Joined, &Peers),
+    joined: &Joined,
+    peers: &Peers,
     position: FeedPosition,
     until: Instant,
 ) -> Result<Response, HandlerError> {
     if position.rows > 0
-        && sync::cluster((joined, peers), until).await?
+        && sync::cluster(joined, peers, until).await?
         && joined.log.state().with_topology(|topology| is_overtaken(topology, &position))
     {
         let why = "partitions have lost ticks since the feed began, so its earlier position stays";
@@ -65,7 +66,8 @@ pub(crate) async fn writers(log: &Log, within: Duration) -> Result<Response, Han
 
 /// Carries out the step of a writer.
 pub(crate) async fn step(
-    (joined, peers): (&Joined, &Peers),
+    joined: &Joined,
+    peers: &Peers,
     holder: u64,
     step: WriterStep,
     until: Instant,
@@ -78,7 +80,7 @@ pub(crate) async fn step(
         return Ok(older);
     }
     if matches!(step, WriterStep::Keep { .. }) {
-        sync::cluster((joined, peers), until).await?;
+        sync::cluster(joined, peers, until).await?;
     }
     if let WriterStep::Take { scope: Scope::Name(name), .. } = &step {
         super::lost_position::check(joined, peers, name, until).await?;
@@ -91,9 +93,9 @@ pub(crate) async fn step(
         let (writer, numbers) = topology.writers.get(holder)?;
         Some((writer.clone(), if takes { numbers.clone() } else { Numbers::new() }))
     });
-    if takes && held.as_ref().is_some_and(|(writer, _)| matches!(writer.scope, Scope::Turn(_))) {
+    if takes && held.as_ref().is_some_and(|(writer, _)| matches!(writer.scope, Scope::Lease(_))) {
         // The comparison must see all ticks that earlier holders will ever store.
-        sync::members((joined, peers), index, until).await?;
+        sync::members(joined, peers, index, until).await?;
     }
     Ok(Response::Writer(held))
 }

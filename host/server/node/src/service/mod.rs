@@ -31,6 +31,7 @@ use crate::service::refusal::refused;
 use crate::service::symbols::{existing, intern};
 use crate::shards::retention;
 use crate::snapshots::Snapshots;
+use crate::storage::Storage;
 use crate::transport::{IncomingLanes, LaneKind};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -41,6 +42,7 @@ use zepto_core::limits::CHANGES_MAX;
 use zepto_core::version::Version;
 use zepto_core::{NodeId, Refusal};
 use zepto_protocol::message::{self, MessageError, PluginList, Request, Response, Role};
+use zepto_rpc::Rejection;
 use zepto_rpc::secure::Key;
 use zepto_rpc::{
     Admission, Handler, HandlerError, Hello, HelloRefusal, Identity, KeyId, LaneSink, OfferedLane,
@@ -62,6 +64,7 @@ pub(crate) struct Parts {
 pub(crate) struct Service {
     pub local: Arc<Local>,
     pub observer: Arc<Observer>,
+    pub storage: Arc<Storage>,
     pub joining: Joining,
     /// Set once the plugins have started.
     pub deployer: OnceLock<Arc<Deployer>>,
@@ -72,13 +75,22 @@ pub(crate) struct Service {
 
 impl Service {
     /// The service of a node that has not joined yet.
-    pub fn new(local: Arc<Local>, observer: Arc<Observer>) -> Self {
-        let (joining, deployer, parts, placements) = Default::default();
-        Self { local, observer, joining, deployer, parts, placements }
+    pub fn new(local: Arc<Local>, observer: Arc<Observer>, storage: Arc<Storage>) -> Self {
+        Self {
+            local,
+            observer,
+            storage,
+            joining: Joining::default(),
+            deployer: OnceLock::new(),
+            parts: OnceLock::new(),
+            placements: PlacementAnswers::default(),
+        }
     }
 
-    fn parts(&self) -> Result<&Parts, (Refusal, String)> {
-        self.parts.get().ok_or_else(|| (Refusal::NotReady, self.observer.condition.not_joined()))
+    fn parts(&self) -> Result<&Parts, Rejection> {
+        self.parts
+            .get()
+            .ok_or_else(|| Rejection::new(Refusal::NotReady, self.observer.condition.not_joined()))
     }
 
     fn deployer(&self) -> Result<&Arc<Deployer>, HandlerError> {
@@ -92,16 +104,12 @@ impl Service {
     }
 
     /// Who a peer is; `None` if this node checks no roles.
-    fn caller(&self, peer: &PeerInfo) -> Result<Option<Caller>, (Refusal, String)> {
+    fn caller(&self, peer: &PeerInfo) -> Result<Option<Caller>, Rejection> {
         self.local.access.as_ref().map(|access| access.caller(peer)).transpose()
     }
 
     /// The same for a peer that may open a lane.
-    fn opener(
-        &self,
-        peer: &PeerInfo,
-        lane: &LaneKind,
-    ) -> Result<Option<Caller>, (Refusal, String)> {
+    fn opener(&self, peer: &PeerInfo, lane: &LaneKind) -> Result<Option<Caller>, Rejection> {
         self.caller(peer)?.map(|caller| caller.check_lane(lane).map(|()| caller)).transpose()
     }
 
@@ -116,7 +124,7 @@ impl Service {
         let member = self.parts.get().map(|parts| &parts.joined);
         let joined = || self.parts().map(|parts| &parts.joined);
         let log = || joined().map(|joined| &joined.log);
-        let members = || joined().map(|joined| (joined, &local.peers));
+        let peers = &local.peers;
         let left = deadline.saturating_duration_since(Instant::now());
         let response = match request {
             // Read.
@@ -141,7 +149,7 @@ impl Service {
             }
             Request::Placement { after, wait_ms } => {
                 placement::wait(log()?.state(), after, wait_ms, deadline).await;
-                return Ok(self.placements.whole(log()?.state()));
+                return Ok(self.placements.complete(log()?.state()));
             }
             Request::PlacementNews { after, wait_ms } => {
                 placement::wait(log()?.state(), after, wait_ms, deadline).await;
@@ -155,8 +163,8 @@ impl Service {
                 return reading::answer(self.parts()?, request, caller, deadline).await;
             }
             Request::ReadAt(node, request) => {
-                let here = (self.parts()?, &local.peers);
-                return reading::forward(here, (node, request), caller, deadline).await;
+                return reading::forward(self.parts()?, peers, node, request, caller, deadline)
+                    .await;
             }
             Request::Whoami(_) => {
                 Response::Whoami(Box::new(caller.map_or_else(access::unchecked, Caller::whoami)))
@@ -172,7 +180,7 @@ impl Service {
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
             Request::Journal => Response::Journal(Box::new(self.observer.journal_status())),
             Request::Verify { begins } => Response::Verification(Box::new(
-                self.observer.journal.verify(joined()?, begins).await?,
+                self.storage.journal.verify(joined()?, begins).await?,
             )),
             Request::FeedPositions => feeds::positions(log()?, left).await?,
             Request::Writers => feeds::writers(log()?, left).await?,
@@ -197,24 +205,24 @@ impl Service {
             // Write.
             Request::Intern { names } => {
                 let ids = match caller.filter(|it| it.role() < Role::Producer) {
-                    Some(reader) => existing(log()?, (&names, reader), left).await?,
+                    Some(reader) => existing(log()?, &names, reader, left).await?,
                     None => intern(log()?, names, left).await?,
                 };
                 Response::Interned { ids }
             }
             Request::KeepFeedPosition(position) => {
-                feeds::keep(members()?, position, deadline).await?
+                feeds::keep(joined()?, peers, position, deadline).await?
             }
             Request::Writer(holder, step) => {
-                feeds::step(members()?, holder, step, deadline).await?
+                feeds::step(joined()?, peers, holder, step, deadline).await?
             }
             Request::Sync => {
-                Response::Synced { has_journal: sync::cluster(members()?, deadline).await? }
+                Response::Synced { has_journal: sync::cluster(joined()?, peers, deadline).await? }
             }
 
             // Operate.
             Request::Operate(what) => {
-                operate::check_survivors(log()?, &local.peers, &what, deadline).await?;
+                operate::check_survivors(log()?, peers, &what, deadline).await?;
                 let left = deadline.saturating_duration_since(Instant::now());
                 operate(log()?, what, local.env.wall_ms(), left).await?
             }
@@ -233,7 +241,7 @@ impl Service {
             }
             Request::Join(request) => {
                 let me = member.map(|joined| (joined.node, &joined.opinions));
-                admit::handle_join(self.open_log()?, me, &local.peers, request).await?
+                admit::handle_join(self.open_log()?, me, peers, request).await?
             }
             // No limit of other requests may delay it.
             Request::Consensus(message) => {
@@ -250,7 +258,8 @@ impl Service {
                 Response::PartialResult(self.parts()?.queries.answer_part(part, deadline).await?)
             }
             Request::RestrictedStep(step) => {
-                return self.parts()?.queries.page(*step, deadline).await;
+                let (restriction, step) = *step;
+                return self.parts()?.queries.page(restriction, step, deadline).await;
             }
             Request::OfferLane(offer) => {
                 self.parts()?.lanes.accept_offer(offer, caller.cloned()).await?
@@ -263,8 +272,9 @@ impl Service {
                 Response::SecondCluster(None)
             }
             Request::SyncNode { index } => {
-                let own = (joined()?, &*self.observer.journal);
-                Response::Synced { has_journal: sync::node(own, index, deadline).await? }
+                let has_journal =
+                    sync::node(joined()?, &self.storage.journal, index, deadline).await?;
+                Response::Synced { has_journal }
             }
             Request::ProducerNumbers(producer) => {
                 lost_position::numbers(joined()?, producer).await?
@@ -284,9 +294,9 @@ impl Service {
 
             // The group depends on what is inside.
             Request::DeleteBelow(deletion) => {
-                delete::below(members()?, *deletion, deadline).await?
+                delete::below(joined()?, peers, *deletion, deadline).await?
             }
-            Request::Delete(request) => delete::delete(members()?, request, deadline).await?,
+            Request::Delete(request) => delete::delete(joined()?, peers, request, deadline).await?,
             Request::History(request) => {
                 Response::History(self.parts()?.history.answer(request, deadline).await?)
             }
@@ -302,8 +312,8 @@ impl Service {
     }
 }
 
-fn malformed(error: MessageError) -> (Refusal, String) {
-    (Refusal::Malformed, error.to_string())
+fn malformed(error: MessageError) -> Rejection {
+    Rejection::new(Refusal::Malformed, error.to_string())
 }
 
 impl Handler for Service {
@@ -376,7 +386,7 @@ impl Handler for Service {
         let admitted = kind.and_then(|kind| Ok((self.opener(peer, &kind)?, kind, self.parts()?)));
         let (caller, kind, Parts { lanes, direct, .. }) = match admitted {
             Ok(admitted) => admitted,
-            Err((reason, text)) => return lane.refuse(reason, &text),
+            Err(Rejection { reason, text }) => return lane.refuse(reason, &text),
         };
         match kind {
             LaneKind::Queries => direct.take(lane, caller.as_ref()),
@@ -391,7 +401,7 @@ impl Handler for Service {
         peer: &PeerInfo,
         open: &[u8],
         credit: Arc<Notify>,
-    ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
+    ) -> Result<Box<dyn LaneSink>, Rejection> {
         let request: message::LaneRequest = message::decode(open).map_err(malformed)?;
         let caller = self.opener(peer, &LaneKind::Ticks(request.clone()))?;
         self.parts()?.lanes.open_shared(&request, credit, caller.as_ref())

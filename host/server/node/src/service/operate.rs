@@ -151,13 +151,13 @@ fn command_of(
         Operation::UndoJob { job, asked_by } => {
             let (jobs, placed) =
                 log.state().with_topology(|topology| (Arc::clone(&topology.jobs), topology.placed));
-            undo(&jobs, (*job, asked_by), placement, placed, now_ms)?
+            undo(&jobs, *job, asked_by, placement, placed, now_ms)?
         }
         Operation::LimitBalancing { bytes_per_s } => {
             Command::LimitBalancing { bytes_per_s: *bytes_per_s }
         }
         Operation::CreateSnapshot { label, directory, asked_by, within_ms } => {
-            begin_snapshot(log, label, directory, asked_by, (now_ms, *within_ms))?
+            begin_snapshot(log, label, directory, asked_by, now_ms, *within_ms)?
         }
         Operation::CancelSnapshot { asked_by } => {
             let snapshots = log.state().snapshots().unwrap_or_default();
@@ -224,7 +224,8 @@ fn begin_snapshot(
     label: &str,
     directory: &str,
     asked_by: &str,
-    (now_ms, within_ms): (u64, u64),
+    now_ms: u64,
+    within_ms: u64,
 ) -> Result<Command, HandlerError> {
     let wrong = |text: String| Err(refused(Refusal::Malformed, &text));
     if !label.is_empty() && (!is_valid_name(label) || label.len() > SNAPSHOT_LABEL_MAX) {

@@ -7,32 +7,42 @@ use zepto_control::State;
 use zepto_core::lock::Lock;
 use zepto_protocol::message::{Forks, NewsRequest, Response};
 
-/// The index of a view, and the number of symbols.
-type Key = (u64, u32);
+/// What an encoded placement depends on.
+#[derive(PartialEq)]
+struct Key {
+    view_index: u64,
+    symbols: u32,
+}
+
+#[derive(Default)]
+struct Cached {
+    key: Option<Key>,
+    encoded: Vec<u8>,
+}
 
 /// The last encoded answer.
 #[derive(Default)]
-pub(crate) struct PlacementAnswers(Mutex<(Option<Key>, Vec<u8>)>);
+pub(crate) struct PlacementAnswers(Mutex<Cached>);
 
 impl PlacementAnswers {
     /// The encoded placement.
-    pub fn whole(&self, state: &State) -> Vec<u8> {
+    pub fn complete(&self, state: &State) -> Vec<u8> {
         let view = state.view();
         let symbols = state.symbols_len();
-        let key = Some((view.index(), symbols));
+        let key = Some(Key { view_index: view.index(), symbols });
         let mut last = self.0.locked();
-        if last.0 != key {
+        if last.key != key {
             let placement = Box::new(view.placement().clone());
-            *last = (key, Response::Placement { placement, symbols }.encode());
+            *last = Cached { key, encoded: Response::Placement { placement, symbols }.encode() };
         }
-        last.1.clone()
+        last.encoded.clone()
     }
 
     /// The encoded placement if its index is above `after`, else a few bytes.
     pub fn news(&self, state: &State, after: u64) -> Vec<u8> {
         let view = state.view();
         if view.index() > after {
-            return self.whole(state);
+            return self.complete(state);
         }
         let cluster = view.placement().cluster;
         let symbols = state.symbols_len();

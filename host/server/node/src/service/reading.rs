@@ -26,7 +26,7 @@ pub(crate) async fn answer(
         ReadRequest::PartialEnds(partitions) => queries.partial_ends(&partitions, deadline).await?,
         ReadRequest::Step(step) => {
             let own = caller.and_then(Caller::restriction).cloned().unwrap_or_default();
-            return queries.page((own, step), deadline).await;
+            return queries.page(own, step, deadline).await;
         }
         ReadRequest::Subscribe(request) => {
             lanes.subscribe(request, caller).await?;
@@ -35,7 +35,7 @@ pub(crate) async fn answer(
         ReadRequest::Find(names) => ReadAnswer::Find(symbols::ids(log, &names, left).await?),
         ReadRequest::Names(ids) => ReadAnswer::Names(symbols::names(log, &ids, left).await?),
         ReadRequest::List { prefix, from, issued } => {
-            symbols::list(log, &prefix, (from, issued), left).await?
+            symbols::list(log, &prefix, from, issued, left).await?
         }
     };
     Ok(Response::Read(answer).encode())
@@ -43,8 +43,10 @@ pub(crate) async fn answer(
 
 /// The encoded answer of any node, for a reader that cannot reach it.
 pub(crate) async fn forward(
-    (parts, peers): (&Parts, &Peers),
-    (node, request): (NodeId, ReadRequest),
+    parts: &Parts,
+    peers: &Peers,
+    node: NodeId,
+    request: ReadRequest,
     caller: Option<&Caller>,
     deadline: Instant,
 ) -> Result<Vec<u8>, HandlerError> {

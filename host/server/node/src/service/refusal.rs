@@ -5,6 +5,7 @@ use zepto_control::{ControlLog, Outcome, Reason};
 use zepto_core::Refusal;
 use zepto_protocol::AskError;
 use zepto_rpc::HandlerError;
+use zepto_rpc::Rejection;
 use zepto_store::ReadError;
 
 /// A refusal with its text.
@@ -37,8 +38,8 @@ fn refusal_of(why: &Reason) -> Refusal {
 }
 
 /// The refusal for cold ticks that were not read.
-pub(crate) fn unread(error: ReadError) -> (Refusal, String) {
-    (Refusal::Offline, error.to_string())
+pub(crate) fn unread(error: ReadError) -> Rejection {
+    Rejection::new(Refusal::Offline, error.to_string())
 }
 
 /// The error of a member for the text of another refusal, which adds a reason of its own.

@@ -72,7 +72,8 @@ pub(crate) async fn ids(
 /// The ids of names for a caller that may issue none.
 pub(crate) async fn existing(
     log: &impl ControlLog,
-    (names, caller): (&[String], &Caller),
+    names: &[String],
+    caller: &Caller,
     within: Duration,
 ) -> Result<Vec<u32>, HandlerError> {
     let known = |(id, name): (Option<u32>, &String)| {
@@ -84,7 +85,7 @@ pub(crate) async fn existing(
 }
 
 /// Whether a restriction has a series; `None` until this node knows the name of the symbol.
-pub(crate) fn is_within(state: &State, own: &Restriction, (table, id): (u16, u32)) -> Option<bool> {
+pub(crate) fn is_within(state: &State, own: &Restriction, table: u16, id: u32) -> Option<bool> {
     if own.symbols.is_none() || !own.has_table(table) {
         return Some(own.has_table(table));
     }
@@ -115,7 +116,8 @@ pub(crate) async fn names(
 pub(crate) async fn list(
     log: &impl ControlLog,
     prefix: &str,
-    (from, issued): (u32, Option<u32>),
+    from: u32,
+    issued: Option<u32>,
     within: Duration,
 ) -> Result<ReadAnswer, HandlerError> {
     match issued {

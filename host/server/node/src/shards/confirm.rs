@@ -5,6 +5,7 @@ use tokio::sync::oneshot;
 use zepto_cluster::view::View;
 use zepto_core::partitions::Partitions;
 use zepto_core::{NodeId, PartitionId, Refusal};
+use zepto_rpc::Rejection;
 use zepto_shard::{AgentCommand, Reply, ShardCommand, cut};
 
 impl ShardPort {
@@ -31,9 +32,10 @@ impl ShardPort {
 /// As for [`confirm`].
 pub async fn confirmed_ends(
     shards: &[ShardPort],
-    (view, me): (&View, NodeId),
+    view: &View,
+    me: NodeId,
     asked: &Partitions,
-) -> Result<Vec<(PartitionId, u64)>, (Refusal, String)> {
+) -> Result<Vec<(PartitionId, u64)>, Rejection> {
     let ends = cut::ends(view, me, asked, |partition| port_of(shards, partition).reader());
     let placement = view.placement();
     // An eligible holder may lack the last ticks, and use their sequences again.
@@ -60,7 +62,7 @@ pub async fn confirm(
     shards: &[ShardPort],
     view: &View,
     partitions: &[PartitionId],
-) -> Result<(), (Refusal, String)> {
+) -> Result<(), Rejection> {
     let replicated = partitions.iter().copied().filter(|id| is_replicated(view, *id));
     ask_shards(shards, by_shard(replicated, shards.len())).await
 }
@@ -72,7 +74,7 @@ pub async fn confirm(
 pub async fn ask_shards(
     shards: &[ShardPort],
     by_shard: Vec<Vec<PartitionId>>,
-) -> Result<(), (Refusal, String)> {
+) -> Result<(), Rejection> {
     let asked = shards.iter().zip(by_shard).filter(|(_, mine)| !mine.is_empty());
     // All shards ask their replicas at the same time.
     let answers: Vec<_> =
@@ -80,7 +82,7 @@ pub async fn ask_shards(
     for answer in answers {
         if answer.await != Ok(true) {
             let text = "not all nodes with copies answer, so its ticks may be old";
-            return Err((Refusal::NotReady, text.into()));
+            return Err(Rejection::new(Refusal::NotReady, text));
         }
     }
     Ok(())

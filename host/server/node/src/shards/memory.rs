@@ -10,17 +10,24 @@ use zepto_store::{Prefaulted, Preparer};
 /// How much nicer than the shard the thread is, so that it gives way on a shared core.
 const NICER: i32 = 5;
 
-/// Starts the thread for a shard. `pinned` is the shard's core, and those for other threads.
+/// The core of a pinned shard, and the cores that are left for other threads.
+pub(super) struct Pinned {
+    pub core: usize,
+    pub others: CoreSet,
+}
+
+/// Starts the thread for a shard.
 ///
 /// A page comes from the NUMA node of the thread that first writes it. So the thread stays near a
 /// pinned shard, and if no core is left there, the shard takes its own faults.
 pub(super) fn start(
     shard: u16,
-    (preparer, is_prefaulted): (Preparer, bool),
-    pinned: Option<(usize, CoreSet)>,
+    preparer: Preparer,
+    is_prefaulted: bool,
+    pinned: Option<Pinned>,
     tasks: &mut Tasks,
 ) -> Result<(), StartError> {
-    let near = pinned.map(|(core, others)| others.near(core).ok_or(core)).transpose();
+    let near = pinned.map(|Pinned { core, others }| others.near(core).ok_or(core)).transpose();
     let near = match near {
         Ok(near) => near,
         Err(core) => {

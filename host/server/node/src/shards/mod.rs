@@ -17,14 +17,14 @@ use crate::start_error::StartError;
 use crate::tasks::{NodeFailure, Tasks};
 use arc_swap::ArcSwap;
 use copier::Copier;
-use runner::Runner;
+use runner::{Runner, SharedSetup};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use zepto_cluster::view::View;
+use zepto_core::NodeId;
 use zepto_core::dedupe::Producers;
-use zepto_core::{Incarnation, NodeId};
 use zepto_journal::Recorder;
 use zepto_shard::{Identity, ShardCommand};
 use zepto_store::{Prefaulted, Retention, Store, StoreConfig, StoreReader};
@@ -38,9 +38,15 @@ pub(crate) fn retention(shards: &[ShardPort]) -> Retention {
 /// Does a round of work of one shard; returns how much it did. For one thread at a time.
 pub type Round = Box<dyn FnMut() -> usize + Send>;
 
+/// The store of a shard, and the handle through which other threads read it.
+pub(crate) struct ShardStore {
+    pub writer: Store,
+    pub reader: StoreReader,
+}
+
 /// What a shard starts with.
 pub(crate) struct ShardStart {
-    pub store: (Store, StoreReader),
+    pub store: ShardStore,
     /// The journal that has filled the store, and the producers that it has.
     pub journal: Option<(Recorder, Producers)>,
 }
@@ -53,33 +59,36 @@ pub struct ShardThreads {
 }
 
 /// Starts the shards, each with its end of the transport. Each gets its own thread, unless the
-/// shards are polled: then the node's program runs the rounds that are returned. `others` are the
-/// cores beside those of pinned shards.
+/// shards are polled: then the node's program runs the rounds that are returned. `other_cores` are
+/// the cores beside those of pinned shards.
 ///
 /// # Errors
 /// The system has no thread or descriptor left.
 pub(crate) fn start(
-    (config, others): (&Config, Option<CoreSet>),
-    (node, incarnation): (NodeId, Incarnation),
-    (views, starts): (&Arc<ArcSwap<View>>, Vec<ShardStart>),
-    local @ Local { transports, .. }: &Local,
+    config: &Config,
+    other_cores: Option<CoreSet>,
+    node: NodeId,
+    views: &Arc<ArcSwap<View>>,
+    starts: Vec<ShardStart>,
+    local: &Local,
     tasks: &mut Tasks,
 ) -> Result<(Vec<ShardPort>, Vec<Round>), StartError> {
     let failed = |error| StartError::system("the shards", error);
     let cores = config.cores.as_ref().map_or(&[][..], CoreList::numbers);
     let idle = if cores.is_empty() { config.idle.clone() } else { IdleConfig::only_spinning() };
     let stop = Arc::new(AtomicBool::new(false));
+    let shared = SharedSetup { views, idle: &idle, local, stop: &stop };
     let mut ports = Vec::new();
     let mut threads = Vec::new();
     let mut rounds = Vec::<Round>::new();
-    for ((shard, transport), start) in (0..).zip(transports).zip(starts) {
-        let identity = Identity { node, incarnation, shard };
+    for ((shard, transport), start) in (0..).zip(&local.transports).zip(starts) {
+        let identity = Identity { node, incarnation: local.incarnation, shard };
         let core = cores.get(usize::from(shard)).copied();
-        memory::start(shard, (start.store.0.preparer(), config.prefault), core.zip(others), tasks)?;
+        let pinned = core.zip(other_cores).map(|(core, others)| memory::Pinned { core, others });
+        memory::start(shard, start.store.writer.preparer(), config.prefault, pinned, tasks)?;
         let copier = Copier::start(shard, tasks)?;
         let (mut runner, port) =
-            Runner::new((identity, copier), start, views, transport, &idle, local, &stop)
-                .map_err(failed)?;
+            Runner::new(identity, copier, start, transport, &shared).map_err(failed)?;
         if config.polled {
             rounds.push(Box::new(move || runner.round()));
         } else {
@@ -121,7 +130,7 @@ pub(crate) fn open_stores(
     config: &Config,
     bits: u8,
     memory: Vec<Prefaulted>,
-) -> Result<Vec<(Store, StoreReader)>, StartError> {
+) -> Result<Vec<ShardStore>, StartError> {
     let shards = u64::from(config.shard_count());
     let retention = &config.retention;
     let store = StoreConfig {
@@ -137,7 +146,7 @@ pub(crate) fn open_stores(
     let mut stores: Vec<_> =
         (0..shards).map(|_| zepto_store::open(store).map_err(failed)).collect::<Result<_, _>>()?;
     stores.iter_mut().zip(memory).for_each(|((store, _), memory)| store.adopt(memory));
-    Ok(stores)
+    Ok(stores.into_iter().map(|(writer, reader)| ShardStore { writer, reader }).collect())
 }
 
 impl ShardThreads {

@@ -1,6 +1,6 @@
 //! The rounds of one shard, and what it publishes between them.
 
-use super::{Copier, ShardPort, ShardStart};
+use super::{Copier, ShardPort, ShardStart, ShardStore};
 use crate::config::IdleConfig;
 use crate::context::Local;
 use arc_swap::ArcSwap;
@@ -28,6 +28,14 @@ const BEHIND_SLOTS: u64 = RPC_LANE_SLOTS as u64 / 2;
 /// How long a shard counts as behind. Its lanes empty while a producer waits for another node.
 const BEHIND_FOR: Duration = Duration::from_millis(500);
 
+/// What all shards of a node start with.
+pub(super) struct SharedSetup<'a> {
+    pub views: &'a Arc<ArcSwap<View>>,
+    pub idle: &'a IdleConfig,
+    pub local: &'a Local,
+    pub stop: &'a Arc<AtomicBool>,
+}
+
 pub(super) struct Runner {
     agent: Agent,
     port: ShardPort,
@@ -46,14 +54,14 @@ pub(super) struct Runner {
 impl Runner {
     /// Creates a shard that works until `stop` is set, and its port.
     pub fn new(
-        (identity, copier): (Identity, Arc<Copier>),
-        ShardStart { store: (store, reader), journal }: ShardStart,
-        views: &Arc<ArcSwap<View>>,
+        identity: Identity,
+        copier: Arc<Copier>,
+        start: ShardStart,
         transport: &AnyTransport,
-        idle: &IdleConfig,
-        local: &Local,
-        stop: &Arc<AtomicBool>,
+        shared: &SharedSetup<'_>,
     ) -> io::Result<(Self, ShardPort)> {
+        let SharedSetup { views, idle, local, stop } = *shared;
+        let ShardStart { store: ShardStore { writer: store, reader }, journal } = start;
         let (sender, commands) = sync_channel(SHARD_COMMANDS_MAX);
         let mut agent = Agent::new(identity, Arc::clone(views), store, commands);
         if let Some((recorder, producers)) = journal {
@@ -136,7 +144,8 @@ impl Runner {
         if !copies.is_empty() || !port.copies.load().is_empty() {
             port.copies.store(Arc::new(copies));
         }
-        (self.counted, self.is_count_old) = (now, takes_ticks || is_behind);
+        self.counted = now;
+        self.is_count_old = takes_ticks || is_behind;
     }
 }
 

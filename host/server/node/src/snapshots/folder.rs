@@ -51,8 +51,12 @@ impl Notes {
             }
             Kept::default()
         });
-        let (writing, unreadable) = Default::default();
-        Arc::new(Self { path, kept: Mutex::new(kept), writing, unreadable })
+        Arc::new(Self {
+            path,
+            kept: Mutex::new(kept),
+            writing: Mutex::default(),
+            unreadable: Mutex::default(),
+        })
     }
 
     /// Changes what is kept, and writes the file.
@@ -134,7 +138,7 @@ impl Snapshots {
         });
         let (Survey { manifests, unreadable }, error) = match surveyed.await {
             Ok((survey, error)) => (survey, error.map(|error| error.to_string())),
-            Err(why) => (Survey::default(), Some(why)),
+            Err(why) => (Survey::default(), Some(why.to_string())),
         };
         let is_refused = |error: &SnapshotError| matches!(error, SnapshotError::File { .. });
         let refused = unreadable.iter().find(|(_, error)| is_refused(error));

@@ -36,10 +36,10 @@ pub(super) async fn run(snapshots: Arc<Snapshots>) {
                 cleaned_up = CleanUp::done(&known);
             }
         }
-        let returns = Arc::clone(&state.view().placement().returns);
-        if !returns.is_running() && returned != returns.changed {
-            returned = returns.changed;
-            tidy::after_return(&snapshots).await;
+        let auto_restores = Arc::clone(&state.view().placement().auto_restores);
+        if !auto_restores.is_running() && returned != auto_restores.changed {
+            returned = auto_restores.changed;
+            tidy::after_auto_restore(&snapshots).await;
         }
         wait::for_change(state, index, CHECK_EVERY).await;
     }
@@ -95,7 +95,11 @@ async fn end(cluster: u128, base: &Path, name: &str, snapshot: Option<&Snapshot>
     };
     let attempts = move || (1..ATTEMPTS).fold(end(), |ended, _| ended.or_else(|_| end()));
     let ended = blocking(attempts).await;
-    ended.inspect_err(|error| tracing::error!(error, "a snapshot stays hidden for now")).is_ok()
+    ended
+        .inspect_err(|error| {
+            tracing::error!(error = error.to_string(), "a snapshot stays hidden for now")
+        })
+        .is_ok()
 }
 
 /// Whether a hidden snapshot that the log does not know is incomplete, and of this cluster.

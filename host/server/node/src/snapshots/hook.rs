@@ -186,7 +186,8 @@ impl Hooks {
         &self,
         name: &str,
         path: &str,
-        (ticks, bytes): (u64, u64),
+        ticks: u64,
+        bytes: u64,
     ) -> Result<(), HandlerError> {
         let uri = format!("file://{path}");
         let snap = Snap { ticks, bytes, uri: &uri, label: label_of(name), ..Snap::default() };

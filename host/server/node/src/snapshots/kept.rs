@@ -227,8 +227,9 @@ async fn list(snapshots: &Snapshots, hook: &Hook) -> VecDeque<(PathBuf, Vec<u8>)
             }
             Ok((found, present, failed))
         });
-        let (found, known, failed) =
-            found.await.unwrap_or_else(|error| (Vec::new(), Vec::new(), vec![(folder, error)]));
+        let (found, known, failed) = found
+            .await
+            .unwrap_or_else(|error| (Vec::new(), Vec::new(), vec![(folder, error.to_string())]));
         all.extend(found);
         present.extend(known);
         unreadable.extend(failed);

@@ -4,6 +4,7 @@
 //! returns from where it has the most ticks ([`zepto_cluster::recovery::restore`]).
 
 use super::Snapshots;
+use super::error::{Stop, WorkError};
 use super::folder::{Kept, name_for, saved};
 use super::pace::Pace;
 use super::part::{SHARD_WITHIN, Work, WriteJob, blocking, hold, raise_watermarks};
@@ -67,7 +68,7 @@ impl Snapshots {
         abandoned: &[PartitionId],
         is_last: bool,
         interrupt: impl Future<Output = ()>,
-    ) -> Result<Saved, String> {
+    ) -> Result<Saved, WorkError> {
         let state = self.log.state();
         let notes = &self.notes;
         let is_unannounced = stop::is_unannounced(state.view().placement(), self.node);
@@ -81,7 +82,7 @@ impl Snapshots {
         let feeds = state.with_topology(|topology| topology.feeds.clone());
         let view = state.view();
         let last = ask_shards(&self.shards, &view, &wanted, stop::counted(&feeds), is_last).await;
-        let plan = stop::plan(view.placement(), &feeds, (self.node, self.incarnation), last);
+        let plan = stop::plan(view.placement(), &feeds, self.node, self.incarnation, last);
         let returning = plan.unsaved.as_ref().map_or(0, |unsaved| unsaved.partitions.len());
         if let Some(unsaved) = plan.unsaved.clone() {
             notes.change(|kept| kept.receipts.add_unsaved(unsaved)).await;
@@ -89,7 +90,7 @@ impl Snapshots {
         let base = self.base.clone();
         if plan.ends.is_empty() {
             let saved = Saved { ticks: 0, path: base, returning };
-            return if returning > 0 { Ok(saved) } else { Err("the shards do not answer".into()) };
+            return if returning > 0 { Ok(saved) } else { Err(WorkError::SilentShards) };
         }
         let manifest = self.write_last(&view, plan, interrupt).await?;
         let note = |kept: &mut Kept| {
@@ -107,8 +108,11 @@ impl Snapshots {
                 self.hooks.tell_stop(&manifest, &self.base, true).await;
                 self.hooks.look_again();
             }
-            Ok(false) => return Err(format!("{} has vanished", path.display())),
-            Err(error) => tracing::warn!(error, "the snapshot stays hidden until the next start"),
+            Ok(false) => return Err(WorkError::Vanished(path)),
+            Err(error) => tracing::warn!(
+                error = error.to_string(),
+                "the snapshot stays hidden until the next start"
+            ),
         }
         Ok(Saved { ticks, path, returning })
     }
@@ -119,7 +123,7 @@ impl Snapshots {
         view: &View,
         Plan { writer, mut ends, feeds, numbers, .. }: Plan,
         interrupt: impl Future<Output = ()>,
-    ) -> Result<Manifest, String> {
+    ) -> Result<Manifest, WorkError> {
         let shards = self.shards.clone();
         let raised = ends.iter().copied().collect();
         let held = tokio::task::spawn_blocking(move || {
@@ -127,7 +131,7 @@ impl Snapshots {
             let is_long = sources.values().any(HeldPartition::may_have_long_numbers);
             (held, sources, ticks, is_long)
         });
-        let (held, sources, ticks, is_long) = held.await.map_err(|error| error.to_string())?;
+        let (held, sources, ticks, is_long) = held.await?;
         ends.retain(|(partition, _)| held.contains(*partition));
         let now_ms = self.env.wall_ms();
         let base = self.base.clone();
@@ -141,11 +145,11 @@ impl Snapshots {
             })
             .await?
         };
-        let work = Work::new(JobId(0), (base.clone(), name.clone(), folder.clone()), u64::MAX);
+        let work = Work::new(JobId(0), base.clone(), name.clone(), folder.clone(), u64::MAX);
         work.begin(held, ticks, WriteJob::new(self, sources, is_long, Pace::Full));
         let written = tokio::select! {
             written = follow(&work) => written,
-            () = interrupt => Err("a second signal ended the wait".to_owned()),
+            () = interrupt => Err(Stop::Interrupted),
         };
         work.stop().await;
         let parts = vec![work.part(&self.name)];
@@ -167,7 +171,7 @@ impl Snapshots {
             follows_loss: !self.gaps(None).lost.is_empty(),
         };
         blocking(move || {
-            let written = written.map_err(SnapshotError::Stopped);
+            let written = written.map_err(|stop| SnapshotError::Stopped(stop.into()));
             match written.and_then(|()| directory::seal(&base, &manifest)) {
                 Ok(()) => Ok(manifest),
                 Err(error) => directory::discard(&base, &manifest.name).and(Err(error)),
@@ -188,7 +192,7 @@ fn free_name(base: &Path, mut time_ms: u64, node: NodeId) -> Result<String, Snap
     }
 }
 
-/// What the shards have of partitions in the end.
+/// Asks the shards where their copies of the `wanted` partitions end.
 async fn ask_shards(
     shards: &[ShardPort],
     view: &View,
@@ -215,13 +219,13 @@ async fn ask_shards(
 }
 
 /// Waits for the writer, and logs its progress.
-async fn follow(work: &Work) -> Result<(), String> {
+async fn follow(work: &Work) -> Result<(), Stop> {
     let mut logged = Instant::now();
     loop {
         let report = work.report();
         match report.stage {
             PartStage::Written => return Ok(()),
-            PartStage::Failed(why) => return Err(why),
+            PartStage::Failed(why) => return Err(Stop::WriterFailed(why)),
             PartStage::Ready | PartStage::Writing | PartStage::Sealed(_) => {}
         }
         if logged.elapsed() >= LOG_EVERY {

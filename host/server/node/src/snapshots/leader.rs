@@ -120,7 +120,7 @@ fn due_ms<'a>(own: impl Iterator<Item = &'a Snapshot>, every_ms: u64, started_ms
     since_ms.saturating_add(pause_ms.min(every_ms))
 }
 
-/// Proposes a step of a snapshot or of a return. Returns whether it took effect.
+/// Proposes a step of a snapshot or of an automatic restore. Returns whether it took effect.
 pub(super) async fn propose(snapshots: &Snapshots, command: Command) -> bool {
     match snapshots.log.propose(command, PROPOSE_WITHIN).await {
         Outcome::Committed { .. } => return true,
@@ -221,7 +221,7 @@ async fn carry_out(
         Some(snapshots.ask(member, request, WORK_WITHIN))
     });
     for error in join_all(sent).await.into_iter().filter_map(Result::err) {
-        tracing::debug!(error, "a node did not take part in a snapshot");
+        tracing::debug!(error = error.to_string(), "a node did not take part in a snapshot");
     }
 }
 

@@ -46,7 +46,7 @@ impl Sight {
         let state = snapshots.log.state();
         // The view is published last, so all else is at least as new.
         let view = state.view();
-        let has_returns = view.placement().returns.history(PartitionId(0)).is_some();
+        let has_returns = view.placement().auto_restores.history(PartitionId(0)).is_some();
         let mut emptied = snapshots.emptied.all();
         // Only the view tells whether an emptied partition awaits its ticks.
         emptied.retain(|one| one.index <= view.index());
@@ -70,12 +70,12 @@ impl Sight {
     fn is_returning(&self, partition: PartitionId) -> bool {
         let placement = self.view.placement();
         let restores = &self.known.restores;
-        let returns = &placement.returns;
+        let auto_restores = &placement.auto_restores;
         let emptying = self.last_emptying(partition);
         let is_expected = self.expected.contains(partition);
         if self.has_returns {
-            return returns.awaits(partition).is_some_and(|awaited| {
-                returns.parts_of(partition).next().is_some()
+            return auto_restores.awaits(partition).is_some_and(|awaited| {
+                auto_restores.parts_of(partition).next().is_some()
                     || (self.may_return && (!awaited.is_mixed || is_expected || emptying.is_some()))
             });
         }
@@ -174,9 +174,10 @@ pub(super) async fn log(snapshots: Arc<Snapshots>) {
         decided.retain(|index| sight.emptied.iter().any(|one| one.index == *index));
         // The event of a shortened partition has a line of its own.
         for one in sight.emptied.iter().filter(|one| !one.is_shortened) {
-            let returns = &sight.view.placement().returns;
-            let is_open =
-                |partition| returns.awaits(partition).is_some() || sight.is_returning(partition);
+            let auto_restores = &sight.view.placement().auto_restores;
+            let is_open = |partition| {
+                auto_restores.awaits(partition).is_some() || sight.is_returning(partition)
+            };
             if decided.contains(&one.index) || one.partitions.iter().any(is_open) {
                 continue;
             }

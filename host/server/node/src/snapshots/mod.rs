@@ -18,6 +18,7 @@
 
 mod allowed;
 mod auto_restore;
+mod error;
 mod folder;
 mod follow;
 mod hook;
@@ -45,6 +46,7 @@ use crate::service::refusal::refused;
 use crate::shards::ShardPort;
 use crate::tasks::Tasks;
 use core::time::Duration;
+use error::NoAnswer;
 use folder::Notes;
 use futures_util::future::{BoxFuture, join_all};
 use hook::Hooks;
@@ -56,7 +58,7 @@ use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
 use zepto_client::sending::Gauges;
 use zepto_cluster::controllers::part::PartStage;
-use zepto_cluster::recovery::restore::Return;
+use zepto_cluster::recovery::restore::RestorePolicy;
 use zepto_cluster::topology::Member;
 use zepto_cluster::topology::jobs::JobId;
 use zepto_cluster::topology::snapshots::{Snapshot, Snapshots as Known};
@@ -102,7 +104,7 @@ pub(crate) struct Snapshots {
     /// Whether the base directory was configured. Only then does a node write ticks when it stops.
     pub(crate) is_configured: bool,
     /// Which snapshots return by themselves.
-    which: Return,
+    which: RestorePolicy,
     /// Whether this node has just founded the cluster.
     is_new: bool,
     /// The cluster secret.
@@ -180,9 +182,9 @@ impl Snapshots {
     /// Whether ticks that leave the memory may return by themselves.
     fn may_return(&self) -> bool {
         match self.which {
-            Return::Never => false,
-            Return::Stopped => self.saves(),
-            Return::Latest => true,
+            RestorePolicy::Never => false,
+            RestorePolicy::Stopped => self.saves(),
+            RestorePolicy::Latest => true,
         }
     }
 
@@ -286,7 +288,7 @@ impl Snapshots {
                 }
                 SnapshotRequest::CancelReturn { asked_by } => self.cancel_return(&asked_by).await?,
                 SnapshotRequest::MayRestore { name, path, ticks, bytes } => {
-                    self.hooks.may_restore(&name, &path, (ticks, bytes)).await?;
+                    self.hooks.may_restore(&name, &path, ticks, bytes).await?;
                     SnapshotAnswer::MayRestore
                 }
                 SnapshotRequest::Stored => SnapshotAnswer::Stored(
@@ -304,7 +306,7 @@ impl Snapshots {
         members: impl IntoIterator<Item = &'a Member>,
         request: &SnapshotRequest,
         within: Duration,
-    ) -> Vec<(&'a Member, Result<SnapshotAnswer, String>)> {
+    ) -> Vec<(&'a Member, Result<SnapshotAnswer, NoAnswer>)> {
         let members = members.into_iter().filter(|member| member.takes_part());
         let asked = members
             .map(|member| async move { (member, self.ask(member, request.clone(), within).await) });
@@ -317,19 +319,21 @@ impl Snapshots {
         member: &Member,
         request: SnapshotRequest,
         within: Duration,
-    ) -> Result<SnapshotAnswer, String> {
+    ) -> Result<SnapshotAnswer, NoAnswer> {
         if member.id == self.node {
             let answer = tokio::time::timeout(within, self.answer(request));
             return match answer.await {
                 Ok(Ok(answer)) => Ok(answer),
-                Ok(Err(HandlerError::Refused(_, why) | HandlerError::Unknown(why))) => Err(why),
-                Err(_) => Err("it did not answer in time".into()),
+                Ok(Err(HandlerError::Refused(_, why) | HandlerError::Unknown(why))) => {
+                    Err(NoAnswer::Local(why))
+                }
+                Err(_) => Err(NoAnswer::Late),
             };
         }
         match ask(&self.peers, &member.address, &Request::Snapshot(request), within).await {
             Ok(Response::Snapshot(answer)) => Ok(answer),
-            Ok(_) => Err("it gave another answer".into()),
-            Err(error) => Err(error.to_string()),
+            Ok(_) => Err(NoAnswer::Unexpected),
+            Err(error) => Err(error.into()),
         }
     }
 }

@@ -5,8 +5,9 @@
 //! store refuse them.
 
 use super::Snapshots;
+use super::error::{Stop, WorkError};
 use super::pace::Pace;
-use super::room::{self, FREE_SPACE};
+use super::room;
 use crate::log::wait;
 use crate::shards::{ShardPort, confirmed_ends, port_of};
 use core::time::Duration;
@@ -89,14 +90,22 @@ struct Done {
     part: PartReport,
     files: Vec<FileEntry>,
     ticks: BTreeMap<PartitionId, u64>,
-    /// Ticks, bytes and ticks to write when the running write began.
-    before: (u64, u64, u64),
+    /// The counts of `part` when the running write began.
+    before: Counts,
     writes: u32,
+}
+
+#[derive(Default)]
+struct Counts {
+    ticks: u64,
+    bytes: u64,
+    /// All ticks that are to be written.
+    of: u64,
 }
 
 impl Done {
     fn progress(&mut self, now: Progress) {
-        let (ticks, bytes, of) = self.before;
+        let Counts { ticks, bytes, of } = self.before;
         self.part.ticks = ticks + now.ticks;
         self.part.bytes = bytes + now.bytes + now.reused_bytes;
         self.part.of = of + now.counted;
@@ -107,13 +116,15 @@ impl Work {
     /// New work: the snapshot with its base directory, name and folder, and when to give up.
     pub fn new(
         id: JobId,
-        (base, name, folder): (PathBuf, String, String),
+        base: PathBuf,
+        name: String,
+        folder: String,
         deadline_ms: u64,
     ) -> Arc<Self> {
         let part = PartReport { files: digest_of(&[]), ..PartReport::new(folder) };
         let files = Vec::new();
         let ticks = BTreeMap::new();
-        let before = (0, 0, 0);
+        let before = Counts::default();
         let done = Done { part, files, ticks, before, writes: 0 };
         let is_stopped = AtomicBool::new(false);
         let done = Mutex::new(done);
@@ -156,7 +167,9 @@ impl Work {
                 let folder = self.done.locked().part.folder.clone();
                 let manifest = Manifest { folder, ..manifest };
                 let base = self.base.clone();
-                blocking(move || directory::seal(&base, &manifest)).await
+                blocking(move || directory::seal(&base, &manifest))
+                    .await
+                    .map_err(|error| error.to_string())
             }
             Err(error) => Err(error.to_string()),
         };
@@ -179,7 +192,8 @@ impl Work {
             let mut done = self.done.locked();
             // With history, the writer counts them, and the leader sees that as progress.
             done.part.begin(&partitions, if job.has_history { 0 } else { of });
-            done.before = (done.part.ticks, done.part.bytes, done.part.of);
+            done.before =
+                Counts { ticks: done.part.ticks, bytes: done.part.bytes, of: done.part.of };
             done.writes += 1;
             done.writes
         };
@@ -188,7 +202,7 @@ impl Work {
         let spawned = thread.spawn(move || {
             let written = work.write(number, job);
             let mut done = work.done.locked();
-            let digest = written.map_err(|error| explain(&error)).map(|written| {
+            let digest = written.map_err(WorkError::from).map(|written| {
                 if let Some(first) = written.not_reused.first() {
                     let days = written.not_reused.len();
                     tracing::warn!(days, first, "files of an earlier snapshot could not be reused");
@@ -197,7 +211,7 @@ impl Work {
                 done.ticks.extend(written.ticks);
                 digest_of(&done.files)
             });
-            done.part.finish(digest);
+            done.part.finish(digest.map_err(|error| error.to_string()));
         });
         match spawned {
             Ok(thread) => {
@@ -230,15 +244,16 @@ impl Work {
             self.done.locked().progress(progress);
             // The time for counting and checking does not allow faster writing afterwards.
             if (progress.counted, progress.reused_bytes) != (before.counted, before.reused_bytes) {
-                (begun, paced_bytes) = (env.now(), before.bytes);
+                begun = env.now();
+                paced_bytes = before.bytes;
             }
             before = progress;
             loop {
                 if self.is_stopped.load(Ordering::Acquire) {
-                    return Err("the snapshot was given up".into());
+                    return Err(Stop::GivenUp.into());
                 }
                 if env.wall_ms() > self.deadline_ms.saturating_add(GRACE_MS) {
-                    return Err("the time for the snapshot is over".into());
+                    return Err(Stop::Late.into());
                 }
                 let is_short = |port: &ShardPort| {
                     let room = port.reader().room();
@@ -249,9 +264,7 @@ impl Work {
                     room::check(&self.base, progress.unwritten)?;
                 }
                 if shards.iter().any(is_short) && expired(&shards) > expired_before {
-                    return Err("retention needs the memory that the snapshot holds; raise \
-                                --memory, or lower [retention]"
-                        .into());
+                    return Err(Stop::Memory.into());
                 }
                 if !pace.nap(progress.bytes - paced_bytes, env.now().since(begun)) {
                     return Ok(());
@@ -305,24 +318,11 @@ impl WriteJob {
     }
 }
 
-/// An error, with what to do about a disk that is full.
-fn explain(error: &SnapshotError) -> String {
-    match error {
-        SnapshotError::File { source, .. } if source.kind() == std::io::ErrorKind::StorageFull => {
-            format!("{error}; {FREE_SPACE}")
-        }
-        error => error.to_string(),
-    }
-}
-
 /// Runs file operations on a thread that may block.
 pub(super) async fn blocking<T: Send + 'static>(
     run: impl FnOnce() -> Result<T, SnapshotError> + Send + 'static,
-) -> Result<T, String> {
-    match tokio::task::spawn_blocking(run).await {
-        Ok(done) => done.map_err(|error| explain(&error)),
-        Err(error) => Err(error.to_string()),
-    }
+) -> Result<T, WorkError> {
+    Ok(tokio::task::spawn_blocking(run).await??)
 }
 
 /// The cut of a running snapshot.
@@ -357,13 +357,13 @@ impl Snapshots {
                 move || allowed.check(&base).and_then(|()| directory::begin(&base, &name, &own));
             match blocking(begin).await {
                 Ok(folder) => (folder, PartStage::Ready),
-                Err(why) => (String::new(), PartStage::Failed(why)),
+                Err(why) => (String::new(), PartStage::Failed(why.to_string())),
             }
         };
         if let Some(veto) = self.hooks.may_begin(&snapshot, &base).await {
             stage = PartStage::Failed(veto);
         }
-        let work = Work::new(id, (base, name, folder), snapshot.deadline_ms);
+        let work = Work::new(id, base, name, folder, snapshot.deadline_ms);
         work.done.locked().part.stage = stage;
         let report = work.report();
         *self.parts.current.locked() = Some(work);
@@ -383,7 +383,7 @@ impl Snapshots {
         let node = self.node;
         let all = (0..view.placement().assignments.len() as u32).map(PartitionId).collect();
         // Without the confirmation, the leader asks again.
-        let Ok(ends) = confirmed_ends(&shards, (&view, node), &all).await else { return none };
+        let Ok(ends) = confirmed_ends(&shards, &view, node, &all).await else { return none };
         let told = tokio::task::spawn_blocking(move || {
             let held = cut::hold(&ends.iter().copied().collect(), reader_of(&shards));
             let is_long = held.values().any(HeldPartition::may_have_long_numbers);

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use tokio::time::{Instant, sleep};
 use zepto_cluster::controllers::part::PartStage as WorkStage;
+use zepto_cluster::topology::auto_restores::{Part, PartStage};
 use zepto_cluster::topology::restores::{RestoreEnd, RestorePart};
-use zepto_cluster::topology::returns::{Part, PartStage};
 use zepto_cluster::topology::snapshots::{Snapshot, Stage};
 use zepto_control::ControlLog;
 use zepto_core::partitions::Partitions;
@@ -30,7 +30,7 @@ async fn listed(base: &Path) -> Vec<SnapshotParts> {
     let list =
         move || Ok(directory::list(&from)?.into_iter().map(|it| parts_of(&from, it)).collect());
     blocking(list).await.unwrap_or_else(|error| {
-        tracing::warn!(error, folder = %base.display(), "a folder of snapshots cannot be read");
+        tracing::warn!(error = error.to_string(), folder = %base.display(), "a folder of snapshots cannot be read");
         Vec::new()
     })
 }
@@ -128,7 +128,7 @@ impl Snapshots {
     pub(crate) fn list_restores(&self) -> Vec<RestoreReport> {
         let view = self.log.state().view();
         let known = self.known();
-        let returns = &view.placement().returns;
+        let auto_restores = &view.placement().auto_restores;
         let describe = |begun_ms: u64, part: &RestorePart| {
             let member = view.placement().member(part.node);
             let (state, ticks, error) = match &part.end {
@@ -152,7 +152,8 @@ impl Snapshots {
             .restores
             .iter()
             .flat_map(|restore| restore.parts.iter().map(|part| describe(restore.at_ms, part)));
-        let begun_ms = if returns.begun_ms == 0 { self.env.wall_ms() } else { returns.begun_ms };
+        let begun_ms =
+            if auto_restores.begun_ms == 0 { self.env.wall_ms() } else { auto_restores.begun_ms };
         let waits =
             |why: &str| if why.is_empty() { String::new() } else { format!("waits for {why}") };
         let running = |part: &Part| {
@@ -163,14 +164,17 @@ impl Snapshots {
             }
         };
         let mut reports: Vec<RestoreReport> =
-            ended.chain(returns.parts.iter().map(running)).collect();
-        let is_unassigned = |partition: &_| returns.parts_of(*partition).all(Part::has_failed);
-        let partitions = returns.closed().filter(is_unassigned).count() as u32;
-        // A return is complete only when it has ended.
-        let is_ending = !returns.parts.is_empty() && !returns.parts.iter().any(Part::is_open);
-        if is_ending || !returns.waits_for.is_empty() || (partitions > 0 && self.may_return()) {
+            ended.chain(auto_restores.parts.iter().map(running)).collect();
+        let is_unassigned =
+            |partition: &_| auto_restores.parts_of(*partition).all(Part::has_failed);
+        let partitions = auto_restores.closed().filter(is_unassigned).count() as u32;
+        // An automatic restore is complete only when it has ended.
+        let is_ending =
+            !auto_restores.parts.is_empty() && !auto_restores.parts.iter().any(Part::is_open);
+        if is_ending || !auto_restores.waits_for.is_empty() || (partitions > 0 && self.may_return())
+        {
             let state = "RUNNING".to_owned();
-            let error = waits(&returns.waits_for);
+            let error = waits(&auto_restores.waits_for);
             let rest = RestoreReport { state, error, partitions, begun_ms, ..Default::default() };
             reports.push(RestoreReport { is_whole: true, ..rest });
         }
@@ -204,11 +208,14 @@ fn describe(snapshot: &Snapshot) -> SnapshotReport {
         }
         Stage::Complete { at_ms, cut_ms, ticks, bytes } => {
             report.cut_ms = Some(*cut_ms);
-            (report.ended_ms, report.ticks, report.bytes) = (Some(*at_ms), *ticks, *bytes);
+            report.ended_ms = Some(*at_ms);
+            report.ticks = *ticks;
+            report.bytes = *bytes;
             "COMPLETE"
         }
         Stage::Aborted { at_ms, why } => {
-            (report.ended_ms, report.error) = (Some(*at_ms), why.clone());
+            report.ended_ms = Some(*at_ms);
+            report.error = why.clone();
             "ABORTED"
         }
     };

@@ -1,5 +1,6 @@
 //! Whether a disk has room for a snapshot.
 
+use super::error::Stop;
 use std::path::Path;
 
 /// Bytes of a disk that a snapshot leaves free. The control log may be on the same disk, and a node
@@ -7,24 +8,17 @@ use std::path::Path;
 const DISK_ROOM: u64 = 64 << 20;
 /// Bytes that a tick is expected to take at least. Those of real order books take about five.
 const TICK_BYTES: u64 = 4;
-/// What to do about a disk that is full.
-pub(super) const FREE_SPACE: &str =
-    "free space, or delete old snapshots with `zepto-host snapshot delete`";
 
 /// Checks the disk of a base directory, to which at least this many ticks will be written. A disk
 /// that does not tell its room is tried.
-pub(super) fn check(base: &Path, ticks: u64) -> Result<(), String> {
+pub(super) fn check(base: &Path, ticks: u64) -> Result<(), Stop> {
     let Ok(disk) = rustix::fs::statvfs(base) else { return Ok(()) };
     let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     let needed = ticks.saturating_mul(TICK_BYTES).saturating_add(DISK_ROOM);
     if free >= needed {
         return Ok(());
     }
-    let base = base.display();
-    let mib = needed.div_ceil(1 << 20);
-    let purpose =
-        if ticks > 0 { format!(", too little for {ticks} more ticks") } else { String::new() };
-    Err(format!("{base}: its disk has less than {mib} MiB left{purpose}; {FREE_SPACE}"))
+    Err(Stop::Space { base: base.into(), mib: needed.div_ceil(1 << 20), ticks })
 }
 
 #[cfg(test)]
@@ -34,7 +28,7 @@ mod tests {
     #[test]
     fn history_that_cannot_fit_is_refused_by_name() {
         let base = std::env::temp_dir();
-        let why = check(&base, 1 << 60).unwrap_err();
+        let why = check(&base, 1 << 60).unwrap_err().to_string();
         assert!(why.starts_with(base.to_str().unwrap()) && why.contains("more ticks; free space"));
     }
 }

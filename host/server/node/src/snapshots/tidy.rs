@@ -2,6 +2,7 @@
 //! newer ones ([`zepto_cluster::recovery::files`], [`zepto_cluster::recovery::rotation`]).
 
 use super::Snapshots;
+use super::error::WorkError;
 use super::folder::saved;
 use super::part::blocking;
 use crate::log::wait;
@@ -23,10 +24,10 @@ use zepto_snapshot::{SnapshotError, directory, verify};
 const CHECK_EVERY: Duration = Duration::from_secs(60);
 
 /// Removes a snapshot from a folder. Returns whether it was there.
-async fn remove(snapshots: &Snapshots, base: PathBuf, name: &str) -> Result<bool, String> {
+async fn remove(snapshots: &Snapshots, base: PathBuf, name: &str) -> Result<bool, WorkError> {
     let notes = &snapshots.notes;
     let owned = name.to_owned();
-    // A receipt without its snapshot would make the next return wait for it.
+    // A receipt without its snapshot would make the next automatic restore wait for it.
     let is_noted = notes.kept.locked().receipts.saved.iter().any(|one| one.offer.snapshot == name);
     if is_noted {
         notes.change(|kept| kept.receipts.remove(name)).await;
@@ -45,7 +46,7 @@ pub(super) async fn delete(
         return Err(refused(Refusal::Malformed, &format!("{name:?} is no snapshot")));
     }
     let view = snapshots.log.state().view();
-    let mut parts = view.placement().returns.parts.iter().filter(|part| !part.has_failed());
+    let mut parts = view.placement().auto_restores.parts.iter().filter(|part| !part.has_failed());
     if parts.any(|part| part.source.snapshot == name) {
         let text = format!(
             "ticks are returning from snapshot {name}; wait for them, or give them up with \
@@ -55,13 +56,15 @@ pub(super) async fn delete(
     }
     let mut is_removed = false;
     for base in snapshots.accepted_bases() {
-        is_removed |= remove(snapshots, base, &name).await.map_err(HandlerError::Unknown)?;
+        is_removed |= remove(snapshots, base, &name)
+            .await
+            .map_err(|error| HandlerError::Unknown(error.to_string()))?;
     }
     Ok(SnapshotAnswer::Deleted(is_removed))
 }
 
 /// Removes the snapshots of earlier stops whose ticks have returned from later ones.
-pub(super) async fn after_return(snapshots: &Snapshots) {
+pub(super) async fn after_auto_restore(snapshots: &Snapshots) {
     let mut saved = snapshots.folder(false).await.saved;
     let view = snapshots.log.state().view();
     // Without a journal, every start continues from the folder, whatever the data directory has.
@@ -85,8 +88,8 @@ pub(super) async fn after_snapshot(snapshots: &Snapshots, name: &str) {
 /// Removes the old snapshots that have stayed only for a hook.
 pub(super) async fn after_release(snapshots: &Snapshots) {
     rotate(snapshots, &complete(snapshots).await).await;
-    if !snapshots.log.state().view().placement().returns.is_running() {
-        after_return(snapshots).await;
+    if !snapshots.log.state().view().placement().auto_restores.is_running() {
+        after_auto_restore(snapshots).await;
     }
     rotate_stops(snapshots, &mut own_stops(snapshots).await).await;
 }
@@ -103,7 +106,7 @@ pub(super) async fn after_start(snapshots: Arc<Snapshots>) {
 }
 
 fn without_forks(snapshots: &Snapshots, saved: &[Saved]) -> Vec<Saved> {
-    snapshots.notes.kept.locked().receipts.without_forks((snapshots.cluster, snapshots.node), saved)
+    snapshots.notes.kept.locked().receipts.without_forks(snapshots.cluster, snapshots.node, saved)
 }
 
 async fn own_stops(snapshots: &Snapshots) -> Stops {
@@ -121,7 +124,7 @@ async fn rotate_stops(snapshots: &Snapshots, stops: &mut Stops) {
     });
     if let Err(error) = checked.await {
         return tracing::warn!(
-            error,
+            error = error.to_string(),
             "earlier stops stay, because snapshot {newest} is not intact"
         );
     }
@@ -134,7 +137,7 @@ async fn rotate_stops(snapshots: &Snapshots, stops: &mut Stops) {
 async fn complete(snapshots: &Snapshots) -> Vec<Saved> {
     let base = snapshots.base.clone();
     let manifests = blocking(move || directory::list(&base)).await.unwrap_or_else(|error| {
-        tracing::error!(error, "old snapshots were not removed");
+        tracing::error!(error = error.to_string(), "old snapshots were not removed");
         Vec::new()
     });
     manifests.iter().map(|one| saved(snapshots.node, one)).collect()
@@ -142,7 +145,8 @@ async fn complete(snapshots: &Snapshots) -> Vec<Saved> {
 
 /// Removes the oldest snapshots that the cluster has made by itself, beyond the number to keep.
 async fn rotate(snapshots: &Snapshots, found: &[Saved]) {
-    let (Some(keep), view) = (snapshots.keep, snapshots.log.state().view()) else { return };
+    let Some(keep) = snapshots.keep else { return };
+    let view = snapshots.log.state().view();
     for old in rotated(view.placement(), found, keep) {
         remove_old(snapshots, &old.offer.snapshot).await;
     }
@@ -160,7 +164,7 @@ async fn veto(snapshots: &Snapshots, name: &str) -> Option<String> {
         // It is gone, or of no use to a hook.
         Ok(Err(SnapshotError::NoSnapshot { .. } | SnapshotError::Damaged { .. })) => return None,
         Ok(Err(error)) => return Some(error.to_string()),
-        Err(error) => return Some(error),
+        Err(error) => return Some(error.to_string()),
     };
     if let Some(hook) = snapshots.hooks.all.iter().find(|hook| hook.may_need(&directory)) {
         return Some(format!("plugin {} still needs it", hook.name));
@@ -175,6 +179,6 @@ async fn remove_old(snapshots: &Snapshots, name: &str) {
     match remove(snapshots, snapshots.base.clone(), name).await {
         Ok(true) => tracing::info!("snapshot {name} was deleted: its ticks are in a newer one"),
         Ok(false) => {}
-        Err(error) => tracing::error!(error, "an old snapshot was not removed"),
+        Err(error) => tracing::error!(error = error.to_string(), "an old snapshot was not removed"),
     }
 }

@@ -15,6 +15,7 @@ use zepto_protocol::lane::ucx::{FALLS_BACK, Listed, NodeAddress, Role};
 use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Request, Response};
 use zepto_protocol::real::random_128;
 use zepto_protocol::{AskError, ask};
+use zepto_rpc::Rejection;
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, LaneSpec, Offer, Opened, Silent};
 use zepto_transport::ucx::{UcxAddress, Way};
 use zepto_transport::{AnyTransport, LaneError, Receiver, Sender, Ucx};
@@ -24,24 +25,39 @@ const OPEN_WITHIN: Duration = Duration::from_millis(LANE_OPEN_TIMEOUT_MS);
 /// Time between two checks whether it is open.
 const CHECK_EVERY: Duration = Duration::from_millis(2);
 
+/// Why a lane falls back to RPC.
+#[derive(Debug, thiserror::Error)]
+enum UcxFailure {
+    #[error("the node has no UCX")]
+    Absent,
+    #[error("{0}")]
+    Unanswered(String),
+    #[error("the receiver does not answer")]
+    Silent,
+    #[error("the connection broke")]
+    Broken,
+    #[error(transparent)]
+    Lane(#[from] LaneError),
+    #[error(transparent)]
+    Panicked(#[from] tokio::task::JoinError),
+}
+
 /// Waits until the receiver of an offered lane has answered. UCX also accepts messages to a peer
 /// that cannot be reached, and reports that late or never.
-async fn complete(ucx: &Ucx, offer: Offer<Ucx>, to: UcxAddress) -> Result<Sender<Ucx>, String> {
+async fn complete(ucx: &Ucx, offer: Offer<Ucx>, to: UcxAddress) -> Result<Sender<Ucx>, UcxFailure> {
     let ucx = ucx.clone();
     // Connecting may block.
-    let completed = tokio::task::spawn_blocking(move || offer.complete(&ucx, to)).await;
-    let completed = completed.map_err(|error| error.to_string())?;
-    let mut sender = completed.map_err(|error| error.to_string())?;
+    let mut sender = tokio::task::spawn_blocking(move || offer.complete(&ucx, to)).await??;
     let until = Instant::now() + OPEN_WITHIN;
     loop {
         match sender.open() {
-            Ok(_) if sender.is_left() => return Err("the connection broke".into()),
+            Ok(_) if sender.is_left() => return Err(UcxFailure::Broken),
             Ok(true) => return Ok(sender),
             Ok(false) if Instant::now() > until => {
-                return Err("the receiver does not answer".into());
+                return Err(UcxFailure::Silent);
             }
             Ok(false) => tokio::time::sleep(CHECK_EVERY).await,
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(error.into()),
         }
     }
 }
@@ -60,12 +76,10 @@ pub async fn open_lane(
         Request::OfferLane(LaneOffer { lane: lane.clone(), nonce: spec.nonce, address: own.0 });
     let asked = ask(&local.peers, address, &request, OPEN_WITHIN).await;
     let opened = match asked {
-        Ok(Response::OfferLane { address }) if address.is_empty() => {
-            Err("the node has no UCX".to_owned())
-        }
+        Ok(Response::OfferLane { address }) if address.is_empty() => Err(UcxFailure::Absent),
         Ok(Response::OfferLane { address }) => complete(ucx, offer, UcxAddress(address)).await,
         Ok(_) => return Err(AskError::Protocol("not an answer to the offer of a lane".into())),
-        Err(AskError::Unknown(late)) => Err(late),
+        Err(AskError::Unknown(late)) => Err(UcxFailure::Unanswered(late)),
         Err(error) => return Err(error),
     };
     let listed = Box::new(local.lanes.add(Role::Replica(name.clone())));
@@ -78,7 +92,7 @@ pub async fn open_lane(
                 .supervised_by(listed),
         }),
         Err(why) => {
-            tracing::warn!(address, why, "{FALLS_BACK}");
+            tracing::warn!(address, why = why.to_string(), "{FALLS_BACK}");
             let opened = open_rpc_lane(&local.peers, address, lane).await?.into_transport();
             Ok(Opened { sender: opened.sender.supervised_by(listed), ..opened })
         }
@@ -89,15 +103,16 @@ pub async fn open_lane(
 /// owner opens a lane over RPC.
 pub fn accept_offer(
     port: &ShardPort,
-    (offer, caller): (LaneOffer, Option<Caller>),
+    offer: LaneOffer,
+    caller: Option<Caller>,
     listed: Listed,
-) -> Result<Vec<u8>, (Refusal, String)> {
+) -> Result<Vec<u8>, Rejection> {
     let Some(ucx) = port.poller().ucx() else { return Ok(Vec::new()) };
     listed.set(Way::Messages);
     let LaneOffer { lane, nonce, address } = offer;
     let LanePurpose::Replica { owner: node, .. } = lane.purpose else {
         let text = "producers use shared memory or RPC";
-        return Err((Refusal::NotReady, text.into()));
+        return Err(Rejection::new(Refusal::NotReady, text));
     };
     let spec = LaneSpec { nonce, slots: lane.slots };
     let (receiver, own) = match Receiver::accept(ucx, UcxAddress(address), spec) {
@@ -107,14 +122,14 @@ pub fn accept_offer(
             tracing::warn!(owner = %node, %error, "{FALLS_BACK}");
             return Ok(Vec::new());
         }
-        Err(error) => return Err((Refusal::Malformed, error.to_string())),
+        Err(error) => return Err(Rejection::new(Refusal::Malformed, error.to_string())),
     };
     // The transport or the control log reports the end of the sender; a lane that is never opened
     // ends after a while.
     let receiver = LaneReceiver::new(receiver.into_transport(), Silent::default())
         .supervised_by(Box::new(listed));
-    if !give_lane(port, (&lane, caller.as_ref()), receiver) {
-        return Err((Refusal::Overloaded, "too many lanes are being opened".into()));
+    if !give_lane(port, &lane, caller.as_ref(), receiver) {
+        return Err(Rejection::new(Refusal::Overloaded, "too many lanes are being opened"));
     }
     Ok(own.0)
 }

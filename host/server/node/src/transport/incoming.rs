@@ -25,6 +25,7 @@ use zepto_protocol::lane::{
 use zepto_protocol::message::{
     self, LaneOffer, LanePurpose, LaneRequest, MessageError, Response, SubscribeRequest,
 };
+use zepto_rpc::Rejection;
 use zepto_rpc::{HandlerError, LaneSink, OfferedLane};
 use zepto_transport::Ucx;
 
@@ -115,7 +116,7 @@ impl IncomingLanes {
         check_owner(&offer.lane, self.log.state().view().placement())?;
         let listed = self.list.add(self.role(&offer.lane));
         match tokio::task::spawn_blocking(move || {
-            compat::accept_offer(&port, (offer, caller), listed)
+            compat::accept_offer(&port, offer, caller, listed)
         })
         .await
         {
@@ -128,20 +129,22 @@ impl IncomingLanes {
     pub fn take(&self, request: &LaneRequest, offered: OfferedLane, caller: Option<&Caller>) {
         match self.port(request, caller) {
             Ok(port) => {
-                if let Some(receiver) =
-                    accept_lane(offered, request.slots, self.further(request, caller.cloned()))
-                {
+                if let Some(receiver) = accept_lane(
+                    offered,
+                    request.slots,
+                    self.take_further_lanes(request, caller.cloned()),
+                ) {
                     let receiver = receiver.supervised_by(self.over_tcp(self.role(request)));
-                    give_lane(port, (request, caller), receiver.into_transport());
+                    give_lane(port, request, caller, receiver.into_transport());
                 }
             }
-            Err((reason, text)) => offered.refuse(reason, &text),
+            Err(Rejection { reason, text }) => offered.refuse(reason, &text),
         }
     }
 
     /// Gives other shards the lanes that join the connection of a producer. They have the terms of
     /// its first lane.
-    fn further(&self, first: &LaneRequest, caller: Option<Caller>) -> Option<TakeLane> {
+    fn take_further_lanes(&self, first: &LaneRequest, caller: Option<Caller>) -> Option<TakeLane> {
         if first.purpose.is_replica() {
             return None;
         }
@@ -154,7 +157,8 @@ impl IncomingLanes {
                 let receiver = receiver.supervised_by(Box::new(list.add(Role::Producer)));
                 give_lane(
                     port,
-                    (&LaneRequest { shard, ..first }, caller.as_ref()),
+                    &LaneRequest { shard, ..first },
+                    caller.as_ref(),
                     receiver.into_transport(),
                 );
             }
@@ -167,13 +171,13 @@ impl IncomingLanes {
         request: &LaneRequest,
         credit: Arc<Notify>,
         caller: Option<&Caller>,
-    ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
+    ) -> Result<Box<dyn LaneSink>, Rejection> {
         let port = self.port(request, caller)?;
         let (sink, receiver) =
             accept_shared_lane(request.slots, Arc::clone(port.poller()), credit)?;
         let receiver = receiver.supervised_by(self.over_tcp(self.role(request)));
-        if !give_lane(port, (request, caller), receiver.into_transport()) {
-            return Err((Refusal::Overloaded, TOO_MANY.into()));
+        if !give_lane(port, request, caller, receiver.into_transport()) {
+            return Err(Rejection::new(Refusal::Overloaded, TOO_MANY));
         }
         Ok(sink)
     }
@@ -184,9 +188,9 @@ impl IncomingLanes {
         request: SubscribeRequest,
         caller: Option<&Caller>,
     ) -> Result<(), HandlerError> {
-        let port = self.shard((request.node, request.incarnation), request.shard)?;
+        let port = self.shard(request.node, request.incarnation, request.shard)?;
         self.subscribers
-            .subscribe(port, (request, caller), self.log.state().view().partitions())
+            .subscribe(port, request, caller, self.log.state().view().partitions())
             .await
     }
 
@@ -194,11 +198,11 @@ impl IncomingLanes {
     pub fn take_subscriber(&self, nonce: u128, offered: OfferedLane, caller: Option<&Caller>) {
         let (port, request) = match self.subscribers.take(nonce, caller) {
             Ok(expected) => expected,
-            Err((reason, text)) => return offered.refuse(reason, &text),
+            Err(Rejection { reason, text }) => return offered.refuse(reason, &text),
         };
         if let Some(sender) = accept_subscriber_lane(offered, request.slots) {
             let sender = sender.supervised_by(self.over_tcp(Role::Subscriber));
-            give_subscriber(&port, (request, caller), sender.into_transport());
+            give_subscriber(&port, request, caller, sender.into_transport());
         }
     }
 
@@ -206,7 +210,7 @@ impl IncomingLanes {
     pub fn take_over_ucx(&self, wanted: Wanted, offered: OfferedLane, caller: Option<Caller>) {
         let (port, ucx, role, admitted) = match self.admit(wanted, caller.as_ref()) {
             Ok(admitted) => admitted,
-            Err((reason, text)) => return offered.refuse(reason, &text),
+            Err(Rejection { reason, text }) => return offered.refuse(reason, &text),
         };
         let list = self.list.clone();
         let opened = async move {
@@ -217,11 +221,11 @@ impl IncomingLanes {
                 }
                 Admitted::Lane(lane) => {
                     let open = open_receiver(ucx, side, lane.slots).await?;
-                    give_lane(&port, (&lane, caller.as_ref()), open.finish(list.add(role)));
+                    give_lane(&port, &lane, caller.as_ref(), open.finish(list.add(role)));
                 }
                 Admitted::Subscriber(request) => {
                     let open = open_sender(ucx, side, request.slots).await?;
-                    give_subscriber(&port, (request, caller.as_ref()), open.finish(list.add(role)));
+                    give_subscriber(&port, request, caller.as_ref(), open.finish(list.add(role)));
                 }
             }
             Ok(())
@@ -238,8 +242,8 @@ impl IncomingLanes {
         &self,
         wanted: Wanted,
         caller: Option<&Caller>,
-    ) -> Result<(ShardPort, Ucx, Role, Admitted), (Refusal, String)> {
-        let declined = |text: &str| (Refusal::LimitReached, text.to_owned());
+    ) -> Result<(ShardPort, Ucx, Role, Admitted), Rejection> {
+        let declined = |text: &str| Rejection::new(Refusal::LimitReached, text);
         let check = |lane: &LaneRequest| {
             check_owner(lane, self.log.state().view().placement())?;
             if lane.slots as usize > LANE_SLOTS {
@@ -279,13 +283,13 @@ impl IncomingLanes {
         &self,
         request: &LaneRequest,
         caller: Option<&Caller>,
-    ) -> Result<&ShardPort, (Refusal, String)> {
-        let port = self.shard((request.node, request.incarnation), request.shard)?;
+    ) -> Result<&ShardPort, Rejection> {
+        let port = self.shard(request.node, request.incarnation, request.shard)?;
         if request.purpose == LanePurpose::SyncedProducer
             && !self.log.state().view().placement().journals.is_on()
         {
             let text = "the cluster keeps no journals; run `zepto-host journal on`";
-            return Err((Refusal::NotReady, text.into()));
+            return Err(Rejection::new(Refusal::NotReady, text));
         }
         if !request.purpose.is_replica() && port.counters().lanes >= LANES_PER_SHARD_MAX as u64 {
             let text = format!(
@@ -293,7 +297,7 @@ impl IncomingLanes {
                  close some, or let each send more symbols",
                 request.shard
             );
-            return Err((Refusal::Overloaded, text));
+            return Err(Rejection::new(Refusal::Overloaded, text));
         }
         caller.map(|it| it.take(Use::Producer(request.shard))).transpose()?;
         Ok(port)
@@ -302,19 +306,21 @@ impl IncomingLanes {
     /// A shard, if it is one of this incarnation.
     fn shard(
         &self,
-        of: (NodeId, Incarnation),
+        wanted_node: NodeId,
+        wanted_incarnation: Incarnation,
         shard: u16,
-    ) -> Result<&ShardPort, (Refusal, String)> {
+    ) -> Result<&ShardPort, Rejection> {
         let Self { node, incarnation, shards, .. } = self;
-        if of != (*node, *incarnation) {
+        if wanted_node != *node || wanted_incarnation != *incarnation {
             let text = format!(
-                "this is node {node} incarnation {incarnation}, the lane is for node {} \
-                 incarnation {}",
-                of.0, of.1
+                "this is node {node} incarnation {incarnation}, the lane is for node {wanted_node} \
+                 incarnation {wanted_incarnation}"
             );
-            return Err((Refusal::NotOwner, text));
+            return Err(Rejection::new(Refusal::NotOwner, text));
         }
-        let none = || (Refusal::LimitReached, format!("there are {} shards here", shards.len()));
+        let none = || {
+            Rejection::new(Refusal::LimitReached, format!("there are {} shards here", shards.len()))
+        };
         shards.get(usize::from(shard)).ok_or_else(none)
     }
 }

@@ -30,14 +30,18 @@ const NONCE_LIFETIME: Duration = Duration::from_secs(10);
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// A lane, and who has asked for it.
-type Expected = (LaneRequest, Option<Caller>);
+struct Expected {
+    request: LaneRequest,
+    caller: Option<Caller>,
+    since: Nanos,
+}
 
 /// Lanes that were requested and are not connected yet.
 pub struct ExpectedLanes {
     /// The name of the listener's socket.
     socket: String,
     shards: Vec<ShardPort>,
-    expected: Mutex<BTreeMap<u128, (Expected, Nanos)>>,
+    expected: Mutex<BTreeMap<u128, Expected>>,
     env: Arc<dyn Env>,
 }
 
@@ -79,22 +83,22 @@ impl ExpectedLanes {
         }
         let now = self.env.now();
         let mut expected = self.expected.locked();
-        expected.retain(|_, (_, since)| now.since(*since) < NONCE_LIFETIME);
-        let callers = expected.values().map(|((_, caller), _)| caller);
+        expected.retain(|_, lane| now.since(lane.since) < NONCE_LIFETIME);
+        let callers = expected.values().map(|lane| &lane.caller);
         if expected.len() >= LANES_PER_SHARD_MAX
             || is_crowding(caller, callers, LANES_PER_SHARD_MAX)
         {
             return Err(Refusal::Overloaded);
         }
         let nonce = (u128::from(self.env.random()) << 64) | u128::from(self.env.random());
-        expected.insert(nonce, ((request, caller.cloned()), now));
+        expected.insert(nonce, Expected { request, caller: caller.cloned(), since: now });
         Ok((self.socket.clone(), nonce))
     }
 
     fn take(&self, nonce: u128) -> Option<Expected> {
         let mut expected = self.expected.locked();
-        let (request, since) = expected.remove(&nonce)?;
-        (self.env.now().since(since) < NONCE_LIFETIME).then_some(request)
+        let lane = expected.remove(&nonce)?;
+        (self.env.now().since(lane.since) < NONCE_LIFETIME).then_some(lane)
     }
 }
 
@@ -115,9 +119,9 @@ fn serve(mut listener: Listener, lanes: &ExpectedLanes, stop: &AtomicBool) {
 /// Hands a lane to the shard that it was requested for.
 fn accept(offered: ConnectRequest, lanes: &ExpectedLanes) {
     let spec = offered.spec();
-    let request = lanes.take(spec.nonce).filter(|(request, _)| request.slots == spec.slots);
-    let port = request.as_ref().and_then(|(r, _)| lanes.shards.get(usize::from(r.shard)));
-    let (Some((request, caller)), Some(port)) = (&request, port) else {
+    let expected = lanes.take(spec.nonce).filter(|lane| lane.request.slots == spec.slots);
+    let port = expected.as_ref().and_then(|lane| lanes.shards.get(usize::from(lane.request.shard)));
+    let Some((Expected { request, caller, .. }, port)) = expected.as_ref().zip(port) else {
         tracing::warn!("rejected a shared-memory connection: no matching request");
         if let Err(error) = offered.refuse(Refusal::NotReady.code(), "no such lane is expected") {
             tracing::debug!(%error, "the rejected process has closed its socket");
@@ -129,5 +133,5 @@ fn accept(offered: ConnectRequest, lanes: &ExpectedLanes) {
         Ok(accepted) => accepted,
         Err(error) => return tracing::warn!(%error, "cannot share the memory of a lane"),
     };
-    give_lane(port, (request, caller.as_ref()), LaneReceiver::from(accepted).into_transport());
+    give_lane(port, request, caller.as_ref(), LaneReceiver::from(accepted).into_transport());
 }

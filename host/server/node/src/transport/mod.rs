@@ -6,7 +6,7 @@
 mod compat;
 mod incoming;
 mod listener;
-mod report;
+pub(crate) mod report;
 mod subscribers;
 
 pub(crate) use incoming::{IncomingLanes, LaneKind};
@@ -25,6 +25,7 @@ use zepto_core::Refusal;
 use zepto_protocol::AskError;
 use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
+use zepto_rpc::Rejection;
 use zepto_shard::{IngestLaneTerms, ReceiveLaneTerms, ShardCommand};
 use zepto_transport::mailbox::{LaneReceiver, Opened};
 use zepto_transport::ucx::UcxOptions;
@@ -75,9 +76,8 @@ impl OutgoingLanes {
             Some(_) => (Vec::new(), UcxOptions::in_use()),
             None => (local.host.clone(), None),
         };
-        let here = (local.peers.clone(), host);
         let poller = Arc::clone(port.poller());
-        let dialer = Dialer::new(here, poller, options, local.lanes.clone());
+        let dialer = Dialer::new(local.peers.clone(), host, poller, options, local.lanes.clone());
         Self { local: Arc::clone(local), dialer, ucx }
     }
 
@@ -98,10 +98,11 @@ impl OutgoingLanes {
 /// Gives a shard a lane to it; returns whether it has taken it. If not, the peer sees it close.
 fn give_lane(
     port: &ShardPort,
-    (request, caller): (&LaneRequest, Option<&Caller>),
+    request: &LaneRequest,
+    caller: Option<&Caller>,
     receiver: LaneReceiver<AnyTransport>,
 ) -> bool {
-    let Some((receiver, guard)) = guard_receiver((caller, request.shard), receiver) else {
+    let Some((receiver, guard)) = guard_receiver(caller, request.shard, receiver) else {
         return false;
     };
     let terms = match request.purpose {
@@ -120,7 +121,7 @@ fn give_lane(
 ///
 /// # Errors
 /// The owner is not known yet, or dead. A new member may try again.
-fn check_owner(request: &LaneRequest, placement: &Placement) -> Result<(), (Refusal, String)> {
+fn check_owner(request: &LaneRequest, placement: &Placement) -> Result<(), Rejection> {
     let LanePurpose::Replica { owner, incarnation } = request.purpose else { return Ok(()) };
     let is_running = |m: &&Member| m.incarnation == incarnation && m.state != MemberState::Dead;
     match placement.member(owner).filter(is_running) {
@@ -128,7 +129,7 @@ fn check_owner(request: &LaneRequest, placement: &Placement) -> Result<(), (Refu
         None => {
             let text =
                 format!("node {owner} with incarnation {incarnation} is not a running member");
-            Err((Refusal::NotReady, text))
+            Err(Rejection::new(Refusal::NotReady, text))
         }
     }
 }

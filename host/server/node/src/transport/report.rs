@@ -46,8 +46,24 @@ pub(crate) fn report_lanes(list: &LaneList) -> Vec<String> {
     WAYS.into_iter().filter_map(line).collect()
 }
 
+/// A line of the report, by what it is about.
+pub(crate) enum Line {
+    /// The process, whatever peers it has.
+    Process(String),
+    /// The connections to peers.
+    Peers(String),
+    /// UCX has no RDMA device.
+    NoRdma(String),
+}
+
 /// Describes the transport for an operator, in lines.
 pub fn report(transports: &[AnyTransport]) -> Vec<String> {
+    let text = |(Line::Process(text) | Line::Peers(text) | Line::NoRdma(text))| text;
+    lines(transports).into_iter().map(text).collect()
+}
+
+/// The lines of [`report`]; none without UCX.
+pub(crate) fn lines(transports: &[AnyTransport]) -> Vec<Line> {
     let workers = || {
         transports.iter().filter_map(|transport| match transport {
             AnyTransport::Ucx(ucx) => Some(ucx),
@@ -68,14 +84,20 @@ pub fn report(transports: &[AnyTransport]) -> Vec<String> {
         if process.is_hooked { "mmap and its like (UCX_MEM_EVENTS=n: none)" } else { "none" };
     let or_none =
         |list: Vec<String>| if list.is_empty() { "none".to_owned() } else { list.join(", ") };
+    let rdma = if process.rdma_devices.is_empty() { Line::NoRdma } else { Line::Process };
     vec![
-        format!("UCX {}", process.version),
-        format!("endpoints by transport: {}", or_none(endpoints)),
-        format!("ends of lanes: {mapped} by mapped memory, {carried} by message, {put} by puts"),
-        format!("network devices: {}", process.devices.as_deref().unwrap_or("all")),
-        format!("RDMA devices: {}", or_none(process.rdma_devices)),
-        format!("locked memory: {} MiB reserved, ulimit -l {limit}", process.locked_bytes >> 20),
-        format!("hooks: {hooks}"),
-        format!("environment: {}", or_none(process.variables)),
+        Line::Process(format!("UCX {}", process.version)),
+        Line::Peers(format!("endpoints by transport: {}", or_none(endpoints))),
+        Line::Peers(format!(
+            "ends of lanes: {mapped} by mapped memory, {carried} by message, {put} by puts"
+        )),
+        Line::Process(format!("network devices: {}", process.devices.as_deref().unwrap_or("all"))),
+        rdma(format!("RDMA devices: {}", or_none(process.rdma_devices))),
+        Line::Process(format!(
+            "locked memory: {} MiB reserved, ulimit -l {limit}",
+            process.locked_bytes >> 20
+        )),
+        Line::Process(format!("hooks: {hooks}")),
+        Line::Process(format!("environment: {}", or_none(process.variables))),
     ]
 }

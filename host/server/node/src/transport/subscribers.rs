@@ -14,6 +14,7 @@ use zepto_core::lock::Lock;
 use zepto_protocol::lane::connect_to_subscriber;
 use zepto_protocol::message::SubscribeRequest;
 use zepto_rpc::HandlerError;
+use zepto_rpc::Rejection;
 use zepto_shard::ShardCommand;
 use zepto_transport::mailbox::LaneSender;
 use zepto_transport::{AnyTransport, LaneSpec};
@@ -37,10 +38,11 @@ struct Expected {
 /// sees it close.
 pub(super) fn give_subscriber(
     port: &ShardPort,
-    (request, caller): (SubscribeRequest, Option<&Caller>),
+    request: SubscribeRequest,
+    caller: Option<&Caller>,
     sender: LaneSender<AnyTransport>,
 ) -> bool {
-    guard_sender((caller, request.shard), sender).is_some_and(|(sender, guard)| {
+    guard_sender(caller, request.shard, sender).is_some_and(|(sender, guard)| {
         port.send(ShardCommand::Subscriber(sender, request.terms, guard))
     })
 }
@@ -51,7 +53,8 @@ impl ExpectedSubscribers {
     pub async fn subscribe(
         &self,
         port: &ShardPort,
-        (request, caller): (SubscribeRequest, Option<&Caller>),
+        request: SubscribeRequest,
+        caller: Option<&Caller>,
         partitions: usize,
     ) -> Result<(), HandlerError> {
         if !request.terms.is_valid(partitions) || request.slots as usize > RPC_LANE_SLOTS {
@@ -72,7 +75,7 @@ impl ExpectedSubscribers {
         let failed = |error: &dyn ToString| HandlerError::Unknown(error.to_string());
         let connected = tokio::task::spawn_blocking(move || connect_to_subscriber(spec)).await;
         let sender = connected.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
-        let is_sent = give_subscriber(port, (request, caller), sender.into_transport());
+        let is_sent = give_subscriber(port, request, caller, sender.into_transport());
         if is_sent { Ok(()) } else { Err(refused(Refusal::Overloaded, TOO_MANY)) }
     }
 
@@ -107,10 +110,10 @@ impl ExpectedSubscribers {
         &self,
         nonce: u128,
         caller: Option<&Caller>,
-    ) -> Result<(ShardPort, SubscribeRequest), (Refusal, String)> {
+    ) -> Result<(ShardPort, SubscribeRequest), Rejection> {
         let is_own = |it: &Expected| it.caller.as_ref().zip(caller).is_none_or(|(a, b)| a.is(b));
         let expected =
             self.0.locked().remove(&nonce).filter(is_own).map(|it| (it.port, it.request));
-        expected.ok_or_else(|| (Refusal::NotReady, "no such lane is expected".into()))
+        expected.ok_or_else(|| Rejection::new(Refusal::NotReady, "no such lane is expected"))
     }
 }

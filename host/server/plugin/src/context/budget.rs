@@ -21,7 +21,8 @@ impl PerSecond {
     /// Counts an action. Returns `false` if the limit of this second is reached.
     pub fn take(&mut self, now: Nanos) -> bool {
         if now.0.saturating_sub(self.begun.0) >= SECOND {
-            (self.begun, self.taken) = (now, 0);
+            self.begun = now;
+            self.taken = 0;
         }
         let has_room = self.taken < self.limit;
         if has_room {

@@ -104,10 +104,10 @@ impl Context {
         })?;
         self.check_room()?;
         let file = range.map(|range| self.file(&range)).transpose()?;
-        let target: Target = request
+        let target = request
             .url
-            .parse()
-            .map_err(|text: String| self.refuse("http_url", PluginStatus::Invalid, &text))?;
+            .parse::<Target>()
+            .map_err(|error| self.refuse("http_url", PluginStatus::Invalid, &error.to_string()))?;
         let message_max = self.setting.limits.message.0 as usize;
         let prepared = http::prepare(&request, file, target, &self.setting.grants, message_max);
         let prepared =
@@ -171,11 +171,13 @@ impl Context {
             let text = "only a migration strategy may ask for partitions";
             return Err(self.refuse("kind", PluginStatus::Unsupported, text));
         }
-        let (Ok(table), Ok(name)) = (u16::try_from(table), str::from_utf8(name)) else {
-            let text = "the table is above 65535, or the symbol's name is not UTF-8";
-            return Err(self.refuse("malformed", PluginStatus::Invalid, text));
-        };
-        self.setting.partitions.find(table, name).ok_or(PluginStatus::NotFound)
+        if let Ok(table) = u16::try_from(table)
+            && let Ok(name) = str::from_utf8(name)
+        {
+            return self.setting.partitions.find(table, name).ok_or(PluginStatus::NotFound);
+        }
+        let text = "the table is above 65535, or the symbol's name is not UTF-8";
+        Err(self.refuse("malformed", PluginStatus::Invalid, text))
     }
 
     /// `zp_udp_bind`.

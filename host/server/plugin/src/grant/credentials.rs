@@ -1,9 +1,11 @@
 //! Keys of AWS, as the environment and files like `~/.aws/credentials` have them.
 
+use super::error::{IncompleteProfile, SecretError};
+
 /// The profile of a file, unless the grant names another one.
 pub(super) const DEFAULT_PROFILE: &str = "default";
 
-/// A key. It cannot be printed.
+/// An access key. It has no `Debug`, so that it cannot get into a log.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
     /// Its id.
@@ -15,18 +17,18 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    pub(super) fn of_environment() -> Result<Self, String> {
+    pub(super) fn of_environment() -> Result<Self, SecretError> {
         let read = credentials(|key| std::env::var(key.to_ascii_uppercase()).ok());
-        read.map_err(|key| format!("{} is not set", key.to_ascii_uppercase()))
+        read.map_err(|key| SecretError::VariableNotSet(key.to_ascii_uppercase()))
     }
 
     /// The key of a profile in the text of a file.
     ///
     /// # Errors
     /// A part of the key is missing.
-    pub fn of_file(text: &str, profile: &str) -> Result<Self, String> {
+    pub fn of_file(text: &str, profile: &str) -> Result<Self, IncompleteProfile> {
         let read = credentials(|key| value_in(text, profile, key).map(str::to_owned));
-        read.map_err(|key| format!("there is no line `{key} = ...` under [{profile}]"))
+        read.map_err(|key| IncompleteProfile { key, profile: profile.into() })
     }
 }
 

@@ -1,5 +1,6 @@
 //! Which names a plugin may look up in DNS, and which name server answers.
 
+use super::error::{GrantError, GrantPartError};
 use core::fmt;
 use core::str::FromStr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +24,7 @@ pub struct DnsGrant {
 }
 
 /// A name in lower case and without a final dot.
-fn plain(name: &str) -> String {
+fn normalized(name: &str) -> String {
     name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
 }
 
@@ -33,7 +34,7 @@ impl DnsGrant {
 
     /// Whether a name may be looked up.
     pub fn allows(&self, name: &str) -> bool {
-        let name = plain(name);
+        let name = normalized(name);
         self.matches(&name) || self.targets.locked().values().any(|all| all.contains(&name))
     }
 
@@ -47,7 +48,7 @@ impl DnsGrant {
     /// Allows the targets of the SRV records of a name, in place of its earlier targets. The
     /// records of a target allow nothing more.
     pub(crate) fn allow_targets<'a>(&self, name: &str, targets: impl Iterator<Item = &'a str>) {
-        let name = plain(name);
+        let name = normalized(name);
         if !self.matches(&name) {
             return;
         }
@@ -55,7 +56,7 @@ impl DnsGrant {
         if all.len() >= SERVICES_MAX && !all.contains_key(&name) {
             all.pop_first();
         }
-        all.insert(name, targets.map(plain).collect());
+        all.insert(name, targets.map(normalized).collect());
     }
 }
 
@@ -68,26 +69,21 @@ impl PartialEq for DnsGrant {
 impl Eq for DnsGrant {}
 
 impl FromStr for DnsGrant {
-    type Err = String;
+    type Err = GrantError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = |why: String| {
-            format!(
-                "grant dns={text}: {why}; write dns=zepto.internal,*.example.com or \
-                 dns=*.consul;server=127.0.0.1:8600"
-            )
-        };
+    fn from_str(text: &str) -> Result<Self, GrantError> {
+        let wrong = |source| GrantError::Dns { text: text.into(), source };
         let (names, option) = text.split_once(';').map_or((text, None), |(n, o)| (n, Some(o)));
         let pattern = |text: &str| {
             let is_valid = text == "*" || is_dns_name(text.strip_prefix("*.").unwrap_or(text));
-            is_valid.then(|| plain(text)).ok_or_else(|| format!("{text:?} is not a DNS name"))
+            is_valid.then(|| normalized(text)).ok_or_else(|| GrantPartError::DnsName(text.into()))
         };
         let server = |option: &str| {
             let text = option.strip_prefix("server=");
-            let text = text.ok_or_else(|| format!("{option:?} is not an option"))?;
+            let text = text.ok_or_else(|| GrantPartError::DnsOption(option.into()))?;
             let bare = || text.parse().ok().map(|ip: IpAddr| SocketAddr::new(ip, Self::PORT));
             let server = text.parse().ok().or_else(bare).filter(|server| server.port() != 0);
-            server.ok_or_else(|| format!("the server {text:?} is not IP or IP:PORT"))
+            server.ok_or_else(|| GrantPartError::DnsServer(text.into()))
         };
         Ok(Self {
             patterns: names.split(',').map(pattern).collect::<Result<_, _>>().map_err(wrong)?,
@@ -152,7 +148,7 @@ mod tests {
         let names = ["", "a,", "a b", "*a", "a.*", "*.", "10.0.0.1"];
         let options = ["a;", "a;port=1", "a;server=", "a;server=ns:53", "a;server=127.0.0.1:0"];
         for text in names.iter().chain(&options) {
-            let error = text.parse::<DnsGrant>().unwrap_err();
+            let error = text.parse::<DnsGrant>().unwrap_err().to_string();
             assert!(error.contains("write dns="), "{error}");
         }
     }

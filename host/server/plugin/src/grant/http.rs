@@ -1,6 +1,7 @@
 //! Which HTTP requests a plugin may make, by method, scheme, host, port and path of the parsed URL.
 //! And which addresses a host name must not resolve to.
 
+use super::error::{GrantError, GrantPartError, UrlError};
 use core::fmt;
 use core::str::FromStr;
 use hyper::Uri;
@@ -34,12 +35,12 @@ impl fmt::Display for Origin {
 }
 
 impl FromStr for Origin {
-    type Err = String;
+    type Err = UrlError;
 
-    fn from_str(url: &str) -> Result<Self, String> {
+    fn from_str(url: &str) -> Result<Self, UrlError> {
         let target: Target = url.parse()?;
         if target.path_and_query != "/" {
-            return Err("leave out the path after the origin".into());
+            return Err(UrlError::PathAfterOrigin);
         }
         Ok(target.origin)
     }
@@ -90,11 +91,13 @@ pub struct Target {
 }
 
 impl FromStr for Target {
-    type Err = String;
+    type Err = UrlError;
 
-    fn from_str(url: &str) -> Result<Self, String> {
-        let wrong = |text: &str| format!("URL {url:?}: {text}");
-        let uri: Uri = url.parse().map_err(|error| wrong(&format!("{error}")))?;
+    fn from_str(url: &str) -> Result<Self, UrlError> {
+        let wrong = |rule| UrlError::Forbidden { url: url.into(), rule };
+        let uri = url
+            .parse::<Uri>()
+            .map_err(|error| UrlError::Syntax { url: url.into(), why: error.to_string() })?;
         let is_tls = match uri.scheme_str() {
             Some("https") => true,
             Some("http") => false,
@@ -167,27 +170,27 @@ impl HttpGrant {
 }
 
 impl FromStr for HttpGrant {
-    type Err = String;
+    type Err = GrantError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = |why: &str| {
-            format!("grant http={text}: {why}; write http=GET https://host:443/path*;ca=FILE")
-        };
+    fn from_str(text: &str) -> Result<Self, GrantError> {
+        let wrong = |source| GrantError::Http { text: text.into(), source };
         let (rule, options) = text.split_once(';').map_or((text, None), |(r, o)| (r, Some(o)));
         let ca = match options.map(|option| option.split_once('=')) {
             None => None,
             Some(Some(("ca", file))) if !file.is_empty() => Some(PathBuf::from(file)),
-            Some(_) => return Err(wrong("the only option is ca=FILE")),
+            Some(_) => return Err(wrong(GrantPartError::HttpOption)),
         };
-        let (methods, url) = rule.split_once(' ').ok_or_else(|| wrong("no method"))?;
+        let (methods, url) =
+            rule.split_once(' ').ok_or_else(|| wrong(GrantPartError::Missing("method")))?;
         let methods: Vec<String> = methods.split(',').map(str::to_owned).collect();
         if let Some(unknown) = methods.iter().find(|method| !METHODS.contains(&method.as_str())) {
-            return Err(wrong(&format!("{unknown:?} is not a method")));
+            return Err(wrong(GrantPartError::HttpMethod(unknown.clone())));
         }
         let is_prefix = url.ends_with('*');
-        let target: Target = url.trim_end_matches('*').parse().map_err(|e: String| wrong(&e))?;
+        let target: Target =
+            url.trim_end_matches('*').parse().map_err(|error| wrong(GrantPartError::Url(error)))?;
         if target.path != target.path_and_query {
-            return Err(wrong("leave out the query: a grant allows every query"));
+            return Err(wrong(GrantPartError::HttpQuery));
         }
         Ok(Self { methods, target, is_prefix, ca })
     }

@@ -15,6 +15,7 @@
 
 mod credentials;
 mod dns;
+mod error;
 mod http;
 mod secret;
 mod sigv4;
@@ -22,6 +23,9 @@ mod udp;
 
 pub use credentials::Credentials;
 pub use dns::DnsGrant;
+pub use error::{
+    GrantError, GrantPartError, IncompleteProfile, SecretError, SecretFileError, UrlError,
+};
 pub use http::{HttpGrant, Origin, Target};
 pub use secret::SecretGrant;
 pub use sigv4::{Identity, Role, SigningGrant};
@@ -57,18 +61,18 @@ pub enum Grant {
 }
 
 impl FromStr for Grant {
-    type Err = String;
+    type Err = GrantError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, GrantError> {
         let (kind, rest) = text.split_once('=').map_or((text, None), |(k, r)| (k, Some(r)));
-        let needed = || rest.ok_or_else(|| format!("grant {text:?}: write {kind}=..."));
+        let needed = || rest.ok_or_else(|| GrantError::NoValue(kind.into()));
         match (kind, rest) {
             ("random", None) => Ok(Self::Random),
             ("metric", None) => Ok(Self::Metric),
             ("kv", None) => Ok(Self::Kv(Size(PLUGIN_KV_BYTES_DEFAULT))),
-            ("kv", Some(size)) => match size.parse::<Size>()? {
+            ("kv", Some(size)) => match size.parse::<Size>().map_err(GrantError::KvSize)? {
                 size if size.0 <= PLUGIN_KV_BYTES_MAX => Ok(Self::Kv(size)),
-                _ => Err(format!("grant {text:?}: at most {}", Size(PLUGIN_KV_BYTES_MAX))),
+                _ => Err(GrantError::KvTooLarge(text.into())),
             },
             ("http", _) => needed()?.parse().map(Self::Http),
             ("secret", _) => needed()?.parse().map(Self::Secret),
@@ -76,11 +80,7 @@ impl FromStr for Grant {
             ("files", None) => Ok(Self::Files),
             ("dns", _) => needed()?.parse().map(Self::Dns),
             ("udp", _) => needed()?.parse().map(Self::Udp),
-            _ => Err(format!(
-                "grant {text:?}: there is random, metric, kv[=SIZE], http=METHODS URL, \
-                 secret=NAME=file:PATH@ORIGIN, sigv4=REGION/SERVICE=file:PATH@ORIGIN, files, \
-                 dns=NAME and udp=bind ADDR peers NETWORKS"
-            )),
+            _ => Err(GrantError::UnknownKind(text.into())),
         }
     }
 }

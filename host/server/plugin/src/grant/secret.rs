@@ -1,5 +1,6 @@
 //! Secrets that the host fills into requests. The plugin knows their names, never their bytes.
 
+use super::error::{GrantError, GrantPartError, SecretError, SecretFileError};
 use super::http::Origin;
 use core::fmt;
 use core::str::FromStr;
@@ -19,23 +20,23 @@ pub struct SecretGrant {
 }
 
 /// The text of a file with secrets.
-pub(super) fn read_file(path: &Path) -> Result<String, String> {
-    let file = File::open(path).map_err(|error| error.to_string())?;
+pub(super) fn read_file(path: &Path) -> Result<String, SecretFileError> {
+    let file = File::open(path)?;
     let mut text = String::new();
     let mut limited = file.take(PLUGIN_SECRET_BYTES_MAX + 1);
-    limited.read_to_string(&mut text).map_err(|error| error.to_string())?;
+    limited.read_to_string(&mut text)?;
     if text.len() as u64 > PLUGIN_SECRET_BYTES_MAX {
-        return Err(format!("more than {PLUGIN_SECRET_BYTES_MAX} bytes"));
+        return Err(SecretFileError::TooLarge);
     }
     Ok(text)
 }
 
-/// The only line of such a file, without white space around it.
-pub(super) fn read_line(path: &Path) -> Result<String, String> {
+/// The only line of a file with a secret, without white space around it.
+pub(super) fn read_line(path: &Path) -> Result<String, SecretFileError> {
     let text = read_file(path)?;
     let text = text.trim();
     if text.is_empty() || text.contains(|c: char| c.is_control() || !c.is_ascii()) {
-        return Err("empty, or not one line of ASCII".into());
+        return Err(SecretFileError::NotOneLine);
     }
     Ok(text.to_owned())
 }
@@ -45,27 +46,30 @@ impl SecretGrant {
     ///
     /// # Errors
     /// When it cannot be read, is too long, or does not fit into a header.
-    pub fn read(&self) -> Result<String, String> {
-        let failed =
-            |text: String| format!("secret {:?}: {}: {text}", self.name, self.path.display());
+    pub fn read(&self) -> Result<String, SecretError> {
+        let failed = |source| SecretError::Secret {
+            name: self.name.clone(),
+            path: self.path.clone(),
+            source,
+        };
         read_line(&self.path).map_err(failed)
     }
 }
 
 impl FromStr for SecretGrant {
-    type Err = String;
+    type Err = GrantError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = |why: &str| {
-            format!("grant secret={text}: {why}; write secret=NAME=file:PATH@https://host:443")
-        };
-        let (name, rest) = text.split_once('=').ok_or_else(|| wrong("no name"))?;
-        let rest = rest.strip_prefix("file:").ok_or_else(|| wrong("a secret needs file:PATH"))?;
-        let (path, url) = rest.rsplit_once('@').ok_or_else(|| wrong("no origin"))?;
-        let origin = url.parse().map_err(|error: String| wrong(&error))?;
+    fn from_str(text: &str) -> Result<Self, GrantError> {
+        let wrong = |source| GrantError::Secret { text: text.into(), source };
+        let (name, rest) =
+            text.split_once('=').ok_or_else(|| wrong(GrantPartError::Missing("name")))?;
+        let rest = rest.strip_prefix("file:").ok_or_else(|| wrong(GrantPartError::SecretSource))?;
+        let (path, url) =
+            rest.rsplit_once('@').ok_or_else(|| wrong(GrantPartError::Missing("origin")))?;
+        let origin = url.parse().map_err(|error| wrong(GrantPartError::Url(error)))?;
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         if name.is_empty() || !name.chars().all(plain) || path.is_empty() {
-            return Err(wrong("a name has letters, digits, - and _"));
+            return Err(wrong(GrantPartError::SecretName));
         }
         Ok(Self { name: name.into(), origin, path: path.into() })
     }
@@ -86,7 +90,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("token");
         let grant: SecretGrant = format!("t=file:{}@https://a:1", path.display()).parse().unwrap();
-        assert!(grant.read().unwrap_err().contains("No such file"));
+        assert!(grant.read().unwrap_err().to_string().contains("No such file"));
         for (content, secret) in
             [("abc\n", Ok("abc")), (" a b ", Ok("a b")), ("", Err(())), ("a\r\nb", Err(()))]
         {
@@ -94,7 +98,7 @@ mod tests {
             assert_eq!(grant.read().as_deref().map_err(|_| ()), secret, "{content:?}");
         }
         std::fs::write(&path, "x".repeat(PLUGIN_SECRET_BYTES_MAX as usize + 1)).unwrap();
-        assert!(grant.read().unwrap_err().contains("more than"));
+        assert!(grant.read().unwrap_err().to_string().contains("more than"));
     }
 
     #[test]

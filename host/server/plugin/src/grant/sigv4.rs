@@ -1,6 +1,7 @@
 //! Credentials with which the host signs the requests to one server. The plugin never sees them.
 
 use super::credentials::{Credentials, DEFAULT_PROFILE};
+use super::error::{GrantError, GrantPartError, SecretError};
 use super::http::Origin;
 use super::secret::{read_file, read_line};
 use core::fmt;
@@ -39,7 +40,8 @@ pub struct Role {
     token: PathBuf,
 }
 
-/// What the node has to show who it is. It cannot be printed.
+/// The secret with which the node authenticates. It has no `Debug`, so that it cannot get into a
+/// log.
 pub enum Identity {
     /// A key.
     Key(Credentials),
@@ -52,49 +54,50 @@ impl SigningGrant {
     ///
     /// # Errors
     /// The file cannot be read, or a part of the key is missing.
-    pub fn read(&self) -> Result<Identity, String> {
+    pub fn read(&self) -> Result<Identity, SecretError> {
         match &self.source {
             Source::Environment => Credentials::of_environment().map(Identity::Key),
             Source::File { path, profile } => {
-                let key = read_file(path).and_then(|text| Credentials::of_file(&text, profile));
+                let key =
+                    read_file(path).and_then(|text| Ok(Credentials::of_file(&text, profile)?));
                 key.map(Identity::Key)
-                    .map_err(|why| format!("credentials {}: {why}", path.display()))
+                    .map_err(|source| SecretError::Credentials { path: path.clone(), source })
             }
             Source::Role(role) => match read_line(&role.token) {
                 Ok(token) => Ok(Identity::Token(role.clone(), token)),
-                Err(why) => Err(format!("token {}: {why}", role.token.display())),
+                Err(source) => Err(SecretError::Token { path: role.token.clone(), source }),
             },
         }
     }
 }
 
 impl FromStr for Role {
-    type Err = String;
+    type Err = GrantPartError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (arn, rest) = text.split_once(";token=").ok_or("the role has no token")?;
-        let (token, url) = rest.rsplit_once(";sts=").ok_or("the role has no token service")?;
+    fn from_str(text: &str) -> Result<Self, GrantPartError> {
+        let (arn, rest) =
+            text.split_once(";token=").ok_or(GrantPartError::IncompleteRole("token"))?;
+        let (token, url) =
+            rest.rsplit_once(";sts=").ok_or(GrantPartError::IncompleteRole("token service"))?;
         Ok(Self { arn: arn.into(), service: url.parse()?, token: token.into() })
     }
 }
 
 impl FromStr for SigningGrant {
-    type Err = String;
+    type Err = GrantError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = |why: &str| {
-            format!(
-                "grant sigv4={text}: {why}; write sigv4=eu-west-1/s3=file:PATH@https://host:443, \
-                 or env or role:ARN;token=PATH;sts=URL in place of file:PATH"
-            )
-        };
-        let (scope, rest) = text.split_once('=').ok_or_else(|| wrong("no credentials"))?;
+    fn from_str(text: &str) -> Result<Self, GrantError> {
+        let wrong = |source| GrantError::Signing { text: text.into(), source };
+        let (scope, rest) =
+            text.split_once('=').ok_or_else(|| wrong(GrantPartError::Missing("credentials")))?;
         let is_word = |word: &str| {
             !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
         };
         let scope = scope.split_once('/').filter(|(one, other)| is_word(one) && is_word(other));
-        let (region, service) = scope.ok_or_else(|| wrong("no valid region and service"))?;
-        let (source, url) = rest.rsplit_once('@').ok_or_else(|| wrong("no origin"))?;
+        let (region, service) =
+            scope.ok_or_else(|| wrong(GrantPartError::Missing("valid region and service")))?;
+        let (source, url) =
+            rest.rsplit_once('@').ok_or_else(|| wrong(GrantPartError::Missing("origin")))?;
         let source = match source.strip_prefix("file:").filter(|file| !file.is_empty()) {
             Some(file) => {
                 let (path, profile) = file.rsplit_once('#').unwrap_or((file, DEFAULT_PROFILE));
@@ -102,11 +105,11 @@ impl FromStr for SigningGrant {
             }
             None if source == "env" => Source::Environment,
             None if let Some(role) = source.strip_prefix("role:") => {
-                Source::Role(role.parse().map_err(|error: String| wrong(&error))?)
+                Source::Role(role.parse().map_err(wrong)?)
             }
-            None => return Err(wrong("no credentials")),
+            None => return Err(wrong(GrantPartError::Missing("credentials"))),
         };
-        let origin = url.parse().map_err(|error: String| wrong(&error))?;
+        let origin = url.parse().map_err(|error| wrong(GrantPartError::Url(error)))?;
         Ok(Self { region: region.into(), service: service.into(), origin, source })
     }
 }
@@ -136,7 +139,7 @@ mod tests {
         let read = |profile: &str| {
             let text = format!("r/s3=file:{}{profile}@https://a", path.display());
             let read = text.parse::<SigningGrant>().unwrap().read();
-            read.map(|identity| match identity {
+            read.map_err(|error| error.to_string()).map(|identity| match identity {
                 Identity::Key(key) => (key.id, key.secret, key.token),
                 Identity::Token(..) => panic!("a file has a key"),
             })

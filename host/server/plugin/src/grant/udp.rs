@@ -1,5 +1,6 @@
 //! Which UDP sockets a plugin may bind, and which networks they may reach.
 
+use super::error::{GrantError, GrantPartError};
 use core::fmt;
 use core::str::FromStr;
 use ipnet::IpNet;
@@ -27,20 +28,20 @@ impl UdpGrant {
 }
 
 impl FromStr for UdpGrant {
-    type Err = String;
+    type Err = GrantError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = |why: &str| {
-            format!("grant udp={text}: {why}; write udp=bind 0.0.0.0:7946 peers 10.0.0.0/16")
-        };
-        let rest = text.strip_prefix("bind ").ok_or_else(|| wrong("no address to bind"))?;
-        let (bind, peers) = rest.split_once(" peers ").ok_or_else(|| wrong("no networks"))?;
-        let bind =
-            bind.parse().map_err(|_| wrong("the address is not an IP address with a port"))?;
+    fn from_str(text: &str) -> Result<Self, GrantError> {
+        let wrong = |source| GrantError::Udp { text: text.into(), source };
+        let rest = text
+            .strip_prefix("bind ")
+            .ok_or_else(|| wrong(GrantPartError::Missing("address to bind")))?;
+        let (bind, peers) =
+            rest.split_once(" peers ").ok_or_else(|| wrong(GrantPartError::Missing("networks")))?;
+        let bind = bind.parse().map_err(|_| wrong(GrantPartError::UdpAddress))?;
         let network = |text: &str| {
             let network =
                 text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
-            network.map_err(|_| wrong(&format!("{text:?} is not a network")))
+            network.map_err(|_| wrong(GrantPartError::UdpNetwork(text.into())))
         };
         Ok(Self { bind, peers: peers.split(',').map(network).collect::<Result<_, _>>()? })
     }

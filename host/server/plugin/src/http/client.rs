@@ -2,7 +2,7 @@
 
 use super::body::Body;
 use super::connection::{Server, collect};
-use super::error::{HttpError, failure, io};
+use super::error::{HttpError, denied, failure, io};
 use super::pool::Pool;
 use super::prepare::Prepared;
 use super::roles::Roles;
@@ -95,7 +95,8 @@ async fn exchange(
     parts: &PartSender<'_>,
 ) -> Result<(), HttpError> {
     let server = Server { origin: request.target.origin.clone(), ca: request.ca.clone() };
-    // First, since hashing a file takes time, and servers close idle connections.
+    // Build the message before connecting, since hashing a file takes time, and servers close idle
+    // connections.
     let message = message(client, request, &server).await?;
     let session_token = message.headers().get("x-amz-security-token").cloned();
     let (answer, connection) = client.pool.send(&server, message).await?;
@@ -107,13 +108,14 @@ async fn exchange(
     let status = answer.status().as_u16();
     if request.is_stream {
         *code = status;
-        stream_body(answer.into_body(), (status, head), room, parts).await
+        stream_body(answer.into_body(), status, head, room, parts).await
     } else {
         let (body, truncated) = collect(answer.into_body(), request.body_max.min(room)).await?;
         if let Some(token) = session_token.filter(|_| (400..500).contains(&status)) {
             client.roles.hear_refusal(token.as_bytes(), &body).await;
         }
-        // Uploads make many requests. Other servers may take only one connection at a time.
+        // Keep only signed connections, since uploads make many requests. Other servers may take
+        // only one connection at a time.
         if request.signing.is_some() && truncated == 0 {
             client.pool.keep(server, connection);
         }
@@ -149,7 +151,6 @@ async fn message(
             headers.insert(CONTENT_MD5, BASE64_STANDARD.encode(md5).try_into().map_err(io)?);
         }
         let owned = grant.clone();
-        let denied = |why| failure(PluginStatus::Denied, why);
         let key = match spawn_blocking(move || owned.read()).await.map_err(io)?.map_err(denied)? {
             Identity::Key(key) => key,
             Identity::Token(role, token) => client.roles.key(role, &token, server).await?,
@@ -178,7 +179,8 @@ fn room(message_max: usize, head: &[(String, String)]) -> Result<usize, HttpErro
 /// Queues the parts of a body as they arrive.
 async fn stream_body(
     mut body: Incoming,
-    (code, headers): (u16, Vec<(String, String)>),
+    code: u16,
+    headers: Vec<(String, String)>,
     room: usize,
     parts: &PartSender<'_>,
 ) -> Result<(), HttpError> {

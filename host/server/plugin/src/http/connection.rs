@@ -128,10 +128,12 @@ async fn connect(origin: &Origin) -> Result<TcpStream, HttpError> {
 async fn tls(ca: Option<&Path>) -> Result<Arc<ClientConfig>, HttpError> {
     let ca = ca.map(Path::to_owned);
     let read = tokio::task::spawn_blocking(move || match ca {
-        Some(path) => roots_of(&path),
+        Some(path) => {
+            roots_of(&path).map_err(|error| io(format!("certificates {}: {error}", path.display())))
+        }
         None => Ok(system_roots()),
     });
-    let roots = read.await.map_err(io)?.map_err(io)?;
+    let roots = read.await.map_err(io)??;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider);
     let builder = builder.with_safe_default_protocol_versions().map_err(io)?;
@@ -140,22 +142,30 @@ async fn tls(ca: Option<&Path>) -> Result<Arc<ClientConfig>, HttpError> {
     Ok(Arc::new(config))
 }
 
-fn roots_of(path: &Path) -> Result<RootCertStore, String> {
-    let failed = |text: String| format!("certificates {}: {text}", path.display());
+/// Why a file yields no trusted certificate.
+#[derive(Debug, thiserror::Error)]
+enum RootsError {
+    #[error("the file has none")]
+    Empty,
+    #[error(transparent)]
+    Pem(#[from] rustls::pki_types::pem::Error),
+    #[error(transparent)]
+    Certificate(#[from] rustls::Error),
+}
+
+fn roots_of(path: &Path) -> Result<RootCertStore, RootsError> {
     let mut roots = RootCertStore::empty();
-    let mut last = "the file has none".to_owned();
+    let mut last_error = RootsError::Empty;
     // One certificate that cannot be used does not spoil the others.
-    for certificate in
-        CertificateDer::pem_file_iter(path).map_err(|error| failed(error.to_string()))?
-    {
-        let added = certificate.map_err(|error| error.to_string());
-        let added = added.and_then(|one| roots.add(one).map_err(|error| error.to_string()));
-        if let Err(error) = added {
+    for certificate in CertificateDer::pem_file_iter(path)? {
+        let added = certificate.map_err(RootsError::Pem).and_then(|one| Ok(roots.add(one)?));
+        if let Err(cause) = added {
+            let error = cause.to_string();
             tracing::debug!(path = %path.display(), error, "ignored a certificate");
-            last = error;
+            last_error = cause;
         }
     }
-    if roots.is_empty() { Err(failed(last)) } else { Ok(roots) }
+    if roots.is_empty() { Err(last_error) } else { Ok(roots) }
 }
 
 fn system_roots() -> RootCertStore {

@@ -2,6 +2,7 @@
 //! sent, only into header values, and only for their own origin.
 
 use super::FileBody;
+use super::error::HeaderError;
 use crate::grant::{Grants, SecretGrant, SigningGrant, Target};
 use crate::vet::Rejected;
 use core::fmt;
@@ -34,7 +35,11 @@ const SECRET: &str = "${secret:";
 enum Value {
     Plain(HeaderValue),
     /// The text before the secret, the secret, and the text after it.
-    Secret(String, SecretGrant, String),
+    Secret {
+        before: String,
+        grant: SecretGrant,
+        after: String,
+    },
 }
 
 /// A request that was checked and may be made.
@@ -97,13 +102,13 @@ impl Headers {
     ///
     /// # Errors
     /// When a secret cannot be read.
-    pub fn fill(self) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
+    pub fn fill(self) -> Result<Vec<(HeaderName, HeaderValue)>, HeaderError> {
         let fill = |(name, value)| {
             let value = match value {
                 Value::Plain(value) => value,
-                Value::Secret(before, grant, after) => {
+                Value::Secret { before, grant, after } => {
                     let text = format!("{before}{}{after}", grant.read()?);
-                    let mut value = HeaderValue::try_from(text).map_err(|e| e.to_string())?;
+                    let mut value = HeaderValue::try_from(text).map_err(HeaderError::Value)?;
                     value.set_sensitive(true);
                     value
                 }
@@ -189,7 +194,7 @@ fn header(
             _ => format!("secret {secret:?} is not for {}", target.origin),
         })
     })?;
-    Ok((name, Value::Secret(before.into(), grant.clone(), after.into())))
+    Ok((name, Value::Secret { before: before.into(), grant: grant.clone(), after: after.into() }))
 }
 
 fn denied(text: String) -> Rejected {
@@ -238,7 +243,7 @@ mod tests {
         assert_eq!(request.timeout, Duration::from_millis(PLUGIN_HTTP_TIMEOUT_MS));
         assert_eq!(request.body_max, PLUGIN_HTTP_BODY_BYTES_DEFAULT);
         // The secret is read when the request is made, so it may be rotated.
-        assert!(request.headers.fill().unwrap_err().contains("/no/such/file"));
+        assert!(request.headers.fill().unwrap_err().to_string().contains("/no/such/file"));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Signs a request with Signature Version 4 of AWS.
 
+use super::error::HeaderError;
 use crate::grant::{Credentials, SigningGrant, Target};
 use hyper::header::{AUTHORIZATION, HOST};
 use hyper::http::{HeaderMap, HeaderValue, Method};
@@ -33,12 +34,11 @@ pub(super) fn sign(
     request: &Signed<'_>,
     grant: &SigningGrant,
     key: &Credentials,
-) -> Result<(), String> {
+) -> Result<(), HeaderError> {
     let value = |text: &str| {
-        let wrong = |_| "the credentials have characters that a header cannot have".to_owned();
-        let mut value = HeaderValue::try_from(text).map_err(wrong)?;
+        let mut value = HeaderValue::try_from(text).map_err(HeaderError::Credentials)?;
         value.set_sensitive(true);
-        Ok::<_, String>(value)
+        Ok::<_, HeaderError>(value)
     };
     let origin = &request.target.origin;
     let body = hex(request.body.as_ref());

@@ -1,7 +1,7 @@
 //! Questions to a plugin. Each gets one reply, or an error when its time is over.
 
 use super::live::{Live, Outcome};
-use super::{MS, Manager};
+use super::{MS, Manager, OpenQuestion};
 use crate::instance::Fault;
 use crate::runner::Delivery;
 use core::time::Duration;
@@ -60,11 +60,11 @@ impl Manager {
         let status = outcome.status.unwrap_or_default();
         let why = refused(status, &outcome.error, Vec::new());
         let due = Nanos(self.env.now().0 + PLUGIN_REPLY_MS * MS);
-        // Before the outcome is handled, since that may already have the reply.
-        self.questions.insert(token, (due, reply));
+        // Register the question first, since the outcome may already have the reply.
+        self.questions.insert(token, OpenQuestion { due, reply });
         self.handle_outcome(outcome).await;
         if status < 0
-            && let Some((_, reply)) = self.questions.remove(&token)
+            && let Some(OpenQuestion { reply, .. }) = self.questions.remove(&token)
         {
             // The plugin refused at once.
             self.forget(token).await;
@@ -88,9 +88,9 @@ impl Manager {
 
     /// Ends the questions whose time is over.
     pub(super) async fn expire_questions(&mut self, now: Nanos) {
-        let late = self.questions.iter().filter(|(_, (due, _))| *due <= now);
+        let late = self.questions.iter().filter(|(_, question)| question.due <= now);
         for token in late.map(|(token, _)| *token).collect::<Vec<_>>() {
-            let Some((_, reply)) = self.questions.remove(&token) else { continue };
+            let Some(OpenQuestion { reply, .. }) = self.questions.remove(&token) else { continue };
             self.forget(token).await;
             self.report.send_modify(|report| report.unanswered += 1);
             drop(reply.send(Err(NoReply::Late)));
@@ -118,9 +118,9 @@ pub(super) async fn ask_and_wait(
         return Err(why);
     }
     loop {
-        let place = outcome.replies.iter().position(|(of, ..)| *of == token);
+        let place = outcome.replies.iter().position(|reply| reply.token == token);
         let reply = place.map(|place| outcome.replies.remove(place));
-        let answer = reply.map(|(_, status, bytes)| answer_of(status, &outcome.error, bytes));
+        let answer = reply.map(|reply| answer_of(reply.status, &outcome.error, reply.bytes));
         outcomes.push(outcome);
         if let Some(answer) = answer {
             return answer;

@@ -1,6 +1,6 @@
 //! Publishes the answers of a discovery plugin, or holds them back.
 
-use super::{DiscoveryReport, MS, Manager};
+use super::{DiscoveryReport, HeldReport, MS, Manager};
 use crate::vet::{Answer, Change, Discovered, Offer};
 use std::sync::Arc;
 use zepto_core::limits::PLUGIN_HOLD_MS;
@@ -73,7 +73,10 @@ impl Manager {
 
     fn publish(&self) {
         let Some(roster) = &self.roster else { return };
-        let held = roster.held().map(|held| (held.removes.0, held.removes.1, held.wants_operator));
+        let held = roster.held().map(|held| {
+            let (removes, known) = held.removes;
+            HeldReport { removes, known, wants_operator: held.wants_operator }
+        });
         let all: Vec<Discovered> = roster.all().cloned().collect();
         // The list comes first: a node that reads of an answer must not find an older list.
         self.nodes.send_if_modified(|known| {

@@ -33,8 +33,8 @@ impl Manager {
     }
 
     fn end_questions(&mut self, why: &NoReply) {
-        for (_, (_, reply)) in core::mem::take(&mut self.questions) {
-            drop(reply.send(Err(why.clone())));
+        for question in core::mem::take(&mut self.questions).into_values() {
+            drop(question.reply.send(Err(why.clone())));
         }
     }
 

@@ -1,7 +1,8 @@
 //! A running instance with its timers, requests and sockets, which end with the instance.
 
+use super::Parts;
 use super::timers::Timers;
-use super::worker::{self, Job, Spawn};
+use super::worker::{self, Job};
 use crate::context::{Effect, Setting};
 use crate::dns::{self, Lookup};
 use crate::error::LoadError;
@@ -10,7 +11,7 @@ use crate::http::{Client, Part, Prepared, perform};
 use crate::instance::{Fault, FaultKind};
 use crate::kv::{Kv, replace};
 use crate::loader::Loaded;
-use crate::runner::{Delivered, Delivery, Opening, Runner, Tally};
+use crate::runner::{Delivered, Delivery, Runner, Tally};
 use crate::vet::Answer;
 use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;
@@ -27,9 +28,25 @@ use zepto_core::limits::{
     PLUGIN_HTTP_QUEUE_MAX, PLUGIN_HUNG_AFTER_MS, PLUGIN_QUEUE_MAX, PLUGIN_UDP_BYTES_MAX,
 };
 
-type Queue<T> = (mpsc::Sender<T>, mpsc::Receiver<T>);
-/// A datagram: the socket's token, the sender, the bytes.
-type Datagram = (u64, SocketAddr, Vec<u8>);
+/// Both ends of a bounded channel, through which tasks pass events to the instance.
+struct Queue<T> {
+    sender: mpsc::Sender<T>,
+    receiver: mpsc::Receiver<T>,
+}
+
+impl<T> Queue<T> {
+    fn new(capacity: usize) -> Self {
+        let (sender, receiver) = mpsc::channel(capacity);
+        Self { sender, receiver }
+    }
+}
+
+/// A datagram that the socket with this token has received.
+struct Datagram {
+    token: u64,
+    from: SocketAddr,
+    bytes: Vec<u8>,
+}
 
 /// A task that ends with its owner.
 struct Task(JoinHandle<()>);
@@ -61,12 +78,20 @@ pub(super) struct Outcome {
     pub question: Option<u64>,
     /// Answers about nodes, in order.
     pub answers: Vec<Answer>,
-    /// Replies: token, status, bytes.
-    pub replies: Vec<(u64, i32, Vec<u8>)>,
+    /// Replies to questions, in order.
+    pub replies: Vec<PluginReply>,
     /// The last error during the event, or empty.
     pub error: String,
     /// Duration of the handler, ns.
     pub took_ns: u64,
+}
+
+/// A plugin's reply to the question with this token. A negative status is a refusal.
+#[derive(Debug)]
+pub(super) struct PluginReply {
+    pub token: u64,
+    pub status: i32,
+    pub bytes: Vec<u8>,
 }
 
 /// A running instance.
@@ -90,7 +115,7 @@ pub(super) struct Live {
     answers: Queue<Delivery>,
     datagrams: Queue<Datagram>,
     /// Sockets that could not be bound. The plugin still has to get an event for each.
-    gone: Vec<u64>,
+    failed_sockets: Vec<u64>,
     dropped: Arc<AtomicU64>,
     kv_path: PathBuf,
 }
@@ -104,18 +129,21 @@ impl Live {
     /// Opens an instance on a new thread.
     pub async fn open(
         loaded: &Loaded,
-        mut setting: Setting,
+        parts: &Parts,
         generation: u32,
-        (directory, kv): (&Path, Kv),
-        (spawn, opening): (&Spawn, &Opening),
+        kv: Kv,
     ) -> Result<(Self, Outcome), LoadError> {
+        let Parts { directory, spawn, opening, .. } = parts;
+        let mut setting = parts.setting.clone();
         let wake = Arc::new(Notify::new());
         let waker = Arc::clone(&wake);
         setting.waker = Arc::new(move || waker.notify_one());
-        let of = loaded.clone();
-        let with = setting.clone();
+        let version = loaded.clone();
+        let runner_setting = setting.clone();
         // Instantiating runs the start function, which may take until its deadline.
-        let made = tokio::task::spawn_blocking(move || Runner::new(&of, with, generation, kv));
+        let made = tokio::task::spawn_blocking(move || {
+            Runner::new(&version, runner_setting, generation, kv)
+        });
         let runner = made.await.map_err(|error| LoadError::System(error.to_string()))??;
         let jobs = worker::start(spawn, &setting.name, runner);
         let jobs = jobs.map_err(|error| LoadError::System(format!("no thread: {error}")))?;
@@ -131,10 +159,10 @@ impl Live {
             client: Arc::default(),
             requests: BTreeMap::new(),
             sockets: BTreeMap::new(),
-            parts: mpsc::channel(PLUGIN_HTTP_QUEUE_MAX),
-            answers: mpsc::channel(PLUGIN_HTTP_QUEUE_MAX),
-            datagrams: mpsc::channel(PLUGIN_QUEUE_MAX),
-            gone: Vec::new(),
+            parts: Queue::new(PLUGIN_HTTP_QUEUE_MAX),
+            answers: Queue::new(PLUGIN_HTTP_QUEUE_MAX),
+            datagrams: Queue::new(PLUGIN_QUEUE_MAX),
+            failed_sockets: Vec::new(),
             dropped: Arc::default(),
             setting,
         };
@@ -202,10 +230,10 @@ impl Live {
             drop(socket);
             task.end().await;
         }
-        self.gone.clear();
-        self.parts = mpsc::channel(PLUGIN_HTTP_QUEUE_MAX);
-        self.answers = mpsc::channel(PLUGIN_HTTP_QUEUE_MAX);
-        self.datagrams = mpsc::channel(PLUGIN_QUEUE_MAX);
+        self.failed_sockets.clear();
+        self.parts = Queue::new(PLUGIN_HTTP_QUEUE_MAX);
+        self.answers = Queue::new(PLUGIN_HTTP_QUEUE_MAX);
+        self.datagrams = Queue::new(PLUGIN_QUEUE_MAX);
     }
 
     /// Closes the instance. Its values are already stored.
@@ -221,7 +249,7 @@ impl Live {
     /// The next event from its timers, requests, sockets and threads. Cancel-safe.
     pub async fn next(&mut self, env: &Arc<dyn Env>) -> Delivery {
         loop {
-            if let Some(token) = self.gone.pop() {
+            if let Some(token) = self.failed_sockets.pop() {
                 return Delivery::socket_failed(token);
             }
             if core::mem::take(&mut self.was_timer)
@@ -235,14 +263,14 @@ impl Live {
                 return Delivery::timer(id, repeats);
             }
             let due = self.timers.next().map(|due| due.0.saturating_sub(now.0));
-            let pause = Duration::from_nanos(due.unwrap_or(u64::MAX)).min(LONGEST);
+            let pause = Duration::from_nanos(due.unwrap_or(u64::MAX)).min(SLEEP_MAX);
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
                 () = self.wake.notified() => return Delivery::wake(),
                 // `self` has a sender for each queue, so no queue ends.
-                Some((token, part)) = self.parts.1.recv() => return Delivery::http(token, &part),
-                Some(answer) = self.answers.1.recv() => return answer,
-                Some((token, from, bytes)) = self.datagrams.1.recv() => {
+                Some((token, part)) = self.parts.receiver.recv() => return Delivery::http(token, &part),
+                Some(answer) = self.answers.receiver.recv() => return answer,
+                Some(Datagram { token, from, bytes }) = self.datagrams.receiver.recv() => {
                     return Delivery::datagram(token, &from.to_string(), &bytes);
                 }
             }
@@ -251,13 +279,13 @@ impl Live {
 
     /// An event that has already arrived.
     fn waiting(&mut self) -> Option<Delivery> {
-        if let Ok((token, part)) = self.parts.1.try_recv() {
+        if let Ok((token, part)) = self.parts.receiver.try_recv() {
             return Some(Delivery::http(token, &part));
         }
-        if let Ok(answer) = self.answers.1.try_recv() {
+        if let Ok(answer) = self.answers.receiver.try_recv() {
             return Some(answer);
         }
-        let (token, from, bytes) = self.datagrams.1.try_recv().ok()?;
+        let Datagram { token, from, bytes } = self.datagrams.receiver.try_recv().ok()?;
         Some(Delivery::datagram(token, &from.to_string(), &bytes))
     }
 
@@ -271,7 +299,7 @@ impl Live {
             match effect {
                 Effect::Nodes(answer) => outcome.answers.push(answer),
                 Effect::Reply { token, status, bytes } => {
-                    outcome.replies.push((token, status, bytes));
+                    outcome.replies.push(PluginReply { token, status, bytes });
                 }
                 Effect::Timer { id, delay_ns, period_ns } => {
                     self.timers.set(id, self.setting.env.now(), delay_ns, period_ns);
@@ -310,12 +338,12 @@ impl Live {
 
     fn request(&mut self, token: u64, request: Box<Prepared>) {
         let client = Arc::clone(&self.client);
-        let queue = self.parts.0.clone();
+        let queue = self.parts.sender.clone();
         self.spawn(token, async move { perform(&client, &request, token, &queue).await });
     }
 
     fn resolve(&mut self, token: u64, lookup: Box<Lookup>) {
-        let queue = self.answers.0.clone();
+        let queue = self.answers.sender.clone();
         self.spawn(token, async move {
             let answer = dns::resolve(&lookup).await;
             // The instance may have ended.
@@ -331,8 +359,8 @@ impl Live {
     /// Whether a request or a lookup runs, or its answer waits.
     pub fn is_requesting(&self) -> bool {
         self.requests.values().any(|task| !task.0.is_finished())
-            || !self.parts.1.is_empty()
-            || !self.answers.1.is_empty()
+            || !self.parts.receiver.is_empty()
+            || !self.answers.receiver.is_empty()
     }
 
     async fn bind(&mut self, token: u64, address: SocketAddr, grant: UdpGrant) {
@@ -340,7 +368,7 @@ impl Live {
             Ok(socket) => Arc::new(socket),
             Err(error) => {
                 tracing::error!(plugin = self.setting.name, %address, %error, "cannot bind");
-                self.gone.push(token);
+                self.failed_sockets.push(token);
                 return;
             }
         };
@@ -350,7 +378,7 @@ impl Live {
             tracing::debug!(plugin = self.setting.name, %address, "not writable yet");
         }
         let receiver = Arc::clone(&socket);
-        let queue = self.datagrams.0.clone();
+        let queue = self.datagrams.sender.clone();
         let dropped = Arc::clone(&self.dropped);
         let task = tokio::spawn(async move {
             let mut buffer = [0; PLUGIN_UDP_BYTES_MAX + 1];
@@ -359,7 +387,7 @@ impl Live {
                 let Ok((length, from)) = receiver.recv_from(&mut buffer).await else { continue };
                 let fits = length <= PLUGIN_UDP_BYTES_MAX && grant.allows_peer(from.ip());
                 let bytes = buffer.get(..length).unwrap_or_default().to_vec();
-                if !fits || queue.try_send((token, from, bytes)).is_err() {
+                if !fits || queue.try_send(Datagram { token, from, bytes }).is_err() {
                     dropped.fetch_add(1, Ordering::Relaxed);
                 }
             }
@@ -380,4 +408,4 @@ impl Live {
 /// Time for the system to report a new socket as writable.
 const WRITABLE_WITHIN: Duration = Duration::from_millis(100);
 /// Longest sleep before the timers are checked again.
-const LONGEST: Duration = Duration::from_secs(3600);
+const SLEEP_MAX: Duration = Duration::from_secs(3600);

@@ -16,12 +16,12 @@ mod worker;
 
 pub use ask::NoReply;
 pub use handle::Handle;
-pub use report::{DiscoveryReport, Report, State};
+pub use report::{DiscoveryReport, HeldReport, Report, State};
 pub use worker::Spawn;
 
 use crate::config::PluginConfig;
 use crate::context::Setting;
-use crate::error::LoadError;
+use crate::error::{CommandError, LoadError};
 use crate::file::PluginFile;
 use crate::kv::Kv;
 use crate::loader::{Loaded, Loader};
@@ -30,7 +30,7 @@ use crate::vet::{Discovered, Roster};
 use ask::{Reply, answer_of, ask_and_wait, refused};
 use core::sync::atomic::{AtomicU32, Ordering};
 use core::time::Duration;
-use live::{Live, Outcome, kv_path};
+use live::{Live, Outcome, PluginReply, kv_path};
 use quarantine::Quarantine;
 use restarts::Restarts;
 use std::collections::BTreeMap;
@@ -45,7 +45,7 @@ use zepto_core::time::Nanos;
 /// Time between two reads of an instance's counters.
 const TALLY_EVERY_NS: u64 = 1_000_000_000;
 /// Begins the last error of a plugin that has faulted at its `STOP`.
-pub const AT_STOP: &str = "at its stop: ";
+const AT_STOP: &str = "at its stop: ";
 const MS: u64 = 1_000_000;
 
 /// Refusals because of limits and grants. Other refusals show that a plugin violates the interface.
@@ -67,13 +67,13 @@ const HARMLESS_REFUSALS: [&str; 12] = [
 /// A command for the manager of a plugin.
 pub enum Command {
     /// Replace the plugin by a new version.
-    Reload(Box<PluginFile>, oneshot::Sender<Result<String, String>>),
+    Reload(Box<PluginFile>, oneshot::Sender<Result<String, CommandError>>),
     /// Return to an earlier version, for good.
-    GoBack(Box<PluginFile>, oneshot::Sender<Result<String, String>>),
+    GoBack(Box<PluginFile>, oneshot::Sender<Result<String, CommandError>>),
     /// Apply the held answer, which an operator has confirmed.
     Confirm(oneshot::Sender<Option<String>>),
     /// Use another configuration, JSON.
-    Configure(String, oneshot::Sender<Result<(), String>>),
+    Configure(String, oneshot::Sender<Result<(), CommandError>>),
     /// Ask a question.
     Ask(Delivery, Reply),
     /// Deliver an event.
@@ -107,12 +107,13 @@ pub struct Manager {
     parts: Parts,
     env: Arc<dyn Env>,
     live: Option<Live>,
-    /// The previous version, and the time until which it stays open.
-    previous: Option<(Live, Nanos)>,
+    /// Set while the version in service is on probation.
+    previous: Option<Previous>,
     loaded: Loaded,
     kv: Kv,
     roster: Option<Roster>,
-    questions: BTreeMap<u64, (Nanos, Reply)>,
+    /// By token.
+    questions: BTreeMap<u64, OpenQuestion>,
     restarts: Restarts,
     restart_at: Option<Nanos>,
     resync_at: Option<Nanos>,
@@ -121,6 +122,19 @@ pub struct Manager {
     commands: mpsc::Receiver<Command>,
     report: watch::Sender<Report>,
     nodes: watch::Sender<Arc<Vec<Discovered>>>,
+}
+
+/// The previous version of a plugin, which stays open for a rollback.
+struct Previous {
+    live: Live,
+    /// The end of the probation.
+    until: Nanos,
+}
+
+/// A question to which the plugin has not replied yet.
+struct OpenQuestion {
+    due: Nanos,
+    reply: Reply,
 }
 
 /// Commands that may wait for one manager.
@@ -177,10 +191,7 @@ impl Manager {
         // Handles are unique over all plugins of the process.
         static INSTANCES: AtomicU32 = AtomicU32::new(1);
         let generation = INSTANCES.fetch_add(1, Ordering::Relaxed);
-        let setting = self.parts.setting.clone();
-        let storage = (self.parts.directory.as_path(), self.kv.clone());
-        let threads = (&self.parts.spawn, &self.parts.opening);
-        Live::open(loaded, setting, generation, storage, threads).await
+        Live::open(loaded, &self.parts, generation, self.kv.clone()).await
     }
 
     /// Runs the plugin until it is stopped.
@@ -259,8 +270,8 @@ impl Manager {
                 }
             });
         }
-        for (token, status, bytes) in outcome.replies {
-            let Some((_, reply)) = self.questions.remove(&token) else { continue };
+        for PluginReply { token, status, bytes } in outcome.replies {
+            let Some(OpenQuestion { reply, .. }) = self.questions.remove(&token) else { continue };
             // The receiver may be gone.
             drop(reply.send(answer_of(status, &outcome.error, bytes)));
         }
@@ -281,8 +292,8 @@ impl Manager {
 
     /// The time of the next scheduled work.
     fn due(&self) -> Nanos {
-        let questions = self.questions.values().map(|(due, _)| *due);
-        let probation = self.previous.as_ref().map(|(_, until)| *until);
+        let questions = self.questions.values().map(|question| question.due);
+        let probation = self.previous.as_ref().map(|previous| previous.until);
         let times = [self.restart_at, self.resync_at, probation, Some(self.tally_at)];
         questions.chain(times.into_iter().flatten()).min().unwrap_or(self.tally_at)
     }
@@ -298,7 +309,7 @@ impl Manager {
             self.resync_at = None;
             self.deliver(Delivery::resync()).await;
         }
-        if self.previous.as_ref().is_some_and(|(_, until)| *until <= now) {
+        if self.previous.as_ref().is_some_and(|previous| previous.until <= now) {
             self.end_probation().await;
         }
         if self.tally_at <= now {
@@ -325,7 +336,7 @@ impl Manager {
     }
 
     async fn end(&mut self) {
-        if let Some((live, _)) = self.previous.take() {
+        if let Some(Previous { live, .. }) = self.previous.take() {
             live.close().await;
         }
         if let Some(live) = self.live.take() {
@@ -353,7 +364,10 @@ impl Manager {
                 if status == PluginStatus::Panic.code() =>
             {
                 tracing::error!(plugin, "{AT_STOP}{fault}");
-                self.report.send_modify(|report| report.last_error = format!("{AT_STOP}{fault}"));
+                self.report.send_modify(|report| {
+                    report.last_error = format!("{AT_STOP}{fault}");
+                    report.has_faulted_at_stop = true;
+                });
             }
             Err(why) => tracing::debug!(plugin, %why, "no reply to STOP"),
             Ok(_) => {}

@@ -4,8 +4,8 @@
 use super::ask::ask_and_wait;
 use super::live::Live;
 use super::quarantine::Quarantine;
-use super::{MS, Manager, NoReply, State};
-use crate::error::LoadError;
+use super::{MS, Manager, NoReply, Previous, State};
+use crate::error::{CommandError, LoadError};
 use crate::file::PluginFile;
 use crate::loader::Loaded;
 use crate::runner::Delivery;
@@ -18,11 +18,11 @@ use zepto_core::time::Nanos;
 impl Manager {
     /// Replaces the plugin by a new version and returns its name, version and hash. If the new
     /// version does not get into service, the old one continues.
-    pub(super) async fn reload(&mut self, file: PluginFile) -> Result<String, String> {
+    pub(super) async fn reload(&mut self, file: PluginFile) -> Result<String, CommandError> {
         let sha256 = file.sha256;
-        self.parts.config.check_hash(sha256).map_err(|error| error.to_string())?;
+        self.parts.config.check_hash(sha256)?;
         if let Some(why) = self.quarantine.why(sha256, self.env.now()) {
-            return Err(LoadError::Quarantined(why.to_owned()).to_string());
+            return Err(LoadError::Quarantined(why.to_owned()).into());
         }
         if self.live.is_some() && sha256 == self.loaded.sha256 {
             return Ok(format!("{sha256} is in service already"));
@@ -30,36 +30,36 @@ impl Manager {
         if let Err(error) = self.replace(file).await {
             let why = error.to_string();
             tracing::error!(plugin = self.parts.setting.name, %sha256, why, "not reloaded");
-            if error.is_of_the_file() {
+            if error.is_caused_by_file() {
                 self.quarantine.put(sha256, &why, self.env.now());
             }
-            return Err(why);
+            return Err(error.into());
         }
         // The new version may have failed at its first event.
         if let Some(why) = self.quarantine.why(sha256, self.env.now()) {
-            return Err(format!("rolled back at once: {why}"));
+            return Err(CommandError::RolledBack(why.to_owned()));
         }
         Ok(self.version())
     }
 
     /// Returns to an earlier version, whether or not it is in quarantine. It has no probation,
     /// whose failure would bring the unwanted version back.
-    pub(super) async fn go_back(&mut self, file: PluginFile) -> Result<String, String> {
+    pub(super) async fn go_back(&mut self, file: PluginFile) -> Result<String, CommandError> {
         let sha256 = file.sha256;
-        self.parts.config.check_hash(sha256).map_err(|error| error.to_string())?;
-        if let Some((old, _)) = self.previous.take_if(|(old, _)| old.loaded.sha256 == sha256) {
+        self.parts.config.check_hash(sha256)?;
+        if let Some(old) = self.previous.take_if(|old| old.live.loaded.sha256 == sha256) {
             if let Some(live) = self.live.take() {
                 self.stop_instance(live).await;
             }
-            self.reinstate(old).await;
+            self.reinstate(old.live).await;
         } else if self.loaded.sha256 != sha256 {
-            self.replace(file).await.map_err(|error| error.to_string())?;
+            self.replace(file).await?;
         }
         self.end_probation().await;
         if self.loaded.sha256 == sha256 {
             Ok(self.version())
         } else {
-            Err(format!("it failed at once: {}", self.report.borrow().last_error))
+            Err(CommandError::EarlierVersionFailed(self.report.borrow().last_error.clone()))
         }
     }
 
@@ -70,17 +70,18 @@ impl Manager {
     }
 
     /// Passes another configuration to the instance. If the instance refuses it, nothing changes.
-    pub(super) async fn configure(&mut self, json: String) -> Result<(), String> {
+    pub(super) async fn configure(&mut self, json: String) -> Result<(), CommandError> {
         if json == self.parts.opening.config {
             return Ok(());
         }
         let from = self.generation();
-        let live = self.live.as_mut().ok_or_else(|| NoReply::Down.to_string())?;
-        let within = Nanos(self.env.now().0 + PLUGIN_REPLY_MS * MS);
+        let live = self.live.as_mut().ok_or(NoReply::Down)?;
+        let deadline = Nanos(self.env.now().0 + PLUGIN_REPLY_MS * MS);
         let mut outcomes = Vec::new();
         let config = Delivery::config(&json);
-        let taken = ask_and_wait(live, &self.env, config, within, &mut outcomes).await;
-        // Before the outcomes, since one of them may cause a rollback.
+        let taken = ask_and_wait(live, &self.env, config, deadline, &mut outcomes).await;
+        // Record the configuration before handling the outcomes, since one of them may cause a
+        // rollback.
         if taken.is_ok() {
             // A file may have failed only because of the old configuration.
             self.quarantine = Quarantine::default();
@@ -96,8 +97,8 @@ impl Manager {
             }
         }
         taken.map(drop).map_err(|why| match why {
-            NoReply::Unsupported(_) => "it does not handle ZP_EV_CONFIG; restart the node".into(),
-            why => why.to_string(),
+            NoReply::Unsupported(_) => CommandError::NotConfigurable,
+            why => why.into(),
         })
     }
 
@@ -111,14 +112,15 @@ impl Manager {
         Ok(())
     }
 
-    /// Says something in the log, and as the plugin's last error.
+    /// Logs a warning, and reports it as the plugin's last error.
     pub(crate) fn warn(&self, text: String) {
         tracing::warn!(plugin = self.parts.setting.name, "{text}");
         self.report.send_modify(|report| report.last_error = text);
     }
 
     fn begin_probation(&mut self, old: Live) {
-        self.previous = Some((old, Nanos(self.env.now().0 + PLUGIN_PROBATION_MS * MS)));
+        let until = Nanos(self.env.now().0 + PLUGIN_PROBATION_MS * MS);
+        self.previous = Some(Previous { live: old, until });
     }
 
     /// Opens another version beside the one in service.
@@ -147,24 +149,24 @@ impl Manager {
 
     /// Passes the state of the old instance to the new one, and checks the new one's health.
     async fn hand_over(&mut self, loaded: &Loaded, next: &mut Live) -> Result<(), LoadError> {
-        let within = Nanos(self.env.now().0 + 2 * PLUGIN_OPEN_MS * MS);
+        let deadline = Nanos(self.env.now().0 + 2 * PLUGIN_OPEN_MS * MS);
         // Outcomes of the new instance are ignored until it is in service.
         let mut outcomes = Vec::new();
-        if let Some(bytes) = self.export(loaded.info.min_state_version, within).await? {
+        if let Some(bytes) = self.export(loaded.info.min_state_version, deadline).await? {
             let import = Delivery::import_state(self.loaded.info.state_version, bytes);
-            let imported = ask_and_wait(next, &self.env, import, within, &mut outcomes).await;
+            let imported = ask_and_wait(next, &self.env, import, deadline, &mut outcomes).await;
             if let Err(why) = imported {
                 tracing::info!(%why, "state not imported; the new version starts without it");
             }
         }
         let health = Delivery::health();
-        let well = ask_and_wait(next, &self.env, health, within, &mut outcomes).await;
-        well.map(drop).map_err(|why| LoadError::Open(format!("the health check failed: {why}")))
+        let healthy = ask_and_wait(next, &self.env, health, deadline, &mut outcomes).await;
+        healthy.map(drop).map_err(|why| LoadError::Open(format!("the health check failed: {why}")))
     }
 
     /// Exports the state of the instance in service; `None` if it has no state of version `oldest`
     /// or later. The instance stays in service, and its outcomes are handled.
-    async fn export(&mut self, oldest: u32, within: Nanos) -> Result<Option<Vec<u8>>, LoadError> {
+    async fn export(&mut self, oldest: u32, deadline: Nanos) -> Result<Option<Vec<u8>>, LoadError> {
         let from = self.generation();
         let Some(old) = &mut self.live else { return Ok(None) };
         if self.loaded.info.state_version < oldest {
@@ -172,7 +174,7 @@ impl Manager {
         }
         let mut outcomes = Vec::new();
         let export = Delivery::export_state();
-        let exported = ask_and_wait(old, &self.env, export, within, &mut outcomes).await;
+        let exported = ask_and_wait(old, &self.env, export, deadline, &mut outcomes).await;
         for outcome in outcomes {
             self.handle_outcome(outcome).await;
             if self.generation() != from {
@@ -194,8 +196,8 @@ impl Manager {
     async fn swap(&mut self, loaded: Loaded, next: Live) {
         let old = self.live.take();
         self.abandon();
-        if let Some((previous, _)) = self.previous.take() {
-            previous.close().await;
+        if let Some(previous) = self.previous.take() {
+            previous.live.close().await;
         }
         if let Some(mut old) = old {
             self.send_stop(&mut old).await;
@@ -221,7 +223,7 @@ impl Manager {
 
     /// Returns to the previous version after the new one failed, if the previous one is still open.
     pub(super) async fn roll_back(&mut self, why: &str) {
-        let Some((old, _)) = self.previous.take() else { return };
+        let Some(old) = self.previous.take() else { return };
         let plugin = &self.parts.setting.name;
         let sha256 = self.loaded.sha256;
         tracing::error!(plugin, %sha256, why, "new version failed; rolled back");
@@ -230,7 +232,7 @@ impl Manager {
             live.close().await;
         }
         self.report.send_modify(|report| report.last_error = why.to_owned());
-        self.reinstate(old).await;
+        self.reinstate(old.live).await;
     }
 
     /// Puts the previous version into service again.
@@ -249,8 +251,9 @@ impl Manager {
         Box::pin(self.begin()).await;
     }
 
-    /// An instance of the previous version that has the configuration in force. It is opened again
-    /// if that has changed: an event could only follow its start, and not every plugin takes one.
+    /// An instance of the previous version that has the configuration in force. If the
+    /// configuration has changed, a new instance is opened: a `CONFIG` event could only follow the
+    /// start, and not every plugin handles it.
     async fn with_configuration(&mut self, old: Live) -> Live {
         if old.config == self.parts.opening.config {
             return old;
@@ -271,16 +274,17 @@ impl Manager {
             let cause = report.last_error.lines().next().map(|cause| format!("{cause}; "));
             report.last_error = cause.unwrap_or_default() + &text;
         });
-        // It has to open after a fault, and the next SIGHUP has to offer the new one again.
+        // Put the earlier configuration back in force: this version must be able to restart after a
+        // fault, and the next SIGHUP must see the new configuration as a change.
         self.parts.opening.config.clone_from(&old.config);
         old
     }
 
     /// Closes the previous version, since the new one has not failed.
     pub(super) async fn end_probation(&mut self) {
-        let Some((old, _)) = self.previous.take() else { return };
+        let Some(old) = self.previous.take() else { return };
         tracing::info!(plugin = self.parts.setting.name, "probation is over");
-        old.close().await;
+        old.live.close().await;
         self.report.send_modify(|report| report.state = State::Running);
     }
 }

@@ -91,6 +91,8 @@ pub struct Report {
     pub refusals_before: BTreeMap<&'static str, u64>,
     /// Its last error.
     pub last_error: String,
+    /// Whether that error is a fault in the handler of `STOP`.
+    pub has_faulted_at_stop: bool,
     /// Only for a discovery plugin.
     pub discovery: Option<DiscoveryReport>,
 }
@@ -102,9 +104,19 @@ pub struct DiscoveryReport {
     pub nodes: usize,
     /// When the last good answer came.
     pub answered: Option<Nanos>,
-    /// The held answer: how many nodes it removes, how many are known, and whether it needs an
-    /// operator.
-    pub held: Option<(usize, usize, bool)>,
+    /// The answer that is held back, if there is one.
+    pub held: Option<HeldReport>,
+}
+
+/// An answer of discovery that is held back because it removes too many nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeldReport {
+    /// The number of nodes that the answer removes.
+    pub removes: usize,
+    /// The number of nodes that are known.
+    pub known: usize,
+    /// Whether only an operator can confirm the answer.
+    pub wants_operator: bool,
 }
 
 impl Report {
@@ -115,7 +127,8 @@ impl Report {
         self.target = loaded.target().text();
         self.version = format!("{} {}", loaded.info.name, loaded.info.version);
         self.kinds = kind_names(loaded.info.kinds);
-        (self.flags, self.minor) = (loaded.info.flags, loaded.info.abi_minor);
+        self.flags = loaded.info.flags;
+        self.minor = loaded.info.abi_minor;
     }
 
     /// Refused calls of all instances, for every reason.

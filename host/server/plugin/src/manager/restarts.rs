@@ -27,7 +27,8 @@ impl Restarts {
         if self.failures.len() >= self.policy.restarts as usize {
             return None;
         }
-        let (first, longest) = self.policy.backoff;
+        let first = self.policy.backoff_min;
+        let longest = self.policy.backoff_max;
         let doublings = self.failures.len().min(16) as u32;
         let pause = first.saturating_mul(1 << doublings).min(longest);
         self.failures.push_back(now);

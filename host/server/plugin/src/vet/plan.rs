@@ -16,25 +16,72 @@ const LISTED_MAX: usize = 8;
 pub struct Question {
     index: u64,
     max_moves: u32,
-    /// Used bytes and capacity of each node.
-    nodes: Vec<(u64, u64)>,
-    /// Whether each node takes partitions.
-    is_active: Vec<bool>,
-    /// Number, bytes, owner and flags, in ascending order of numbers.
-    partitions: Vec<(u64, u64, u32, u32)>,
+    nodes: Vec<AskedNode>,
+    /// In ascending order of ids.
+    partitions: Vec<AskedPartition>,
+}
+
+/// A node as the question describes it.
+#[derive(Clone, Debug)]
+struct AskedNode {
+    used_bytes: u64,
+    capacity_bytes: u64,
+    /// Whether the node takes partitions.
+    is_active: bool,
+}
+
+/// A partition as the question describes it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct AskedPartition {
+    id: u64,
+    bytes: u64,
+    owner: u32,
+    flags: u32,
+}
+
+/// Why the move of the partition `id` is invalid.
+#[derive(Debug, thiserror::Error)]
+enum BadMove {
+    #[error("partition {id} is not in the question")]
+    UnknownPartition { id: u64 },
+    #[error("partition {id}: {from} to {to}, but there are {nodes} nodes")]
+    UnknownNode { id: u64, from: u32, to: u32, nodes: usize },
+    #[error("partition {id} is owned by node {owner}, not {from}")]
+    WrongOwner { id: u64, owner: u32, from: u32 },
+    #[error("partition {id}: there is no role {role}")]
+    UnknownRole { id: u64, role: u32 },
+    #[error("partition {id} moves twice")]
+    Repeated { id: u64 },
+    #[error("partition {id} stays where it is; leave it out, or set `rest`")]
+    Stays { id: u64 },
+    #[error("partition {id} cannot move to node {to}: it is not active")]
+    InactiveNode { id: u64, to: u32 },
+    #[error("partition {id} is pinned")]
+    Pinned { id: u64 },
+    #[error("partition {id} is moving already")]
+    AlreadyMoving { id: u64 },
 }
 
 impl Question {
     /// The part of a request that the answer is checked against.
     pub fn of(request: &PlanRequest<'_>) -> Self {
-        let partition = |p: &zepto_message::Partition| (p.id, p.bytes, p.owner, p.flags);
+        let partition = |p: &zepto_message::Partition| AskedPartition {
+            id: p.id,
+            bytes: p.bytes,
+            owner: p.owner,
+            flags: p.flags,
+        };
         let mut partitions: Vec<_> = request.partitions.iter().map(partition).collect();
         partitions.sort_unstable();
+        let nodes = request.nodes.iter().map(|node| AskedNode {
+            used_bytes: node.used_bytes,
+            capacity_bytes: node.capacity_bytes,
+            is_active: node.state == NODE_ACTIVE,
+        });
         Self {
             index: request.index,
             max_moves: request.max_moves,
-            nodes: request.nodes.iter().map(|n| (n.used_bytes, n.capacity_bytes)).collect(),
-            is_active: request.nodes.iter().map(|n| n.state == NODE_ACTIVE).collect(),
+            nodes: nodes.collect(),
             partitions,
         }
     }
@@ -45,43 +92,38 @@ impl Question {
         one: &ScheduledMove,
         rest: Rest,
         moved: &mut BTreeSet<u64>,
-    ) -> Result<u64, String> {
-        let found = self.partitions.binary_search_by_key(&one.partition, |(id, ..)| *id);
+    ) -> Result<u64, BadMove> {
+        let found = self.partitions.binary_search_by_key(&one.partition, |it| it.id);
         let partition = found.ok().and_then(|at| self.partitions.get(at));
-        let &(id, bytes, owner, flags) = partition
-            .ok_or_else(|| format!("partition {} is not in the question", one.partition))?;
+        let &AskedPartition { id, bytes, owner, flags } =
+            partition.ok_or(BadMove::UnknownPartition { id: one.partition })?;
         let nodes = self.nodes.len();
         if one.from as usize >= nodes || one.to as usize >= nodes {
-            return Err(format!(
-                "partition {id}: {} to {}, but there are {nodes} nodes",
-                one.from, one.to
-            ));
+            return Err(BadMove::UnknownNode { id, from: one.from, to: one.to, nodes });
         }
         if one.from != owner {
-            return Err(format!("partition {id} is owned by node {owner}, not {}", one.from));
+            return Err(BadMove::WrongOwner { id, owner, from: one.from });
         }
         if one.role > ROLE_COPY {
-            return Err(format!("partition {id}: there is no role {}", one.role));
+            return Err(BadMove::UnknownRole { id, role: one.role });
         }
         if !moved.insert(id) {
-            return Err(format!("partition {id} moves twice"));
+            return Err(BadMove::Repeated { id });
         }
         if one.to == one.from {
             return match rest {
-                Rest::Unspecified => {
-                    Err(format!("partition {id} stays where it is; leave it out, or set `rest`"))
-                }
+                Rest::Unspecified => Err(BadMove::Stays { id }),
                 Rest::Stays | Rest::Copies | Rest::Balanced => Ok(0),
             };
         }
-        if !self.is_active[one.to as usize] {
-            return Err(format!("partition {id} cannot move to node {}: it is not active", one.to));
+        if !self.nodes[one.to as usize].is_active {
+            return Err(BadMove::InactiveNode { id, to: one.to });
         }
         if flags & PARTITION_PINNED != 0 {
-            return Err(format!("partition {id} is pinned"));
+            return Err(BadMove::Pinned { id });
         }
         if flags & PARTITION_COPYING != 0 {
-            return Err(format!("partition {id} is moving already"));
+            return Err(BadMove::AlreadyMoving { id });
         }
         Ok(bytes)
     }
@@ -104,7 +146,7 @@ pub fn vet_plan(question: &Question, bytes: &[u8]) -> Result<Schedule, Rejected>
     let rest = Rest::read(bytes)?;
     let mut wrong = Vec::new();
     let mut moved = BTreeSet::new();
-    let mut used: Vec<u64> = question.nodes.iter().map(|(used, _)| *used).collect();
+    let mut used: Vec<u64> = question.nodes.iter().map(|node| node.used_bytes).collect();
     for (number, one) in plan.moves.iter().enumerate() {
         match question.check(one, rest, &mut moved) {
             Ok(bytes) => {
@@ -112,12 +154,13 @@ pub fn vet_plan(question: &Question, bytes: &[u8]) -> Result<Schedule, Rejected>
                 used[at(one.from)] = used[at(one.from)].saturating_sub(bytes);
                 used[at(one.to)] = used[at(one.to)].saturating_add(bytes);
             }
-            Err(text) => wrong.push(format!("move {number}: {text}")),
+            Err(error) => wrong.push(format!("move {number}: {error}")),
         }
     }
-    // After all moves: a plan may exchange partitions between two full nodes.
-    for (node, (used, (before, capacity))) in used.iter().zip(&question.nodes).enumerate() {
-        if used > capacity && used > before {
+    // Capacity counts only after all moves: a plan may exchange partitions between full nodes.
+    for (node, (&used, before)) in used.iter().zip(&question.nodes).enumerate() {
+        let capacity = before.capacity_bytes;
+        if used > capacity && used > before.used_bytes {
             wrong.push(format!("node {node} would hold {used} bytes of {capacity}"));
         }
     }

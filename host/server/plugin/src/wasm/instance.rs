@@ -37,8 +37,16 @@ pub struct WasmInstance {
     machine: Machine,
     memory: Memory,
     functions: Functions,
-    inbox: (u32, u32),
+    inbox: Inbox,
     handle: i64,
+}
+
+/// The buffer in the plugin's memory into which the host writes messages.
+#[derive(Clone, Copy, Default)]
+struct Inbox {
+    /// The address from the plugin's allocator; zero if there is no buffer.
+    at: u32,
+    capacity: u32,
 }
 
 /// Runs the code of an instance. It is separate from `Functions`, so that a call can borrow its
@@ -106,7 +114,7 @@ impl WasmInstance {
             let done = machine.call(limits.open(), Phase::Idle, &initialize, ());
             done.map_err(|fault| LoadError::Open(format!("{INITIALIZE}: {fault}")))?;
         }
-        Ok(Self { machine, memory, functions, inbox: (0, 0), handle: -1 })
+        Ok(Self { machine, memory, functions, inbox: Inbox::default(), handle: -1 })
     }
 
     /// The host's state for this instance.
@@ -166,10 +174,10 @@ impl WasmInstance {
     /// Copies a message into the inbox, which grows if necessary.
     #[inline]
     fn put(&mut self, message: &[u8]) -> Result<(u32, u32), Fault> {
-        if message.len() > self.inbox.1 as usize {
+        if message.len() > self.inbox.capacity as usize {
             self.grow(message.len())?;
         }
-        let (at, capacity) = self.inbox;
+        let Inbox { at, capacity } = self.inbox;
         // Checked at every use, since the address comes from the plugin.
         let begin = at as usize;
         let memory = self.memory.data_mut(&mut self.machine.store);
@@ -184,7 +192,7 @@ impl WasmInstance {
     #[cold]
     fn without_inbox(&mut self) -> Fault {
         self.machine.is_dead = true;
-        let (at, capacity) = self.inbox;
+        let Inbox { at, capacity } = self.inbox;
         let name = &self.context().setting().name;
         let text = format!(
             "zp_alloc_v1 returned {at:#x} for {capacity} bytes; if the plugin is out of memory, \
@@ -201,13 +209,14 @@ impl WasmInstance {
         let within = self.context().setting().limits.open();
         let Functions { alloc, free, .. } = &self.functions;
         let inbox = core::mem::take(&mut self.inbox);
-        if inbox.0 != 0 {
-            self.machine.call(within, Phase::Idle, free, inbox)?;
+        if inbox.at != 0 {
+            self.machine.call(within, Phase::Idle, free, (inbox.at, inbox.capacity))?;
         }
         let roomy = len.max(INBOX_BYTES).checked_next_power_of_two().unwrap_or(len);
         for capacity in [roomy, len.next_multiple_of(ALIGN)] {
-            self.inbox = (self.machine.call(within, Phase::Idle, alloc, capacity)?, capacity);
-            if self.inbox.0 != 0 {
+            let at = self.machine.call(within, Phase::Idle, alloc, capacity)?;
+            self.inbox = Inbox { at, capacity };
+            if self.inbox.at != 0 {
                 break;
             }
         }

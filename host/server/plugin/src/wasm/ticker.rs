@@ -104,8 +104,15 @@ fn clocks() -> [Duration; 2] {
 
 impl Deadline {
     pub fn new(ticker: Arc<Ticker>) -> Self {
-        let (within, ran, slept) = Default::default();
-        Self { ticker, within, ran, slept, seen: 0, begun: None, is_long: false }
+        Self {
+            ticker,
+            within: Duration::ZERO,
+            ran: Duration::ZERO,
+            slept: Duration::ZERO,
+            seen: 0,
+            begun: None,
+            is_long: false,
+        }
     }
 
     /// Begins a call. The store must already be set to ask for [`Self::left`] at the next epoch.
@@ -119,7 +126,9 @@ impl Deadline {
     /// The time that is left. Keeps the ticker awake until the call ends.
     pub fn left(&mut self) -> Result<Duration, Trap> {
         if !self.is_long {
-            (self.ran, self.slept, self.begun) = Default::default();
+            self.ran = Duration::ZERO;
+            self.slept = Duration::ZERO;
+            self.begun = None;
             self.is_long = true;
             self.ticker.long_calls.fetch_add(1, Ordering::Relaxed);
             self.ticker.wake();

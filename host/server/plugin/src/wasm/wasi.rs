@@ -171,7 +171,8 @@ impl Call<'_> {
         const RIGHT_TO_WRITE: u8 = 1 << 6;
         stream_of(fd).ok_or(Errno::BadDescriptor)?;
         let mut status = [0; 24];
-        (status[0], status[8]) = (CHARACTER_DEVICE, RIGHT_TO_WRITE);
+        status[0] = CHARACTER_DEVICE;
+        status[8] = RIGHT_TO_WRITE;
         self.write(out, &status)
     }
 
@@ -214,7 +215,8 @@ impl Call<'_> {
             // The module's own number, an error number, and the type of the subscription.
             let mut event = [0; EVENT_BYTES];
             event[..8].copy_from_slice(&one[..8]);
-            (event[8], event[10]) = (due.err().map_or(0, |errno| errno as u8), one[8]);
+            event[8] = due.err().map_or(0, |errno| errno as u8);
+            event[10] = one[8];
             happened.extend(event);
         }
         self.write(events, &happened)?;

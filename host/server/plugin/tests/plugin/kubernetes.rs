@@ -8,6 +8,7 @@ use node::Node;
 use serde_json::json;
 use zepto_apiserver::{Authority, Double, Mood, Pod, Resource, Seen, Slice};
 use zepto_core::time::Nanos;
+use zepto_plugin::manager::HeldReport;
 use zepto_plugin::manager::Report;
 
 const TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.first";
@@ -331,7 +332,7 @@ async fn empty_list_removes_no_nodes() {
     let (double, mut node) = five().await;
     double.store().lists = Mood::Empty;
     double.expire_watches();
-    let is_held = |held: Option<(usize, usize, bool)>| held == Some((4, 4, true));
+    let is_held = |held| held == Some(HeldReport { removes: 4, known: 4, wants_operator: true });
     node.wait_report(|report| {
         report.discovery.as_ref().is_some_and(|discovery| is_held(discovery.held))
     })
@@ -439,7 +440,7 @@ async fn configuration_changes_while_running() {
     node.wait_address("10.244.0.1:9100").await;
     node.configure(&double, &json!({"port": "heartbeats"})).await.unwrap();
     node.wait_address("10.244.0.1:9000").await;
-    let wrong = node.configure(&double, &json!({"prt": 1})).await.unwrap_err();
+    let wrong = node.configure(&double, &json!({"prt": 1})).await.unwrap_err().to_string();
     assert!(wrong.contains("unknown field `prt`"), "{wrong}");
     double.put("zepto-x2x9k", pods(0..6));
     node.wait_others(&FIVE).await;

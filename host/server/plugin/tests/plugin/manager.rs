@@ -15,10 +15,11 @@ use zepto_abi::plugin::{EV_HEALTH, EV_SNAP_BEGIN, EV_SNAP_RESTORE};
 use zepto_core::limits::PLUGIN_UDP_SOCKETS_MAX;
 use zepto_plugin::config::PluginConfig;
 use zepto_plugin::context::Setting;
+use zepto_plugin::error::CommandError;
 use zepto_plugin::file::{PluginFile, Target};
 use zepto_plugin::grant::Grants;
 use zepto_plugin::instance::FaultKind;
-use zepto_plugin::manager::{Command, Handle, Manager, NoReply, Parts, Report, State};
+use zepto_plugin::manager::{Command, Handle, HeldReport, Manager, NoReply, Parts, Report, State};
 use zepto_plugin::runner::{Delivery, Opening};
 
 /// Longer than any step takes, even on a slow machine.
@@ -138,14 +139,14 @@ impl Case {
         timeout(DEADLINE, answer).await.unwrap().unwrap()
     }
 
-    async fn reload(&self, defines: &[&str]) -> Result<String, String> {
+    async fn reload(&self, defines: &[&str]) -> Result<String, CommandError> {
         let (reply, answer) = oneshot::channel();
         let file = Box::new(variant(self.target, defines));
         self.handle.commands.send(Command::Reload(file, reply)).await.ok().unwrap();
         timeout(DEADLINE, answer).await.unwrap().unwrap()
     }
 
-    async fn configure(&self, json: &str) -> Result<(), String> {
+    async fn configure(&self, json: &str) -> Result<(), CommandError> {
         let (reply, answer) = oneshot::channel();
         self.handle.commands.send(Command::Configure(json.into(), reply)).await.ok().unwrap();
         timeout(DEADLINE, answer).await.unwrap().unwrap()
@@ -310,11 +311,11 @@ async fn reload_refuses_unhealthy_version() {
     for target in targets() {
         let case = Case::new(target, QUICK).await;
         let before = case.report().sha256;
-        let why = case.reload(&["SICK"]).await.unwrap_err();
+        let why = case.reload(&["SICK"]).await.unwrap_err().to_string();
         assert!(why.contains("health check failed"), "{why}");
-        let again = case.reload(&["SICK"]).await.unwrap_err();
+        let again = case.reload(&["SICK"]).await.unwrap_err().to_string();
         assert!(again.contains("quarantine"), "{again}");
-        let kinds = case.reload(&["OTHER_KINDS"]).await.unwrap_err();
+        let kinds = case.reload(&["OTHER_KINDS"]).await.unwrap_err().to_string();
         assert!(kinds.contains("kinds"), "{kinds}");
         let report = case.report();
         assert_eq!((report.sha256, report.reloads, report.state), (before, 0, State::Running));
@@ -328,14 +329,14 @@ async fn crash_on_probation_is_rolled_back() {
     let Some(target) = sandboxed() else { return };
     let case = Case::new(target, QUICK).await;
     let before = case.report().sha256;
-    let why = case.reload(&["TRAPS"]).await.unwrap_err();
+    let why = case.reload(&["TRAPS"]).await.unwrap_err().to_string();
     assert!(why.contains("rolled back") && why.contains("unreachable"), "{why}");
     let report = case.report();
     assert_eq!((report.sha256, report.rollbacks), (before.clone(), 1));
     case.wait_report(|report| report.state == State::Running).await;
     assert_eq!(others(&case.handle.nodes.borrow()), 1);
     assert!(case.ask(EV_HEALTH).await.is_ok());
-    let again = case.reload(&["TRAPS"]).await.unwrap_err();
+    let again = case.reload(&["TRAPS"]).await.unwrap_err().to_string();
     assert!(again.contains("quarantine"), "{again}");
     // A crash later in the probation has the same result.
     case.reload(&["NODES=3"]).await.unwrap();
@@ -442,7 +443,7 @@ async fn reload_respects_the_pinned_hash() {
     let other = Box::new(variant(target, &["NODES=3"]));
     handle.commands.send(Command::Reload(other, reply)).await.ok().unwrap();
     let why = timeout(DEADLINE, answer).await.unwrap().unwrap().unwrap_err();
-    assert!(why.contains("ZP-LOAD-001"), "{why}");
+    assert!(why.to_string().contains("ZP-LOAD-001"), "{why}");
     assert_eq!(handle.report.borrow().reloads, 0);
 }
 
@@ -489,7 +490,7 @@ async fn large_removal_on_probation_is_rolled_back() {
         case.reload(&["NODES=9"]).await.unwrap();
         case.nodes(8).await;
         let before = case.report().sha256;
-        let why = case.reload(&["NODES=4"]).await.unwrap_err();
+        let why = case.reload(&["NODES=4"]).await.unwrap_err().to_string();
         assert!(why.contains("removes too many"), "{why}");
         let report = case.report();
         assert_eq!((report.sha256, report.rollbacks, report.held), (before, 1, 1));
@@ -516,7 +517,11 @@ async fn operator_confirms_the_held_answer() {
         // An answer without other nodes.
         let nobody = zepto_message::write_nodes(9, zepto_message::Mode::Full, &[], &[]);
         case.call(call::EMIT, [0; 3], &nobody, b"").await;
-        let held = |r: &Report| r.discovery.as_ref().is_some_and(|d| d.held == Some((1, 1, true)));
+        let held = |r: &Report| {
+            r.discovery.as_ref().is_some_and(|d| {
+                d.held == Some(HeldReport { removes: 1, known: 1, wants_operator: true })
+            })
+        };
         case.wait_report(held).await;
         assert_eq!(others(&case.handle.nodes.borrow()), 1);
         assert_eq!(confirm().await, Some("1 removed, 0 added".into()));

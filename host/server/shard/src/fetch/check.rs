@@ -1,11 +1,11 @@
 //! A fill cuts back the copy that its node has offered. If the owner has those ticks only on its
-//! disk, they may be damaged there. So it reads them first, and mends its holes from that copy.
+//! disk, they may be damaged there. So it reads them first, and repairs its holes from that copy.
 
 use super::patch::Patcher;
 use super::{AGAIN_AFTER, ColdAnswer, ColdRead, Errand, Errands, TRANSFERS_MAX};
 use crate::ledger::Ledger;
 use core::ops::Range;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::TryRecvError;
 use zepto_cluster::topology::Placement;
 use zepto_core::PartitionId;
@@ -17,27 +17,41 @@ use zepto_store::cold::Bounds;
 /// Ticks of one read.
 const READ_TICKS_MAX: u64 = 1 << 17;
 
-/// The checks of a shard. No fill of a partition begins while it is in [`Ledger::unchecked`].
+/// The checks of a shard.
 #[derive(Default)]
 pub(super) struct Checks {
     all: BTreeMap<PartitionId, Check>,
-    /// Each with the end of its sequences. The result is their holes.
-    reads: BTreeMap<PartitionId, (u64, ColdAnswer<Vec<Bounds>>)>,
+    /// The partitions whose checks have not ended.
+    unchecked: BTreeSet<PartitionId>,
+    reads: BTreeMap<PartitionId, RunningRead>,
+}
+
+struct RunningRead {
+    /// The sequence after the ticks that it reads.
+    end: u64,
+    /// The holes that it finds.
+    result: ColdAnswer<Vec<Bounds>>,
 }
 
 struct Check {
-    /// The sequences that fills will cut off, and the first one that is not known to be readable.
+    /// The sequences that fills will cut off.
     cut: Range<u64>,
+    /// The first of them that is not known to be readable.
     next: u64,
+    /// The earliest time for the next read.
     due: Nanos,
 }
 
 impl Checks {
+    pub fn unchecked(&self) -> &BTreeSet<PartitionId> {
+        &self.unchecked
+    }
+
     /// Follows a view, after the ledger has.
-    pub fn install(&mut self, placement: &Placement, ledger: &mut Ledger) {
+    pub fn install(&mut self, placement: &Placement, ledger: &Ledger) {
         let mut before = core::mem::take(&mut self.all);
-        ledger.unchecked.clear();
-        if !ledger.store.has_history() || Defect::CutBeforeRead.planted() {
+        self.unchecked.clear();
+        if !ledger.store().has_history() || Defect::CutBeforeRead.planted() {
             return;
         }
         for (partition, assignment) in (0..).map(PartitionId).zip(&placement.assignments) {
@@ -45,7 +59,7 @@ impl Checks {
                 let end = placement.journals.offered(node, partition)?.end;
                 let from = placement.catches_up_from(node, partition);
                 Some(
-                    from.filter(|from| ledger.store.kept_from(partition) <= Some(*from))
+                    from.filter(|from| ledger.store().kept_from(partition) <= Some(*from))
                         .unwrap_or(1)..end,
                 )
             });
@@ -59,54 +73,54 @@ impl Checks {
                 self.reads.remove(&partition);
                 Check { next: cut.start, cut, due: Nanos(0) }
             });
-            if check.next < check.cut.end.min(ledger.store.border(partition)) {
-                ledger.unchecked.insert(partition);
+            if check.next < check.cut.end.min(ledger.store().border(partition)) {
+                self.unchecked.insert(partition);
             }
             self.all.insert(partition, check);
         }
-        self.reads.retain(|partition, _| ledger.unchecked.contains(partition));
+        self.reads.retain(|partition, _| self.unchecked.contains(partition));
     }
 
     /// Takes the results of reads, and begins the next ones. Returns how many have ended.
     pub fn advance(
         &mut self,
-        ledger: &mut Ledger,
+        ledger: &Ledger,
         patcher: &Patcher,
         now: Nanos,
         errands: &mut Errands,
     ) -> usize {
         let running = self.reads.len();
-        self.reads.retain(|partition, (end, result)| {
+        self.reads.retain(|partition, RunningRead { end, result }| {
             let Some(check) = self.all.get_mut(partition) else { return false };
             match result.try_recv() {
                 Ok(None) | Err(TryRecvError::Empty) => return true,
                 Ok(Some(holes))
-                    if holes.iter().all(|hole| patcher.is_unmended(*partition, hole)) =>
+                    if holes.iter().all(|hole| patcher.is_beyond_repair(*partition, hole)) =>
                 {
                     check.next = *end
                 }
                 _ => check.due = now.after(AGAIN_AFTER),
             }
             if check.next >= check.cut.end {
-                ledger.unchecked.remove(partition);
+                self.unchecked.remove(partition);
             }
             false
         });
         let ended = running - self.reads.len();
-        for &partition in &ledger.unchecked {
+        for &partition in &self.unchecked {
             if self.reads.len() == TRANSFERS_MAX {
                 break;
             }
             if let Some(check) = self.all.get(&partition).filter(|it| it.due <= now)
                 && !self.reads.contains_key(&partition)
             {
-                let cold = ColdImage(ledger.store.cold(partition));
+                let cold = ColdImage(ledger.store().cold(partition));
                 let Range { start, end } =
                     cold.first_of(&(check.next..check.cut.end), READ_TICKS_MAX);
                 let (read, result) = ColdRead::new(partition, move || {
                     cold.load(ColdImage::ALL_SERIES, start..end, &mut Vec::new())
                 });
-                self.reads.insert(partition, (end, result));
+                self.reads.insert(partition, RunningRead { end, result });
                 errands(Errand::Read(read));
             }
         }

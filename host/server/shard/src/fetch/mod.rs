@@ -9,10 +9,11 @@
 //! An answer counts only while its request is still the next one of its copy.
 
 mod check;
-mod mend;
+mod hole;
 mod page;
 mod patch;
 mod read;
+mod repair;
 mod supply;
 
 pub use page::{Draft, DraftError, Fetched, PageSize};
@@ -24,8 +25,8 @@ use crate::ledger::Ledger;
 use crate::{Identity, Shard};
 use check::Checks;
 use core::time::Duration;
-use mend::Mend;
 use patch::Patcher;
+use repair::HoleRepair;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_cluster::balance::is_optional;
 use zepto_cluster::topology::journals::JournalStep;
@@ -40,13 +41,14 @@ use zepto_transport::Transport;
 
 /// Copies that a shard fetches for at a time, each with one page.
 const TRANSFERS_MAX: usize = 4;
-/// Steps of half a chunk that one block of the journal takes. New ticks wait for that block, too.
+/// Most steps, of half a chunk each, that go into one block of the journal. New ticks in that block
+/// wait until all of it is written.
 const STEPS_PER_BLOCK: u32 = 16;
 /// Pause after a request without a page.
 const AGAIN_AFTER: Duration = Duration::from_millis(10);
 /// Time after which a request counts as lost in a full queue.
 const LOST_AFTER: Duration = Duration::from_millis(2 * FETCH_MS);
-/// Time between two reports of mended copies.
+/// Time between two reports of repaired copies.
 const REPORT_EVERY: Duration = Duration::from_millis(200);
 
 /// What a shard has its node do. If that is lost, the shard asks again.
@@ -62,64 +64,98 @@ pub enum Errand {
 /// Takes errands on the thread of the shard, so it must not wait.
 pub type Errands = Box<dyn FnMut(Errand) + Send>;
 
+/// A request for a page, and the node that is asked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Request {
+    pub node: NodeId,
+    pub fetch: Fetch,
+}
+
+/// A request that has no answer yet.
+#[derive(Clone, Copy)]
+struct Asked {
+    request: Request,
+    /// When it counts as lost, and is sent again.
+    lost_at: Nanos,
+}
+
+impl Request {
+    fn send(self, errands: &mut Errands, now: Nanos) -> Asked {
+        errands(Errand::Fetch(self.node, self.fetch));
+        Asked { request: self, lost_at: now.after(LOST_AFTER) }
+    }
+}
+
 /// The fetches of a shard.
 #[derive(Default)]
 pub(crate) struct Fetcher {
     pub errands: Option<Errands>,
     pub size: PageSize,
-    /// The copies that wait for their turn, each with whether it is optional.
+    /// The copies that wait for a transfer, each with whether it is optional. Optional ones sort
+    /// last.
     queue: BTreeSet<(bool, PartitionId)>,
-    /// Those that wait for the next view, because a member with their ticks is restarting.
+    /// The copies that wait for the next view, because a member with their ticks is restarting.
     deferred: BTreeSet<PartitionId>,
+    /// Deferred copies whose view has come. They join the queue in the next step.
+    resumed: BTreeSet<PartitionId>,
     /// The block of the journal with the last stored ticks, and the steps in it.
-    block: (u64, u32),
+    block: u64,
+    block_steps: u32,
     /// With history: the copy that has stored a part of its page. Only whole pages are settled and
     /// can be evicted, so that page does not wait for memory, and all others wait for it.
     storing: Option<PartitionId>,
     node: NodeId,
     transfers: BTreeMap<PartitionId, Transfer>,
-    mends: BTreeMap<PartitionId, Mend>,
+    repairs: BTreeMap<PartitionId, HoleRepair>,
     patcher: Patcher,
     checks: Checks,
-    /// The checkpoint that has all mended ticks, and the time of the next report.
+    /// The checkpoint of the journal that has all repaired ticks.
     checkpoint: u64,
+    /// The earliest time for the next report of repaired copies.
     report_at: Nanos,
 }
 
+/// How far a copy is with its next page.
 enum Transfer {
     Ready,
-    /// With the time at which the request counts as lost.
-    Asked((NodeId, Fetch), Nanos),
-    Answered((NodeId, Fetch), Result<Fetched, NoPage>),
-    /// It keeps its turn until then, which bounds the rate of requests.
+    Asked(Asked),
+    Answered(Request, Result<Fetched, NoPage>),
+    /// The source had no page yet. The copy keeps its place among the transfers until this time,
+    /// which bounds the rate of requests.
     Paused(Nanos),
 }
 
 impl Fetcher {
+    /// The partitions whose fills wait until the owner has [read](check) their cold ticks.
+    pub fn unchecked(&self) -> &BTreeSet<PartitionId> {
+        self.checks.unchecked()
+    }
+
     pub fn is_idle(&self) -> bool {
         self.queue.is_empty()
             && self.transfers.is_empty()
-            && self.mends.is_empty()
+            && self.repairs.is_empty()
             && self.patcher.is_idle()
     }
 
-    /// Begins and ends the mending of copies, after the ledger has followed a view.
-    pub fn install(&mut self, me: Identity, placement: &Placement, ledger: &mut Ledger) {
+    /// Begins and ends the repair of copies, after the ledger has followed a view.
+    pub fn install(&mut self, me: Identity, placement: &Placement, ledger: &Ledger) {
         self.checks.install(placement, ledger);
         self.node = me.node;
-        if let Some(before) = &ledger.view {
+        if let Some(before) = ledger.view() {
             self.patcher.follow(before.placement(), placement);
         }
-        ledger.unfetched.extend(core::mem::take(&mut self.deferred));
-        self.mends.retain(|id, mend| placement.mending_since(*id) == Some(mend.report.since));
+        self.resumed.append(&mut self.deferred);
+        self.repairs
+            .retain(|id, repair| placement.repairing_since(*id) == Some(repair.report.since));
         let member = placement.member(me.node).filter(|it| it.incarnation == me.incarnation);
         let is_mine = |id: &_| member.is_some_and(|it| shard_of(*id, it.shards) == me.shard);
         for partition in placement.owned_by(me.node).filter(is_mine) {
-            if let Some(since) = placement.mending_since(partition)
-                && !self.mends.contains_key(&partition)
+            if let Some(since) = placement.repairing_since(partition)
+                && !self.repairs.contains_key(&partition)
             {
                 let sources = placement.sources(partition, me.node).collect();
-                self.mends.insert(partition, Mend::new(ledger, partition, since, sources));
+                self.repairs.insert(partition, HoleRepair::new(ledger, partition, since, sources));
                 self.transfers.remove(&partition);
                 self.enqueue(partition, placement);
             }
@@ -133,17 +169,12 @@ impl Fetcher {
     }
 
     /// Takes the answer to a request.
-    pub fn take(
-        &mut self,
-        request: (NodeId, Fetch),
-        answer: Result<Fetched, NoPage>,
-        ledger: &mut Ledger,
-    ) {
+    pub fn take(&mut self, request: Request, answer: Result<Fetched, NoPage>, ledger: &mut Ledger) {
         if self.patcher.awaits(request) {
-            return self.patcher.take(request.1.partition, answer, ledger);
+            return self.patcher.take(request.fetch.partition, answer, ledger);
         }
-        if let Some(transfer) = self.transfers.get_mut(&request.1.partition)
-            && matches!(transfer, Transfer::Asked(asked, _) if *asked == request)
+        if let Some(transfer) = self.transfers.get_mut(&request.fetch.partition)
+            && matches!(transfer, Transfer::Asked(asked) if asked.request == request)
         {
             *transfer = Transfer::Answered(request, answer);
         }
@@ -151,7 +182,7 @@ impl Fetcher {
 
     /// Goes on with the checks and the holes of cold ticks. Returns how many checks got further.
     pub fn tend_cold(&mut self, ledger: &mut Ledger, now: Nanos) -> usize {
-        let Some(errands) = self.errands.as_mut().filter(|_| ledger.store.has_history()) else {
+        let Some(errands) = self.errands.as_mut().filter(|_| ledger.store().has_history()) else {
             return 0;
         };
         self.patcher.advance(ledger, self.node, now, errands);
@@ -160,11 +191,14 @@ impl Fetcher {
 
     /// Takes one step for each copy whose turn it is. Returns how many got further.
     pub fn advance(&mut self, ledger: &mut Ledger, now: Nanos) -> usize {
-        if self.is_idle() && ledger.unfetched.is_empty() || self.errands.is_none() {
+        let has_new = ledger.has_unfetched() || !self.resumed.is_empty();
+        if self.is_idle() && !has_new || self.errands.is_none() {
             return 0;
         }
-        let Some(view) = ledger.view.clone() else { return 0 };
-        ledger.unfetched.drain(..).for_each(|partition| self.enqueue(partition, view.placement()));
+        let Some(view) = ledger.view().cloned() else { return 0 };
+        for partition in ledger.take_unfetched().chain(core::mem::take(&mut self.resumed)) {
+            self.enqueue(partition, view.placement());
+        }
         while self.transfers.len() < TRANSFERS_MAX
             && let Some((_, partition)) = self.queue.pop_first()
         {
@@ -174,7 +208,7 @@ impl Fetcher {
         let mut transfers = core::mem::take(&mut self.transfers);
         let mut work = 0;
         transfers.retain(|partition, transfer| {
-            let stepped = self.step((*partition, transfer), (ledger, view.placement()), now);
+            let stepped = self.step(*partition, transfer, ledger, view.placement(), now);
             work += usize::from(stepped != Some(false));
             stepped.is_some()
         });
@@ -183,16 +217,18 @@ impl Fetcher {
         work
     }
 
-    /// Returns whether the transfer got further; `None` if its turn is over.
+    /// Returns whether the transfer got further; `None` if it has ended, and frees its place.
     fn step(
         &mut self,
-        (partition, transfer): (PartitionId, &mut Transfer),
-        (ledger, placement): (&mut Ledger, &Placement),
+        partition: PartitionId,
+        transfer: &mut Transfer,
+        ledger: &mut Ledger,
+        placement: &Placement,
         now: Nanos,
     ) -> Option<bool> {
-        let mend = self.mends.get_mut(&partition).filter(|mend| !mend.is_done());
-        let next = match &mend {
-            Some(mend) => mend.next(placement),
+        let repair = self.repairs.get_mut(&partition).filter(|repair| !repair.is_done());
+        let next = match &repair {
+            Some(repair) => repair.next(placement),
             None if matches!(transfer, Transfer::Ready)
                 && placement.defers_fill(partition, self.node) =>
             {
@@ -207,7 +243,9 @@ impl Fetcher {
                 self.enqueue(partition, placement);
                 return None;
             }
-            (Transfer::Asked(asked, until), Some(next)) if *asked == next && now < *until => {
+            (Transfer::Asked(asked), Some(next))
+                if asked.request == next && now < asked.lost_at =>
+            {
                 return Some(false);
             }
             (Transfer::Answered(_, Err(NoPage::Later)), _) => {
@@ -218,56 +256,74 @@ impl Fetcher {
                 answer.as_ref().ok()
             }
             (_, Some(next)) => {
-                *transfer = Transfer::Asked(next, now.after(LOST_AFTER));
-                self.errands.as_mut()?(Errand::Fetch(next.0, next.1));
+                *transfer = Transfer::Asked(next.send(self.errands.as_mut()?, now));
                 return Some(true);
             }
             (_, None) => None,
         };
-        let Some(mend) = mend else {
+        let Some(repair) = repair else {
             let fetched = fetched?;
-            // The block is still open unless it is written, or a later one has begun.
-            let steps = if ledger.is_written(self.block.0) || ledger.last_block() > self.block.0 {
-                0
-            } else {
-                self.block.1
-            };
-            let waits = match self.storing {
-                Some(storing) => storing != partition || ledger.waits_for_disk(),
-                None => ledger.holds_up_new_ticks(),
-            };
-            if (steps >= STEPS_PER_BLOCK || waits) && !ledger.disk_refuses() {
+            if !self.may_store(partition, ledger) {
                 return Some(false);
             }
-            let is_over = ledger.store_page(partition, fetched, self.size.chunk.div_ceil(2));
-            self.storing = (!is_over && ledger.store.has_history()).then_some(partition);
-            if is_over {
+            if self.store_step(partition, fetched, ledger) {
                 *transfer = Transfer::Ready;
             }
-            self.block = (ledger.last_block(), steps + 1);
             return Some(true);
         };
-        if fetched.is_none_or(|fetched| mend.take(fetched, placement)) {
-            self.checkpoint = self.checkpoint.max(mend.end_source(ledger));
-            if mend.is_done() {
-                mend.log(placement);
+        if fetched.is_none_or(|fetched| repair.take(fetched, placement)) {
+            self.checkpoint = self.checkpoint.max(repair.end_source(ledger));
+            if repair.is_done() {
+                repair.log(placement);
             }
         }
         *transfer = Transfer::Ready;
         Some(true)
     }
 
-    /// Tells the log of mended copies once they are on the disk: other copies are cut back then.
+    /// The steps that are stored in the open block of the journal.
+    fn steps_in_open_block(&self, ledger: &Ledger) -> u32 {
+        let is_closed = ledger.is_written(self.block) || ledger.last_block() > self.block;
+        if is_closed { 0 } else { self.block_steps }
+    }
+
+    /// Whether a new copy may store more of its page now. If the disk refuses ticks, the step runs
+    /// and fails, so that the owner learns of it.
+    fn may_store(&self, partition: PartitionId, ledger: &Ledger) -> bool {
+        let is_block_full = self.steps_in_open_block(ledger) >= STEPS_PER_BLOCK;
+        let waits = match self.storing {
+            Some(storing) => storing != partition || ledger.waits_for_disk(),
+            None => ledger.holds_up_new_ticks(),
+        };
+        !(is_block_full || waits) || ledger.disk_refuses()
+    }
+
+    /// Stores half a chunk of a page. Returns whether the page is over.
+    fn store_step(
+        &mut self,
+        partition: PartitionId,
+        fetched: &Fetched,
+        ledger: &mut Ledger,
+    ) -> bool {
+        self.block_steps = self.steps_in_open_block(ledger) + 1;
+        let is_over = ledger.copy_mut(partition).store_page(fetched, self.size.chunk.div_ceil(2));
+        self.storing = (!is_over && ledger.store().has_history()).then_some(partition);
+        self.block = ledger.last_block();
+        is_over
+    }
+
+    /// Reports repaired copies to the log, but only once they are on the disk: the report lets
+    /// fills cut back the copies that the ticks came from.
     fn report(&mut self, ledger: &Ledger, now: Nanos) {
-        let is_saved = ledger.journal.as_ref().is_some_and(|it| it.saved() >= self.checkpoint);
-        if now < self.report_at || !(is_saved || Defect::MendedBeforeSaved.planted()) {
+        let is_saved = ledger.journal().is_some_and(|it| it.saved() >= self.checkpoint);
+        if now < self.report_at || !(is_saved || Defect::RepairedBeforeSaved.planted()) {
             return;
         }
         let done =
-            Vec::from_iter(self.mends.values().filter(|it| it.is_done()).map(|it| it.report));
+            Vec::from_iter(self.repairs.values().filter(|it| it.is_done()).map(|it| it.report));
         if let Some(errands) = self.errands.as_mut().filter(|_| !done.is_empty()) {
             self.report_at = now.after(REPORT_EVERY);
-            errands(Errand::Propose(Command::Journal(Box::new(JournalStep::Mended(done)))));
+            errands(Errand::Propose(Command::Journal(Box::new(JournalStep::Repaired(done)))));
         }
     }
 }
@@ -277,7 +333,7 @@ impl<T: Transport> Shard<T> {
     pub(crate) fn draft(&mut self, fetch: Fetch) -> Result<Draft, NoPage> {
         let size = self.fetcher.size;
         match fetch.purpose {
-            Purpose::Mend { .. } => mend::draft(&self.ledger, fetch, size).ok_or(NoPage::End),
+            Purpose::Repair { .. } => hole::draft(&self.ledger, fetch, size).ok_or(NoPage::End),
             Purpose::Fill { attempt, .. } if attempt.0 != self.identity.incarnation => {
                 Err(NoPage::End)
             }

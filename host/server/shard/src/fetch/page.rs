@@ -74,7 +74,7 @@ impl Draft {
         let mut encoder = Encoder::new(size.chunk);
         page.to = cold.first_of(&(from..page.to), size.ticks).end;
         let series = match fetch.purpose {
-            Purpose::Mend { series, .. } => series,
+            Purpose::Repair { series, .. } => series,
             Purpose::Fill { .. } => ColdImage::ALL_SERIES,
         };
         match (cold.load(series, from..page.to, &mut all)?.first(), fetch.purpose) {

@@ -1,15 +1,15 @@
-//! Mends the cold holes of a copy that is in use, from all other copies.
+//! Repairs the cold holes of a copy that is in use, from all other copies.
 //!
 //! A *round* asks them for one hole after another. The journal takes their ticks as patches, and
 //! its next checkpoint closes the holes. If some are left, a later round asks again.
 //!
 //! The ticks of a copy that may have another history count only if they have the digest of the
-//! hole. If nothing else mends it, they are set aside, because a fill is about to replace their
+//! hole. If nothing else repairs it, they are set aside, because a fill is about to replace their
 //! copy.
 
-use super::mend::{has_digest, whole_from};
+use super::hole::{complete_from, deleted_since, has_digest, request};
 use super::page::order;
-use super::{Errand, Errands, Fetched, LOST_AFTER, TRANSFERS_MAX};
+use super::{Asked, Errands, Fetched, Request, TRANSFERS_MAX};
 use crate::Shard;
 use crate::ledger::Ledger;
 use core::time::Duration;
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use zepto_cluster::recovery::holes::Source;
 use zepto_cluster::topology::Placement;
 use zepto_core::defect::Defect;
-use zepto_core::fetch::{Fetch, NoPage, Purpose};
+use zepto_core::fetch::{NoPage, Page};
 use zepto_core::time::Nanos;
 use zepto_core::{Epoch, NodeId, PartitionId, Tick};
 use zepto_journal::Patch;
@@ -28,7 +28,7 @@ use zepto_transport::Transport;
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// The mending of one copy.
+/// The repair of one copy.
 #[derive(Default)]
 struct Patching {
     /// The holes and the other copies when the round began.
@@ -44,11 +44,12 @@ struct Patching {
     /// What it has sent of the hole, in case that only the digest can tell whether it is right.
     sent: Vec<Tick>,
     /// The request without an answer, and when it counts as lost.
-    asked: Option<((NodeId, Fetch), Nanos)>,
-    /// Whether a source has not answered, or has had all of the start of a hole.
-    has_hope: bool,
-    /// The rounds in a row before this one that had no hope, and have changed nothing.
-    in_vain: u8,
+    asked: Option<Asked>,
+    /// Whether another round may get further: a source has not answered, or has closed the start of
+    /// a hole.
+    may_succeed: bool,
+    /// The rounds in a row before this one in which all sources answered, and no hole changed.
+    futile_rounds: u8,
     /// The checkpoint with the last patch, and the block with the last ticks that were set aside.
     checkpoint: u64,
     block: u64,
@@ -58,15 +59,18 @@ struct Patching {
 
 impl Patching {
     /// Begins a round if one is due. Returns false once the copy has no cold hole.
-    fn go_on(
+    fn begin_round_if_due(
         &mut self,
-        (ledger, placement): (&Ledger, &Placement),
-        (me, partition): (NodeId, PartitionId),
+        ledger: &Ledger,
+        placement: &Placement,
+        me: NodeId,
+        partition: PartitionId,
         now: Nanos,
     ) -> bool {
-        let cold = ledger.store.cold(partition).filter(|cold| !cold.saved.holes.is_empty());
-        let journal = ledger.journal.as_ref().filter(|journal| !journal.is_sealed());
-        let (Some(cold), Some(copy)) = (cold, journal.and_then(|it| it.copy(partition))) else {
+        let cold = ledger.store().cold(partition).filter(|cold| !cold.saved.holes.is_empty());
+        let journal = ledger.journal().filter(|journal| !journal.is_sealed());
+        let Some(cold) = cold else { return false };
+        let Some(copy) = journal.and_then(|it| it.copy(partition)) else {
             return false;
         };
         let is_unsaved = journal.is_some_and(|journal| {
@@ -75,7 +79,7 @@ impl Patching {
         if self.next(partition).is_some() && copy.base_epoch == self.base_epoch || is_unsaved {
             return true;
         }
-        let sources = sources(placement, (me, partition), copy.base_epoch);
+        let sources = sources(placement, me, partition, copy.base_epoch);
         let is_same = (&self.holes, &self.sources, self.base_epoch)
             == (&cold.saved.holes, &sources, copy.base_epoch);
         if !is_same || now.since(self.began) >= self.pause {
@@ -86,31 +90,30 @@ impl Patching {
                 base_epoch: copy.base_epoch,
                 pause,
                 began: now,
-                in_vain: if is_same && !self.has_hope { self.in_vain.saturating_add(1) } else { 0 },
+                futile_rounds: if is_same && !self.may_succeed {
+                    self.futile_rounds.saturating_add(1)
+                } else {
+                    0
+                },
                 ..Self::default()
             };
         }
         true
     }
 
-    /// The second round in vain has set aside what it could not use.
-    fn is_unmended(&self) -> bool {
-        self.in_vain >= 2
+    /// Whether no source can close the holes. That takes two futile rounds, because the second one
+    /// sets aside the ticks that it cannot use.
+    fn is_beyond_repair(&self) -> bool {
+        self.futile_rounds >= 2
     }
 
     /// The next request of the round.
-    fn next(&self, partition: PartitionId) -> Option<(NodeId, Fetch)> {
+    fn next(&self, partition: PartitionId) -> Option<Request> {
         let hole = self.holes.get(self.hole)?;
-        let source = self.sources.get(self.source)?;
-        let purpose = Purpose::Mend {
-            base_epoch: source.base_epoch,
-            to: hole.range().end,
-            series: hole.series,
-        };
-        Some((source.node, Fetch { partition, from: self.reached.max(hole.sequences.0), purpose }))
+        Some(request(partition, hole, self.sources.get(self.source)?, self.reached))
     }
 
-    /// Takes the answer to that request.
+    /// Takes the answer to [`Self::next`].
     fn take(
         &mut self,
         answer: Result<Fetched, NoPage>,
@@ -118,93 +121,96 @@ impl Patching {
         ledger: &mut Ledger,
     ) {
         self.asked = None;
-        self.has_hope |= matches!(answer, Err(NoPage::Later));
-        let (Some(&hole), Some(&source)) =
-            (self.holes.get(self.hole), self.sources.get(self.source))
-        else {
+        self.may_succeed |= matches!(answer, Err(NoPage::Later));
+        let Some(&hole) = self.holes.get(self.hole) else { return };
+        let Some(&source) = self.sources.get(self.source) else {
             return;
         };
         let from = self.reached.max(hole.sequences.0);
         let answer = answer.ok().filter(|fetched| fetched.page.to > from);
-        (self.reached, self.has_lacked) = (u64::MAX, self.has_lacked || answer.is_none());
+        self.reached = u64::MAX;
+        self.has_lacked |= answer.is_none();
         if let Some(Fetched { ticks, page }) = answer {
             self.reached = page.to;
-            let was_in_sync = ledger
-                .view
-                .as_ref()
-                .is_some_and(|it| it.placement().was_in_sync(partition, source.node));
-            let settled = if was_in_sync { ledger.recorded_settled(partition) } else { 0 };
-            // Nothing tells any more which ticks of a copy that was away for so long are deleted.
-            let forgotten = ledger.view.as_ref().map_or(0, |it| it.placement().deletions.forgotten);
-            let same_below = if page.deleted < forgotten { 1 } else { source.same_below };
-            let sure = page.settled.max(settled).min(same_below);
+            let sure = sure_below(ledger, partition, &source, &page);
             if sure < hole.range().end {
                 let times = hole.times.0..=hole.times.1;
                 self.sent.extend(ticks.iter().filter(|tick| times.contains(&tick.event_time_ns)));
             }
             let unsure = Vec::from_iter(
-                ticks.iter().filter(|it| self.in_vain == 1 && it.sequence >= sure).copied(),
+                ticks.iter().filter(|it| self.futile_rounds == 1 && it.sequence >= sure).copied(),
             );
-            if let Some(journal) = ledger.journal.as_mut().filter(|_| !unsure.is_empty()) {
+            if let Some(journal) = ledger.journal_mut().filter(|_| !unsure.is_empty()) {
                 self.block = journal.set_fetched_aside(partition, &unsure, page.deleted);
             }
             let mut patch = Patch {
                 hole,
                 sequences: from..page.to.min(sure),
                 ticks,
-                is_whole: whole_from(&page, &hole) <= from,
+                is_whole: complete_from(&page, &hole) <= from,
             };
             self.has_lacked |= !patch.is_whole || sure < page.to;
             if page.to >= hole.range().end && has_digest(&hole, self.sent.iter().copied()) {
                 self.sent.sort_by_key(order);
-                (patch.sequences, patch.ticks, patch.is_whole) =
-                    (hole.range(), core::mem::take(&mut self.sent), true);
+                patch.sequences = hole.range();
+                patch.ticks = core::mem::take(&mut self.sent);
+                patch.is_whole = true;
             }
-            self.give(patch, (partition, page.deleted), ledger);
+            self.give(patch, partition, page.deleted, ledger);
         }
         if self.reached >= hole.range().end {
-            (self.source, self.reached, self.sent) = (self.source + 1, 0, Vec::new());
+            self.source += 1;
+            self.reached = 0;
+            self.sent = Vec::new();
             if !core::mem::take(&mut self.has_lacked) || self.source == self.sources.len() {
-                (self.hole, self.source) = (self.hole + 1, 0);
+                self.hole += 1;
+                self.source = 0;
             }
         }
     }
 
-    /// Gives the journal what still fits the copy. The source had carried out the deletions up to
-    /// an index.
+    /// Gives the journal the part of a patch that is still cold and not deleted. The source had
+    /// carried out the deletions up to the index `deleted`.
     fn give(
         &mut self,
         mut patch: Patch,
-        (partition, deleted): (PartitionId, u64),
+        partition: PartitionId,
+        deleted: u64,
         ledger: &mut Ledger,
     ) {
-        let (Some(journal), Some(view)) = (&mut ledger.journal, &ledger.view) else { return };
+        let Some(view) = ledger.view().cloned() else { return };
         let deletions = &view.placement().deletions;
-        let lacking = Vec::from_iter(
-            deletions.after(deleted).filter(|_| !Defect::PatchRevivesDeleted.planted()),
-        );
-        let end = patch.sequences.end.min(ledger.store.border(partition));
+        let is_deleted = deleted_since(deletions, partition, deleted);
+        let end = patch.sequences.end.min(ledger.store().border(partition));
         patch.sequences.end = end;
         patch.ticks.retain(|tick| {
-            tick.sequence < end && !lacking.iter().any(|(_, it)| it.has(partition, tick))
+            tick.sequence < end && (!is_deleted(tick) || Defect::PatchRevivesDeleted.planted())
         });
+        let Some(journal) = ledger.journal_mut() else { return };
         let fits = deletions.has_all_after(deleted)
             && journal.copy(partition).is_some_and(|copy| copy.base_epoch == self.base_epoch);
         if fits && !patch.sequences.is_empty() && (patch.is_whole || !patch.ticks.is_empty()) {
             // A hole shrinks only from its start.
-            self.has_hope |= patch.is_whole && patch.sequences.contains(&patch.hole.sequences.0);
+            self.may_succeed |= patch.is_whole && patch.sequences.contains(&patch.hole.sequences.0);
             self.checkpoint = journal.patch(partition, patch);
         }
     }
 }
 
-/// The copies that other running members may have, for one with a base epoch.
-fn sources(
-    placement: &Placement,
-    (me, partition): (NodeId, PartitionId),
-    own: Epoch,
-) -> Vec<Source> {
-    let (Some(assignment), mut all) = (placement.assignment(partition), Vec::new()) else {
+/// The sequence below which the ticks of a page are certain to be of the history of this copy.
+fn sure_below(ledger: &Ledger, partition: PartitionId, source: &Source, page: &Page) -> u64 {
+    let was_in_sync =
+        ledger.view().is_some_and(|it| it.placement().was_in_sync(partition, source.node));
+    let settled = if was_in_sync { ledger.recorded_settled(partition) } else { 0 };
+    // Nothing tells any more which ticks of a copy that was away for so long are deleted.
+    let forgotten = ledger.view().map_or(0, |it| it.placement().deletions.forgotten);
+    let same_below = if page.deleted < forgotten { 1 } else { source.same_below };
+    page.settled.max(settled).min(same_below)
+}
+
+/// The copies that other running members may have. `own` is the base epoch of the local copy.
+fn sources(placement: &Placement, me: NodeId, partition: PartitionId, own: Epoch) -> Vec<Source> {
+    let Some(assignment) = placement.assignment(partition) else {
         return Vec::new();
     };
     let shared = |node, base_epoch| {
@@ -213,6 +219,7 @@ fn sources(
         let trusted = offered.map_or(u64::MAX, |copy| placement.undisputed_below(node, copy));
         placement.shared_below(partition, base_epoch).unwrap_or(1).min(trusted)
     };
+    let mut all = Vec::new();
     for node in placement.members.iter().filter(|it| it.takes_part() && it.id != me).map(|it| it.id)
     {
         let current = (assignment.holds(node) || assignment.is_filling(node))
@@ -239,12 +246,15 @@ pub(super) struct Patcher {
 
 impl Patcher {
     /// Whether no running copy has the ticks of a hole.
-    pub fn is_unmended(&self, partition: PartitionId, hole: &Bounds) -> bool {
-        self.copies.get(&partition).is_some_and(|it| it.is_unmended() && it.holes.contains(hole))
+    pub fn is_beyond_repair(&self, partition: PartitionId, hole: &Bounds) -> bool {
+        self.copies
+            .get(&partition)
+            .is_some_and(|it| it.is_beyond_repair() && it.holes.contains(hole))
     }
 
-    /// Begins to hope again if a new view may have other copies. A named producer that fails at a
-    /// hole makes a view each time that it opens, which must not keep the hole from being given up.
+    /// Forgets the futile rounds if a new view may bring other sources. Other views do not count: a
+    /// named producer that fails at a hole makes one each time that it opens, and the hole could
+    /// never be given up.
     pub fn follow(&mut self, before: &Placement, now: &Placement) {
         if self.is_idle() {
             return;
@@ -257,9 +267,11 @@ impl Patcher {
         if is_same {
             return;
         }
-        self.copies
-            .values_mut()
-            .for_each(|copy| (copy.in_vain, copy.has_hope, copy.pause) = (0, true, PAUSE_MIN));
+        self.copies.values_mut().for_each(|copy| {
+            copy.futile_rounds = 0;
+            copy.may_succeed = true;
+            copy.pause = PAUSE_MIN;
+        });
     }
 
     pub fn is_idle(&self) -> bool {
@@ -268,42 +280,41 @@ impl Patcher {
 
     /// Sends the requests that are due.
     pub fn advance(&mut self, ledger: &mut Ledger, me: NodeId, now: Nanos, errands: &mut Errands) {
-        let (Some(journal), Some(view)) = (&mut ledger.journal, &ledger.view) else { return };
+        if ledger.view().is_none() {
+            return;
+        }
+        let Some(journal) = ledger.journal_mut() else { return };
         for partition in journal.take_holed() {
             self.copies.entry(partition).or_default();
         }
         if self.is_idle() || now < self.due || !journal.takes_patch() {
             return;
         }
+        let Some(view) = ledger.view() else { return };
         self.due = now.after(PAUSE_MIN);
         let mut asked = self
             .copies
             .values()
-            .filter(|copy| copy.asked.is_some_and(|(_, lost)| now < lost))
+            .filter(|copy| copy.asked.is_some_and(|asked| now < asked.lost_at))
             .count();
         self.copies.retain(|&partition, copy| {
-            if asked >= TRANSFERS_MAX || copy.asked.is_some_and(|(_, lost)| now < lost) {
+            if asked >= TRANSFERS_MAX || copy.asked.is_some_and(|asked| now < asked.lost_at) {
                 return true;
             }
-            let has_holes = copy.go_on((ledger, view.placement()), (me, partition), now);
-            copy.asked = copy
-                .next(partition)
-                .filter(|_| has_holes)
-                .map(|next| (next, now.after(LOST_AFTER)));
-            if let Some(((node, fetch), _)) = copy.asked {
-                errands(Errand::Fetch(node, fetch));
-                asked += 1;
-            }
+            let has_holes = copy.begin_round_if_due(ledger, view.placement(), me, partition, now);
+            copy.asked =
+                copy.next(partition).filter(|_| has_holes).map(|next| next.send(errands, now));
+            asked += usize::from(copy.asked.is_some());
             has_holes
         });
     }
 
     /// Whether it waits for the answer to a request.
-    pub fn awaits(&self, request: (NodeId, Fetch)) -> bool {
+    pub fn awaits(&self, request: Request) -> bool {
         self.copies
-            .get(&request.1.partition)
+            .get(&request.fetch.partition)
             .and_then(|copy| copy.asked)
-            .is_some_and(|it| it.0 == request)
+            .is_some_and(|it| it.request == request)
     }
 
     /// Takes that answer.
@@ -323,18 +334,19 @@ impl Patcher {
 impl<T: Transport> Shard<T> {
     /// The cold holes whose ticks no running copy has.
     pub fn unmended(&self) -> Vec<(PartitionId, Bounds)> {
-        let copies = self.fetcher.patcher.copies.iter().filter(|(_, copy)| copy.is_unmended());
+        let copies = self.fetcher.patcher.copies.iter().filter(|(_, copy)| copy.is_beyond_repair());
         copies.flat_map(|(id, copy)| copy.holes.iter().map(|hole| (*id, *hole))).collect()
     }
 
+    /// Closes holes without their ticks, by giving the journal empty patches.
     pub(crate) fn discard(&mut self, holes: &[(PartitionId, Bounds)]) {
         for (partition, hole) in holes {
             if self
                 .ledger
-                .store
+                .store()
                 .cold(*partition)
                 .is_some_and(|cold| cold.saved.holes.contains(hole))
-                && let Some(journal) = &mut self.ledger.journal
+                && let Some(journal) = self.ledger.journal_mut()
             {
                 journal.patch(
                     *partition,

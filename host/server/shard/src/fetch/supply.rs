@@ -20,9 +20,10 @@ const FALLS_BEHIND_MAX: u64 = 1 << 20;
 pub(crate) struct Supply {
     attempt: u64,
     base_epoch: Epoch,
+    /// The copy fetches the ticks below this sequence.
     pub frontier: u64,
-    /// The epoch of the last record, and the slot after the first one.
-    told: Option<(Epoch, u64)>,
+    /// `None` until the copy was told a frontier.
+    told: Option<Told>,
     /// As of the last request: the end of the copy, and the ticks that it has stored.
     pub reached: u64,
     stored: u64,
@@ -35,56 +36,68 @@ pub(crate) struct Supply {
     pub is_over: bool,
 }
 
+/// The records that have told a copy its frontier.
+#[derive(Clone, Copy, Debug)]
+struct Told {
+    /// The epoch of the last record.
+    epoch: Epoch,
+    /// The index of the slot after the first record.
+    first_end: u64,
+}
+
 impl Supply {
     pub fn new(attempt: u64, base_epoch: Epoch, frontier: u64) -> Self {
-        let (told, stored, is_near, is_too_slow, is_over) = Default::default();
         Self {
             attempt,
             base_epoch,
             frontier,
-            told,
+            told: None,
             reached: 1,
-            stored,
+            stored: 0,
             behind_min: u64::MAX,
-            is_near,
-            is_too_slow,
-            is_over,
+            is_near: false,
+            is_too_slow: false,
+            is_over: false,
         }
     }
 
     /// Whether the copy has taken all that came before the first record.
     pub fn is_confirmed(&self, acknowledged: u64) -> bool {
-        self.told.is_some_and(|(_, end)| end <= acknowledged)
+        self.told.is_some_and(|told| told.first_end <= acknowledged)
     }
 
     /// The frontier that the copy has to be told, while so many ticks of its lane wait. A new epoch
     /// may have ended the fill there, and then the copy refuses the record.
     pub fn due(
         &self,
-        (ledger, partition): (&Ledger, PartitionId),
+        ledger: &Ledger,
+        partition: PartitionId,
         waiting: usize,
         size: PageSize,
     ) -> Option<u64> {
         let most = if self.is_near { FILL_WAITING_MAX / 2 } else { size.ticks as usize / 2 };
         if waiting >= most
-            && let Some(next) = ledger.store.next_sequence(partition)
+            && let Some(next) = ledger.store().next_sequence(partition)
             && let Some(frontier) = ledger.own_watermark(partition)
             && frontier > self.frontier.midpoint(next)
         {
             return Some(frontier);
         }
-        self.told.is_none_or(|(epoch, _)| epoch != ledger.epoch(partition)).then_some(self.frontier)
+        self.told.is_none_or(|told| told.epoch != ledger.epoch(partition)).then_some(self.frontier)
     }
 
-    /// The record with such a frontier, for the slot with this index.
+    /// The record that tells the copy a [due](Self::due) frontier, for the slot with this index.
     pub fn tell(
         &mut self,
         partition: PartitionId,
         below: u64,
-        (epoch, index): (Epoch, u64),
+        epoch: Epoch,
+        index: u64,
     ) -> Control {
         self.is_near &= below == self.frontier;
-        (self.frontier, self.told) = (below, Some((epoch, self.told.map_or(index + 1, |it| it.1))));
+        self.frontier = below;
+        let first_end = self.told.map_or(index + 1, |told| told.first_end);
+        self.told = Some(Told { epoch, first_end });
         Control::Fetch { partition, below, attempt: self.attempt }
     }
 
@@ -104,10 +117,11 @@ impl Supply {
         let is_current =
             (attempt.1, ledger.base_epoch(partition)) == (self.attempt, self.base_epoch);
         let image =
-            ledger.store.image(partition, false).filter(|_| is_current).ok_or(NoPage::End)?;
+            ledger.store().image(partition, false).filter(|_| is_current).ok_or(NoPage::End)?;
         let new = stored.unwrap_or(0).min(self.frontier).saturating_sub(self.stored);
-        ledger.counters.rows_copied += new;
-        (self.stored, self.reached) = (self.stored + new, from.clamp(self.reached, self.frontier));
+        ledger.counters_mut().rows_copied += new;
+        self.stored += new;
+        self.reached = from.clamp(self.reached, self.frontier);
         self.is_over |=
             has_failed || from > self.frontier || from == self.frontier && stored.is_some();
         if self.is_over {

@@ -4,7 +4,7 @@ use super::replay::Replay;
 use crate::fetch::{Errand, Errands};
 use crate::guard::Guard;
 use crate::ledger::role::PartitionRole;
-use crate::ledger::{Bound, Ledger};
+use crate::ledger::{Appended, Bound, Ledger};
 use crate::replicate::send::SendLanes;
 use crate::run::{Run, RunBuffer};
 use crate::terms::{IngestLaneTerms, LaneEnd};
@@ -19,7 +19,8 @@ use zepto_core::{Epoch, PartitionId, ProducerId, Refusal};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
 
-/// A batch waits for the journal as for two more lanes, whose positions are numbers of blocks.
+/// A batch waits for the journal as it does for a replica. These two lane numbers stand for the
+/// written and the synced blocks.
 const WRITTEN: u32 = u32::MAX;
 const SYNCED: u32 = u32::MAX - 1;
 
@@ -34,15 +35,18 @@ pub(crate) struct IngestLane<X: Transport> {
     /// Why its ticks are refused, once it has named the producer of another identity, or has
     /// replayed ticks that were not found.
     denial: Option<Refusal>,
-    /// By the lane's index of a producer.
+    /// The bound producers, by the index that their ticks carry in this lane.
     bound: Vec<Option<Bound>>,
     settling: Settling,
     recheck: Option<Recheck>,
-    /// Partitions whose copies changed while ticks waited for them. Nobody may send these again, so
-    /// the lane itself makes them readable: otherwise a comparison would miss and repeat them.
+    /// Partitions with stored ticks that did not become readable, because their copies changed
+    /// meanwhile. The producer may never send these again, so the lane has them confirmed itself.
+    /// Otherwise a later writer that compares its rows would miss them, and store them twice.
     hidden: BTreeSet<PartitionId>,
+    /// The fencing token with which the lane began, if its writer has a name or a lease.
     token: Option<Epoch>,
-    /// Once the token is no longer valid: what the lane had bound.
+    /// Set once the lane takes no more ticks. It keeps the bound producers, to unbind them when the
+    /// lane ends.
     fenced: Option<Vec<Option<Bound>>>,
     /// Set once the lane has bound a named producer.
     replay: Option<Box<Replay>>,
@@ -54,6 +58,27 @@ struct Recheck {
     /// The next slot to check; the last one is below `consumed`.
     from: u64,
     uncommitted: BTreeSet<PartitionId>,
+}
+
+impl Recheck {
+    /// Why an unsettled slot has to be refused, if at all.
+    fn refusal(&self, slot: &Slot, ledger: &Ledger) -> Option<Refusal> {
+        if slot::is_control(slot) {
+            return None;
+        }
+        let partition = ledger.partition_of(slot);
+        if !ledger.owns(partition) {
+            return Some(Refusal::NotOwner);
+        }
+        self.uncommitted.contains(&partition).then_some(Refusal::NotEnoughCopies)
+    }
+}
+
+/// Numbers of slots since a lane was opened.
+pub(crate) struct Progress {
+    pub published: u64,
+    pub taken: u64,
+    pub settled: u64,
 }
 
 /// What happened to a slot.
@@ -95,6 +120,7 @@ impl<X: Transport> IngestLane<X> {
         }
     }
 
+    /// Refuses all further ticks: without a bound producer, none is appended.
     fn fence(&mut self) {
         self.fenced.get_or_insert_default().append(&mut self.bound);
         self.replay = None;
@@ -144,9 +170,12 @@ impl<X: Transport> IngestLane<X> {
         self.bound.iter().chain(earlier).flatten().map(|bound| bound.index)
     }
 
-    /// Published, taken and settled slots since the lane was opened.
-    pub fn progress(&self) -> (u64, u64, u64) {
-        (self.lane.tail(), self.lane.consumed(), self.lane.settled())
+    pub fn progress(&self) -> Progress {
+        Progress {
+            published: self.lane.tail(),
+            taken: self.lane.consumed(),
+            settled: self.lane.settled(),
+        }
     }
 
     /// Takes at most one batch.
@@ -176,10 +205,10 @@ impl<X: Transport> IngestLane<X> {
         if !self.continue_recheck(ledger) {
             return Ok(0);
         }
-        if ledger.holds_up_new_ticks() || (self.terms.is_synced && ledger.journal.is_none()) {
+        if ledger.holds_up_new_ticks() || (self.terms.is_synced && ledger.journal().is_none()) {
             return Ok(0);
         }
-        let taken = |ledger: &Ledger| ledger.counters.appended + ledger.counters.duplicates;
+        let taken = |ledger: &Ledger| ledger.counters().appended + ledger.counters().duplicates;
         let first = self.lane.consumed();
         let taken_before = taken(ledger);
         let end = first + available.min(LANE_BATCH as u64);
@@ -187,7 +216,7 @@ impl<X: Transport> IngestLane<X> {
         while at < end {
             // A slot that waits is read again in every round.
             let ahead = if send_lanes.has_room_for_all(1) { end } else { at + 1 };
-            let mut all = buffer.read(&self.lane, at..ahead, &ledger.store);
+            let mut all = buffer.read(&self.lane, at..ahead, ledger.store());
             let run = match self.guard.as_mut().map(|guard| guard.admit(all.slots)) {
                 None => all,
                 Some(Ok(admitted)) => all.part(0..admitted),
@@ -233,7 +262,8 @@ impl<X: Transport> IngestLane<X> {
             }
             if has_room && let Some(bound) = self.producer_of(&run.slots[done]) {
                 let admits = |partition, is_open| is_open && send_lanes.route(partition).is_plain();
-                let (count, stored) = ledger.append_owned(&mut run.part(done..len), bound, admits);
+                let Appended { count, stored } =
+                    ledger.append_owned(&mut run.part(done..len), bound, admits);
                 send_lanes.send(&run.part(done..done + count), bound.index, ledger);
                 done += count;
                 if count > 0 && stored.is_ok() {
@@ -290,15 +320,15 @@ impl<X: Transport> IngestLane<X> {
                 return Ok(Step::Wait);
             }
         }
-        let Some(bound) = ledger.check(slot, partition, producer)? else {
+        let Some(bound) = ledger.check_tick(slot, partition, producer)? else {
             if let Step::Wait = self.compare(at, ledger)? {
                 return Ok(Step::Wait);
             }
-            ledger.counters.duplicates += 1;
+            ledger.counters_mut().duplicates += 1;
             confirm_stored(partition, ledger, send_lanes);
             return Ok(Step::Done);
         };
-        if let (0, stored) = ledger.append_owned(&mut tick, bound, |_, _| true) {
+        if let Appended { count: 0, stored } = ledger.append_owned(&mut tick, bound, |_, _| true) {
             return stored.and(Err(Refusal::Overloaded));
         }
         send_lanes.send(&tick, bound.index, ledger);
@@ -371,8 +401,8 @@ impl<X: Transport> IngestLane<X> {
         if self.lane.refuse(at, 1, reason.code()).is_err() {
             return Step::Wait;
         }
-        ledger.counters.refused += 1;
-        ledger.counters.refused_by.add(reason.code(), 1);
+        ledger.counters_mut().refused += 1;
+        ledger.counters_mut().refused_by.add(reason.code(), 1);
         Step::Done
     }
 
@@ -387,7 +417,7 @@ impl<X: Transport> IngestLane<X> {
     ) -> Step {
         let step = self.refuse(at, Refusal::Overloaded, ledger);
         if matches!(step, Step::Done) {
-            ledger.store.count_refused(ledger.store.is_full().into());
+            ledger.store().count_refused(ledger.store().is_full().into());
             send_lanes.count_refused(partition);
         }
         step
@@ -398,7 +428,7 @@ impl<X: Transport> IngestLane<X> {
         match slot::control_of(slot) {
             Ok(_) if self.fenced.is_some() => {}
             Ok(Control::Token(token)) if self.bound.is_empty() => {
-                let Some(view) = ledger.view.as_ref().filter(|view| view.index() >= token.0) else {
+                let Some(view) = ledger.view().filter(|view| view.index() >= token.0) else {
                     // No tick is taken yet, so a sender that has left needs no answer.
                     return if self.lane.is_left() { Err(LaneEnd::HungUp) } else { Ok(Step::Wait) };
                 };
@@ -425,21 +455,22 @@ impl<X: Transport> IngestLane<X> {
             self.bound.resize(index + 1, None);
         }
         if let Some(old) = self.bound[index] {
-            ledger.producers.unbind(old.index, now);
+            ledger.producers_mut().unbind(old.index, now);
         }
         if let Some(guard) = self.guard.as_mut().filter(|it| !it.rights.has_producer(producer)) {
-            (self.bound[index], self.denial) = (None, Some(guard.rights.deny()));
+            self.bound[index] = None;
+            self.denial = Some(guard.rights.deny());
             return;
         }
         // If there is no room for the producer, its ticks are refused with `UnknownProducer`.
-        self.bound[index] = ledger.producers.bind(producer, now).ok().and_then(|index| {
+        self.bound[index] = ledger.producers_mut().bind(producer, now).ok().and_then(|index| {
             ledger
-                .producers
+                .producers_mut()
                 .get_mut(index)?
                 .begin_session(self.token.unwrap_or_default(), self.number);
             Some(Bound { index, lane: self.number })
         });
-        if let Some(view) = ledger.view.clone() {
+        if let Some(view) = ledger.view().cloned() {
             ledger.introduce(producer, view.placement());
             let named = self.token.and_then(|token| view.placement().tokens.get(&token));
             self.replay = (named == Some(&producer)).then(|| Replay::new(producer).into());
@@ -457,10 +488,10 @@ impl<X: Transport> IngestLane<X> {
         let is_synced = self.terms.is_synced;
         if !ledger.batches_wait() && self.settling.is_empty() {
             send_lanes.finish_batch(is_synced).for_each(drop);
-            ledger.store.publish();
+            ledger.publish_all();
             self.lane.settle(end);
         } else {
-            let block = ledger.journal.as_mut().filter(|_| has_ticks).map(|journal| {
+            let block = ledger.journal_mut().filter(|_| has_ticks).map(|journal| {
                 if is_synced { (SYNCED, journal.want_sync()) } else { (WRITTEN, journal.last()) }
             });
             let tails = send_lanes.finish_batch(is_synced).chain(block);
@@ -482,7 +513,7 @@ impl<X: Transport> IngestLane<X> {
         if !self.continue_recheck(ledger) || self.settling.is_empty() {
             return 0;
         }
-        let blocks = ledger.journal.as_ref().map(|journal| (journal.written(), journal.synced()));
+        let blocks = ledger.journal().map(|journal| (journal.written(), journal.synced()));
         let (written, synced) = blocks.unwrap_or_default();
         let acknowledged = |lane| match lane {
             WRITTEN => written,
@@ -532,19 +563,7 @@ impl<X: Transport> IngestLane<X> {
         let Some(mut recheck) = self.recheck.take() else { return true };
         while recheck.from < self.lane.consumed() {
             let slot = self.lane.slot(recheck.from);
-            let reason = match slot::is_control(&slot) {
-                true => None,
-                false => {
-                    let partition = ledger.partition_of(&slot);
-                    let is_uncommitted = recheck.uncommitted.contains(&partition);
-                    if ledger.owns(partition) {
-                        is_uncommitted.then_some(Refusal::NotEnoughCopies)
-                    } else {
-                        Some(Refusal::NotOwner)
-                    }
-                }
-            };
-            if let Some(reason) = reason
+            if let Some(reason) = recheck.refusal(&slot, ledger)
                 && self.lane.refuse(recheck.from, 1, reason.code()).is_err()
             {
                 self.recheck = Some(recheck);
@@ -568,7 +587,7 @@ fn confirm_stored<T: Transport>(
     if has_replicas {
         send_lanes.confirm(partition, ledger);
     }
-    if has_replicas || ledger.journal.is_some() {
+    if has_replicas || ledger.journal().is_some() {
         ledger.mark(partition);
     }
 }

@@ -7,7 +7,7 @@ pub(crate) mod lane;
 mod replay;
 
 use crate::fetch::Errands;
-use crate::ingest::lane::IngestLane;
+use crate::ingest::lane::{IngestLane, Progress};
 use crate::ledger::Ledger;
 use crate::replicate::send::SendLanes;
 use crate::run::RunBuffer;
@@ -19,23 +19,29 @@ use zepto_cluster::view::View;
 use zepto_core::time::Nanos;
 use zepto_transport::Transport;
 
-/// So many lanes take a round about as long as its look at the sockets of resting ones.
+/// Lanes rest only if there are more than this. Polling so many takes about as long as one look at
+/// the sockets of resting lanes.
 const AWAKE_MIN: usize = 8;
 
 pub(crate) struct IngestLanes<T: Transport> {
     pub awake: Vec<IngestLane<T>>,
     pub may_rest: bool,
-    /// By number. They have no unsettled slot.
+    /// The resting lanes, by number. They have no unsettled slot.
     resting: BTreeMap<u32, IngestLane<T>>,
-    /// The numbers of those that have work again, each at most once.
-    roused: (Sender<u32>, Receiver<u32>),
+    /// The numbers of the resting lanes that have work again, each at most once.
+    roused: Receiver<u32>,
+    rouse: Sender<u32>,
 }
 
-struct Rouser(u32, Sender<u32>);
+/// Tells the shard that the producer of a resting lane has signalled.
+struct Rouser {
+    lane: u32,
+    rouse: Sender<u32>,
+}
 
 impl Wake for Rouser {
     fn wake(self: Arc<Self>) {
-        if self.1.send(self.0).is_err() {
+        if self.rouse.send(self.lane).is_err() {
             tracing::debug!("the shard of a resting lane has ended");
         }
     }
@@ -43,7 +49,8 @@ impl Wake for Rouser {
 
 impl<T: Transport> IngestLanes<T> {
     pub fn new() -> Self {
-        Self { awake: Vec::new(), may_rest: false, resting: BTreeMap::new(), roused: channel() }
+        let (rouse, roused) = channel();
+        Self { awake: Vec::new(), may_rest: false, resting: BTreeMap::new(), roused, rouse }
     }
 
     pub fn count(&self) -> usize {
@@ -69,7 +76,7 @@ impl<T: Transport> IngestLanes<T> {
     ) -> usize {
         let mut work = 0;
         while !self.resting.is_empty()
-            && let Ok(number) = self.roused.1.try_recv()
+            && let Ok(number) = self.roused.try_recv()
         {
             let Some(mut lane) = self.resting.remove(&number) else { continue };
             lane.set_parked(false);
@@ -85,9 +92,9 @@ impl<T: Transport> IngestLanes<T> {
             }
             Err(end) => {
                 ledger.close_lane(&end, lane.bound(), now);
-                let (_, taken, settled) = lane.progress();
-                ledger.counters.slots_taken += taken;
-                ledger.counters.slots_settled += settled;
+                let Progress { taken, settled, .. } = lane.progress();
+                ledger.counters_mut().slots_taken += taken;
+                ledger.counters_mut().slots_settled += settled;
                 work += 1;
                 false
             }
@@ -107,7 +114,7 @@ impl<T: Transport> IngestLanes<T> {
     /// The round before a sleep never calls it: that has the same time as the round before.
     pub fn rest_quiet(&mut self) {
         if self.may_rest && self.count() > AWAKE_MIN {
-            let rouse = |number| Arc::new(Rouser(number, self.roused.0.clone())).into();
+            let rouse = |lane| Arc::new(Rouser { lane, rouse: self.rouse.clone() }).into();
             let quiet = self.awake.extract_if(.., |lane| lane.rest_if_quiet(rouse));
             self.resting.extend(quiet.map(|lane| (lane.number, lane)));
         }

@@ -25,8 +25,8 @@ use zepto_store::{ReadAhead, ReadError, Search};
 const SLOTS_MAX: usize = 4096;
 /// Sequences among which the place of a lost tick is looked for.
 const SEQUENCES_MAX: u64 = 1 << 16;
-/// Failed reads in a row after which no other copy seems to mend the damage. The node pauses for a
-/// second after each.
+/// Failed reads in a row after which no other copy seems to repair the damage. The node pauses for
+/// a second after each.
 const FAILURES_MAX: u32 = 20;
 
 /// The comparisons of one lane.
@@ -98,7 +98,7 @@ impl Replay {
     ) -> Result<Option<bool>, Refusal> {
         match self.answer.as_ref().map(ColdAnswer::try_recv) {
             Some(Err(TryRecvError::Empty)) => return Ok(None),
-            // The node drops a failed read after a pause. Another copy may mend the damage.
+            // The node drops a failed read after a pause. Another copy may repair the damage.
             Some(Ok(None)) => {
                 self.failures += 1;
                 return if self.failures < FAILURES_MAX { Ok(None) } else { Err(Refusal::Offline) };
@@ -138,7 +138,7 @@ impl Replay {
         let mut parts = BTreeMap::new();
         for (index, slot) in (first..).zip(slots.take(SLOTS_MAX)) {
             let partition = ledger.partition_of(&slot);
-            let last = ledger.producers.last_of(self.producer, partition);
+            let last = ledger.producers().last_of(self.producer, partition);
             let (_, low) = slot::producer_of(&slot);
             if slot::is_control(&slot)
                 || !ledger.owns(partition)
@@ -149,7 +149,7 @@ impl Replay {
             let part = match parts.entry(partition) {
                 Entry::Occupied(part) => part.into_mut(),
                 Entry::Vacant(place) => {
-                    let Some(stored) = ledger.store.search(partition) else { continue };
+                    let Some(stored) = ledger.store().search(partition) else { continue };
                     let epoch = ledger.epoch(partition);
                     let found = self.findings.last_found.get(&partition).copied();
                     let last_found = found.filter(|found| found.epoch == epoch);
@@ -171,8 +171,8 @@ impl Replay {
     }
 
     fn begin(&mut self, parts: Vec<Part>, ledger: &Ledger) {
-        let (Some(first), Some(view)) = (parts.first(), &ledger.view) else { return };
-        let view = Arc::clone(view);
+        let Some(first) = parts.first() else { return };
+        let Some(view) = ledger.view().map(Arc::clone) else { return };
         let (errand, answer) = ColdRead::new(first.partition, move || {
             let mut findings = Findings::default();
             parts.iter().try_for_each(|part| part.compare(view.placement(), &mut findings))?;

@@ -3,7 +3,7 @@
 
 use super::partitions::Gate;
 use super::{Bound, Ledger, current, refusal};
-use crate::run::Run;
+use crate::run::{Run, Target};
 use zepto_core::dedupe::advance;
 use zepto_core::defect::Defect;
 use zepto_core::{Epoch, PartitionId, Refusal, fence, slot};
@@ -12,6 +12,7 @@ use zepto_core::{Epoch, PartitionId, Refusal, fence, slot};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Binding {
     pub epoch: Epoch,
+    /// The sequence of the partition's next tick in this lane.
     pub next: u64,
 }
 
@@ -23,12 +24,19 @@ impl Binding {
     }
 }
 
-/// The number of ticks that were appended, and whether the store has refused the next one.
-pub(crate) type Appended = (usize, Result<(), Refusal>);
+/// How far a run was appended.
+pub(crate) struct Appended {
+    /// The number of appended ticks.
+    pub count: usize,
+    /// An error if the tick after them was refused.
+    pub stored: Result<(), Refusal>,
+}
 
 impl Ledger {
     /// Appends new ticks as their owner, and gives their slots the shard's index of the producer.
-    /// `admits` learns whether the partition is open to all producers, and the store has room.
+    ///
+    /// It stops at the first tick that `admits` rejects. That function gets the partition, and
+    /// whether its gate is open and the store has room.
     #[inline(never)]
     pub fn append_owned(
         &mut self,
@@ -39,10 +47,10 @@ impl Ledger {
         let mut count = 0;
         let mut stored = Ok(());
         let sequences = current(&mut self.producers, bound).filter(|_| !self.draining);
-        let Some(sequences) = sequences else { return (count, stored) };
+        let Some(sequences) = sequences else { return Appended { count, stored } };
         let (index, _) = slot::producer_of(&run.slots[0]);
         for (slot, place) in run.slots.iter_mut().zip(&mut *run.places) {
-            let (Some(series), partition) = (place.series, place.partition) else { break };
+            let Target { series: Some(series), partition, .. } = *place else { break };
             let Some(one) = self.partitions.get(partition).filter(|one| one.role.takes()) else {
                 break;
             };
@@ -69,7 +77,7 @@ impl Ledger {
         }
         self.recent.push(&run.part(0..count));
         self.counters.appended += count as u64;
-        (count, stored)
+        Appended { count, stored }
     }
 
     /// Appends ticks to complete copies as their replica, and adopts the decisions of the owner.
@@ -79,16 +87,17 @@ impl Ledger {
         run: &mut Run<'_>,
         producer: u32,
         bindings: &mut [Result<Binding, Refusal>],
-        (lane, lap): (u32, u32),
+        lane: u32,
+        lap: u32,
     ) -> Appended {
         let Some(sequences) = self.producers.get_mut(producer) else {
-            return (0, Err(Refusal::UnknownProducer));
+            return Appended { count: 0, stored: Err(Refusal::UnknownProducer) };
         };
         let (index, _) = slot::producer_of(&run.slots[0]);
         let mut count = 0;
         let mut stored = Ok(());
         for (slot, place) in run.slots.iter_mut().zip(&*run.places) {
-            let (Some(series), partition) = (place.series, place.partition) else { break };
+            let Target { series: Some(series), partition, .. } = *place else { break };
             let Some(Ok(binding)) = bindings.get_mut(partition.0 as usize) else { break };
             let one = &mut self.partitions[partition];
             let (sender, low) = slot::producer_of(slot);
@@ -113,6 +122,6 @@ impl Ledger {
             journal.ticks(&run.slots[..count], producer, sequences.producer());
         }
         self.counters.replicated += count as u64;
-        (count, stored)
+        Appended { count, stored }
     }
 }

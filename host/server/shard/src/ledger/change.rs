@@ -1,120 +1,17 @@
-//! Changes the role of this shard for a partition, after a new view, a freeze or a fence, and keeps
-//! track of the ticks that may be unsettled.
+//! Changes the role of this shard for a partition, after a new view, a freeze or a fence.
 
-use super::super::Identity;
 use super::Ledger;
 use super::partitions::Partitions;
+use crate::Identity;
 use crate::ledger::role::PartitionRole;
 use crate::replicate::incoming::LapStart;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_cluster::view::View;
 use zepto_core::defect::Defect;
-use zepto_core::limits::FILL_RECENT_MAX;
 use zepto_core::{Epoch, PartitionId};
 use zepto_journal::Record;
 
-/// Most partitions that a call of [`Ledger::settle_copies`] visits.
-const SETTLE_COPIES_MAX: usize = 64;
-
 impl Ledger {
-    /// The first sequence of an owned partition that may be unsettled.
-    pub fn unsettled(&self, partition: PartitionId) -> u64 {
-        let watermark = self.own_watermark(partition).unwrap_or(1);
-        self.commit_watermark(partition).map_or(watermark, |from| watermark.min(from))
-    }
-
-    /// The end of the readable ticks, without those that only the snapshot of a stop may read.
-    pub fn own_watermark(&self, partition: PartitionId) -> Option<u64> {
-        self.shown_early.get(&partition).copied().or_else(|| self.store.watermark(partition))
-    }
-
-    /// Whether readers would find ticks that the next owner may lack.
-    pub fn shows_unsettled(&self, partition: PartitionId) -> bool {
-        self.own_watermark(partition) < self.store.watermark(partition)
-    }
-
-    /// The commit watermark of an owned partition, if it has one.
-    pub fn commit_watermark(&self, partition: PartitionId) -> Option<u64> {
-        self.partitions.get(partition)?.commit_watermark
-    }
-
-    pub(super) fn set_commit_watermark(&mut self, partition: PartitionId, from: Option<u64>) {
-        self.partitions[partition].commit_watermark = from;
-        self.store.keep_empty_series(partition, from);
-        self.uncommitted.remove(&partition);
-        self.uncommitted.extend(from.map(|_| partition));
-    }
-
-    /// Whether the readable ticks of an owned partition outlive this process, as far as journals
-    /// go: this one has them, and no other one may take its place.
-    pub fn keeps_all(&self, partition: PartitionId) -> bool {
-        self.is_written(self.installed_block) && !self.is_unreleased(partition)
-    }
-
-    /// Whether no later owner will have other ticks at the readable sequences. An eligible holder
-    /// may
-    /// lack the unsettled ones, so the log is asked to release it.
-    pub fn make_lasting(&mut self, partition: PartitionId) -> bool {
-        let has_unsettled = self
-            .commit_watermark(partition)
-            .is_some_and(|from| Some(from) < self.store.watermark(partition));
-        let is_open = has_unsettled && self.is_unreleased(partition);
-        if is_open {
-            self.demand_release(partition);
-        }
-        !is_open
-    }
-
-    /// Notes the commit watermark that the owner of a copy has sent.
-    pub fn note_commit_watermark(&mut self, partition: PartitionId, from: u64) {
-        if let Some(end) = self.store.next_sequence(partition).filter(|end| from >= *end) {
-            self.partitions[partition].lap_start.settle(end);
-        }
-        self.record_settled(partition, from);
-        self.partitions[partition].received_watermark = Some(from);
-    }
-
-    /// Fixes the commit watermark of a copy that takes no more ticks until it is bound again: later
-    /// laps of its lane do not cover it.
-    pub fn save_commit_watermark(&mut self, partition: PartitionId) {
-        if let Some(end) = self.store.next_sequence(partition) {
-            let commit_watermark = self.watermark_if_promoted(partition, end);
-            self.partitions[partition].received_watermark = Some(commit_watermark);
-        }
-    }
-
-    /// The first sequence that may be unsettled if this copy is promoted. A received watermark is
-    /// ignored if more ticks follow it than may wait at a new copy.
-    fn watermark_if_promoted(&self, partition: PartitionId, end: u64) -> u64 {
-        let recent = self.partitions[partition].lap_start.unsettled(&self.laps, end);
-        let received = self.partitions[partition].received_watermark;
-        let received = received.filter(|from| end.saturating_sub(*from) <= FILL_RECENT_MAX);
-        received.map_or(recent, |from| recent.min(from))
-    }
-
-    /// Removes the commit watermarks of partitions whose copies all have everything, and returns
-    /// these partitions.
-    pub fn drop_commit_watermarks(
-        &mut self,
-        is_fully_replicated: impl Fn(PartitionId) -> bool,
-    ) -> BTreeSet<PartitionId> {
-        // A promoted copy may have ticks that its own journal still lacks.
-        if self.uncommitted.is_empty() || !self.is_written(self.installed_block) {
-            return BTreeSet::new();
-        }
-        let dropped = self.uncommitted.iter().copied().filter(|it| is_fully_replicated(*it));
-        let dropped = BTreeSet::from_iter(dropped);
-        dropped.iter().for_each(|partition| self.set_commit_watermark(*partition, None));
-        dropped
-    }
-
-    /// Copies of a partition are gone, with the ticks that only they had confirmed.
-    pub fn note_uncommitted(&mut self, partition: PartitionId) {
-        let unsettled = self.unsettled(partition);
-        self.set_commit_watermark(partition, Some(unsettled));
-    }
-
     /// Follows a view: opens, closes and promotes partitions until all roles are those of the view.
     /// No tick is taken meanwhile, so it passes over steady partitions without `changes`.
     pub fn install(&mut self, me: Identity, view: &View, changes: &[bool]) {
@@ -128,52 +25,63 @@ impl Ledger {
         self.deletions = Arc::clone(&placement.deletions);
         self.producers.pin(placement.tokens.values().copied());
         self.follow_journals(me, placement);
-        self.follow_failures(placement);
         for (partition, is_changed) in self.partitions.ids().zip(changes) {
             if !is_changed && self.partitions[partition].is_steady() {
                 debug_assert_eq!(self.role(partition), PartitionRole::of(view, me, partition));
                 continue;
             }
-            let next = PartitionRole::of(view, me, partition);
-            let epoch = view.epoch(partition);
-            let base_epoch = placement.assignment(partition).map_or(Epoch(0), |one| one.base_epoch);
-            let before = core::mem::replace(&mut self.partitions[partition].base_epoch, base_epoch);
-            self.partitions[partition].began = placement.began(partition);
-            if self.goes_on_fetching(partition, (next, placement)) {
-                self.partitions[partition].epoch = epoch;
-                continue;
-            }
-            self.partitions[partition].fetched = 0;
-            // A copy that was filled may be the best one if its owner ends before admitting it.
-            if self.role(partition) == PartitionRole::Filling
-                && self.is_complete(partition)
-                && (next == PartitionRole::Outside || before != base_epoch)
-            {
-                self.partitions.set_kept(partition, true);
-            }
-            self.follow_rewind((me.node, placement), partition);
-            if self.partitions[partition].is_kept()
-                && self.follow_kept((me, placement), partition, (next, epoch))
-            {
-                continue;
-            }
-            if before != base_epoch {
-                // The partition started again. The ticks here may not be part of it.
-                self.change(partition, PartitionRole::Outside, Epoch(0));
-            }
-            self.change(partition, next, epoch);
+            self.follow_assignment(me, view, partition);
         }
         self.find_deletions(placement);
-        self.follow_discards(placement);
         let replicated = [PartitionRole::Owner, PartitionRole::Frozen, PartitionRole::Fenced];
         self.replicated = self.partitions.ids().any(|one| replicated.contains(&self.role(one)));
-        self.follow_return(placement);
+        self.follow_restore(placement);
         if cfg!(debug_assertions) {
-            self.assert_invariants();
+            self.check_installed();
         }
     }
 
-    fn change(&mut self, partition: PartitionId, next: PartitionRole, epoch: Epoch) {
+    /// Makes a view the installed one. Until then, all parts of the shard can compare it with the
+    /// view before.
+    pub fn finish_install(&mut self, view: Arc<View>) {
+        self.view = Some(view);
+    }
+
+    /// Decides whether the copy of one partition is still of use in a view, and gives it its role.
+    fn follow_assignment(&mut self, me: Identity, view: &View, partition: PartitionId) {
+        let placement = view.placement();
+        let next = PartitionRole::of(view, me, partition);
+        let epoch = view.epoch(partition);
+        let base_epoch = placement.assignment(partition).map_or(Epoch(0), |one| one.base_epoch);
+        let old_base = core::mem::replace(&mut self.partitions[partition].base_epoch, base_epoch);
+        self.partitions[partition].began = placement.began(partition);
+        if self.goes_on_fetching(partition, next, placement) {
+            self.partitions[partition].epoch = epoch;
+            return;
+        }
+        self.partitions[partition].fetched = 0;
+        // A copy that was filled may be the best one if its owner ends before admitting it.
+        if self.role(partition) == PartitionRole::Filling
+            && self.is_complete(partition)
+            && (next == PartitionRole::Outside || old_base != base_epoch)
+        {
+            self.partitions.set_kept(partition, true);
+        }
+        self.follow_rewind(me.node, placement, partition);
+        if self.partitions[partition].is_kept()
+            && self.follow_kept(me, placement, partition, next, epoch)
+        {
+            return;
+        }
+        if old_base != base_epoch {
+            // The partition started again. The ticks here may not be part of it.
+            self.change_role(partition, PartitionRole::Outside, Epoch(0));
+        }
+        self.change_role(partition, next, epoch);
+    }
+
+    /// Takes a partition from its current role to the next one.
+    fn change_role(&mut self, partition: PartitionId, next: PartitionRole, epoch: Epoch) {
         use PartitionRole::{Fenced, Filling, Frozen, Outside, Owner, Replica, SoleOwner};
         let was = self.partitions[partition].role;
         let old_epoch = self.partitions[partition].epoch;
@@ -209,8 +117,8 @@ impl Ledger {
         self.partitions[partition].role = next;
     }
 
-    /// Whether the journal has brought back no copy of a partition whose holders were not released
-    /// yet, so that no fill has begun. If the log lets this holder lead, the partition is empty.
+    /// Whether this node is an eligible holder whose journal had no copy of the partition. No fill
+    /// can have begun before the release. So if the log makes it the owner, the partition is empty.
     fn holds_empty(&self, partition: PartitionId) -> bool {
         let before = self.view.as_ref().map(|view| &view.placement().journals);
         !self.store.is_open(partition) && before.is_some_and(|it| it.has_eligible(partition))
@@ -254,8 +162,8 @@ impl Ledger {
         }
     }
 
-    /// Drops a copy.
-    pub fn close(&mut self, partition: PartitionId) {
+    /// Drops a copy. Ticks that the owner may lack are set aside first.
+    pub(super) fn close(&mut self, partition: PartitionId) {
         self.set_aside(partition);
         if self.store.close_partition(partition).is_some() {
             self.record(Record::Close { partition });
@@ -274,70 +182,6 @@ impl Ledger {
     pub(super) fn set_epoch(&mut self, partition: PartitionId, epoch: Epoch) {
         if let Err(error) = self.store.set_epoch(partition, epoch) {
             tracing::error!(%partition, %error, "cannot set the epoch of a partition");
-        }
-    }
-
-    /// Shows readers the ticks of a partition below a sequence. A closed partition has no readers.
-    pub fn raise(&mut self, partition: PartitionId, to: u64) {
-        self.recent.note_change(partition);
-        if let Some(settled) = self.shown_early.get_mut(&partition) {
-            *settled = to.max(*settled);
-        }
-        if let Err(error) = self.store.raise_watermark(partition, to) {
-            tracing::debug!(%partition, %error, "cannot raise the watermark of a partition");
-        }
-    }
-
-    /// Shows readers the ticks of an in-sync copy below a sequence, which are settled; without one,
-    /// all that there are. Returns the sequence, or `None` if this shard does not have all of them.
-    pub fn raise_checked(
-        &mut self,
-        partition: PartitionId,
-        base_epoch: Epoch,
-        end: Option<u64>,
-    ) -> Option<u64> {
-        let is_in_sync = matches!(
-            self.role(partition),
-            PartitionRole::SoleOwner
-                | PartitionRole::Owner
-                | PartitionRole::Frozen
-                | PartitionRole::Fenced
-                | PartitionRole::Replica
-        );
-        let is_same = self.base_epoch(partition) == base_epoch;
-        let next = self.store.next_sequence(partition)?;
-        let settled = self.own_watermark(partition).filter(|_| end.is_none());
-        let end = end.unwrap_or(next);
-        let is_shown = is_in_sync && is_same && end <= next && !self.is_incoming(partition);
-        is_shown.then(|| {
-            self.apply_deletions(partition);
-            self.raise(partition, end);
-            if let Some(settled) = settled.filter(|_| self.owns(partition)) {
-                self.shown_early.insert(partition, settled);
-            }
-            end
-        })
-    }
-
-    /// Lets retention drop those ticks of some in-sync copies that came more than a lap ago. Each
-    /// call visits the next partitions.
-    ///
-    /// Commit watermarks do not count here: an owner does not raise them while all goes well, so
-    /// they would hold all later ticks. They still say what a promoted copy sends to other copies.
-    pub fn settle_copies(&mut self) {
-        for _ in 0..self.partitions.count().min(SETTLE_COPIES_MAX) {
-            let partition = PartitionId((self.next_copy % self.partitions.count()) as u32);
-            self.next_copy = partition.0 as usize + 1;
-            let is_copy = self.role(partition) == PartitionRole::Replica;
-            if is_copy
-                && !self.is_incoming(partition)
-                && let Some(end) = self.store.next_sequence(partition)
-            {
-                self.raise(
-                    partition,
-                    self.partitions[partition].lap_start.unsettled(&self.laps, end),
-                );
-            }
         }
     }
 

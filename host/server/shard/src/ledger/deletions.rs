@@ -23,22 +23,6 @@ impl Ledger {
         }
     }
 
-    /// Follows the record of losses, after the roles have changed. It does not say which ticks were
-    /// discarded, so these may be any that are here. Holes do not tell either: a copy that
-    /// discards first closes those of the others.
-    pub(super) fn follow_discards(&mut self, placement: &Placement) {
-        let on_record = placement.with_unseen_losses();
-        self.discarded.retain(|(partition, _), (loss, _)| on_record.get(partition) == Some(loss));
-        for (partition, loss) in on_record {
-            let end = self.store.next_sequence(partition).filter(|end| *end > 1);
-            if let Some(end) = end.filter(|_| self.owns(partition)) {
-                self.discarded
-                    .entry((partition, self.base_epoch(partition)))
-                    .or_insert((loss, end - 1));
-            }
-        }
-    }
-
     /// Whether a copy still has ticks that the view has deleted.
     pub fn has_undeleted(&self, partition: PartitionId) -> bool {
         self.undeleted.contains(&partition)
@@ -71,7 +55,7 @@ impl Ledger {
         }
     }
 
-    /// Carries out those up to an index of the log. Returns whether the system had the memory.
+    /// Carries out the deletions up to an index of the log. Returns false if memory ran out.
     pub(super) fn delete_up_to(&mut self, partition: PartitionId, last: u64) -> bool {
         let deletions = Arc::clone(&self.deletions);
         let mut is_done = true;
@@ -120,5 +104,10 @@ impl Ledger {
         let below = rows.sequences.end;
         self.record(Record::Delete { partition, first_ns, last_ns, from, below, whole_table });
         Ok(())
+    }
+
+    /// The index of the log up to which a copy has carried out the deletions.
+    pub fn deleted(&self, partition: PartitionId) -> u64 {
+        self.partitions[partition].deleted
     }
 }

@@ -3,8 +3,8 @@
 //! Pages come in order of sequence, so after each one the copy is a beginning of the owner's. It is
 //! kept like one from a journal, and the next fill goes on after its settled ticks.
 
-use super::super::fetch::Fetched;
-use super::{Ledger, refusal};
+use super::{CopyWriter, Ledger, refusal};
+use crate::fetch::{Fetched, Request};
 use crate::ledger::role::PartitionRole;
 use crate::replicate::incoming::{IncomingCopy, Pages};
 use core::ops::Range;
@@ -16,24 +16,13 @@ use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_journal::Record;
 
 impl Ledger {
-    /// The index of the log up to which a copy has carried out the deletions.
-    pub fn deleted(&self, partition: PartitionId) -> u64 {
-        self.partitions[partition].deleted
-    }
-
-    /// The sequence below which every later owner has the ticks of this one; zero if unknown.
-    pub fn lasting(&self, partition: PartitionId) -> u64 {
-        // A node that saves its ticks shows all of them.
-        let knows = self.owns(partition) && !self.is_unreleased(partition) && !self.draining;
-        if knows { self.unsettled(partition) } else { 0 }
-    }
-
     /// Whether fetched ticks are of use in the next placement: the owner comes from a copy that
     /// was in sync, and not from a journal, which may be older than it seems.
     pub(super) fn goes_on_fetching(
         &self,
         partition: PartitionId,
-        (role, next): (PartitionRole, &Placement),
+        role: PartitionRole,
+        next: &Placement,
     ) -> bool {
         let has_same_history = || {
             let before = self.view.as_ref()?.placement();
@@ -48,31 +37,8 @@ impl Ledger {
             && has_same_history() == Some(true)
     }
 
-    fn pages(&mut self, partition: PartitionId) -> Option<&mut Pages> {
-        self.partitions.fill_mut(partition)?.pages.as_mut()
-    }
-
-    /// The owner tells where the pages of a fill end.
-    pub fn fetch_below(
-        &mut self,
-        partition: PartitionId,
-        lane: u32,
-        (below, attempt): (u64, u64),
-    ) -> Result<(), Refusal> {
-        self.is_filled_by(partition, lane)?;
-        let fill = self
-            .partitions
-            .fill_mut(partition)
-            .filter(|it| (it.unsettled..=it.next).contains(&below));
-        fill.and_then(|fill| fill.pages.as_mut()).ok_or(Refusal::Malformed)?.attempt =
-            Some(attempt);
-        self.partitions.raise_frontier(partition, below);
-        self.unfetched.push(partition);
-        Ok(())
-    }
-
     /// The request for the next page of a fill on this node.
-    pub fn next_page(&self, node: NodeId, partition: PartitionId) -> Option<(NodeId, Fetch)> {
+    pub fn next_page(&self, node: NodeId, partition: PartitionId) -> Option<Request> {
         let fill = self.partitions.fill(partition)?;
         let &Pages { attempt, stored, failure, .. } = fill.pages.as_ref()?;
         let owner = self.partitions[partition].origin?;
@@ -82,60 +48,91 @@ impl Ledger {
             stored,
             has_failed: failure.is_some(),
         };
-        Some((
-            owner.node,
-            Fetch { partition, from: fill.tail.or(self.store.next_sequence(partition))?, purpose },
-        ))
+        let from = fill.tail.or(self.store.next_sequence(partition))?;
+        Some(Request { node: owner.node, fetch: Fetch { partition, from, purpose } })
     }
 
-    /// Stores up to so many further ticks of that page. Returns whether the page is over.
-    pub fn store_page(&mut self, partition: PartitionId, fetched: &Fetched, ticks: usize) -> bool {
-        let Some(from) = self.pages(partition).map(|pages| pages.done) else { return true };
+    /// Whether a copy was told to fetch since the last call of [`Self::take_unfetched`].
+    #[inline]
+    pub fn has_unfetched(&self) -> bool {
+        !self.unfetched.is_empty()
+    }
+
+    /// The copies that were told to fetch since the last call.
+    pub fn take_unfetched(&mut self) -> impl Iterator<Item = PartitionId> {
+        self.unfetched.drain(..)
+    }
+}
+
+impl CopyWriter<'_> {
+    fn pages(&mut self) -> Option<&mut Pages> {
+        self.fill_mut()?.pages.as_mut()
+    }
+
+    /// The owner tells where the pages of a fill end.
+    pub fn fetch_below(&mut self, lane: u32, below: u64, attempt: u64) -> Result<(), Refusal> {
+        let partition = self.partition;
+        self.ledger.check_filled_by(partition, lane)?;
+        let fill = self
+            .ledger
+            .partitions
+            .fill_mut(partition)
+            .filter(|it| (it.unsettled..=it.next).contains(&below));
+        fill.and_then(|fill| fill.pages.as_mut()).ok_or(Refusal::Malformed)?.attempt =
+            Some(attempt);
+        self.ledger.partitions.raise_frontier(partition, below);
+        self.ledger.unfetched.push(partition);
+        Ok(())
+    }
+
+    /// Stores up to so many further ticks of the answer to [`Ledger::next_page`]. Returns whether
+    /// the page is over: stored completely, or failed.
+    pub fn store_page(&mut self, fetched: &Fetched, ticks: usize) -> bool {
+        let Some(from) = self.pages().map(|pages| pages.done) else { return true };
         let to = fetched.ticks.len().min(from + ticks);
-        let stored = self.store_part(partition, fetched, from..to);
-        let Some(pages) = self.pages(partition) else { return true };
-        (pages.done, pages.failure) = (to, stored.err());
+        let stored = self.store_part(fetched, from..to);
+        let Some(pages) = self.pages() else { return true };
+        pages.done = to;
+        pages.failure = stored.err();
         if to == fetched.ticks.len() {
-            (pages.done, pages.stored) = (0, Some(pages.stored.unwrap_or(0) + to as u64));
+            pages.done = 0;
+            pages.stored = Some(pages.stored.unwrap_or(0) + to as u64);
         }
         pages.done == 0 || stored.is_err()
     }
 
     fn store_part(
         &mut self,
-        partition: PartitionId,
         Fetched { ticks, page }: &Fetched,
         part: Range<usize>,
     ) -> Result<(), Refusal> {
-        self.cut_tail(partition)?;
+        let partition = self.partition;
+        self.cut_tail()?;
         if let Some(retained) = page.retained.as_ref().filter(|_| part.start == 0) {
-            self.follow_retention(partition, retained)?;
+            self.follow_retention(retained)?;
         }
         ticks[part.clone()]
             .iter()
             .try_for_each(|tick| self.backfill(&slot::slot_of(tick), true))?;
-        self.counters.rows_filled += part.len() as u64;
+        self.ledger.counters.rows_filled += part.len() as u64;
         if part.end < ticks.len() {
             return Ok(());
         }
-        self.store.resume(partition, page.to).map_err(|error| refusal(&error))?;
-        self.record(Record::Filled { partition, end: page.to });
+        self.ledger.store.resume(partition, page.to).map_err(|error| refusal(&error))?;
+        self.ledger.record(Record::Filled { partition, end: page.to });
         let end = page.settled.min(page.to);
-        if (1..end).contains(&self.partitions[partition].fetched) {
-            self.partitions[partition].fetched = end;
-            self.record(Record::Settled { partition, end });
+        if (1..end).contains(&self.state().fetched) {
+            self.state().fetched = end;
+            self.ledger.record(Record::Settled { partition, end });
         }
-        self.record(Record::Fill { partition, from: page.to });
+        self.ledger.record(Record::Fill { partition, from: page.to });
         Ok(())
     }
 
     /// Drops the series of which the owner may have dropped the next ticks.
-    fn follow_retention(
-        &mut self,
-        partition: PartitionId,
-        retained: &Retained,
-    ) -> Result<(), Refusal> {
-        let image = self.store.image(partition, false).ok_or(Refusal::NotOwner)?;
+    fn follow_retention(&mut self, retained: &Retained) -> Result<(), Refusal> {
+        let partition = self.partition;
+        let image = self.ledger.store.image(partition, false).ok_or(Refusal::NotOwner)?;
         let below = image.end;
         let is_broken = |key| {
             retained.unbroken.binary_search(&key).is_err() && !Defect::PageKeepsRemoved.planted()
@@ -144,7 +141,8 @@ impl Ledger {
         let broken =
             broken.map(|rows| Expired { table: rows.key().0, symbol: rows.key().1, below });
         for ticks in broken.chain(retained.expired.iter().copied()) {
-            self.store
+            self.ledger
+                .store
                 .backfill_series(ticks.table, ticks.symbol)
                 .map_err(|error| refusal(&error))?;
             self.drop_expired(ticks);
@@ -153,22 +151,21 @@ impl Ledger {
     }
 
     /// Fails unless a fill that ends has all its pages.
-    pub(super) fn check_pages(&mut self, partition: PartitionId) -> Result<(), Refusal> {
-        let Some(IncomingCopy { pages: Some(pages), unsettled, .. }) =
-            self.partitions.fill(partition)
-        else {
+    pub(super) fn check_pages(&mut self) -> Result<(), Refusal> {
+        let partition = self.partition;
+        let Some(IncomingCopy { pages: Some(pages), unsettled, .. }) = self.fill() else {
             return Ok(());
         };
-        let can_delete = self.deletions.has_all_after(self.deleted(partition));
-        let has_all =
-            pages.stored.is_some() && self.store.next_sequence(partition) == Some(*unsettled);
+        let can_delete = self.ledger.deletions.has_all_after(self.ledger.deleted(partition));
+        let has_all = pages.stored.is_some()
+            && self.ledger.store.next_sequence(partition) == Some(*unsettled);
         let Some(reason) =
             pages.failure.or((!has_all || !can_delete).then_some(Refusal::OutOfOrder))
         else {
             return Ok(());
         };
-        if let Some(fill) = self.partitions.end_fill(partition) {
-            self.abandon(partition, &fill);
+        if let Some(fill) = self.ledger.partitions.end_fill(partition) {
+            self.abandon(&fill);
         }
         Err(reason)
     }

@@ -1,8 +1,8 @@
 //! What a shard knows about each partition, apart from its ticks.
 
-use super::super::terms::LaneOrigin;
 use crate::ledger::role::PartitionRole;
 use crate::replicate::incoming::{IncomingCopy, LapStart};
+use crate::terms::LaneOrigin;
 use core::ops::{Index, IndexMut};
 use std::collections::BTreeMap;
 use zepto_cluster::recovery::fate::Aside;
@@ -35,7 +35,7 @@ pub(super) struct Partition {
     pub aside: Option<Aside>,
     /// Of a new copy that fetches: its next fill may go on at this sequence. Zero for any other.
     pub fetched: u64,
-    /// See [`Gate::Returning`].
+    /// The producers that pass [`Gate::Restoring`].
     pub senders: Vec<ProducerId>,
 }
 
@@ -44,13 +44,14 @@ const _: () = assert!(core::mem::offset_of!(Partition, base_epoch) <= 64);
 /// Whose ticks an owner takes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Gate {
+    /// The ticks of all producers.
     #[default]
     Open,
-    /// Those of the senders that bring its ticks back from snapshots.
-    Returning,
-    /// None: another copy may still take the place of this one.
+    /// Only the ticks of the producers that restore the partition from snapshots.
+    Restoring,
+    /// No ticks: another copy may still take the place of this one.
     Unreleased,
-    /// The same, and a tick waits.
+    /// Unreleased, and a tick or a reader waits, so the shard proposes the release.
     Demanded,
 }
 
@@ -77,7 +78,7 @@ impl Partition {
         matches!(self.copy, CopyState::Current)
     }
 
-    /// Whether only another assignment gives the shard something to do about it.
+    /// Whether a new view needs no work for the partition unless it changes its assignment.
     pub fn is_steady(&self) -> bool {
         use PartitionRole::{Outside, Owner, Replica, SoleOwner};
         matches!(self.role, Outside | SoleOwner | Owner | Replica) && self.is_current()
@@ -140,12 +141,12 @@ impl Partitions {
         self[id].copy = state(Box::new(fill));
     }
 
-    /// A copy that was catching up is kept again.
+    /// Ends the fill of a copy, and returns it. A copy that was catching up is kept again.
     pub fn end_fill(&mut self, id: PartitionId) -> Option<IncomingCopy> {
         self.set_kept(id, self[id].is_kept())
     }
 
-    /// Also ends the fill of the copy, and returns it.
+    /// Makes a copy kept or current. That ends its fill, which is returned.
     pub fn set_kept(&mut self, id: PartitionId, is_kept: bool) -> Option<IncomingCopy> {
         let next = if is_kept { CopyState::Kept } else { CopyState::Current };
         match core::mem::replace(&mut self[id].copy, next) {

@@ -1,45 +1,105 @@
-//! Runs the retention of the store, and records what it drops.
+//! Decides when the retention of the store runs, and records in the journal what it drops.
 
 use super::Ledger;
+use super::role::PartitionRole;
+use core::time::Duration;
 use zepto_cluster::topology::{Assignment, Member, MemberState, Placement};
 use zepto_core::PartitionId;
+use zepto_core::time::Nanos;
 
-impl Ledger {
-    /// See [`Store::expire`](zepto_store::Store::expire).
-    pub fn expire(&mut self, wall_ns: u64) -> u64 {
-        if self.replaces_lost_copies {
-            self.store.make_room_for_copies();
-        }
-        let ticks = self.store.expire(wall_ns);
-        self.journal.iter_mut().for_each(|journal| journal.dropped(&self.store));
-        ticks
-    }
+/// Replicated ticks after which more copies note their settled ticks. By the clock alone, ticks at
+/// full speed would fill the memory before retention may drop them.
+const SETTLE_EVERY_TICKS: u64 = 1024;
+/// Pause after a round that could drop none of the surplus ticks, because they are unsettled.
+const SURPLUS_AGAIN_AFTER: Duration = Duration::from_millis(1);
+/// Most partitions that a call of [`Retention::settle_copies`] visits.
+const SETTLE_COPIES_MAX: usize = 64;
 
-    /// See [`Store::expire_surplus`](zepto_store::Store::expire_surplus).
-    #[inline]
-    pub fn expire_surplus(&mut self) -> Option<u64> {
-        let ticks = self.store.expire_surplus();
-        self.journal.iter_mut().for_each(|journal| journal.dropped(&self.store));
-        ticks
-    }
+/// The progress of retention on one shard.
+#[derive(Default)]
+pub(crate) struct Retention {
+    /// The partition at which [`Self::settle_copies`] continues.
+    next_copy: usize,
+    /// The number of replicated ticks at the last step of [`SETTLE_EVERY_TICKS`].
+    settled_at: u64,
+    /// When the last round found no surplus ticks to drop.
+    no_surplus: Nanos,
+    /// Whether partitions are short of copies since a member has failed.
+    replaces_lost_copies: bool,
+}
 
-    /// Lets the store remove empty series again where all repairs are done. A commit watermark may
-    /// last much longer.
-    pub fn release_empty_series(&mut self, is_confirmed: impl Fn(PartitionId) -> bool) {
-        for &partition in self.uncommitted.iter().filter(|it| is_confirmed(**it)) {
-            self.store.keep_empty_series(partition, None);
-        }
-    }
-
+impl Retention {
     /// Compares the next placement with the installed one. The copies of a member that dies without
     /// leaving are worth more than old ticks: their partitions take no ticks without them.
-    pub(super) fn follow_failures(&mut self, next: &Placement) {
+    pub fn install(&mut self, next: &Placement, ledger: &Ledger) {
         let is_dead =
             |it: &Member| next.member(it.id).is_some_and(|it| it.state == MemberState::Dead);
-        let mut before = self.view.iter().flat_map(|view| &view.placement().members);
+        let mut before = ledger.view.iter().flat_map(|view| &view.placement().members);
         let has_failed = before.any(|member| member.is_active() && is_dead(member));
         let is_short = |it: &Assignment| it.in_sync().count() < next.copies.into();
         self.replaces_lost_copies =
             (self.replaces_lost_copies || has_failed) && next.assignments.iter().any(is_short);
+    }
+
+    /// The work of every round: see [`Store::expire_surplus`](zepto_store::Store::expire_surplus).
+    /// Returns whether ticks were dropped.
+    #[inline]
+    pub fn expire_surplus(&mut self, ledger: &mut Ledger, now: Nanos) -> bool {
+        if ledger.counters.replicated - self.settled_at >= SETTLE_EVERY_TICKS
+            && ledger.store.has_retention()
+        {
+            self.settled_at = ledger.counters.replicated;
+            self.settle_copies(ledger);
+        }
+        if now.since(self.no_surplus) < SURPLUS_AGAIN_AFTER {
+            return false;
+        }
+        let dropped = ledger.store.expire_surplus();
+        record_dropped(ledger);
+        if dropped.is_none() {
+            self.no_surplus = now;
+        }
+        dropped.is_some_and(|ticks| ticks > 0)
+    }
+
+    /// The periodic work: see [`Store::expire`](zepto_store::Store::expire). Returns whether ticks
+    /// were dropped.
+    pub fn expire(&mut self, ledger: &mut Ledger, wall_ns: u64) -> bool {
+        self.settle_copies(ledger);
+        if self.replaces_lost_copies {
+            ledger.store.make_room_for_copies();
+        }
+        let dropped = ledger.store.expire(wall_ns);
+        record_dropped(ledger);
+        dropped > 0
+    }
+
+    /// Lets retention drop those ticks of some in-sync copies that came more than a lap ago. Each
+    /// call visits the next partitions.
+    ///
+    /// Commit watermarks do not count here: an owner does not raise them while all goes well, so
+    /// they would hold all later ticks. They still say what a promoted copy sends to other copies.
+    fn settle_copies(&mut self, ledger: &mut Ledger) {
+        for _ in 0..ledger.partitions.count().min(SETTLE_COPIES_MAX) {
+            let partition = PartitionId((self.next_copy % ledger.partitions.count()) as u32);
+            self.next_copy = partition.0 as usize + 1;
+            let is_copy = ledger.role(partition) == PartitionRole::Replica;
+            if is_copy
+                && !ledger.is_incoming(partition)
+                && let Some(end) = ledger.store.next_sequence(partition)
+            {
+                ledger.raise(
+                    partition,
+                    ledger.partitions[partition].lap_start.unsettled(&ledger.laps, end),
+                );
+            }
+        }
+    }
+}
+
+#[inline]
+fn record_dropped(ledger: &mut Ledger) {
+    if let Some(journal) = &mut ledger.journal {
+        journal.dropped(&ledger.store);
     }
 }

@@ -29,16 +29,15 @@ impl PartitionRole {
     /// The role that a view gives to a shard.
     pub fn of(view: &View, me: Identity, partition: PartitionId) -> Self {
         let placement = view.placement();
-        let member = placement.member(me.node);
-        let assignment = placement.assignment(partition);
-        let (Some(member), Some(assignment)) = (member, assignment) else { return Self::Outside };
+        let Some(member) = placement.member(me.node) else { return Self::Outside };
+        let Some(assignment) = placement.assignment(partition) else { return Self::Outside };
         let mine = shard_of(partition, member.shards) == me.shard;
         // The partitions of a joining member begin empty when it is activated.
         let is_joining = member.state == MemberState::Joining;
         if !mine
             || member.incarnation != me.incarnation
             || is_joining
-            || placement.is_mending(partition)
+            || placement.is_repairing(partition)
         {
             return Self::Outside;
         }

@@ -169,7 +169,7 @@ impl Pending {
             return None;
         }
         // Readers do not wait for disks.
-        let is_read = matches!(self.barrier, Barrier::Confirm(..)) && ledger.journal.is_some();
+        let is_read = matches!(self.barrier, Barrier::Confirm(..)) && ledger.journal().is_some();
         let reached =
             |lane| if is_read { send_lanes.consumed(lane) } else { send_lanes.acknowledged(lane) };
         // A journal that has failed never writes the block. Then the partition is handed over as

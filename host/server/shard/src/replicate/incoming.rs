@@ -32,10 +32,11 @@ pub(crate) struct IncomingCopy {
     pub expired: BTreeMap<(u16, u32), u64>,
     /// If the ticks below `unsettled` are fetched: how far that is.
     pub pages: Option<Pages>,
-    /// The copy still has its own ticks from this sequence on. They go only when the owner's are
-    /// here, for the owner's disk may be lost before.
+    /// The copy still has its old ticks from this sequence on. They are cut off only when the
+    /// owner's begin to arrive, because the owner's disk may be lost until then.
     pub tail: Option<u64>,
-    /// Whether it keeps offered ticks, which the owner has not read on its own disk.
+    /// Whether the copy catches up from ticks that its node has offered. The owner has not checked
+    /// that it can read its own version of them, so a failed fill must not drop them.
     pub is_offered: bool,
 }
 
@@ -46,7 +47,7 @@ pub(crate) struct Pages {
     pub attempt: Option<u64>,
     /// The ticks of the complete pages; `None` before the first one.
     pub stored: Option<u64>,
-    /// Those of the current page that are stored.
+    /// The ticks of the current page that are stored.
     pub done: usize,
     /// Why a tick was not stored.
     pub failure: Option<Refusal>,
@@ -145,7 +146,8 @@ impl LapStart {
 
     /// Every tick below this sequence is settled, and there is no other.
     pub fn settle(&mut self, end: u64) {
-        (self.current, self.previous) = (end, end);
+        self.current = end;
+        self.previous = end;
     }
 }
 

@@ -7,7 +7,7 @@
 //! they are synced. For an owner of an earlier release, the first one waits for the sync.
 
 use crate::ledger::role::PartitionRole;
-use crate::ledger::{Appended, Binding, Ledger};
+use crate::ledger::{Appended, Binding, CopyWriter, Ledger};
 use crate::replicate::send::lane::NO_PRODUCER;
 use crate::run::{Run, RunBuffer};
 use crate::terms::{LaneEnd, LaneOrigin};
@@ -17,9 +17,9 @@ use zepto_cluster::topology::{Member, MemberState};
 use zepto_cluster::view::View;
 use zepto_core::defect::Defect;
 use zepto_core::limits::{LANE_BATCH, LANE_OPEN_TIMEOUT_MS, REMEMBERED_PRODUCERS_MAX};
-use zepto_core::slot::{self, Control, Slot};
+use zepto_core::slot::{self, BeginFill, Control, Slot};
 use zepto_core::time::Nanos;
-use zepto_core::{Epoch, PartitionId, Refusal, fence};
+use zepto_core::{Epoch, PartitionId, ProducerId, Refusal, fence};
 use zepto_journal::Recorder;
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
@@ -33,7 +33,9 @@ const UNBOUND: u32 = u32::MAX;
 struct AnnouncedRows {
     partition: PartitionId,
     left: u32,
+    /// The sum of the rows' digests that the owner has announced.
     digest: u64,
+    /// The sum for the rows that have arrived.
     sum: u64,
     /// The record was refused, or a row could not be taken: the remaining rows are skipped.
     void: bool,
@@ -48,10 +50,20 @@ struct Unwritten {
     is_synced: bool,
 }
 
+/// A sync that the owner has asked for, and whose end the lane reports in its second position.
+struct PendingSync {
+    /// The index after the slots that it covers.
+    slot_end: u64,
+    /// The block of the journal that has these slots.
+    block: u64,
+}
+
 /// What the records of the current batch ask for.
 #[derive(Default)]
 struct Asked {
+    /// A sync that is reported in the second position, and delays no acknowledgement.
     sync_apart: bool,
+    /// A sync that the acknowledgement waits for.
     sync: bool,
     /// The owner may be waiting to answer a reader.
     confirmation: bool,
@@ -78,8 +90,8 @@ pub(crate) struct ReceiveLane<X: Transport> {
     syncing: Option<u64>,
     asked: Asked,
     unwritten: VecDeque<Unwritten>,
-    /// Syncs to report apart: the index after their slots, and their blocks.
-    unsynced: VecDeque<(u64, u64)>,
+    /// The syncs that are not reported yet, the oldest first.
+    unsynced: VecDeque<PendingSync>,
 }
 
 enum Step {
@@ -156,12 +168,12 @@ impl<X: Transport> ReceiveLane<X> {
     ) -> Result<usize, LaneEnd> {
         self.allow_overdraft(ledger);
         let taken = self.take_batch(buffer, ledger, now);
-        ledger.store.set_overdraft(false);
+        ledger.set_overdraft(false);
         taken
     }
 
     fn allow_overdraft(&self, ledger: &mut Ledger) {
-        ledger.store.set_overdraft(self.asks_for_room && !Defect::FullReplicaRefuses.planted());
+        ledger.set_overdraft(self.asks_for_room && !Defect::FullReplicaRefuses.planted());
     }
 
     fn take_batch(
@@ -194,7 +206,7 @@ impl<X: Transport> ReceiveLane<X> {
         let end = (first + available.min(LANE_BATCH as u64)).min(lap_ends);
         let mut at = first;
         while at < end {
-            let run = buffer.read(&self.lane, at..end, &ledger.store);
+            let run = buffer.read(&self.lane, at..end, ledger.store());
             let run_end = at + run.len() as u64;
             at += self.take_run(at, run, ledger, now)? as u64;
             if at < run_end {
@@ -225,9 +237,9 @@ impl<X: Transport> ReceiveLane<X> {
             } else if slot::is_control(&run.slots[done]) {
                 self.execute(&run.slots[done], ledger, now)?
             } else {
-                let (count, stored) = self
+                let Appended { count, stored } = self
                     .append(run.part(done..len), ledger)
-                    .unwrap_or_else(|reason| (0, Err(reason)));
+                    .unwrap_or_else(|reason| Appended { count: 0, stored: Err(reason) });
                 assert!(count > 0 || stored.is_err(), "a tick is appended or refused");
                 done += count;
                 let Err(reason) = stored else { continue };
@@ -253,8 +265,8 @@ impl<X: Transport> ReceiveLane<X> {
                     self.rows = None;
                     return false;
                 }
-                ledger.counters.refused += 1;
-                ledger.counters.refused_by.add(reason.code(), 1);
+                ledger.counters_mut().refused += 1;
+                ledger.counters_mut().refused_by.add(reason.code(), 1);
                 true
             }
         }
@@ -263,14 +275,14 @@ impl<X: Transport> ReceiveLane<X> {
     /// Acknowledges the slots below `end`, or notes what they wait for.
     fn finish_batch(&mut self, end: u64, ledger: &mut Ledger) {
         let asked = core::mem::take(&mut self.asked);
-        let Some(journal) = &mut ledger.journal else {
+        let Some(journal) = ledger.journal_mut() else {
             self.lane.settle(end);
             return self.lane.publish();
         };
         if asked.sync_apart {
             let block = journal.want_sync();
-            self.unsynced.pop_back_if(|last| last.1 == block);
-            self.unsynced.push_back((end, block));
+            self.unsynced.pop_back_if(|last| last.block == block);
+            self.unsynced.push_back(PendingSync { slot_end: end, block });
         }
         let (block, is_synced) =
             if asked.sync { (journal.want_sync(), true) } else { (journal.last(), false) };
@@ -288,15 +300,15 @@ impl<X: Transport> ReceiveLane<X> {
 
     /// Acknowledges the slots that the journal has; returns whether there were any.
     pub fn settle(&mut self, ledger: &Ledger) -> bool {
-        let Some(journal) = &ledger.journal else { return false };
+        let Some(journal) = ledger.journal() else { return false };
         let is_done = |first: &mut Unwritten| {
             first.block <= if first.is_synced { journal.synced() } else { journal.written() }
         };
         let done = core::iter::from_fn(|| self.unwritten.pop_front_if(is_done)).last();
         done.iter().for_each(|done| self.lane.settle(done.end));
-        let is_synced = |first: &mut (u64, u64)| first.1 <= journal.synced();
+        let is_synced = |first: &mut PendingSync| first.block <= journal.synced();
         match core::iter::from_fn(|| self.unsynced.pop_front_if(is_synced)).last() {
-            Some((end, _)) => self.lane.publish_synced(end),
+            Some(sync) => self.lane.publish_synced(sync.slot_end),
             None if done.is_some() => self.lane.publish(),
             None => {}
         }
@@ -308,81 +320,38 @@ impl<X: Transport> ReceiveLane<X> {
         !self.lane.is_open() && now.since(since) > OPEN_WITHIN
     }
 
-    /// Notes each new lap of the lane: see [`crate::replicate::incoming::LapStarts`].
+    /// Notes each new lap of the lane: see [`crate::replicate::incoming::LapStart`].
     fn start_lap(&mut self, at: u64, ledger: &mut Ledger) {
         let lap = (at / self.lane.capacity()) as u32;
         if lap != self.lap || at == 0 {
             self.lap = lap;
-            ledger.laps.begin(self.from.number, lap);
+            ledger.begin_lap(self.from.number, lap);
         }
     }
 
     fn execute(&mut self, slot: &Slot, ledger: &mut Ledger, now: Nanos) -> Result<Step, LaneEnd> {
+        let lane = self.from.number;
         Ok(match slot::control_of(slot).map_err(|_| LaneEnd::BadControl)? {
             Control::BindProducer { index, producer } => {
-                let place = index as usize;
-                if place >= REMEMBERED_PRODUCERS_MAX {
-                    return Err(LaneEnd::BadControl);
-                }
-                if self.producers.len() <= place {
-                    self.producers.resize(place + 1, UNBOUND);
-                }
-                let old = core::mem::replace(&mut self.producers[place], UNBOUND);
-                if old != UNBOUND {
-                    ledger.producers.unbind(old, now);
-                }
-                if producer == NO_PRODUCER {
-                    return Ok(Step::Done);
-                }
-                match ledger.producers.bind_replicated(producer, now) {
-                    Ok(bound) => {
-                        self.producers[place] = bound;
-                        Step::Done
-                    }
-                    Err(reason) => Step::Refuse(reason),
-                }
+                self.bind_producer(index, producer, ledger, now)?
             }
             Control::BindPartition { partition, epoch, next } => {
                 self.asked.confirmation = true;
                 self.bind(partition, epoch, next, ledger)
             }
-            Control::BeginFill { partition, epoch, next, unsettled, keep, from, fetches } => {
-                self.begin(partition, epoch, (from, unsettled, next), (keep, fetches), ledger)
-            }
+            Control::BeginFill(begin) => self.begin_fill(begin, ledger),
             Control::Fetch { partition, below, attempt } => {
-                let bound = self.binding_of(partition, ledger);
-                match bound
-                    .and_then(|_| ledger.fetch_below(partition, self.from.number, (below, attempt)))
-                {
-                    Ok(()) => Step::Done,
-                    Err(reason) => self.refuse(partition, reason, ledger),
-                }
+                self.write_copy(partition, ledger, |copy| copy.fetch_below(lane, below, attempt))
             }
             Control::Accepted { index, partition, last } => {
                 let producer = self.producer(index);
-                let bound = self.binding_of(partition, ledger);
-                let lane = self.from.number;
-                match bound.and_then(|_| ledger.accepted(partition, lane, producer, last)) {
-                    Ok(()) => Step::Done,
-                    Err(reason) => self.refuse(partition, reason, ledger),
-                }
+                self.write_copy(partition, ledger, |copy| copy.accepted(lane, producer, last))
             }
             Control::Rows { partition, count, digest } => {
-                let bound = self.binding_of(partition, ledger);
-                let known = bound.and_then(|_| ledger.is_filled_by(partition, self.from.number));
-                let void = known.is_err();
-                if count > 0 {
-                    let left = count;
-                    self.rows = Some(AnnouncedRows { partition, left, digest, sum: 0, void });
-                }
-                known.map_or_else(|reason| self.refuse(partition, reason, ledger), |()| Step::Done)
+                self.expect_rows(partition, count, digest, ledger)
             }
             Control::Expired { partition, ticks } => {
-                let bound = self.binding_of(partition, ledger);
-                match bound.and_then(|_| ledger.expired(partition, self.from.number, ticks)) {
-                    Ok(()) => Step::Done,
-                    Err(reason) => self.refuse(partition, reason, ledger),
-                }
+                self.write_copy(partition, ledger, |copy| copy.expired(lane, ticks))
             }
             Control::Unsettled { partition, from } => match self.binding_of(partition, ledger) {
                 Ok(_) => {
@@ -391,47 +360,11 @@ impl<X: Transport> ReceiveLane<X> {
                 }
                 Err(reason) => self.refuse(partition, reason, ledger),
             },
-            Control::Filled { partition, rows } => {
-                // The copy may be in sync soon, and another one be dropped for it.
-                self.asked.sync |= ledger.is_new_copy(partition)
-                    && self.syncing.is_none()
-                    && ledger.journal.as_ref().is_some_and(Recorder::is_complete)
-                    && !Defect::AdmittedBeforeSynced.planted();
-                let bound = self.binding_of(partition, ledger);
-                match bound.and_then(|_| ledger.end_fill(partition, self.from.number, rows)) {
-                    Ok(()) => Step::Done,
-                    Err(reason) => self.refuse(partition, reason, ledger),
-                }
-            }
-            Control::Room { bytes, refused } => {
-                self.asks_for_room = true;
-                self.allow_overdraft(ledger);
-                // The store counts only what a lack of memory has refused.
-                if ledger.store.is_full() || !ledger.disk_refuses() {
-                    ledger.store.count_refused(refused.into());
-                }
-                if refused > 0 {
-                    ledger.store.make_room_for_copies();
-                }
-                match (ledger.is_full(), ledger.store.has_room_for(bytes)) {
-                    (true, _) => Step::Answer(Refusal::Overloaded),
-                    (false, false) => Step::Answer(Refusal::LimitReached),
-                    (false, true) => Step::Done,
-                }
-            }
-            Control::IsSynced { again } => {
-                let block = self.syncing.get_or_insert(0);
-                let is_synced =
-                    ledger.journal.as_mut().filter(|it| it.is_complete()).is_none_or(|journal| {
-                        if !again && !Defect::AdmittedBeforeSynced.planted() {
-                            *block = journal.want_sync();
-                        }
-                        journal.synced() >= *block
-                    });
-                if is_synced { Step::Done } else { Step::Answer(Refusal::NotReady) }
-            }
+            Control::Filled { partition, rows } => self.end_fill(partition, rows, ledger),
+            Control::Room { bytes, refused } => self.answer_room(bytes, refused, ledger),
+            Control::IsSynced { again } => self.answer_is_synced(again, ledger),
             // The journal was just switched on, and this node has not begun its own.
-            Control::Sync | Control::SyncApart if ledger.journal.is_none() => Step::Wait,
+            Control::Sync | Control::SyncApart if ledger.journal().is_none() => Step::Wait,
             Control::SyncApart => {
                 self.asked.sync_apart = true;
                 Step::Done
@@ -445,6 +378,112 @@ impl<X: Transport> ReceiveLane<X> {
         })
     }
 
+    /// Gives an index of the lane to a producer, or frees it for [`NO_PRODUCER`].
+    fn bind_producer(
+        &mut self,
+        index: u32,
+        producer: ProducerId,
+        ledger: &mut Ledger,
+        now: Nanos,
+    ) -> Result<Step, LaneEnd> {
+        let place = index as usize;
+        if place >= REMEMBERED_PRODUCERS_MAX {
+            return Err(LaneEnd::BadControl);
+        }
+        if self.producers.len() <= place {
+            self.producers.resize(place + 1, UNBOUND);
+        }
+        let old = core::mem::replace(&mut self.producers[place], UNBOUND);
+        if old != UNBOUND {
+            ledger.producers_mut().unbind(old, now);
+        }
+        if producer == NO_PRODUCER {
+            return Ok(Step::Done);
+        }
+        Ok(match ledger.producers_mut().bind_replicated(producer, now) {
+            Ok(bound) => {
+                self.producers[place] = bound;
+                Step::Done
+            }
+            Err(reason) => Step::Refuse(reason),
+        })
+    }
+
+    /// Applies a record of a fill to its copy, if the fence still accepts the partition.
+    fn write_copy(
+        &mut self,
+        partition: PartitionId,
+        ledger: &mut Ledger,
+        write: impl FnOnce(&mut CopyWriter<'_>) -> Result<(), Refusal>,
+    ) -> Step {
+        let bound = self.binding_of(partition, ledger);
+        match bound.and_then(|_| write(&mut ledger.copy_mut(partition))) {
+            Ok(()) => Step::Done,
+            Err(reason) => self.refuse(partition, reason, ledger),
+        }
+    }
+
+    /// Treats the next `count` slots as rows of a fill. They follow even if this record is refused.
+    fn expect_rows(
+        &mut self,
+        partition: PartitionId,
+        count: u32,
+        digest: u64,
+        ledger: &mut Ledger,
+    ) -> Step {
+        let bound = self.binding_of(partition, ledger);
+        let known = bound.and_then(|_| ledger.check_filled_by(partition, self.from.number));
+        let void = known.is_err();
+        if count > 0 {
+            let left = count;
+            self.rows = Some(AnnouncedRows { partition, left, digest, sum: 0, void });
+        }
+        known.map_or_else(|reason| self.refuse(partition, reason, ledger), |()| Step::Done)
+    }
+
+    fn end_fill(&mut self, partition: PartitionId, rows: u64, ledger: &mut Ledger) -> Step {
+        // The copy may be in sync soon, and another one be dropped for it.
+        self.asked.sync |= ledger.is_new_copy(partition)
+            && self.syncing.is_none()
+            && ledger.journal().is_some_and(Recorder::is_complete)
+            && !Defect::AdmittedBeforeSynced.planted();
+        let lane = self.from.number;
+        self.write_copy(partition, ledger, |copy| copy.end_fill(lane, rows))
+    }
+
+    /// Tells the owner whether this shard has room for so many bytes. `refused` counts the ticks
+    /// that the owner has refused on its behalf since the last question.
+    fn answer_room(&mut self, bytes: u64, refused: u32, ledger: &mut Ledger) -> Step {
+        self.asks_for_room = true;
+        self.allow_overdraft(ledger);
+        // The store counts only what a lack of memory has refused.
+        if ledger.store().is_full() || !ledger.disk_refuses() {
+            ledger.store().count_refused(refused.into());
+        }
+        if refused > 0 {
+            ledger.make_room_for_copies();
+        }
+        match (ledger.is_full(), ledger.store().has_room_for(bytes)) {
+            (true, _) => Step::Answer(Refusal::Overloaded),
+            (false, false) => Step::Answer(Refusal::LimitReached),
+            (false, true) => Step::Done,
+        }
+    }
+
+    /// Tells the owner whether the earlier slots are synced. A new question begins a sync, and one
+    /// that comes `again` looks at the same sync.
+    fn answer_is_synced(&mut self, again: bool, ledger: &mut Ledger) -> Step {
+        let block = self.syncing.get_or_insert(0);
+        let is_synced = ledger.journal_mut().filter(|it| it.is_complete()).is_none_or(|journal| {
+            if !again && !Defect::AdmittedBeforeSynced.planted() {
+                *block = journal.want_sync();
+            }
+            journal.synced() >= *block
+        });
+        if is_synced { Step::Done } else { Step::Answer(Refusal::NotReady) }
+    }
+
+    /// The shard's index of the producer with an index of the lane.
     fn producer(&self, index: u32) -> Option<u32> {
         self.producers.get(index as usize).copied().filter(|index| *index != UNBOUND)
     }
@@ -487,7 +526,7 @@ impl<X: Transport> ReceiveLane<X> {
         if ledger.next_of(partition, self.from.number) != Some(next) {
             return self.refuse(partition, Refusal::OutOfOrder, ledger);
         }
-        if let Err(reason) = ledger.is_latest(partition, &self.from) {
+        if let Err(reason) = ledger.check_latest_lane(partition, &self.from) {
             return self.refuse(partition, reason, ledger);
         }
         ledger.note_owner(partition, &self.from);
@@ -504,14 +543,10 @@ impl<X: Transport> ReceiveLane<X> {
         self.partitions[place] = Ok(bound);
     }
 
-    fn begin(
-        &mut self,
-        partition: PartitionId,
-        epoch: Epoch,
-        (from, unsettled, next): (u64, u64, u64),
-        (keep, fetches): (bool, Option<u64>),
-        ledger: &mut Ledger,
-    ) -> Step {
+    /// Begins a fill or a repair, and binds its partition. Only a copy that the log wants filled
+    /// may be replaced.
+    fn begin_fill(&mut self, begin: BeginFill, ledger: &mut Ledger) -> Step {
+        let BeginFill { partition, epoch, next, unsettled, keep, .. } = begin;
         match fence::check(ledger.epoch(partition), epoch) {
             Err(Refusal::AheadEpoch) => return Step::Wait,
             Err(reason) => return self.refuse(partition, reason, ledger),
@@ -519,10 +554,10 @@ impl<X: Transport> ReceiveLane<X> {
         }
         let begun = match (ledger.role(partition), keep) {
             (PartitionRole::Filling, false) => {
-                ledger.begin_fill(partition, &self.from, (from, unsettled, next), fetches)
+                ledger.copy_mut(partition).begin_fill(&self.from, begin)
             }
             (PartitionRole::Replica | PartitionRole::Filling, true) => {
-                ledger.begin_repair(partition, &self.from, next, unsettled)
+                ledger.copy_mut(partition).begin_repair(&self.from, next, unsettled)
             }
             _ => Err(Refusal::NotOwner),
         };
@@ -554,13 +589,14 @@ impl<X: Transport> ReceiveLane<X> {
         }
         let producer = self.producer(slot::producer_of(slot).0).ok_or(Refusal::UnknownProducer)?;
         if ledger.is_incoming(partition) {
-            ledger.hold(slot, partition, producer)?;
+            ledger.copy_mut(partition).hold(slot, producer)?;
             ledger.note_lap(partition, lane, self.lap, bound.next);
             self.note_bound(partition, Binding { next: bound.next + 1, ..bound });
-            return Ok((1, Ok(())));
+            return Ok(Appended { count: 1, stored: Ok(()) });
         }
-        (run.places[0].series, run.places[0].partition) = (Some(ledger.find(slot)?.0), partition);
-        Ok(ledger.append_replicated(&mut run, producer, &mut self.partitions, (lane, self.lap)))
+        run.places[0].series = Some(ledger.find(slot)?.0);
+        run.places[0].partition = partition;
+        Ok(ledger.append_replicated(&mut run, producer, &mut self.partitions, lane, self.lap))
     }
 
     /// Takes one of the announced rows. If a row is invalid, the next record of the partition is
@@ -572,16 +608,18 @@ impl<X: Transport> ReceiveLane<X> {
         rows.sum = rows.sum.wrapping_add(slot::digest(slot));
         let is_last = rows.left == 0;
         let fits = !slot::is_control(slot) && ledger.partition_of(slot) == partition;
-        let whole = !is_last || rows.sum == rows.digest;
+        let is_intact = !is_last || rows.sum == rows.digest;
         let lane = self.from.number;
-        let taken = match rows.void {
-            true => Ok(()),
-            false if fits && whole => ledger.take_row(slot, partition, lane),
-            false => Err(Refusal::Malformed),
+        let taken = if rows.void {
+            Ok(())
+        } else if fits && is_intact {
+            ledger.copy_mut(partition).take_row(slot, lane)
+        } else {
+            Err(Refusal::Malformed)
         };
         if let Err(reason) = taken {
             rows.void = true;
-            ledger.cancel_fill(partition, lane);
+            ledger.copy_mut(partition).cancel_fill(lane);
             self.unbind(partition, reason, ledger);
         }
         if is_last {

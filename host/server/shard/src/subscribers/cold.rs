@@ -7,12 +7,17 @@ use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::ReadError;
 use zepto_store::query::NewTicks;
 
-/// Pauses after a failed read of which a subscriber hears nothing: another copy usually mends the
+/// Pauses after a failed read of which a subscriber hears nothing: another copy usually repairs the
 /// damage.
 const QUIET_PAUSES: u64 = 2;
 
-/// What the ticks of a partition depend on: its base epoch, and the last deletion.
-pub(super) type Validity = (Epoch, u64);
+/// The state of a partition when a window was read. If it changes, the window is read again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Validity {
+    pub base_epoch: Epoch,
+    /// The index of the log up to which the deletions were carried out.
+    pub deleted: u64,
+}
 
 /// The ticks from a cursor on.
 pub(super) struct Window {
@@ -47,7 +52,8 @@ impl Windows {
     /// Begins to read a window for a cursor, or lets it wait.
     pub fn ask(
         &mut self,
-        (at, partition): (u32, PartitionId),
+        at: u32,
+        partition: PartitionId,
         validity: Validity,
         read: impl Fn() -> Result<NewTicks, ReadError> + Send + 'static,
     ) {
@@ -59,7 +65,8 @@ impl Windows {
         }
         let (read, receiver) = ColdRead::new(partition, read);
         self.current = Some(Window { at, validity, ticks: VecDeque::new(), next: None });
-        (self.errand, self.answer) = (Some(read), Some(receiver));
+        self.errand = Some(read);
+        self.answer = Some(receiver);
     }
 
     fn is_busy(&self) -> bool {
@@ -89,7 +96,8 @@ impl Windows {
                 self.pause = self.answer.take();
             }
             Ok(Some(NewTicks { ticks, next })) => {
-                (window.ticks, window.next) = (ticks.into(), Some(next));
+                window.ticks = ticks.into();
+                window.next = Some(next);
                 self.failures.remove(&window.at);
             }
         }
@@ -104,7 +112,7 @@ mod tests {
 
     /// Asks for a cursor. If its read begins, it runs, and the lane takes the window.
     fn read(windows: &mut Windows, at: u32, is_sound: bool) -> Option<ColdRead> {
-        windows.ask((at, PartitionId(0)), (Epoch(1), 0), move || {
+        windows.ask(at, PartitionId(0), Validity { base_epoch: Epoch(1), deleted: 0 }, move || {
             if is_sound {
                 Ok(NewTicks { ticks: Vec::new(), next: 2 })
             } else {

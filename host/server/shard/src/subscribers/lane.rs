@@ -1,7 +1,7 @@
 //! The lane to one subscriber, and its cursors.
 
 use super::Ends;
-use super::cold::{Window, Windows};
+use super::cold::{Validity, Window, Windows};
 use crate::guard::Guard;
 use crate::subscribers::recent::Recent;
 use std::collections::{BTreeMap, VecDeque};
@@ -109,7 +109,10 @@ impl<X: Transport> SubscriberLane<X> {
         }
         let is_wanted = self.request.interest.wants(cursor, &slot::tick_of(slot));
         let is_due = match &self.guard {
-            Some(guard) if is_wanted => guard.has_series(slot::series_of(slot)),
+            Some(guard) if is_wanted => {
+                let (table, symbol) = slot::series_of(slot);
+                guard.has_series(table, symbol)
+            }
             _ => Some(is_wanted),
         };
         if sequence > cursor.next || is_due.is_none_or(|is_due| is_due && !self.push(slot)) {
@@ -193,9 +196,8 @@ impl<X: Transport> SubscriberLane<X> {
         let Self {
             sender, request: ShardRequest { interest, cursors }, noted, cold, guard, ..
         } = self;
-        let has = |symbol| {
-            guard.as_ref().map_or(Some(true), |it| it.has_series((interest.table, symbol)))
-        };
+        let has =
+            |symbol| guard.as_ref().map_or(Some(true), |it| it.has_series(interest.table, symbol));
         let window = cold.current.take_if(|window| window.at == at as u32);
         let cursor = &mut cursors[at];
         let partition = cursor.partition;
@@ -207,12 +209,14 @@ impl<X: Transport> SubscriberLane<X> {
         };
         if base_epoch > cursor.base_epoch {
             if sender.push(&ControlRecord::Began(base_epoch).slot(partition)).is_ok() {
-                (cursor.base_epoch, cursor.next, cursor.past_end) = (base_epoch, 1, None);
+                cursor.base_epoch = base_epoch;
+                cursor.next = 1;
+                cursor.past_end = None;
                 noted.remove(&at);
             }
             return (1, Turn::Behind);
         }
-        if let Some(&(_, sequence)) = ends.ledger.discarded.get(&(partition, base_epoch))
+        if let Some(sequence) = ends.discards.last_sequence(partition, base_epoch)
             && cursor.next <= sequence
         {
             let record = ControlRecord::Dropped { symbol: None, sequence }.slot(partition);
@@ -222,7 +226,7 @@ impl<X: Transport> SubscriberLane<X> {
         }
         // All copies had the ticks of a cut.
         let end = end.max(cursor.past_end.unwrap_or(0).min(watermark));
-        let validity = (base_epoch, ends.ledger.deleted(partition));
+        let validity = Validity { base_epoch, deleted: ends.ledger.deleted(partition) };
         let mut work = 1;
         if let Some(mut window) = window.filter(|window| window.validity == validity) {
             let Window { ticks, next: Some(next), .. } = &mut window else {
@@ -246,8 +250,8 @@ impl<X: Transport> SubscriberLane<X> {
             cold.current = Some(window).filter(|window| !window.ticks.is_empty());
         } else if cursor.next < end {
             let room = sender.room() as usize;
-            let rows = (PAST_ROWS.min(room), room);
-            let past = ends.ledger.store.read_past((interest, cursor), end, rows, slots);
+            let rows = PAST_ROWS.min(room);
+            let past = ends.ledger.store().read_past(interest, cursor, end, rows, room, slots);
             if guard.is_some() && !keep_own(slots, has) {
                 held.push(partition);
                 return (past.work, Turn::Unreadable);
@@ -256,13 +260,14 @@ impl<X: Transport> SubscriberLane<X> {
             if !records.is_empty() && !send_records(sender, records, noted.entry(at).or_default()) {
                 return (past.work, Turn::Behind);
             }
-            if let Some(read) = ends.ledger.store.cold_past((interest, cursor), end) {
+            if let Some(read) = ends.ledger.store().cold_past(interest, cursor, end) {
                 let ticks_max = sender.capacity() as usize / 2;
-                cold.ask((at as u32, partition), validity, move || read.read(ticks_max));
+                cold.ask(at as u32, partition, validity, move || read.read(ticks_max));
                 return (past.work, Turn::Asked);
             }
             let left_over = ticks.iter().find(|slot| sender.push(slot).is_err());
-            (cursor.next, work) = (left_over.map_or(past.next, |slot| slot[0]), past.work);
+            cursor.next = left_over.map_or(past.next, |slot| slot[0]);
+            work = past.work;
         }
         if cursor.past_end.is_some_and(|past_end| past_end <= cursor.next) {
             if sender.push(&ControlRecord::Passed(cursor.next).slot(partition)).is_err() {

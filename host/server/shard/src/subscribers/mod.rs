@@ -3,11 +3,12 @@
 //! A subscriber has a cursor in each of its partitions, and a tick is sent only at its cursor. So
 //! no tick is skipped or sent twice, wherever it comes from. Usually it comes from the queue of
 //! [`recent`](crate::subscribers::recent) ticks, in the round in which it settles. Otherwise the
-//! subscriber is
-//! *behind* in this partition, and gets its ticks from the store, a few in each round, until it is
-//! *live* again. That is how it gets the past, and all that a full lane leads to.
+//! subscriber is *behind* in this partition, and gets its ticks from the store, a few in each
+//! round, until it is *live* again. A subscriber that asks for the past, or whose lane was full,
+//! catches up in this way.
 
 mod cold;
+pub(crate) mod discards;
 mod lane;
 pub(crate) mod recent;
 
@@ -15,7 +16,9 @@ use crate::fetch::{Errand, Errands};
 use crate::guard::Guard;
 use crate::ledger::Ledger;
 use crate::replicate::send::SendLanes;
+use discards::Discards;
 use lane::{SubscriberLane, Wait};
+use recent::Recent;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
 use zepto_core::limits::SUBSCRIBERS_PER_SHARD_MAX;
@@ -30,7 +33,7 @@ pub(super) struct Subscribers<X: Transport> {
     lanes: Vec<Option<SubscriberLane<X>>>,
     count: usize,
     /// By partition: the lanes that want it, each with the index of its cursor there.
-    watchers: Vec<Vec<(u32, u32)>>,
+    watchers: Vec<Vec<Watcher>>,
     /// The lane that last got ticks from the store.
     turn: usize,
     /// Partitions with readable ticks that are not final yet.
@@ -38,18 +41,27 @@ pub(super) struct Subscribers<X: Transport> {
     slots: Vec<Slot>,
 }
 
+/// A lane that wants the ticks of a partition.
+struct Watcher {
+    /// The index of the lane.
+    lane: u32,
+    /// The index of the partition among the cursors of that lane.
+    cursor: u32,
+}
+
 /// How far the partitions of a shard may be sent.
 #[derive(Clone, Copy)]
 struct Ends<'a, T: Transport> {
     ledger: &'a Ledger,
     send_lanes: &'a SendLanes<T>,
+    discards: &'a Discards,
 }
 
 impl<T: Transport> Ends<'_, T> {
     /// The end of the ticks that every later owner will have, and that of the readable ones, if the
     /// shard owns the partition. They differ while a promoted copy brings the others up to date.
     fn of(&self, partition: PartitionId) -> Option<(u64, u64)> {
-        let Self { ledger, send_lanes } = self;
+        let Self { ledger, send_lanes, .. } = self;
         let watermark = ledger.own_watermark(partition).filter(|_| ledger.owns(partition))?;
         let is_final = || {
             Defect::DeliversUnconfirmed.planted()
@@ -62,8 +74,14 @@ impl<T: Transport> Ends<'_, T> {
 
 impl<X: Transport> Subscribers<X> {
     pub fn new() -> Self {
-        let (lanes, watchers, held, slots) = Default::default();
-        Self { lanes, count: 0, watchers, turn: 0, held, slots }
+        Self {
+            lanes: Vec::new(),
+            count: 0,
+            watchers: Vec::new(),
+            turn: 0,
+            held: Vec::new(),
+            slots: Vec::new(),
+        }
     }
 
     pub fn count(&self) -> usize {
@@ -75,19 +93,21 @@ impl<X: Transport> Subscribers<X> {
     pub fn add(
         &mut self,
         sender: LaneSender<X>,
-        (request, guard): (ShardRequest, Option<Guard>),
+        request: ShardRequest,
+        guard: Option<Guard>,
         ledger: &mut Ledger,
-        of: usize,
+        partitions: usize,
     ) {
-        if self.count == SUBSCRIBERS_PER_SHARD_MAX || !request.is_valid(of) {
-            ledger.counters.refused_lanes += 1;
+        if self.count == SUBSCRIBERS_PER_SHARD_MAX || !request.is_valid(partitions) {
+            ledger.counters_mut().refused_lanes += 1;
             return;
         }
         let index = self.lanes.iter().position(Option::is_none).unwrap_or(self.lanes.len());
         self.lanes.resize_with(self.lanes.len().max(index + 1), || None);
-        self.watchers.resize_with(self.watchers.len().max(of), Vec::new);
+        self.watchers.resize_with(self.watchers.len().max(partitions), Vec::new);
         for (cursor, at) in request.cursors.iter().zip(0..) {
-            self.watchers[cursor.partition.0 as usize].push((index as u32, at));
+            self.watchers[cursor.partition.0 as usize]
+                .push(Watcher { lane: index as u32, cursor: at });
         }
         self.lanes[index] = Some(SubscriberLane::new(sender, request, guard));
         self.count += 1;
@@ -96,17 +116,18 @@ impl<X: Transport> Subscribers<X> {
     fn remove(&mut self, index: usize, ledger: &mut Ledger) {
         let Some(lane) = self.lanes[index].take() else { return };
         for partition in lane.partitions() {
-            self.watchers[partition.0 as usize].retain(|(lane, _)| *lane as usize != index);
+            self.watchers[partition.0 as usize].retain(|watcher| watcher.lane as usize != index);
         }
         self.count -= 1;
         if self.count == 0 {
-            (*self, ledger.recent) = (Self::new(), Default::default());
+            *self = Self::new();
+            *ledger.recent_mut() = Recent::default();
         }
     }
 
     /// Follows a new view, in which a sequence may come to mean another tick.
     pub fn install(&mut self, ledger: &mut Ledger) {
-        ledger.recent.ticks.clear();
+        ledger.recent_mut().ticks.clear();
         self.lanes.iter_mut().flatten().for_each(SubscriberLane::fall_behind_everywhere);
     }
 
@@ -122,7 +143,7 @@ impl<X: Transport> Subscribers<X> {
 
     /// Looks again at the partitions with ticks that were not final.
     pub fn recheck(&mut self, ledger: &mut Ledger) {
-        self.held.drain(..).for_each(|partition| ledger.recent.note_change(partition));
+        self.held.drain(..).for_each(|partition| ledger.recent_mut().note_change(partition));
     }
 
     /// Sends what has settled, and some stored ticks to one subscriber that is behind.
@@ -131,19 +152,21 @@ impl<X: Transport> Subscribers<X> {
         &mut self,
         ledger: &mut Ledger,
         lanes: &SendLanes<T>,
+        discards: &Discards,
         errands: &mut Option<Errands>,
     ) -> usize {
-        if self.count == 0 { 0 } else { self.deliver_to_some(ledger, lanes, errands) }
+        if self.count == 0 { 0 } else { self.deliver_to_some(ledger, lanes, discards, errands) }
     }
 
     fn deliver_to_some<T: Transport>(
         &mut self,
         ledger: &mut Ledger,
         send_lanes: &SendLanes<T>,
+        discards: &Discards,
         errands: &mut Option<Errands>,
     ) -> usize {
-        let mut recent = core::mem::take(&mut ledger.recent);
-        let ends = Ends { ledger, send_lanes };
+        let mut recent = core::mem::take(ledger.recent_mut());
+        let ends = Ends { ledger, send_lanes, discards };
         let mut work = 0;
         while let Some((partition, slot)) = recent.ticks.front() {
             let partition = *partition;
@@ -174,7 +197,8 @@ impl<X: Transport> Subscribers<X> {
             let Some(lane) = &mut self.lanes[index] else { continue };
             let mut wait = lane.look();
             if wait == Wait::Store && !has_read {
-                (has_read, self.turn) = (true, index);
+                has_read = true;
+                self.turn = index;
                 wait = lane.send_past(&ends, &mut self.slots, &mut self.held, &mut recent);
                 if let (Some(read), Some(errands)) = (lane.cold.errand.take(), &mut *errands) {
                     errands(Errand::Read(read));
@@ -184,7 +208,7 @@ impl<X: Transport> Subscribers<X> {
             lane.publish();
             ended.extend((wait == Wait::Ended).then_some(index));
         }
-        ledger.recent = recent;
+        *ledger.recent_mut() = recent;
         ended.iter().for_each(|index| self.remove(*index, ledger));
         work + ended.len()
     }
@@ -197,10 +221,10 @@ impl<X: Transport> Subscribers<X> {
         mut act: impl FnMut(&mut SubscriberLane<X>, usize),
     ) -> bool {
         let mut is_anyone_live = false;
-        for (lane, at) in &self.watchers[partition.0 as usize] {
+        for Watcher { lane, cursor } in &self.watchers[partition.0 as usize] {
             if let Some(lane) = &mut self.lanes[*lane as usize] {
-                act(lane, *at as usize);
-                is_anyone_live |= lane.is_live(*at as usize);
+                act(lane, *cursor as usize);
+                is_anyone_live |= lane.is_live(*cursor as usize);
             }
         }
         is_anyone_live

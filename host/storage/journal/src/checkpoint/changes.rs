@@ -8,7 +8,7 @@ use zepto_store::Mask;
 /// The changes of one copy.
 #[derive(Debug)]
 pub(crate) struct Change {
-    /// From this sequence on, it may have other ticks than the files.
+    /// From this sequence on, the copy may have other ticks than the files.
     pub from: u64,
     pub masks: Vec<Mask>,
     /// The masks hide no tick below this sequence.

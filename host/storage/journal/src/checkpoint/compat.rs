@@ -11,6 +11,7 @@ use crate::format::names::{Format, Kind};
 use crate::format::rows::{FILE_BYTES, RowsWriter};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use zepto_core::fetch::SeriesKey;
 use zepto_core::slot::SLOT_BYTES;
 use zepto_core::{Epoch, PartitionId, Tick};
 
@@ -27,7 +28,7 @@ pub(crate) struct Layer {
 }
 
 /// For copies that were being filled: by table and symbol, the end of the ticks in the layers.
-pub(crate) type Filling = BTreeMap<PartitionId, BTreeMap<(u16, u32), u64>>;
+pub(crate) type Filling = BTreeMap<PartitionId, BTreeMap<SeriesKey, u64>>;
 
 /// The first sequence at which a copy has changed other than by new ticks.
 fn changed(draft: &Draft<'_>, partition: PartitionId) -> u64 {
@@ -62,7 +63,8 @@ fn kept_layers(draft: &Draft<'_>, old: &[Layer], ticks: u64) -> Result<Option<Ve
 /// Writes the new layer of a store with so many ticks, and returns all layers.
 pub(crate) fn write(
     draft: &mut Draft<'_>,
-    (old, was_filling): (&[Layer], &Filling),
+    old: &[Layer],
+    was_filling: &Filling,
     series: AllSeries,
     ticks: u64,
 ) -> Result<(Vec<Layer>, Filling)> {
@@ -117,7 +119,7 @@ impl Files {
         if !writer.push(tick, describe).map_err(JournalError::unwritable)? {
             return Ok(());
         }
-        draft.go_on()?;
+        draft.check_running()?;
         if writer.bytes() >= FILE_BYTES { self.finish(draft) } else { Ok(()) }
     }
 

@@ -22,10 +22,10 @@ pub(crate) struct Draft<'a> {
     /// The manifest on the disk, and the changes since.
     pub old: &'a Manifest,
     pub changes: &'a Changes,
-    /// For the next manifest.
+    /// The copies as the next manifest will list them.
     pub copies: BTreeMap<PartitionId, SavedCopy>,
     pub next_file: u64,
-    /// All of them, if the store has history.
+    /// The cold ticks of each copy. Empty unless the store has history.
     pub cold: BTreeMap<PartitionId, ColdCopy>,
 }
 
@@ -36,7 +36,7 @@ impl Draft<'_> {
     }
 
     /// Fails if the node stops.
-    pub fn go_on(&self) -> Result<()> {
+    pub fn check_running(&self) -> Result<()> {
         if self.shared.is_stopping.load(Relaxed) { Err(JournalError::Stopped) } else { Ok(()) }
     }
 
@@ -47,6 +47,11 @@ impl Draft<'_> {
         let kind = Kind::Rows(number, format);
         let length = bytes.len() as u64;
         let name = log.stream.name(kind);
+        // The number comes from a manifest on the disk, so a wrong one is an error and no panic.
+        if self.old.file(kind).is_some() {
+            let why = format!("a checkpoint would overwrite {name}");
+            return Err(JournalError::damaged(&log.stream.manifest(), why));
+        }
         let left = shared.reserve / if self.changes.has_deletions() { 128 } else { 4 };
         if shared.free()? < length + left {
             return Err(JournalError::disk("write", &name)(io::ErrorKind::StorageFull.into()));

@@ -18,7 +18,7 @@ use zepto_core::lock::Lock;
 /// Places that a check reads in what was written since the last one, and the bytes of each.
 const SAMPLES: usize = 256;
 const SAMPLE_BYTES: usize = 96;
-/// Files with ticks that one check looks at. Those of a long history take turns.
+/// Files with ticks that one check looks at. A longer history is checked in rotating groups.
 const CHECKED_MAX: usize = 512;
 
 /// The end of a block. Writes make a log that was cut long again, but leave other bytes there.
@@ -30,7 +30,7 @@ struct Sample {
     checksum: u64,
 }
 
-/// Of the blocks since the last check, and the one before them.
+/// Samples of the blocks since the last check, and the one before them.
 struct Samples {
     /// Evenly spread; the last one is that of the last block.
     all: Vec<Sample>,
@@ -43,7 +43,8 @@ impl Default for Samples {
     }
 }
 
-/// A file is added after it has its name, and forgotten before it loses it.
+/// The files of a shard. Each is added after it is created and forgotten before it is removed, so
+/// that a concurrent check never takes the journal's own work for a loss.
 #[derive(Default)]
 pub(crate) struct Inventory {
     /// `None` for a lost file.
@@ -123,11 +124,12 @@ impl Inventory {
         let mut missing = Vec::new();
         let mut files = self.files();
         let check = self.checks.fetch_add(1, Relaxed);
-        let turns = if has_history { files.len() / CHECKED_MAX + 1 } else { 1 };
-        let waits = |number: u64| number as usize % turns != check % turns;
+        let groups = if has_history { files.len() / CHECKED_MAX + 1 } else { 1 };
+        let waits = |number: u64| number as usize % groups != check % groups;
         files.retain(|kind, _| !matches!(kind, Kind::Rows(number, _) if waits(*number)));
         for (kind, stamp) in files {
-            let (name, Some(stamp)) = (stream.name(kind), stamp) else { continue };
+            let Some(stamp) = stamp else { continue };
+            let name = stream.name(kind);
             let is_there = match disk.find(&name, stamp)? {
                 // Only a log grows.
                 Some(file) if !matches!(kind, Kind::Log(..)) => Stamp::of(&name, &*file)? == stamp,

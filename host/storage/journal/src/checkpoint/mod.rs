@@ -2,6 +2,21 @@
 //!
 //! A checkpoint writes the ticks since the last one from memory. Files are removed only after the
 //! manifest that replaces them is on the disk.
+//!
+//! # Example: a crash during a checkpoint
+//!
+//! The manifest has position 100 and names file 7. The log is written up to position 500.
+//!
+//! 1. The shard hands over an [`Image`]. The writer begins a log file at 500, and continues there.
+//! 2. The checkpointer writes the new ticks to file 8, and syncs it.
+//! 3. It writes `manifest.new` with position 500 and files 7 and 8, and syncs it and the folder.
+//! 4. It renames `manifest.new` to `manifest`, and syncs the folder. This commits the checkpoint.
+//! 5. It removes the log file that begins at 100, or keeps it as the writer's spare.
+//!
+//! After a crash before step 4, a start loads file 7, replays the log from 100, and removes file 8,
+//! which its manifest does not name. After a crash between steps 4 and 5, it loads both files,
+//! replays from 500, and removes the old log. A crash within step 4 leaves either manifest. That is
+//! why an error there fails the journal: the running node cannot know which files are obsolete.
 
 pub(crate) mod changes;
 pub(crate) mod compat;
@@ -12,14 +27,13 @@ pub(crate) mod tidy;
 use crate::checkpoint::changes::Changes;
 use crate::checkpoint::compat::Filling;
 use crate::checkpoint::draft::{AllSeries, Draft};
+use crate::checkpoint::tidy::{remove_released, tidy};
 use crate::cold::{ColdCopy, ColdFiles, News, Patch};
 use crate::copies::{CopyState, Holes, before_holes};
 use crate::error::{JournalError, Result};
 use crate::format::manifest::{Manifest, Retained, SavedCopy, SavedProducer, Ticks};
 use crate::format::names::{Format, Kind, Stream};
 use crate::repair::scrub::{Scrubber, note_damage};
-
-use crate::checkpoint::tidy::{remove_released, tidy};
 use crate::shared::{Log, Shared, Worker};
 use crate::slices::plan::{self, Budget};
 use crate::slices::write::SliceWriter;
@@ -36,7 +50,7 @@ use zepto_store::cold::{Bounds, Saved};
 use zepto_store::{PartitionImage, SeriesImage};
 
 /// Pause after a checkpoint that has found no room, or has left work.
-const AGAIN_AFTER: Duration = Duration::from_secs(2);
+const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// Time without a checkpoint after which its buffers and the spare log are freed, and work
 /// that has found no room is tried again.
 const IDLE_AFTER: Duration = Duration::from_secs(60);
@@ -48,12 +62,12 @@ pub(crate) struct Image {
     /// Counts the images of an incarnation from one.
     pub number: u64,
     pub position: u64,
-    /// That of the log from there on.
+    /// The format of the log from that position on.
     pub format: Format,
     pub copies: Vec<(PartitionId, CopyState, PartitionImage)>,
     pub holes: Holes,
     pub producers: Vec<SavedProducer>,
-    /// Since the image before, as are the holes that were given up.
+    /// The cuts and deletions since the previous image. `given_up` covers the same time.
     pub changes: Changes,
     pub given_up: Vec<(PartitionId, Bounds)>,
     /// The ticks in the store.
@@ -64,37 +78,49 @@ pub(crate) struct Image {
     pub patches: BTreeMap<PartitionId, Vec<Patch>>,
 }
 
+/// A checkpoint whose ticks are on the disk, and whose manifest is not committed yet.
+struct Built {
+    manifest: Manifest,
+    filling: Filling,
+    cold: BTreeMap<PartitionId, ColdCopy>,
+}
+
 /// Writes the checkpoints of one shard, and reads its files between them.
 pub struct Checkpointer {
     shared: Arc<Shared>,
     shard: usize,
     images: Receiver<Box<Image>>,
     news: SyncSender<Vec<News>>,
-    /// The one on the disk.
+    /// The manifest that is committed on the disk.
     manifest: Manifest,
     /// Whether the journal still waits for the first checkpoint of this shard.
     pub(crate) is_first: bool,
-    /// Since that manifest.
+    /// The cuts and deletions since `manifest`. They add up while checkpoints fail.
     changes: Changes,
     filling: Filling,
     writer: Option<SliceWriter>,
     scrubber: Scrubber,
-    /// Until when it takes no image.
-    paused: Option<Nanos>,
-    /// When it frees what only the next checkpoint needs.
-    idle: Option<Nanos>,
-    /// Whether upkeep is left, and when it asks for a checkpoint to do that or to convert.
+    /// After a failed checkpoint: when the next image is accepted.
+    paused_until: Option<Nanos>,
+    /// When to free the buffers and the spare log, unless another checkpoint comes first.
+    idle_at: Option<Nanos>,
+    /// Whether the last checkpoint has left upkeep undone; see [`plan`].
     has_upkeep: bool,
-    asks: Option<Nanos>,
-    /// That waits until its [room](Self::room) is well above this.
-    too_little: u64,
+    /// When to ask the shard for an image, for upkeep or for the conversion to format 2.
+    request_at: Option<Nanos>,
+    /// The bytes of the smallest job that is left, or the room in which a checkpoint has failed. No
+    /// image is requested until the [room](Self::room) is 1.5 times that.
+    bytes_needed: u64,
 }
 
 impl Checkpointer {
-    /// Goes on from a manifest, if the shard has one.
+    /// Continues from a manifest, if the shard has one, and removes the files that it does not
+    /// need.
     pub(crate) fn new(
-        (shared, shard): (Arc<Shared>, usize),
-        (images, news): (Receiver<Box<Image>>, SyncSender<Vec<News>>),
+        shared: Arc<Shared>,
+        shard: usize,
+        images: Receiver<Box<Image>>,
+        news: SyncSender<Vec<News>>,
         manifest: Option<Manifest>,
     ) -> Result<Self> {
         let is_first = manifest.is_none();
@@ -112,11 +138,23 @@ impl Checkpointer {
             filling: Filling::new(),
             writer: None,
             scrubber: Scrubber::default(),
-            paused: None,
-            idle: None,
-            asks: None,
-            too_little: 0,
+            paused_until: None,
+            idle_at: None,
+            request_at: None,
+            bytes_needed: 0,
         })
+    }
+
+    /// Asserts the invariants of the manifest, and that the other workers know the same one.
+    ///
+    /// # Panics
+    /// If an invariant is broken. It may seem so while another worker of the shard runs.
+    pub fn check(&self) {
+        let log = &self.shared.logs[self.shard];
+        self.manifest.check();
+        assert_eq!(log.checkpoint.load(Relaxed), self.manifest.position);
+        assert_eq!(log.has_history.load(Relaxed), self.manifest.history.is_some());
+        assert!(self.manifest.format() <= self.shared.format(), "the root announces each format");
     }
 
     /// Writes a checkpoint, if there is an image. Returns the time until the next step; `None`
@@ -133,15 +171,16 @@ impl Checkpointer {
         if self.shared.failure.get().is_some() {
             return None;
         }
-        let scrubs = self.scrubber.step((&self.shared, self.shard), &self.manifest, now);
-        let due = [self.paused, self.idle, self.asks, scrubs].into_iter().flatten().min();
+        let scrubs = self.scrubber.step(&self.shared, self.shard, &self.manifest, now);
+        let due =
+            [self.paused_until, self.idle_at, self.request_at, scrubs].into_iter().flatten().min();
         due.map(|due| due.since(now))
     }
 
     pub(crate) fn try_step(&mut self, now: Nanos) -> Result<()> {
         let shared = Arc::clone(&self.shared);
         let log = &shared.logs[self.shard];
-        if self.paused.take_if(|until| now >= *until).is_some() {
+        if self.paused_until.take_if(|until| now >= *until).is_some() {
             log.takes_image.store(true, Release);
             log.wake(Worker::Shard);
         }
@@ -159,9 +198,9 @@ impl Checkpointer {
             }
             log.wake(Worker::Shard);
         }
-        log.has_failed.store(written.is_err(), Relaxed);
-        self.paused = written.is_err().then(|| now.after(AGAIN_AFTER));
-        self.idle = Some(now.after(IDLE_AFTER));
+        log.has_checkpoint_failed.store(written.is_err(), Relaxed);
+        self.paused_until = written.is_err().then(|| now.after(RETRY_AFTER));
+        self.idle_at = Some(now.after(IDLE_AFTER));
         log.is_checkpoint_owed.store(written.is_err(), Relaxed);
         log.limit.store(u64::MAX, Relaxed);
         log.wake(Worker::Writer);
@@ -186,14 +225,15 @@ impl Checkpointer {
                 remove_released(shared, log, &self.manifest)?;
             }
         }
-        if self.idle.take_if(|idle| now >= *idle).is_some() {
-            (self.writer, self.too_little) = (None, 0);
+        if self.idle_at.take_if(|idle| now >= *idle).is_some() {
+            self.writer = None;
+            self.bytes_needed = 0;
             shared.remove_spare(log)?;
         }
         if !self.has_upkeep && self.manifest.format() >= shared.format() {
-            self.asks = None;
-        } else if self.asks.is_none_or(|due| now >= due) {
-            let has_waited = self.asks.replace(now.after(AGAIN_AFTER)).is_some();
+            self.request_at = None;
+        } else if self.request_at.is_none_or(|due| now >= due) {
+            let has_waited = self.request_at.replace(now.after(RETRY_AFTER)).is_some();
             if (has_waited || !self.has_upkeep) && self.has_more_room()? {
                 log.is_checkpoint_owed.store(true, Relaxed);
                 log.wake(Worker::Shard);
@@ -216,39 +256,43 @@ impl Checkpointer {
         Ok(self.shared.free()?.saturating_sub(kept))
     }
 
-    fn has_failed(&self) -> bool {
-        self.shared.logs[self.shard].has_failed.load(Relaxed)
+    fn has_checkpoint_failed(&self) -> bool {
+        self.shared.logs[self.shard].has_checkpoint_failed.load(Relaxed)
     }
 
     fn has_more_room(&self) -> Result<bool> {
-        Ok(!self.has_failed() && self.room()? / 3 * 2 > self.too_little)
+        Ok(!self.has_checkpoint_failed() && self.room()? / 3 * 2 > self.bytes_needed)
     }
 
+    /// Writes and commits a checkpoint, and removes obsolete files. `news` is for the evictor.
     fn write(&mut self, log: &Log, mut image: Image, news: &mut Vec<News>) -> Result<()> {
         self.changes.extend(core::mem::take(&mut image.changes));
         log.findings.locked().note_holes(&image.holes, &image.given_up);
         let name = log.stream.manifest();
         let shared = Arc::clone(&self.shared);
-        let built = self.build(log, image).and_then(|(manifest, filling, cold)| {
-            let bytes = manifest.seal(&name)?;
-            Ok((shared.disk.prepare(&name, &bytes)?, bytes, manifest, filling, cold))
+        let prepared = self.build(log, image).and_then(|built| {
+            let bytes = built.manifest.seal(&name)?;
+            Ok((shared.disk.prepare(&name, &bytes)?, bytes, built))
         });
-        let (stamp, bytes, manifest, filling, cold) = built.or_else(|error| {
+        let (stamp, bytes, Built { manifest, filling, cold }) = prepared.or_else(|error| {
             // The manifest on the disk is the old one for sure, so the new files are of no use.
             tidy(&shared, log, &self.manifest, false)?;
-            self.too_little = self.room()?;
+            self.bytes_needed = self.room()?;
             Err(error)
         })?;
-        debug_assert!(
-            (self.manifest.position..=log.written.load(Relaxed)).contains(&manifest.position)
+        assert!(
+            (self.manifest.position..=log.written.load(Relaxed)).contains(&manifest.position),
+            "a manifest is replaced only by a later one within the log"
         );
         log.inventory.forget(|kind| kind == Kind::Manifest);
-        // After an error it may be either one, so no file may be removed any more.
+        // After an error the disk may have the old manifest or the new one. The journal fails, so
+        // that the files of both stay.
         let stamp = shared.disk.commit_or_repeat(&name, &bytes, stamp);
         log.inventory.add(Kind::Manifest, stamp.inspect_err(|error| shared.fail(error))?);
         log.note_manifest(&manifest);
         news.extend(cold.into_iter().filter_map(|(id, cold)| self.news_of(&manifest, id, &cold)));
-        (self.manifest, self.filling) = (manifest, filling);
+        self.manifest = manifest;
+        self.filling = filling;
         let has_deleted = core::mem::take(&mut self.changes).has_deletions();
         tidy(&shared, log, &self.manifest, !has_deleted && !shared.refuses())?;
         if self.is_first {
@@ -264,7 +308,7 @@ impl Checkpointer {
         let catalog = next.catalog()?;
         let slices = catalog.slices_of(partition);
         let masks = catalog.masks_of(partition);
-        // The holes of a start are mended in memory.
+        // Holes that a start has found are repaired in memory, so eviction must stop before them.
         let end = before_holes(&catalog.holes, partition, next.copies[&partition].end);
         let is_known = cold.image.0.as_ref().map_or(slices.is_empty(), |known| {
             (known.saved.end, &*known.saved.masks, &known.saved.holes) == (end, masks, &cold.holes)
@@ -286,7 +330,7 @@ impl Checkpointer {
         let new =
             draft.copies.iter().map(|(id, copy)| copy.end.saturating_sub(draft.saved_end(*id)));
         let ticks = match position - self.manifest.position {
-            _ if self.has_failed() => 0,
+            _ if self.has_checkpoint_failed() => 0,
             bytes if bytes / 2 > interval => grain.span,
             _ => new.fold(UPKEEP_SPANS * grain.span, u64::saturating_add),
         };
@@ -294,11 +338,7 @@ impl Checkpointer {
     }
 
     /// Writes the new files, and returns the manifest with them.
-    fn build(
-        &mut self,
-        log: &Log,
-        mut image: Image,
-    ) -> Result<(Manifest, Filling, BTreeMap<PartitionId, ColdCopy>)> {
+    fn build(&mut self, log: &Log, mut image: Image) -> Result<Built> {
         let has_history = image.cache_bytes.is_some();
         let patches = &mut image.patches;
         let mut cold = BTreeMap::new();
@@ -323,7 +363,7 @@ impl Checkpointer {
         let (ticks, filling) = match &old.ticks {
             Ticks::Layers(layers) if image.format == Format::One || !self.has_more_room()? => {
                 let (layers, filling) =
-                    compat::write(&mut draft, (layers, &self.filling), series, image.rows)?;
+                    compat::write(&mut draft, layers, &self.filling, series, image.rows)?;
                 (Ticks::Layers(layers), filling)
             }
             _ => {
@@ -331,8 +371,8 @@ impl Checkpointer {
                 let budget = self.budget(&draft, image.position)?;
                 let left = plan::choose(&draft, &series, &mut catalog, budget);
                 self.has_upkeep = left.is_some();
-                if !self.has_failed() {
-                    self.too_little = left.unwrap_or(0);
+                if !self.has_checkpoint_failed() {
+                    self.bytes_needed = left.unwrap_or(0);
                 }
                 let mut writer = self.writer.take().unwrap_or_else(|| SliceWriter::new(shared));
                 writer.write(&mut draft, series, &mut catalog)?;
@@ -353,7 +393,8 @@ impl Checkpointer {
             copy.retained.take_if(|retained| retained.kept_from <= 1 && !image.has_retention);
         }
         let Image { position, producers, .. } = image;
-        Ok((Manifest { position, copies, producers, ticks, next_file, history }, filling, cold))
+        let manifest = Manifest { position, copies, producers, ticks, next_file, history };
+        Ok(Built { manifest, filling, cold })
     }
 }
 

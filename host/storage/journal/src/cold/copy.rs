@@ -12,7 +12,7 @@ use zepto_store::{ColdImage, SeriesRows};
 pub struct Patch {
     /// The hole. It may have shrunk meanwhile.
     pub hole: Bounds,
-    /// Some of its sequences.
+    /// The sequences of the hole that this patch covers.
     pub sequences: Range<u64>,
     /// In order of table, symbol and sequence. The copy may have some of them.
     pub ticks: Vec<Tick>,
@@ -33,11 +33,11 @@ pub(crate) struct ColdCopy {
     pub image: ColdImage,
     /// Its cold holes after the checkpoint.
     pub holes: Vec<Bounds>,
-    /// Whether the checkpoint has found some of them.
+    /// Whether this checkpoint has found new damage.
     pub has_new_holes: bool,
     /// See [`News::miscount`]: the ticks in memory of the slice at the border.
     pub hot_in_slice: u64,
-    /// The ticks of patches that it lacks, in order of sequence.
+    /// The ticks from patches that the copy did not have, in order of sequence.
     gained: Vec<Tick>,
 }
 

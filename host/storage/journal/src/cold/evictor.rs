@@ -1,5 +1,20 @@
 //! The shard's part: tells its store what is saved and settled, lets it evict, and asks for
 //! checkpoints before the memory is full.
+//!
+//! # Example: a crash during an eviction
+//!
+//! A copy has sequences 1 to 999 in memory. Those below 800 are settled.
+//!
+//! 1. A checkpoint writes all of them to a slice, and commits its manifest.
+//! 2. Only then the checkpointer sends [`News`]: the copy is saved below 1000.
+//! 3. The evictor adds the cuts and deletions since the image, and tells the store.
+//! 4. When memory is short, the store raises its border to 800. The later ticks stay in memory,
+//!    because they are not on all copies yet.
+//! 5. The node crashes. Eviction has written nothing, and no file has the border.
+//! 6. The next start takes the slice from the manifest. It chooses a border again from the settled
+//!    sequence there, and loads only the ticks from that border on.
+//!
+//! After a crash within step 1, no tick was evicted, and the log was not removed yet.
 
 use super::News;
 use crate::copies::Copies;
@@ -30,8 +45,14 @@ pub(crate) struct Evictor {
 
 impl Evictor {
     pub fn new(checkpoints: Receiver<Vec<News>>) -> Self {
-        let (awaits_checkpoint, news, settled, holed, grown_min) = Default::default();
-        Self { checkpoints, awaits_checkpoint, news, settled, holed, grown_min }
+        Self {
+            checkpoints,
+            awaits_checkpoint: false,
+            news: Vec::new(),
+            settled: Vec::new(),
+            holed: BTreeSet::new(),
+            grown_min: 0,
+        }
     }
 
     /// Whether the store does not know the result of the last image yet. The next one has to wait.
@@ -40,7 +61,8 @@ impl Evictor {
     }
 
     pub fn note_image(&mut self, store: &Store) {
-        (self.awaits_checkpoint, self.grown_min) = (store.has_history(), store.grown());
+        self.awaits_checkpoint = store.has_history();
+        self.grown_min = store.grown();
     }
 
     /// Whether so many ticks are new that they should be saved.
@@ -54,12 +76,14 @@ impl Evictor {
         store.grown() - self.grown_min > store.hot_room() / part
     }
 
-    /// Tells the store some news. Returns whether there were any of a checkpoint.
-    pub fn tell(&mut self, store: &mut Store, copies: &Copies) -> bool {
+    /// Tells the store what is settled, and for some copies what the last checkpoint has saved.
+    /// Returns whether it has worked on the result of a checkpoint.
+    pub fn update_store(&mut self, store: &mut Store, copies: &Copies) -> bool {
         if self.awaits_checkpoint
             && let Ok(news) = self.checkpoints.try_recv()
         {
-            (self.awaits_checkpoint, self.news) = (false, news);
+            self.awaits_checkpoint = false;
+            self.news = news;
             return true;
         }
         let has_news = !self.news.is_empty();
@@ -73,7 +97,7 @@ impl Evictor {
                 .iter()
                 .filter(|_| !Defect::DeletionLostInCheckpoint.planted())
                 .for_each(|mask| saved.hide(mask));
-            // Otherwise the copy was closed.
+            // A copy that was closed since the image is cut to zero, and its slices do not count.
             if saved.end > 0 {
                 let (border, ticks) =
                     store.cold(partition).map_or((1, 0), |it| (it.border, it.ticks));

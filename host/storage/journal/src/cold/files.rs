@@ -2,6 +2,7 @@
 
 use crate::disk::{Disk, unreadable};
 use crate::format::names::{Format, Kind, Stream, stored};
+use crate::slices::catalog::FiledSlice;
 use crate::slices::slice::{Part, Slice};
 use crate::slices::unindexed::Unindexed;
 use core::cell::RefCell;
@@ -24,7 +25,7 @@ std::thread_local! {
 static CHUNK: RefCell<Chunk> = RefCell::default();
 }
 
-/// By their addresses, which have their checksums.
+/// Pages and chunks by address. An address includes the checksum, so the key needs no file name.
 type Cached = Cache<[u64; 2], Opened, ByBytes, BuildHasherDefault<DefaultHasher>>;
 
 struct ByBytes;
@@ -54,7 +55,8 @@ pub(crate) struct ColdFiles {
     pub wake: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
-/// A file that must keep its name. It is open only during a read: a node may have 100,000.
+/// A file that is neither removed nor renamed by a checkpoint while this value lives. It is open
+/// only during a read: a node may have 100,000.
 struct File {
     name: String,
     all: Arc<ColdFiles>,
@@ -72,14 +74,21 @@ impl ColdFiles {
         salvaged: Option<BTreeSet<String>>,
     ) -> Arc<Self> {
         let cache = Cached::with(cache_bytes, ByBytes, <_>::default(), DefaultLifecycle::default());
-        let (held, damaged, has_released, wake) = Default::default();
-        Arc::new(Self { disk, cache: cache.into(), held, damaged, has_released, salvaged, wake })
+        Arc::new(Self {
+            disk,
+            cache: cache.into(),
+            held: Mutex::default(),
+            damaged: Mutex::default(),
+            has_released: AtomicBool::new(false),
+            salvaged,
+            wake: OnceLock::new(),
+        })
     }
 
     /// The slices of a copy in the catalog of a stream.
-    pub fn slices(self: &Arc<Self>, stream: Stream, all: &[(u64, Slice)]) -> Arc<dyn Slices> {
+    pub fn slices(self: &Arc<Self>, stream: Stream, all: &[FiledSlice]) -> Arc<dyn Slices> {
         let mut held = self.held.locked();
-        let slices = all.iter().map(|&(number, slice)| {
+        let slices = all.iter().map(|&FiledSlice { file: number, slice }| {
             let name = stored(self.salvaged.as_ref(), stream.name(Kind::Rows(number, Format::Two)));
             let file = held.get(&name).and_then(Weak::upgrade).unwrap_or_else(|| {
                 let file = Arc::new(File { name: name.clone(), all: self.clone() });
@@ -90,7 +99,7 @@ impl ColdFiles {
         });
         Arc::new(CopySlices {
             slices: slices.collect(),
-            bounds: all.iter().map(|it| it.1.bounds).collect(),
+            bounds: all.iter().map(|it| it.slice.bounds).collect(),
         })
     }
 
@@ -126,7 +135,7 @@ impl File {
         let mut bytes = Vec::new();
         self.all
             .disk
-            .read_part(&self.name, (offset, part.length.into()), &mut bytes)
+            .read_part(&self.name, offset, part.length.into(), &mut bytes)
             .map(|()| bytes)
             .or_else(|error| match error.kind() {
                 NotFound => Ok(Vec::new()),
@@ -220,7 +229,7 @@ impl Slices for CopySlices {
             Ok(None) | Err(_) if file.all.salvaged.is_some() => return Ok(Opened::Page([].into())),
             opened => opened?.ok_or(ReadError::Damaged(bounds))?,
         };
-        // Once it is mended, the slice has the same addresses again.
+        // A page with a hole is not cached: the repaired slice has the same addresses again.
         let has_hole =
             matches!(&opened, Opened::Page(entries) if entries.iter().any(|it| it.is_hole));
         if let Some(cache) = cache.filter(|_| !has_hole) {

@@ -126,7 +126,7 @@ impl dyn Disk {
         })
     }
 
-    /// The same for a check of all bytes.
+    /// Like `passes`, for a check of all bytes.
     pub(crate) fn is_sound(&self, name: &str, check: impl Fn(&[u8]) -> bool) -> Result<bool> {
         self.passes(name, |file| Ok(check(&all_bytes(file)?)))
     }
@@ -136,11 +136,12 @@ impl dyn Disk {
         retry(|| all_bytes(&*self.open(name)?)).map_err(|error| unreadable(name, error))
     }
 
-    /// Reads as much of a part, an offset and a length, as a file has.
+    /// Reads `length` bytes from an offset, or fewer if the file ends before.
     pub(crate) fn read_part(
         &self,
         name: &str,
-        (offset, length): (u64, u64),
+        offset: u64,
+        length: u64,
         bytes: &mut Vec<u8>,
     ) -> io::Result<()> {
         retry(|| {

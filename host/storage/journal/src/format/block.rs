@@ -42,7 +42,8 @@ fn header_bytes(format: Format) -> usize {
 
 /// The block of some records, in a buffer that grows if it has to.
 pub(crate) fn encode<'a>(
-    (stream, format): (Stream, Format),
+    stream: Stream,
+    format: Format,
     position: u64,
     records: &[Slot],
     buffer: &'a mut Vec<u8>,
@@ -101,7 +102,8 @@ pub(crate) struct Blocks<'a> {
 
 impl<'a> Blocks<'a> {
     pub fn new(
-        (stream, format): (Stream, Format),
+        stream: Stream,
+        format: Format,
         file: &'a dyn DiskFile,
         start: u64,
     ) -> io::Result<Self> {

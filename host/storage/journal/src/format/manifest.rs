@@ -11,6 +11,7 @@ use crate::slices::catalog::Catalog;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
+use zepto_core::fetch::SeriesKey;
 use zepto_core::slot::Expired;
 use zepto_core::{PartitionId, ProducerId};
 use zepto_store::Left;
@@ -24,7 +25,7 @@ pub(crate) struct Manifest<T = Ticks> {
     /// The position at which the log goes on.
     pub position: u64,
     pub copies: BTreeMap<PartitionId, SavedCopy>,
-    /// The one that was seen longest ago first.
+    /// The producers of the shard, the least recently seen first.
     pub producers: Vec<SavedProducer>,
     pub ticks: T,
     /// The number of the next file with ticks.
@@ -59,7 +60,7 @@ pub(crate) struct Retained {
     /// No tick from this sequence on was dropped.
     pub kept_from: u64,
     /// By table and symbol: the ticks from this sequence on are left. Other series have none.
-    pub firsts: BTreeMap<(u16, u32), u64>,
+    pub firsts: BTreeMap<SeriesKey, u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,7 +89,7 @@ impl SavedFile {
 
 impl SavedCopy {
     /// Notes what retention had left of a series when it was written.
-    pub fn note_left(&mut self, series: (u16, u32), left: Left) {
+    pub fn note_left(&mut self, series: SeriesKey, left: Left) {
         let Some(retained) = &mut self.retained else { return };
         retained.kept_from = retained.kept_from.max(left.expired_below);
         // The files may have ticks from before retention removed the series.
@@ -97,13 +98,13 @@ impl SavedCopy {
     }
 
     /// The sequence from which the ticks of a series in the files count, if any do.
-    pub fn first(&self, series: (u16, u32)) -> Option<u64> {
+    pub fn first(&self, series: SeriesKey) -> Option<u64> {
         self.retained.as_ref().map_or(Some(0), |retained| retained.firsts.get(&series).copied())
     }
 }
 
 impl Retained {
-    /// Without series, but with the last one that retention has removed.
+    /// Lists no series yet, apart from the entry for the last one that retention has removed.
     pub fn new(kept_from: u64, Expired { table, symbol, below }: Expired) -> Self {
         Self { kept_from, firsts: [((table | FORGOTTEN, symbol), below)].into() }
     }
@@ -145,6 +146,27 @@ impl Manifest {
             next_file: 0,
             history: None,
         }
+    }
+
+    /// Asserts what holds for each manifest that a checkpoint writes. A start does not call this:
+    /// no content of a file may make it panic.
+    pub fn check(&self) {
+        for file in self.files().values() {
+            assert!(file.number < self.next_file, "the next file has an unused number");
+        }
+        let Some(catalog) = self.catalog() else {
+            assert!(self.history.is_none(), "history needs slices");
+            return;
+        };
+        catalog.check();
+        for partition in catalog.slices.keys() {
+            assert!(self.copies.contains_key(partition), "a closed copy leaves no slices");
+        }
+    }
+
+    /// The log files that sort before this one are obsolete.
+    pub fn first_log(&self) -> Kind {
+        Kind::Log(self.position, self.format())
     }
 
     pub fn seal(&self, name: &str) -> Result<Vec<u8>> {

@@ -19,7 +19,7 @@ const BYTES: usize = 560;
 /// One of the two positions, as its offset in the file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Mark {
-    /// It counts only as long as the system has kept its cache of the files.
+    /// This mark counts only as long as the system has kept its cache of the files.
     Written = 0,
     Synced = 512,
 }

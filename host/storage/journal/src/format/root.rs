@@ -72,6 +72,7 @@ impl Root {
     /// Removes the files of other generations. Call it once this root is on the disk: then the
     /// current generation has all that could be read of them.
     pub fn tidy(&self, disk: &(dyn Disk + 'static)) -> Result<()> {
+        assert!(self.shards > 0, "only a complete generation replaces the others");
         let names = disk.names()?;
         for name in &names {
             match Stream::of(name) {

@@ -81,8 +81,14 @@ impl RowsWriter {
             properties = properties.set_column_encoding(column, Encoding::DELTA_BINARY_PACKED);
         }
         let file = SerializedFileWriter::new(Vec::new(), schema()?, Arc::new(properties.build()))?;
-        let (columns, firsts, names, began) = Default::default();
-        Ok(Self { file, columns, firsts, names, began, rows: 0 })
+        Ok(Self {
+            file,
+            columns: Columns::default(),
+            firsts: Vec::new(),
+            names: Vec::new(),
+            began: Vec::new(),
+            rows: 0,
+        })
     }
 
     /// Adds a tick. `describe` tells the name of its symbol and when its partition began. Returns

@@ -15,7 +15,7 @@ use crate::format::names::{Format, Kind};
 use crate::format::rows::RowsReader;
 use crate::read::reading::{Reading, refused};
 use crate::read::recover::{Found, Recovered};
-use crate::slices::catalog::Catalog;
+use crate::slices::catalog::{Catalog, FiledSlice};
 use crate::slices::slice::Slice;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,29 +28,30 @@ use zepto_store::cold::{Bounds, Saved};
 /// The store of a salvage has no limit that its cache could follow.
 const SALVAGE_CACHE_BYTES: u64 = 64 << 20;
 
-/// What the slices of a catalog are read with, and what they show.
+/// The buffers for reading the slices of a catalog, and the damage that was found.
 #[derive(Default)]
-struct Slices {
+struct Loading {
     bytes: Vec<u8>,
     chunk: Chunk,
     /// What is wrong with files, by their numbers.
     flaws: BTreeMap<u64, String>,
-    /// Those that have left holes.
+    /// The numbers of the files that have left holes.
     holed: BTreeSet<u64>,
 }
 
 impl Reading<'_> {
-    /// The copies of the manifest must be open. Files that leave holes are noted in it.
+    /// Loads the ticks of a manifest, whose copies must be open in the store. Files that leave
+    /// holes are noted in its catalog as retired.
     pub fn load(&mut self, manifest: &mut Manifest, recovered: &mut Recovered) -> Result<()> {
         if let Ticks::Layers(layers) = &manifest.ticks {
             for (layer, file) in layers.iter().flat_map(|it| core::iter::repeat(it).zip(&it.files))
             {
-                let loaded = self.load_rows((manifest, layer), file);
+                let loaded = self.load_rows(manifest, layer, file);
                 self.note(loaded)?;
             }
         }
         let Ticks::Slices(catalog) = &mut manifest.ticks else { return Ok(()) };
-        let mut slices = Slices::default();
+        let mut loading = Loading::default();
         let files = manifest.history.is_some().then(|| {
             let Found { disk, salvaged, .. } = self.found;
             let cache_bytes = if salvaged.is_some() {
@@ -62,7 +63,7 @@ impl Reading<'_> {
             recovered.cold.get_or_insert_with(new).clone()
         });
         if files.is_some() {
-            self.note_missing(catalog, &mut slices);
+            self.note_missing(catalog, &mut loading);
         }
         for (&partition, copy) in &manifest.copies {
             if self.replay.is_mine(partition) {
@@ -74,29 +75,29 @@ impl Reading<'_> {
                     .unwrap_or_default();
                 let loaded = match &files {
                     Some(files) => {
-                        self.load_cold((catalog, files), (partition, copy), holes, &mut slices)
+                        self.load_cold(catalog, files, partition, copy, holes, &mut loading)
                     }
                     None => {
-                        self.load_copy(catalog, (partition, copy), &mut 1, &mut slices).map(drop)
+                        self.load_copy(catalog, partition, copy, &mut 1, &mut loading).map(drop)
                     }
                 };
                 self.note(loaded)?;
             }
         }
-        recovered.holed.extend((!slices.holed.is_empty()).then_some(self.stream.shard));
-        recovered.flawed.extend(slices.flaws.keys().map(|file| Kind::Rows(*file, Format::Two)));
-        recovered.damage.extend(slices.flaws.into_values());
-        catalog.retired.extend(slices.holed);
+        recovered.holed.extend((!loading.holed.is_empty()).then_some(self.stream.shard));
+        recovered.flawed.extend(loading.flaws.keys().map(|file| Kind::Rows(*file, Format::Two)));
+        recovered.damage.extend(loading.flaws.into_values());
+        catalog.retired.extend(loading.holed);
         Ok(())
     }
 
     /// Notes the files that the folder lacks, without opening any.
-    fn note_missing(&self, catalog: &Catalog, slices: &mut Slices) {
+    fn note_missing(&self, catalog: &Catalog, loading: &mut Loading) {
         let names = BTreeSet::from_iter(&self.found.names);
         for file in &catalog.files {
             let name = self.stream.name(Kind::Rows(file.number, Format::Two));
             if !names.contains(&name) {
-                slices
+                loading
                     .flaws
                     .insert(file.number, JournalError::damaged(&name, "it is missing").to_string());
             }
@@ -106,12 +107,14 @@ impl Reading<'_> {
     /// Gives the slices of a copy to the store, and loads the ticks that a fill may need at once.
     fn load_cold(
         &mut self,
-        (catalog, files): (&Catalog, &Arc<ColdFiles>),
-        of @ (partition, copy): (PartitionId, &SavedCopy),
+        catalog: &Catalog,
+        files: &Arc<ColdFiles>,
+        partition: PartitionId,
+        copy: &SavedCopy,
         holes: Vec<Bounds>,
-        slices: &mut Slices,
+        loading: &mut Loading,
     ) -> Result<()> {
-        let all = || catalog.slices_of(partition).iter().map(|(_, slice)| slice.bounds);
+        let all = || catalog.slices_of(partition).iter().map(|it| it.slice.bounds);
         let fits =
             |it: Bounds| (1..=it.range().end.saturating_sub(it.sequences.0)).contains(&it.ticks);
         if !all().all(fits) || !all().is_sorted_by(|a, b| a.sequences.1 < b.sequences.0) {
@@ -119,14 +122,14 @@ impl Reading<'_> {
         }
         let recent = if self.replay.store.is_tight() { 0 } else { FILL_RECENT_MAX };
         let mut border = copy.state.settled.clamp(copy.end.saturating_sub(recent), copy.end);
-        let ticks = self.load_copy(catalog, of, &mut border, slices)?;
+        let ticks = self.load_copy(catalog, partition, copy, &mut border, loading)?;
         let within = |range| Vec::from_iter(holes.iter().filter_map(|hole| hole.within(&range)));
         self.replay.copies.add_holes(partition, within(border..u64::MAX));
         let all = catalog.slices_of(partition);
         let end = self.before_holes(partition, copy.end);
         let mut holes = within(1..border);
         if self.found.salvaged.is_some() {
-            holes.extend(self.find_holes(all, border, slices)?);
+            holes.extend(self.find_holes(all, border, loading)?);
             self.replay.copies.add_holes(partition, core::mem::take(&mut holes));
         }
         let slices = files.slices(self.stream, all);
@@ -135,7 +138,8 @@ impl Reading<'_> {
         Ok(())
     }
 
-    /// A sequence, or the first one of an earlier hole. Such holes are mended in memory.
+    /// Lowers a sequence to the start of the first hole. Holes that a start finds are repaired in
+    /// memory, so no tick after them may be cold.
     fn before_holes(&self, partition: PartitionId, sequence: u64) -> u64 {
         before_holes(&self.replay.copies.holes, partition, sequence)
     }
@@ -144,9 +148,10 @@ impl Reading<'_> {
     fn load_copy(
         &mut self,
         catalog: &Catalog,
-        of @ (partition, copy): (PartitionId, &SavedCopy),
+        partition: PartitionId,
+        copy: &SavedCopy,
         border: &mut u64,
-        Slices { bytes, chunk, flaws, holed }: &mut Slices,
+        Loading { bytes, chunk, flaws, holed }: &mut Loading,
     ) -> Result<u64> {
         self.replay
             .copies
@@ -154,13 +159,13 @@ impl Reading<'_> {
         *border = self.before_holes(partition, *border);
         let has_history = self.replay.copies.history_bits.is_some();
         let mut cold = 0u64;
-        for (file, slice) in catalog.slices_of(partition) {
+        for FiledSlice { file, slice } in catalog.slices_of(partition) {
             if slice.sequences().end <= *border {
                 cold = cold.saturating_add(slice.bounds.ticks);
                 continue;
             }
             let name = self.name_of(*file);
-            let (intact, mut holes) = self.read_slice((*file, &name, slice), bytes, flaws)?;
+            let (intact, mut holes) = self.read_slice(*file, &name, slice, bytes, flaws)?;
             holes.retain(|hole| has_history || !is_expired(copy, hole));
             holed.extend((!holes.is_empty()).then_some(*file));
             self.replay.copies.add_holes(partition, holes);
@@ -168,25 +173,26 @@ impl Reading<'_> {
             let masks = catalog.masks_of(partition).iter();
             let masks = Vec::from_iter(masks.filter(|mask| mask.touches(&slice.bounds)));
             let mut unsorted = Vec::new();
-            let of_masks = (&masks[..], *border);
             for mut chunks in intact {
                 while !chunks.is_empty() {
                     chunk
                         .decode(&mut chunks)
                         .map_err(|error| JournalError::damaged(&name, error))?;
-                    // These chunks may be cut by time.
+                    // With history, chunks may be cut by time. The store needs order of sequence.
                     if has_history || self.found.salvaged.is_some() {
                         chunk.ticks().for_each(|tick| {
                             if tick.sequence < *border { cold += 1 } else { unsorted.push(tick) }
                         });
                     } else {
-                        let loaded = self.replay.load_slice(of, of_masks, chunk.ticks());
+                        let loaded =
+                            self.replay.load_slice(partition, copy, &masks, *border, chunk.ticks());
                         loaded.map_err(|error| refused(&name, error, self.limit))?;
                     }
                 }
             }
             unsorted.sort_by_key(|tick| (tick.table, tick.symbol, tick.sequence));
-            let loaded = self.replay.load_slice(of, of_masks, unsorted.into_iter());
+            let loaded =
+                self.replay.load_slice(partition, copy, &masks, *border, unsorted.into_iter());
             loaded.map_err(|error| refused(&name, error, self.limit))?;
             self.found.done.fetch_add(slice.bytes(), Relaxed);
         }
@@ -196,23 +202,25 @@ impl Reading<'_> {
     /// Reads a slice, and notes what is wrong with it. Returns its intact chunks, and its holes.
     fn read_slice<'b>(
         &self,
-        (file, name, slice): (u64, &str, &Slice),
+        file: u64,
+        name: &str,
+        slice: &Slice,
         bytes: &'b mut Vec<u8>,
         flaws: &mut BTreeMap<u64, String>,
     ) -> Result<(Vec<&'b [u8]>, Vec<Bounds>)> {
         match self
             .found
             .disk
-            .read_part(name, (slice.offset, slice.bytes()), bytes)
+            .read_part(name, slice.offset, slice.bytes(), bytes)
             .map_err(|error| unreadable(name, error))
         {
-            Err(error) if self.goes_on_after(&error) => {
+            Err(error) if self.continues_after(&error) => {
                 bytes.clear();
                 flaws.insert(file, error.to_string());
             }
             read => read?,
         }
-        let (intact, holes) = slice.sort(bytes);
+        let (intact, holes) = slice.intact_and_holes(bytes);
         if !holes.is_empty() {
             let is_cut = (bytes.len() as u64) < slice.bytes();
             let why =
@@ -226,13 +234,14 @@ impl Reading<'_> {
     /// The holes in the cold slices of a copy.
     fn find_holes(
         &self,
-        all: &[(u64, Slice)],
+        all: &[FiledSlice],
         border: u64,
-        Slices { bytes, flaws, .. }: &mut Slices,
+        Loading { bytes, flaws, .. }: &mut Loading,
     ) -> Result<Vec<Bounds>> {
         let mut holes = Vec::new();
-        for (file, slice) in all.iter().filter(|it| it.1.sequences().end <= border) {
-            holes.extend(self.read_slice((*file, &self.name_of(*file), slice), bytes, flaws)?.1);
+        for FiledSlice { file, slice } in all.iter().filter(|it| it.slice.sequences().end <= border)
+        {
+            holes.extend(self.read_slice(*file, &self.name_of(*file), slice, bytes, flaws)?.1);
         }
         Ok(holes)
     }
@@ -241,7 +250,7 @@ impl Reading<'_> {
         self.found.stored(self.stream.name(Kind::Rows(file, Format::Two)))
     }
 
-    fn load_rows(&mut self, of: (&Manifest, &Layer), file: &SavedFile) -> Result<()> {
+    fn load_rows(&mut self, manifest: &Manifest, layer: &Layer, file: &SavedFile) -> Result<()> {
         let name = self.found.stored(self.stream.name(Kind::Rows(file.number, Format::One)));
         let bytes = self.found.disk.read(&name)?;
         if !file.matches(&bytes) {
@@ -250,7 +259,9 @@ impl Reading<'_> {
         let damaged = |error| JournalError::damaged(&name, error);
         let mut reader = RowsReader::new(bytes).map_err(damaged)?;
         while let Some(ticks) = reader.next().map_err(damaged)? {
-            self.replay.load_rows(of, ticks).map_err(|error| refused(&name, error, self.limit))?;
+            self.replay
+                .load_rows(manifest, layer, ticks)
+                .map_err(|error| refused(&name, error, self.limit))?;
         }
         self.found.done.fetch_add(file.bytes, Relaxed);
         Ok(())

@@ -13,7 +13,7 @@ use zepto_core::limits::JOURNAL_INCARNATIONS_MAX;
 pub(crate) fn judged_incarnations(old: &Root, shards: &[Recovered]) -> Vec<IncarnationRecord> {
     let mut incarnations = old.incarnations.clone();
     for shard in shards {
-        for record in incarnations.iter_mut().filter(|_| shard.is_unmeasured) {
+        for record in incarnations.iter_mut().filter(|_| shard.is_length_unknown) {
             record.condition = Condition::Damaged;
         }
         match incarnations.last_mut() {
@@ -38,7 +38,8 @@ fn set_aside(found: &Found, old: &Root, shards: &[Recovered]) -> BTreeSet<(u64, 
         true => damaged.contains(&stream.shard) || holed.contains(&stream.shard),
         // The root may be older than the files.
         false if !damaged.is_empty() => true,
-        // A node that has stopped had removed those that it replaced, so somebody has put it here.
+        // A node removes replaced generations before a clean stop, so another program has put this
+        // one back.
         false => old.is_stopped && stream.generation < old.generation,
     };
     let unread = streams(found).filter(is_unread);
@@ -51,16 +52,24 @@ fn streams(found: &Found) -> impl Iterator<Item = Stream> {
     found.names.iter().filter_map(|name| Some(Stream::of(name)?.0))
 }
 
-/// The root of this incarnation. Unless it `goes_on`, it begins a generation.
-pub(crate) fn next_root(found: &Found, setup: &Setup, shards: &[Recovered], goes_on: bool) -> Root {
+/// The root of this incarnation. It begins a new generation unless it `keeps_generation`.
+pub(crate) fn next_root(
+    found: &Found,
+    setup: &Setup,
+    shards: &[Recovered],
+    keeps_generation: bool,
+) -> Root {
     let old = found.root.clone().unwrap_or_default();
     let mut incarnations = judged_incarnations(&old, shards);
     incarnations
         .push(IncarnationRecord { incarnation: setup.incarnation, condition: Condition::Whole });
     incarnations.drain(..incarnations.len().saturating_sub(JOURNAL_INCARNATIONS_MAX));
     let newest = streams(found).map(|stream| stream.generation).fold(old.generation, u64::max);
-    let generation =
-        if goes_on { old.generation } else { newest.saturating_add(1).max(setup.incarnation.0) };
+    let generation = if keeps_generation {
+        old.generation
+    } else {
+        newest.saturating_add(1).max(setup.incarnation.0)
+    };
     let damaged = set_aside(found, &old, shards).into_iter().filter(|it| it.0 != generation);
     Root {
         cluster: setup.cluster,

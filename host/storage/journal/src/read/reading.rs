@@ -4,6 +4,20 @@
 //! confirmed: it was not synced and the machine has restarted, or its write has not returned.
 //! Anything else is damage. Nothing is read behind a damaged block, because ticks get their
 //! sequences from their order.
+//!
+//! # Example: a start after a power cut
+//!
+//! 1. The manifest has position 100. The log is synced up to 300 and written up to 500, and the
+//!    file of positions has both marks.
+//! 2. The power fails. The disk has the blocks up to 400, and half of the next one.
+//! 3. The start loads the checkpoint, and replays from 100 until the checksum at 400 is wrong.
+//! 4. The boot id has changed, so only the synced mark counts. 400 is beyond 300: a torn end.
+//! 5. The incarnation is noted as *short*, because other copies may have later ticks. The log
+//!    continues in a new file at 400.
+//!
+//! If only the process had died, the system would have kept its cache, and the written mark would
+//! count. An end at 400 would then be damage: the node would write what it has read to a new
+//! generation, and set the old files aside.
 
 use crate::disk::{retry, unreadable};
 use crate::error::{JournalError, Result};
@@ -13,11 +27,11 @@ use crate::format::names::{Kind, Stream};
 use crate::format::position::{Mark, SavedPositions};
 use crate::format::root::Root;
 use crate::format::sealed::Unsealed;
-use crate::read::recover::{Found, Recovered};
+use crate::read::recover::{Found, Recovered, ResumePoint};
 use crate::read::replay::Replay;
 use std::sync::atomic::Ordering::Relaxed;
 use zepto_core::defect::Defect;
-use zepto_store::{Store, StoreError};
+use zepto_store::StoreError;
 
 /// The error for ticks or records of a file that a store has refused.
 pub(crate) fn refused(name: &str, error: StoreError, limit: u64) -> JournalError {
@@ -27,13 +41,28 @@ pub(crate) fn refused(name: &str, error: StoreError, limit: u64) -> JournalError
     }
 }
 
+/// Where the replay of a log has ended.
+struct LogEnd {
+    position: u64,
+    /// The name of the last file, for messages.
+    file: String,
+}
+
+/// What the file of positions says about the end of a log.
+struct Confirmed {
+    /// The log must be intact up to here.
+    position: u64,
+    /// Whether a power cut may have left gaps after that position.
+    may_be_torn: bool,
+}
+
 /// The reading of one stream.
 pub(crate) struct Reading<'a> {
     pub found: &'a Found,
     root: &'a Root,
     pub stream: Stream,
     pub replay: Replay<'a>,
-    /// The bytes of the store.
+    /// The memory limit of the store, for the error if the ticks do not fit.
     pub limit: u64,
     /// Damage with a loss of ticks.
     pub damage: Vec<String>,
@@ -42,31 +71,22 @@ pub(crate) struct Reading<'a> {
 }
 
 impl<'a> Reading<'a> {
-    /// The last two arguments are those of [`Found::replay`].
-    pub fn new(
-        found: &'a Found,
-        root: &'a Root,
-        stream: Stream,
-        store: &'a mut Store,
-        shard: (u16, u16),
-        wall_ns: u64,
-    ) -> Self {
-        let limit = store.bytes().1;
-        let replay = Replay::new(store, root.bits, shard, wall_ns);
+    pub fn new(found: &'a Found, root: &'a Root, stream: Stream, replay: Replay<'a>) -> Self {
+        let limit = replay.store.bytes().1;
         Self { found, root, stream, replay, limit, damage: Vec::new(), is_loaded: false }
     }
 
     /// Returns the manifest and the end of the log, unless the manifest is lost.
-    pub fn all(&mut self, recovered: &mut Recovered) -> Result<Option<(Manifest, u64)>> {
-        let log = self.files(recovered)?;
+    pub fn read_all(&mut self, recovered: &mut Recovered) -> Result<Option<ResumePoint>> {
+        let log = self.read_files(recovered)?;
         let records = self.replay.end();
         recovered.records =
             records.map_err(|error| refused(&self.stream.manifest(), error, self.limit))?;
         Ok(log)
     }
 
-    fn files(&mut self, recovered: &mut Recovered) -> Result<Option<(Manifest, u64)>> {
-        let manifest = self.manifest();
+    fn read_files(&mut self, recovered: &mut Recovered) -> Result<Option<ResumePoint>> {
+        let manifest = self.open_manifest();
         let Some(Unsealed { value: mut manifest, flaw, .. }) = self.note(manifest)? else {
             return Ok(None);
         };
@@ -76,33 +96,39 @@ impl<'a> Reading<'a> {
         self.is_loaded = self.damage.is_empty() && manifest.catalog().is_some();
         let resumed = self.replay.resume(&manifest);
         let resumed = resumed.map_err(|error| refused(&self.stream.manifest(), error, self.limit));
-        let first = self.stream.name(Kind::Log(manifest.position, manifest.format()));
-        let mut end = (manifest.position, first);
-        let replayed = resumed.and_then(|()| self.log(&mut end));
+        let first = self.stream.name(manifest.first_log());
+        let mut end = LogEnd { position: manifest.position, file: first };
+        let replayed = resumed.and_then(|()| self.replay_log(&mut end));
         if self.note(replayed)?.is_none() {
             return Ok(None);
         }
+        self.judge_end(&end, recovered)?;
+        Ok(Some(ResumePoint { manifest, log_end: end.position }))
+    }
+
+    /// Notes damage unless the log has ended where the file of positions allows it to.
+    fn judge_end(&mut self, end: &LogEnd, recovered: &mut Recovered) -> Result<()> {
         match self.confirmed(recovered) {
-            Ok((confirmed, _)) if confirmed > end.0 => {
-                let why = format!("its last {} bytes cannot be read", confirmed - end.0);
-                self.damage.push(JournalError::damaged(&end.1, why).to_string());
+            Ok(confirmed) if confirmed.position > end.position => {
+                let why =
+                    format!("its last {} bytes cannot be read", confirmed.position - end.position);
+                self.damage.push(JournalError::damaged(&end.file, why).to_string());
             }
-            Ok((_, may_be_torn)) => self.note_later_files(end.0, may_be_torn)?,
+            Ok(confirmed) => self.note_later_files(end.position, confirmed.may_be_torn)?,
             Err(error) if self.found.salvaged.is_some() => {
                 self.damage.push(format!("{error}, so the end of the log may be missing"));
             }
             Err(error @ JournalError::Damaged { .. }) => {
-                recovered.is_unmeasured = true;
+                recovered.is_length_unknown = true;
                 recovered.damage.push(error.to_string());
             }
             Err(error) => return Err(error),
         }
-        Ok(Some((manifest, end.0)))
+        Ok(())
     }
 
-    /// The position up to which the log must be there, and whether a power cut may have torn it
-    /// after that. Notes whether more may have been written.
-    fn confirmed(&self, recovered: &mut Recovered) -> Result<(u64, bool)> {
+    /// Reads the file of positions. Notes whether the log may have been longer than that says.
+    fn confirmed(&self, recovered: &mut Recovered) -> Result<Confirmed> {
         let Self { found, root, stream, .. } = *self;
         let saved = SavedPositions::read(&*found.disk, stream, &found.stored(stream.position()))?;
         let is_same_boot = !found.boot.is_empty() && found.boot == root.boot;
@@ -111,8 +137,8 @@ impl<'a> Reading<'a> {
         let has_cache = is_same_boot && !is_remounted && !is_copy;
         recovered.is_short |= !has_cache && !root.is_stopped;
         recovered.is_copy |= is_copy && !root.is_stopped;
-        let confirmed = saved.get(if has_cache { Mark::Written } else { Mark::Synced })?;
-        Ok((confirmed, !has_cache && !root.is_stopped && !is_copy))
+        let position = saved.get(if has_cache { Mark::Written } else { Mark::Synced })?;
+        Ok(Confirmed { position, may_be_torn: !has_cache && !root.is_stopped && !is_copy })
     }
 
     /// A backup that is copied over a journal leaves the later files. They count as damage, since a
@@ -138,8 +164,9 @@ impl<'a> Reading<'a> {
         Ok(())
     }
 
-    /// A node would give up the ticks of a file that it cannot read. A salvage changes nothing.
-    pub fn goes_on_after(&self, error: &JournalError) -> bool {
+    /// Whether the reading treats an error as damage. An unreadable file stops a node, which would
+    /// otherwise give up ticks that may be intact. A salvage changes no file, so it continues.
+    pub fn continues_after(&self, error: &JournalError) -> bool {
         match error {
             JournalError::Damaged { .. } => true,
             JournalError::Unreadable { .. } => {
@@ -152,7 +179,7 @@ impl<'a> Reading<'a> {
     /// Notes damage, after which the reading goes on.
     pub fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         match result {
-            Err(error) if self.goes_on_after(&error) => {
+            Err(error) if self.continues_after(&error) => {
                 self.damage.push(error.to_string());
                 Ok(None)
             }
@@ -160,7 +187,7 @@ impl<'a> Reading<'a> {
         }
     }
 
-    fn manifest(&mut self) -> Result<Unsealed<Manifest>> {
+    fn open_manifest(&mut self) -> Result<Unsealed<Manifest>> {
         let name = self.found.stored(self.stream.manifest());
         let manifest = Manifest::unseal(&name, &self.found.disk.read(&name)?)?;
         self.replay.begin(&manifest.value).map_err(|error| refused(&name, error, self.limit))?;
@@ -168,7 +195,7 @@ impl<'a> Reading<'a> {
     }
 
     /// Replays the log from a position on, and leaves in `end` where and in which file it ends.
-    fn log(&mut self, end: &mut (u64, String)) -> Result<()> {
+    fn replay_log(&mut self, end: &mut LogEnd) -> Result<()> {
         let files = self.stream.files(&self.found.names);
         let starts = files.filter_map(|(_, kind)| match kind {
             Kind::Log(start, format) => Some((start, format)),
@@ -178,25 +205,25 @@ impl<'a> Reading<'a> {
         let mut records = Vec::new();
         starts.sort_unstable();
         for (start, format) in starts {
-            if start != end.0 {
+            if start != end.position {
                 continue;
             }
             let name = self.found.stored(self.stream.name(Kind::Log(start, format)));
             let failed = |error| unreadable(&name, error);
-            end.1.clone_from(&name);
+            end.file.clone_from(&name);
             let file = retry(|| self.found.disk.open(&name)).map_err(failed)?;
             if self.found.salvaged.is_none() {
                 // What is read now must still be there after the next loss of power. If a failed
                 // sync has dropped bytes, the disk shows that, and the cache would not.
                 retry(|| file.sync().and_then(|()| file.drop_cache())).map_err(failed)?;
             }
-            let mut blocks = Blocks::new((self.stream, format), &*file, start).map_err(failed)?;
+            let mut blocks = Blocks::new(self.stream, format, &*file, start).map_err(failed)?;
             while let Some(body) = blocks.next().map_err(failed)? {
                 let decoded = block::decode(format, body, &mut records);
                 decoded.ok_or_else(|| JournalError::damaged(&name, "a block is malformed"))?;
                 self.replay.block(&records).map_err(|error| refused(&name, error, self.limit))?;
-                self.found.done.fetch_add(blocks.position - end.0, Relaxed);
-                end.0 = blocks.position;
+                self.found.done.fetch_add(blocks.position - end.position, Relaxed);
+                end.position = blocks.position;
             }
         }
         Ok(())

@@ -45,14 +45,14 @@ pub struct Recovered {
     /// The files of its cold ticks, if it has history.
     pub(crate) cold: Option<Arc<ColdFiles>>,
     /// The manifest and the end of the log, if the shard can go on with them.
-    pub(crate) log: Option<(Manifest, u64)>,
+    pub(crate) log: Option<ResumePoint>,
     /// See [`Replay::end`].
     pub(crate) records: Vec<Record>,
     /// What is wrong with files.
     pub(crate) damage: Vec<String>,
     /// The shards of the journal whose files have lost ticks, and nothing tells which ones.
     pub(crate) damaged: Vec<u16>,
-    /// Those whose files have left new holes.
+    /// The shards whose files have left new holes.
     pub(crate) holed: Vec<u16>,
     /// The files with slices that are damaged.
     pub(crate) flawed: BTreeSet<Kind>,
@@ -61,9 +61,16 @@ pub struct Recovered {
     /// Whether a log may have lost its end.
     pub(crate) is_short: bool,
     /// Whether nothing tells how long a log was, so that even synced ticks may be missing.
-    pub(crate) is_unmeasured: bool,
+    pub(crate) is_length_unknown: bool,
     /// Whether the files were copied from a node that had not stopped, and may have gone on.
     pub(crate) is_copy: bool,
+}
+
+/// Where a shard continues with its existing files.
+pub(crate) struct ResumePoint {
+    pub manifest: Manifest,
+    /// The position after the last block that was replayed.
+    pub log_end: u64,
 }
 
 impl Found {
@@ -108,7 +115,7 @@ impl Found {
     /// Checks that the journal is not that of another cluster.
     ///
     /// # Errors
-    /// It is.
+    /// The root names another cluster.
     pub fn check_cluster(&self, cluster: u128) -> Result<()> {
         self.root.iter().try_for_each(|root| root.check_cluster(cluster))
     }
@@ -190,7 +197,8 @@ impl Found {
     /// The ticks do not fit, or the system refuses to read. Damage is no error.
     pub fn replay(
         &self,
-        (shard, shards): (u16, u16),
+        shard: u16,
+        shards: u16,
         store: &mut Store,
         wall_ns: u64,
     ) -> Result<Recovered> {
@@ -199,8 +207,9 @@ impl Found {
         let common = shards.min(root.shards);
         for old in (0..root.shards).filter(|old| old % common == shard % common) {
             let stream = Stream { generation: root.generation, shard: old };
-            let mut reading = Reading::new(self, root, stream, store, (shard, shards), wall_ns);
-            let log = reading.all(&mut recovered)?;
+            let replay = Replay::new(store, root.bits, shard, shards, wall_ns);
+            let mut reading = Reading::new(self, root, stream, replay);
+            let log = reading.read_all(&mut recovered)?;
             let Reading { replay: Replay { producers, mut copies, .. }, damage, is_loaded, .. } =
                 reading;
             if !damage.is_empty() {
@@ -228,7 +237,8 @@ fn merge(all: &mut Producers, more: Producers) {
         *all = more;
         return;
     }
-    // Only a journal that has more is sure to be of a cluster version that allows more.
+    // The cluster version is not known here. The higher limit is safe only if a stream exceeds the
+    // lower one already.
     let has_more = all.len().max(more.len()) > PRODUCERS_PER_SHARD_MAX;
     let mut indexes =
         0..if has_more { REMEMBERED_PRODUCERS_MAX } else { PRODUCERS_PER_SHARD_MAX } as u32;

@@ -8,6 +8,7 @@ use crate::copies::Copies;
 use crate::format::manifest::{Manifest, Retained, SavedCopy};
 use crate::format::record::{ROW, Record};
 use std::collections::BTreeMap;
+use zepto_core::fetch::SeriesKey;
 
 use zepto_core::dedupe::Producers;
 use zepto_core::destination::shard_of;
@@ -29,12 +30,14 @@ type Result = core::result::Result<(), StoreError>;
 pub(crate) struct Replay<'a> {
     pub store: &'a mut Store,
     bits: u8,
-    /// The shard of the store, and the number of shards.
-    shard: (u16, u16),
+    /// The shard of the store.
+    shard: u16,
+    /// The number of shards that the node has now.
+    shards: u16,
     wall_ns: u64,
     pub producers: Producers,
     pub copies: Copies,
-    /// Records so far.
+    /// The records that were replayed so far.
     count: u64,
     /// For fills that have not ended: the highest sequence that their rows may have.
     highest_rows: BTreeMap<PartitionId, u64>,
@@ -42,17 +45,26 @@ pub(crate) struct Replay<'a> {
 
 impl<'a> Replay<'a> {
     /// `wall_ns` is the time for retention by age.
-    pub fn new(store: &'a mut Store, bits: u8, shard: (u16, u16), wall_ns: u64) -> Self {
+    pub fn new(store: &'a mut Store, bits: u8, shard: u16, shards: u16, wall_ns: u64) -> Self {
         store.set_overdraft(true);
-        let (producers, copies, count, highest_rows) = Default::default();
-        Self { store, bits, shard, wall_ns, producers, copies, count, highest_rows }
+        Self {
+            store,
+            bits,
+            shard,
+            shards,
+            wall_ns,
+            producers: Producers::default(),
+            copies: Copies::default(),
+            count: 0,
+            highest_rows: BTreeMap::new(),
+        }
     }
 
     pub fn is_mine(&self, partition: PartitionId) -> bool {
-        shard_of(partition, self.shard.1) == self.shard.0
+        shard_of(partition, self.shards) == self.shard
     }
 
-    fn partition(&self, (table, symbol): (u16, u32)) -> PartitionId {
+    fn partition(&self, (table, symbol): SeriesKey) -> PartitionId {
         partition_of(table, symbol, self.bits)
     }
 
@@ -87,8 +99,10 @@ impl<'a> Replay<'a> {
     /// Stores those ticks of a slice that still count, from the border of their copy on.
     pub fn load_slice(
         &mut self,
-        (partition, copy): (PartitionId, &SavedCopy),
-        (masks, border): (&[&Mask], u64),
+        partition: PartitionId,
+        copy: &SavedCopy,
+        masks: &[&Mask],
+        border: u64,
         ticks: impl Iterator<Item = Tick>,
     ) -> Result {
         let mut series = None;
@@ -114,17 +128,19 @@ impl<'a> Replay<'a> {
         self.check_room()
     }
 
-    /// The same for ticks from a checkpoint of format 1.
+    /// Like [`Self::load_slice`], for ticks from a checkpoint of format 1.
     pub fn load_rows(
         &mut self,
-        (manifest, layer): (&Manifest, &Layer),
+        manifest: &Manifest,
+        layer: &Layer,
         ticks: impl Iterator<Item = Tick>,
     ) -> Result {
-        let mut known = (None, 0..0);
+        let mut series = None;
+        let mut counted = 0..0;
         let mut forgotten = 0;
         for tick in ticks {
             let key = (tick.table, tick.symbol);
-            if known.0 != Some(key) {
+            if series != Some(key) {
                 let partition = self.partition(key);
                 let copy = manifest.copies.get(&partition).filter(|_| self.is_mine(partition));
                 let first = copy.and_then(|copy| copy.first(key));
@@ -133,9 +149,10 @@ impl<'a> Replay<'a> {
                 let retained = copy.and_then(|copy| copy.retained.as_ref());
                 let unlisted = retained.filter(|it| first.is_none() && it.forgotten().is_none());
                 forgotten = unlisted.map_or(0, |retained| retained.kept_from);
-                known = (Some(key), both.map_or(0..0, |(first, (_, to))| first..*to));
+                series = Some(key);
+                counted = both.map_or(0..0, |(first, (_, to))| first..*to);
             }
-            if known.1.contains(&tick.sequence) {
+            if counted.contains(&tick.sequence) {
                 self.store.backfill(&tick)?;
             } else if forgotten > 0 {
                 let below = tick.sequence.saturating_add(1).min(forgotten);
@@ -145,7 +162,8 @@ impl<'a> Replay<'a> {
         self.check_room()
     }
 
-    /// All files of the checkpoint are loaded.
+    /// Sets the next sequence and the state of retention of each copy. Call it after the files of
+    /// the checkpoint are loaded, and before the log.
     pub fn resume(&mut self, manifest: &Manifest) -> Result {
         for (&partition, copy) in &manifest.copies {
             if !self.is_mine(partition) {

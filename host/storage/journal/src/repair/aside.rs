@@ -12,6 +12,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::{Epoch, Tick};
+use zepto_store::cold::TimeBounds;
 use zepto_store::{ColdImage, PartitionImage, SeriesImage, SeriesRows};
 
 /// About the cold ticks of a copy in one period. A file is made in memory.
@@ -21,15 +22,18 @@ const PERIOD_TICKS: u64 = 1 << 20;
 pub(crate) struct Surplus {
     key: SeriesKey,
     ticks: Ticks,
-    /// The number of the period in its copy, and its first and last time.
-    period: (usize, (u64, u64)),
+    /// The number of the period in its copy.
+    period: usize,
+    /// The event times of the period.
+    times: TimeBounds,
+    /// The first sequence that is set aside.
     from: u64,
     began: Epoch,
     /// See [`AsideFile::deleted`].
     deleted: u64,
 }
 
-/// Where they are.
+/// Where the ticks of a [`Surplus`] are read from.
 enum Ticks {
     /// Stands for all series, until the writer has listed them.
     Unlisted(ColdImage, Arc<[SeriesImage]>),
@@ -48,10 +52,11 @@ impl Surplus {
     ) -> impl Iterator<Item = Self> {
         let cold = image.cold.clone();
         let hot = Arc::<[_]>::from(image.into_series());
-        cold.periods(PERIOD_TICKS).into_iter().enumerate().map(move |period| Self {
+        cold.periods(PERIOD_TICKS).into_iter().enumerate().map(move |(period, times)| Self {
             key: (0, 0),
             ticks: Ticks::Unlisted(cold.clone(), hot.clone()),
             period,
+            times,
             from,
             began,
             deleted,
@@ -63,19 +68,21 @@ impl Surplus {
         ticks.chunk_by(|a, b| (a.table, a.symbol) == (b.table, b.symbol)).map(move |it| Self {
             key: (it[0].table, it[0].symbol),
             ticks: Ticks::Fetched(it.into()),
-            period: (0, (0, u64::MAX)),
+            period: 0,
+            times: (0, u64::MAX),
             from: 0,
             began,
             deleted,
         })
     }
 
-    /// One for each series that this one stands for.
+    /// Expands an unlisted entry into entries for single series. Empty for any other entry.
     fn list(&self) -> Result<Vec<Self>> {
-        let (Ticks::Unlisted(cold, hot), mut keys) = (&self.ticks, BTreeSet::new()) else {
+        let Ticks::Unlisted(cold, hot) = &self.ticks else {
             return Ok(Vec::new());
         };
-        for part in cold.intact(ColdImage::ALL_SERIES, self.period.1, self.from) {
+        let mut keys = BTreeSet::new();
+        for part in cold.intact(ColdImage::ALL_SERIES, self.times, self.from) {
             keys.extend(part?.iter().map(SeriesRows::key));
         }
         let hot = hot.iter().map(|series| (series.key(), Ticks::Hot(series.clone())));
@@ -87,7 +94,7 @@ impl Surplus {
         let key = self.key;
         let sequences = self.from..u64::MAX;
         let describe = || ((shared.names)(key.1), self.began);
-        let (_, (first_ns, last_ns)) = self.period;
+        let (first_ns, last_ns) = self.times;
         let mut push = |tick: Tick| {
             if (first_ns..=last_ns).contains(&tick.event_time_ns) {
                 writer.push(&tick, describe).map(drop).map_err(JournalError::unwritable)
@@ -98,7 +105,7 @@ impl Surplus {
         match &self.ticks {
             Ticks::Unlisted(..) => Ok(()),
             Ticks::Cold(cold) => {
-                cold.intact((key, key), self.period.1, self.from).try_for_each(|part| {
+                cold.intact((key, key), self.times, self.from).try_for_each(|part| {
                     part?.iter().flat_map(|rows| rows.ticks(&sequences)).try_for_each(&mut push)
                 })
             }
@@ -111,7 +118,7 @@ impl Surplus {
 /// A file with ticks that are set aside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AsideFile {
-    /// Their number.
+    /// The number of ticks.
     pub ticks: u64,
     /// The deletions after this index of the control log are not carried out. Zero if unknown.
     pub deleted: u64,
@@ -119,7 +126,7 @@ pub struct AsideFile {
 }
 
 impl AsideFile {
-    /// Those of a folder.
+    /// Lists the files of this kind in a folder.
     ///
     /// # Errors
     /// The folder cannot be read.
@@ -171,8 +178,8 @@ impl AsideFile {
 
 /// Writes the ticks, and takes from the list those that are on the disk.
 pub(crate) fn write(shared: &Shared, log: &Log, all: &mut Vec<Surplus>) -> Result<()> {
-    // Only those of one group can share a file.
-    let group_of = |one: &Surplus| (one.deleted, one.period.0);
+    // Entries share a file only if they have the same index of deletions and the same period.
+    let group_of = |one: &Surplus| (one.deleted, one.period);
     while let Some(group @ (deleted, _)) = all.iter().map(group_of).min() {
         let listed = all
             .iter()
@@ -197,7 +204,7 @@ pub(crate) fn write(shared: &Shared, log: &Log, all: &mut Vec<Surplus>) -> Resul
             let disk = &*shared.disk;
             let new = format!("aside-{}.new", log.stream.shard);
             log.calling(Worker::Writer, || {
-                // The room of half a file may be what the control log needs.
+                // Remove a partial file: on a full disk, the control log may need its room.
                 disk.write(&new, &bytes).or_else(|error| disk.delete(&new).and(Err(error)))?;
                 disk.rename(&new, &name).map_err(JournalError::disk("rename", &new))?;
                 disk.sync_names()

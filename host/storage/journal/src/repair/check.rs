@@ -11,7 +11,7 @@ use zepto_core::lock::Lock;
 impl Shared {
     /// See [`Journal::check_files`](crate::Journal::check_files).
     pub fn check_files(&self, lost: &mut Vec<String>) -> Result<()> {
-        // It also keeps a second check and the stop away.
+        // Holding the root also excludes a second check, and the note of a clean stop.
         let root = self.root.locked();
         if !self.is_complete() || root.is_stopped || self.failure.get().is_some() {
             return Ok(());

@@ -9,7 +9,7 @@ use crate::format::symbols::{self, FILE_NAMES};
 use crate::read::reading::{Reading, refused};
 use crate::read::recover::{Found, Recovered};
 use crate::read::replay::Replay;
-use crate::slices::catalog::Catalog;
+use crate::slices::catalog::{Catalog, FiledSlice};
 use crate::slices::file::Directory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -87,14 +87,16 @@ impl Salvage {
     ) -> Result<(Vec<String>, BTreeMap<PartitionId, u64>)> {
         let root = Root { bits, ..Root::default() };
         let stream = Stream { generation, shard };
-        let mut reading = Reading::new(&self.found, &root, stream, store, (0, 1), 0);
+        // The only shard takes all partitions, and at time zero no tick is too old.
+        let replay = Replay::new(store, bits, 0, 1, 0);
+        let mut reading = Reading::new(&self.found, &root, stream, replay);
         let mut recovered = Recovered::default();
         match loose {
             Some(number) => {
                 let loaded = self.load_loose(number, &mut reading, &mut recovered);
                 reading.note(loaded)?;
             }
-            None => drop(reading.all(&mut recovered)?),
+            None => drop(reading.read_all(&mut recovered)?),
         }
         let Reading { replay: Replay { copies, .. }, mut damage, .. } = reading;
         let missing =
@@ -128,7 +130,8 @@ impl Salvage {
         all
     }
 
-    /// Reads one of them by its own directory, unless a manifest tells which of its ticks count.
+    /// Reads a [loose](Self::loose) file by its own directory, unless a manifest tells which of its
+    /// ticks count.
     fn load_loose(
         &self,
         number: u64,
@@ -151,7 +154,7 @@ impl Salvage {
         let mut manifest = Manifest::empty(Format::Two);
         let mut catalog = Catalog::default();
         for (partition, state, slice) in slices {
-            catalog.slices.entry(partition).or_default().push((number, slice));
+            catalog.slices.entry(partition).or_default().push(FiledSlice { file: number, slice });
             let copy = SavedCopy { state, end: slice.sequences().end, retained: None };
             manifest.copies.insert(partition, copy);
         }

@@ -21,7 +21,7 @@ const NAMES_MAX: usize = 32;
 /// How fast files are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pace {
-    /// So that nobody notices.
+    /// At the rate of [`Setup::scrub_bytes_per_s`](crate::Setup::scrub_bytes_per_s).
     Slow,
     /// As fast as checkpoints allow.
     Fast,
@@ -55,9 +55,12 @@ pub struct Findings {
 impl Findings {
     pub(crate) fn begin(&mut self, pace: Pace) {
         if self.pace.is_none() {
-            (self.damaged, self.errors) = <_>::default();
+            self.damaged = Vec::new();
+            self.errors = Vec::new();
         }
-        (self.pace, self.is_new, self.done_bytes) = (self.pace.max(Some(pace)), true, 0);
+        self.pace = self.pace.max(Some(pace));
+        self.is_new = true;
+        self.done_bytes = 0;
     }
 
     pub(crate) fn note_holes(&mut self, holes: &Holes, given_up: &[(PartitionId, Bounds)]) {
@@ -65,7 +68,7 @@ impl Findings {
         self.given_up.extend(given_up);
     }
 
-    /// Adds those of another shard.
+    /// Adds the findings of another shard.
     pub(crate) fn merge(mut self, other: Self) -> Self {
         self.pace = self.pace.max(other.pace);
         self.done_bytes += other.done_bytes;
@@ -93,7 +96,8 @@ impl Scrubber {
     /// Returns the time of the next step, if one is needed.
     pub fn step(
         &mut self,
-        (shared, shard): (&Shared, usize),
+        shared: &Shared,
+        shard: usize,
         manifest: &Manifest,
         now: Nanos,
     ) -> Option<Nanos> {
@@ -104,7 +108,8 @@ impl Scrubber {
         }
         if core::mem::take(&mut findings.is_new) {
             self.left = list(log);
-            (findings.done_bytes, findings.bytes) = (0, self.left.iter().map(|it| it.1).sum());
+            findings.done_bytes = 0;
+            findings.bytes = self.left.iter().map(|it| it.1).sum();
         }
         let Some((kind, bytes)) = self.left.pop() else {
             findings.pace = None;
@@ -114,7 +119,7 @@ impl Scrubber {
         let mut damaged = Vec::new();
         let checked = match kind {
             Kind::Position => check_small_files(shared, log, &mut damaged),
-            _ => check((shared, log), manifest, (kind, bytes), &mut damaged),
+            _ => check_file(shared, log, manifest, kind, bytes, &mut damaged),
         };
         damaged.iter().for_each(|file| tracing::error!(file, "{REPLACED}"));
         let error = checked.inspect_err(|error| tracing::warn!(%error, "cannot check the journal"));
@@ -158,10 +163,13 @@ fn list(log: &Log) -> Vec<(Kind, u64)> {
     [(Kind::Position, 0)].into_iter().chain(files).collect()
 }
 
-fn check(
-    (shared, log): (&Shared, &Log),
+/// Reads a file, of which `bytes` count. A damaged one is noted as lost.
+fn check_file(
+    shared: &Shared,
+    log: &Log,
     manifest: &Manifest,
-    (kind, bytes): (Kind, u64),
+    kind: Kind,
+    bytes: u64,
     damaged: &mut Vec<String>,
 ) -> Result<()> {
     // A checkpoint may have replaced it meanwhile.
@@ -170,7 +178,7 @@ fn check(
     let disk = &*shared.disk;
     let is_sound = match kind {
         Kind::Log(start, format) => disk.passes(&name, |file| {
-            let mut blocks = Blocks::new((log.stream, format), file, start)?;
+            let mut blocks = Blocks::new(log.stream, format, file, start)?;
             while blocks.position < start + bytes && blocks.next()?.is_some() {}
             Ok(blocks.position >= start + bytes)
         }),

@@ -8,7 +8,7 @@
 //! 3. files of which half is dead, and the smallest of too many small ones.
 
 use super::Grain;
-use super::catalog::Catalog;
+use super::catalog::{Catalog, FiledSlice};
 use super::slice::Slice;
 use crate::checkpoint::draft::{AllSeries, Draft};
 use crate::format::names::{Format, Kind};
@@ -18,7 +18,7 @@ use zepto_core::defect::Defect;
 use zepto_store::SeriesImage;
 use zepto_store::cold::Cold;
 
-/// Slices that become one, and the factor by which the first of them grows at least.
+/// The fan-in of a merge: the number of slices, and the least factor by which the first one grows.
 const FAN: usize = 8;
 /// Files that stay however small they are.
 const SMALL_FILES_MAX: usize = 32;
@@ -26,9 +26,9 @@ const SMALL_FILES_MAX: usize = 32;
 /// The upkeep that a checkpoint may do.
 #[derive(Clone, Copy)]
 pub(crate) struct Budget {
-    /// The last job may exceed this.
+    /// The ticks that may be written again. The last job may exceed this.
     pub ticks: u64,
-    /// No job exceeds this, as far as can be told before.
+    /// The free bytes. A job whose estimated size exceeds them is left for later.
     pub bytes: u64,
 }
 
@@ -50,10 +50,10 @@ pub(crate) fn choose(
 ) -> Option<u64> {
     let mut all = Vec::new();
     for (&partition, series) in series {
-        all.extend(candidates(draft, (partition, series), catalog));
+        all.extend(candidates(draft, partition, series, catalog));
     }
     let mut left = None;
-    for find in [masked_files, small_slices, worn_files] {
+    for find in [masked_files, small_slices, wasteful_files] {
         for job in find(&all, catalog, draft.shared.grain) {
             let ticks: u64 = job.iter().map(|at| all[*at].live).sum();
             let bytes = |it: &Candidate| it.slice.bytes() * it.live / it.slice.bounds.ticks.max(1);
@@ -70,7 +70,7 @@ pub(crate) fn choose(
     }
     catalog.slices.clear();
     for Candidate { partition, file, slice, .. } in all {
-        catalog.slices.entry(partition).or_default().push((file, slice));
+        catalog.slices.entry(partition).or_default().push(FiledSlice { file, slice });
     }
     catalog.masks.retain(|_, _| !Defect::MaskForgotten.planted());
     catalog.prune();
@@ -80,7 +80,8 @@ pub(crate) fn choose(
 /// The slices of a copy that are still right. Adds its new deletions to the catalog.
 fn candidates(
     draft: &Draft<'_>,
-    (partition, series): (PartitionId, &[SeriesImage]),
+    partition: PartitionId,
+    series: &[SeriesImage],
     catalog: &mut Catalog,
 ) -> Vec<Candidate> {
     let Some(slices) = catalog.slices.get(&partition) else { return Vec::new() };
@@ -93,7 +94,7 @@ fn candidates(
     let begins_history = cold.is_some() && draft.old.history.is_none();
     let mut rows = None;
     let mut all = Vec::new();
-    for &(file, slice) in slices {
+    for &FiledSlice { file, slice } in slices {
         let sequences = slice.sequences();
         let mut live = slice.bounds.ticks;
         let mut touching = change.masks.iter().filter(|mask| mask.touches(&slice.bounds));
@@ -129,7 +130,7 @@ fn candidates(
     }
     let masks = catalog.masks.entry(partition).or_default();
     masks.extend(change.masks.iter().cloned());
-    // Later sequences may be used again.
+    // After a cut, new ticks reuse the sequences from `end` on. No mask may hide them.
     masks.iter_mut().for_each(|mask| mask.rows.sequences.end = mask.rows.sequences.end.min(end));
     all
 }
@@ -148,7 +149,8 @@ fn masked_files(all: &[Candidate], catalog: &Catalog, _: Grain) -> Vec<Job> {
     catalog.masked.iter().filter_map(|file| files.remove(file)).collect()
 }
 
-/// A tick is written again only if its slice grows by a factor, or can get no further neighbours.
+/// Finds runs of small neighbours to merge. A tick is written again only if its slice grows by a
+/// factor, or can get no further neighbours.
 fn small_slices(all: &[Candidate], _: &Catalog, grain: Grain) -> Vec<Job> {
     let span = |one: &Candidate| (one.partition, one.slice.sequences().start / grain.span);
     let mut jobs = Vec::new();
@@ -167,7 +169,7 @@ fn small_slices(all: &[Candidate], _: &Catalog, grain: Grain) -> Vec<Job> {
     jobs
 }
 
-fn worn_files(all: &[Candidate], catalog: &Catalog, grain: Grain) -> Vec<Job> {
+fn wasteful_files(all: &[Candidate], catalog: &Catalog, grain: Grain) -> Vec<Job> {
     let mut files = by_file(all);
     let mut jobs = Vec::new();
     let mut small = Vec::new();

@@ -1,7 +1,8 @@
 //! The bytes of a slice: its chunks, and then the pages of its index.
 //!
-//! All checksums hang on the manifest, so the intact bytes of another file do not pass. Where a
-//! page of the index is damaged, [`Unindexed`] finds its chunks.
+//! The manifest has the checksum of the index, which has those of the chunks. So the intact bytes
+//! of another file do not pass. Where a page of the index is damaged, [`Unindexed`] finds its
+//! chunks.
 
 use super::Grain;
 use super::unindexed::Unindexed;
@@ -90,10 +91,11 @@ impl Page {
 }
 
 impl Slice {
-    /// Appends the ticks with some sequences to a file. There must be one.
+    /// Appends the ticks with some sequences to a file. There must be at least one such tick.
     pub fn append(
         file: &mut Vec<u8>,
-        (encoder, grain): (&mut Encoder, Grain),
+        encoder: &mut Encoder,
+        grain: Grain,
         series: &[SeriesRows],
         sequences: Range<u64>,
     ) -> Result<Self> {
@@ -140,9 +142,9 @@ impl Slice {
         Some(entries.into_iter().map(entry).collect())
     }
 
-    /// Sorts what a file has of the slice: the bytes of intact chunks, in order, and the ticks of
-    /// the others.
-    pub fn sort<'a>(&self, bytes: &'a [u8]) -> (Vec<&'a [u8]>, Vec<Bounds>) {
+    /// Checks what a file has of the slice. Returns the bytes of the intact chunks, in order, and
+    /// the bounds of the damaged ones.
+    pub fn intact_and_holes<'a>(&self, bytes: &'a [u8]) -> (Vec<&'a [u8]>, Vec<Bounds>) {
         if let Some(all) = self.chunks.read(bytes) {
             return (vec![all], Vec::new());
         }

@@ -34,7 +34,8 @@ impl Unindexed {
         Self { chunks, has_all }
     }
 
-    /// Those that one of all pages has listed, and its other ticks.
+    /// The intact chunks that the page at `place` has listed, and the hole that its other chunks
+    /// leave. `pages` has the bounds of all pages of the slice.
     pub fn of_page(&self, pages: &[Bounds], place: usize) -> (Vec<Entry>, Option<Bounds>) {
         let page = pages[place];
         let before = pages[..place].iter().map(|it| it.ticks).fold(0, u64::saturating_add);
@@ -59,7 +60,7 @@ fn is_within(chunk: &Entry, whole: &Bounds) -> bool {
     both == *whole
 }
 
-/// The ticks that some chunks leave.
+/// Subtracts the ticks of some chunks from bounds; `None` if no tick is left.
 fn rest(whole: Bounds, chunks: &[Entry]) -> Option<Bounds> {
     chunks.iter().map(|chunk| chunk.outline.bounds).try_fold(whole, |left, chunk| {
         let ticks = left.ticks.checked_sub(chunk.ticks).filter(|ticks| *ticks > 0)?;

@@ -19,6 +19,7 @@ use zepto_core::dedupe::Producers;
 use zepto_core::journaled::Aside;
 use zepto_core::journaled::HoledCopy;
 use zepto_core::journaled::OfferedCopy;
+use zepto_core::lock::Lock;
 use zepto_core::slot::{self, Slot};
 use zepto_core::{PartitionId, ProducerId, Tick};
 use zepto_store::Store;
@@ -35,7 +36,7 @@ const PATCHED_TICKS_MAX: usize = 1 << 17;
 /// What the shard hands over at a time.
 pub(crate) struct Block {
     pub records: Vec<Slot>,
-    /// What has to be on the disk before these records.
+    /// Ticks to set aside. The writer syncs them before the records, which may drop their copies.
     pub surplus: Vec<Surplus>,
     pub wants_sync: bool,
     /// The store after these records, for a checkpoint.
@@ -69,14 +70,17 @@ pub struct Recorder {
     copies: Copies,
     evictor: Evictor,
     /// Whether new ticks wait for an eviction.
-    is_pressed: bool,
+    awaits_eviction: bool,
 }
 
 impl Recorder {
     pub(crate) fn new(
-        (shared, shard): (Arc<Shared>, usize),
-        (blocks, returned): (SyncSender<Block>, Receiver<Vec<Slot>>),
-        (copies, evictor): (Copies, Evictor),
+        shared: Arc<Shared>,
+        shard: usize,
+        blocks: SyncSender<Block>,
+        returned: Receiver<Vec<Slot>>,
+        copies: Copies,
+        evictor: Evictor,
         replayed: &Producers,
     ) -> Self {
         let mut producers = Vec::new();
@@ -103,12 +107,31 @@ impl Recorder {
             producers,
             copies,
             evictor,
-            is_pressed: false,
+            awaits_eviction: false,
         }
     }
 
     fn log(&self) -> &Log {
         &self.shared.logs[self.shard]
+    }
+
+    /// Asserts that blocks pass from the shard to the writer and the syncer in order, one at a
+    /// time.
+    ///
+    /// # Panics
+    /// If an invariant is broken. It may seem so while another worker of the shard runs.
+    pub fn check(&self) {
+        let in_flight = u64::from(self.spare.is_none());
+        assert_eq!(self.sent, self.written + in_flight, "each block returns its buffer");
+        let in_log = self.log().unsynced.locked().block;
+        assert!((self.written..=self.sent).contains(&in_log), "the writer counts the same blocks");
+        assert!(self.synced <= self.log().synced_block.load(Acquire), "no sync is assumed");
+        assert!(
+            self.wanted <= self.sent + 1,
+            "the next block asks for an awaited sync at the latest"
+        );
+        assert!(self.saved() <= self.images, "each checkpoint is made from an image");
+        assert!(self.copies.holes.values().all(|it| !it.is_empty()), "a listed copy has a hole");
     }
 
     /// Records ticks of one producer that were appended. They have the shard's index of it.
@@ -189,8 +212,8 @@ impl Recorder {
         }
     }
 
-    /// The same for ticks of another copy, which had carried out the deletions up to an index.
-    /// Returns the block with which they are written.
+    /// Like [`Self::set_aside`], for ticks fetched from another copy, which had carried out the
+    /// deletions up to an index. Returns the block with which they are written.
     pub fn set_fetched_aside(
         &mut self,
         partition: PartitionId,
@@ -223,7 +246,7 @@ impl Recorder {
         })
     }
 
-    /// Those of them that have holes, or settled ticks without any of these producers.
+    /// The copies that have holes, or have settled ticks but no number of any producer.
     pub fn holed(&self, producers: &Producers) -> impl Iterator<Item = HoledCopy> {
         self.copies().filter_map(|(partition, &CopyState { settled, .. })| {
             let ticks =
@@ -235,7 +258,7 @@ impl Recorder {
 
     /// The ticks that a copy lacks because a start has found their chunks damaged. Some of them may
     /// have been deleted, dropped or cut off. Holes stay until the copy is closed, cut back below
-    /// them, or [mended](Self::mend).
+    /// them, or [repaired](Self::repair).
     pub fn holes(&self, partition: PartitionId) -> &[Bounds] {
         self.copies.holes.get(&partition).map_or(&[], Vec::as_slice)
     }
@@ -243,7 +266,7 @@ impl Recorder {
     /// Notes that ticks were put into the holes of a copy, of which these are `left`. The log does
     /// not get them, so this counts once the checkpoint with the returned number is
     /// [saved](Self::saved).
-    pub fn mend(&mut self, partition: PartitionId, left: Vec<Bounds>) -> u64 {
+    pub fn repair(&mut self, partition: PartitionId, left: Vec<Bounds>) -> u64 {
         for hole in self.copies.holes.remove(&partition).unwrap_or_default() {
             self.copies.changes.note(partition, hole.sequences.0);
         }
@@ -277,7 +300,8 @@ impl Recorder {
         if last <= self.synced && self.has_files() {
             return last;
         }
-        // A block that was handed over does not ask for it, so another one has to.
+        // A block that was handed over cannot ask for a sync any more. Unless a pending request
+        // covers it, the next block asks, even if it has no records.
         if self.wanted < last.max(1) || self.wanted <= self.synced {
             self.wanted = self.sent + 1;
         }
@@ -314,7 +338,7 @@ impl Recorder {
     /// Whether the shard may take another batch.
     #[inline]
     pub fn has_room(&self) -> bool {
-        self.records.len() < BUFFER_RECORDS && !self.is_pressed
+        self.records.len() < BUFFER_RECORDS && !self.awaits_eviction
     }
 
     /// Whether new ticks have to be refused, because the disk is full or has failed.
@@ -330,7 +354,8 @@ impl Recorder {
         if self.spare.is_none()
             && let Ok(buffer) = self.returned.try_recv()
         {
-            (self.spare, self.written) = (Some(buffer), self.sent);
+            self.spare = Some(buffer);
+            self.written = self.sent;
         }
         if self.has_files() {
             self.synced = self.log().synced_block.load(Acquire);
@@ -344,26 +369,27 @@ impl Recorder {
     /// there was work.
     #[inline]
     pub fn evict(&mut self, store: &mut Store) -> bool {
-        self.is_pressed = false;
+        self.awaits_eviction = false;
         if !store.has_history() || self.is_sealed {
             return false;
         }
         self.follow_history(store);
-        let has_news = self.evictor.tell(store, &self.copies);
+        let has_news = self.evictor.update_store(store, &self.copies);
         self.wants_checkpoint |= self.evictor.wants_checkpoint(store);
         // An image holds evicted rows until its checkpoint ends.
         let is_tight = store.is_tight();
         let is_busy = self.evictor.is_busy();
         let has_evicted = self.has_files() && store.evict_surplus(is_tight && !is_busy);
-        self.is_pressed = is_tight
+        self.awaits_eviction = is_tight
             && (is_busy || has_evicted || self.wants_checkpoint)
-            && !self.log().has_failed.load(Relaxed);
+            && !self.log().has_checkpoint_failed.load(Relaxed);
         has_news || has_evicted
     }
 
     fn follow_history(&mut self, store: &Store) {
         if store.has_history() && self.copies.history_bits.is_none() {
-            (self.copies.history_bits, self.wants_checkpoint) = (Some(self.shared.bits), true);
+            self.copies.history_bits = Some(self.shared.bits);
+            self.wants_checkpoint = true;
         }
     }
 
@@ -378,7 +404,7 @@ impl Recorder {
             < PATCHED_TICKS_MAX
     }
 
-    /// Has the next checkpoint mend a cold hole, and returns its number. If it fails, the hole
+    /// Has the next checkpoint repair a cold hole, and returns its number. If it fails, the hole
     /// stays as it is.
     pub fn patch(&mut self, partition: PartitionId, patch: Patch) -> u64 {
         self.copies.patches.entry(partition).or_default().push(patch);
@@ -456,14 +482,14 @@ impl Recorder {
             holes: self.copies.holes.clone(),
             given_up: core::mem::take(&mut self.given_up),
             number: self.images,
-            // The writer knows these.
+            // The writer sets both once it has written the block.
             position: 0,
             format: Format::One,
         }
     }
 }
 
-/// A replay has each producer at one index only.
+/// Puts a producer at an index and clears its earlier one, as a replay does.
 #[cold]
 fn note_producer(table: &mut Vec<ProducerId>, index: u32, producer: ProducerId) {
     table.resize(table.len().max(index as usize + 1), ProducerId(0));

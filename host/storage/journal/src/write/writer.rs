@@ -3,7 +3,7 @@
 //! overwriting cached pages takes the system a third of the time of new ones.
 
 use crate::checkpoint::Image;
-use crate::disk::Stamp;
+use crate::disk::{DiskFile, Stamp};
 use crate::error::{JournalError, Result};
 use crate::format::block;
 use crate::format::block::LogFile;
@@ -25,8 +25,9 @@ const LOOK_EVERY_BYTES: u64 = 2 << 20;
 /// Bytes after which the log is synced in any case, so that the sync at the end of a load is short.
 const SYNC_EVERY_BYTES: u64 = 8 << 20;
 /// Pause before a block is written again that has found no room.
-const AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// Intervals of log that may be written during one checkpoint, or a dense log of all ticks.
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+/// The writer waits for a running checkpoint after this many intervals of log. In a large store the
+/// limit is higher: 16 bytes for each of its ticks.
 const INTERVALS_MAX: u64 = 3;
 
 /// Writes the log of one shard.
@@ -43,7 +44,31 @@ pub struct Writer {
     pub(crate) bytes: Vec<u8>,
 }
 
+/// The result of writing a block.
+struct Appended {
+    /// The position after the block.
+    end: u64,
+    /// The file that begins at `end`, if the block has an image that needs one.
+    next: Option<LogFile>,
+}
+
 impl Writer {
+    /// Asserts the invariants of the log, and that a start would replay the current file.
+    ///
+    /// # Panics
+    /// If an invariant is broken. It may seem so while another worker of the shard runs.
+    pub fn check(&self) {
+        let log = &self.shared.logs[self.shard];
+        log.check();
+        assert!(log.checkpoint.load(Relaxed) <= self.file.start, "a checkpoint begins a file");
+        assert!(self.file.start <= log.written.load(Relaxed), "the log has no gap");
+        assert!(self.file.format <= self.shared.format(), "the root announces each format");
+        assert!(
+            self.waiting.is_none() || log.is_stuck.load(Relaxed),
+            "a waiting block is reported"
+        );
+    }
+
     /// Writes a block, if there is one. Returns the time until the next step; `None` until the
     /// writer is woken.
     pub fn step(&mut self) -> Option<Duration> {
@@ -58,14 +83,14 @@ impl Writer {
             .and_then(|()| log.calling(Worker::Writer, || self.write(log, &block)));
         log.is_stuck.store(written.is_err(), Relaxed);
         match written {
-            Ok((end, next)) => {
-                self.finish(log, block, end, next);
+            Ok(appended) => {
+                self.finish(log, block, appended);
                 None
             }
             Err(error) if error.is_no_room() => {
                 shared.is_full.store(true, Relaxed);
                 self.waiting = Some(block);
-                Some(AGAIN_AFTER)
+                Some(RETRY_AFTER)
             }
             Err(error) => {
                 shared.fail(&error);
@@ -74,16 +99,17 @@ impl Writer {
         }
     }
 
-    /// Returns the position after the block, and the next file if one begins there. After an error,
-    /// the call can be repeated.
-    fn write(&mut self, log: &Log, block: &Block) -> Result<(u64, Option<LogFile>)> {
+    /// Appends a block to the current file. After an error, the call can be repeated.
+    fn write(&mut self, log: &Log, block: &Block) -> Result<Appended> {
         let position = log.written.load(Relaxed);
         let kind = self.file.kind();
         let LogFile { start, format, file } = &self.file;
+        assert!(*start <= position, "the current file has the end of the log");
+        assert!(log.synced.load(Relaxed) <= position, "no block overwrites synced bytes");
         let mut end = position;
         if !block.records.is_empty() {
             let bytes =
-                block::encode((log.stream, *format), position, &block.records, &mut self.bytes);
+                block::encode(log.stream, *format, position, &block.records, &mut self.bytes);
             let written = file.write_at(bytes, position - start);
             written.map_err(|error| JournalError::disk("write", &log.stream.name(kind))(error))?;
             log.inventory.note_block(kind, position - start, bytes);
@@ -96,11 +122,23 @@ impl Writer {
         let format = self.shared.format();
         let next = Kind::Log(end, format);
         let image = block.image.as_ref().filter(|_| next != kind || log.inventory.is_lost(kind));
-        let Some(image) = image else { return Ok((end, None)) };
+        let Some(image) = image else { return Ok(Appended { end, next: None }) };
+        let file = self.begin_file(log, next, image)?;
+        Ok(Appended { end, next: Some(LogFile { start: end, format, file }) })
+    }
+
+    /// Creates the file that follows an image, or renames the spare one for that.
+    fn begin_file(&self, log: &Log, next: Kind, image: &Image) -> Result<Arc<dyn DiskFile>> {
+        // The current file has the same name only if it is empty.
+        assert!(next >= self.file.kind(), "a new file replaces no earlier part of the log");
         let name = log.stream.name(next);
         let disk = &self.shared.disk;
         // Deleted ticks would stay in the end of a used file.
         let spare = log.spare.locked().take().filter(|_| !image.changes.has_deletions());
+        assert!(
+            spare.as_ref().is_none_or(|spare| log.precedes_checkpoint(spare)),
+            "only an obsolete log is overwritten"
+        );
         let file =
             match spare.map(|spare| disk.rename(&spare, &name).and_then(|()| disk.open(&name))) {
                 Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => disk.create(&name),
@@ -108,11 +146,13 @@ impl Writer {
             };
         let file = file.map_err(JournalError::disk("create", &name))?;
         log.inventory.add(next, Stamp::of(&name, &*file)?);
-        Ok((end, Some(LogFile { start: end, format, file })))
+        Ok(file)
     }
 
-    fn finish(&mut self, log: &Log, block: Block, end: u64, next: Option<LogFile>) {
-        let Block { mut records, wants_sync, image, .. } = block;
+    /// Passes on a written block: its file to the syncer, its image to the checkpointer, and its
+    /// buffer back to the shard.
+    fn finish(&mut self, log: &Log, block: Block, Appended { end, next }: Appended) {
+        let Block { records, wants_sync, image, .. } = block;
         debug_assert!((self.file.start..=end).contains(&log.written.load(Relaxed)));
         let wants_sync =
             wants_sync || end / SYNC_EVERY_BYTES > log.written.load(Relaxed) / SYNC_EVERY_BYTES;
@@ -125,7 +165,8 @@ impl Writer {
             if !records.is_empty() && !is_listed {
                 unsynced.files.push(self.file.clone());
             }
-            (unsynced.block, unsynced.position) = (unsynced.block + 1, end);
+            unsynced.block += 1;
+            unsynced.position = end;
             unsynced.has_new_file |= next.is_some();
             unsynced.is_wanted |= wants_sync;
             was_synced
@@ -134,15 +175,30 @@ impl Writer {
             log.inventory.note_end(self.file.kind(), end - self.file.start);
             self.file = file;
         }
-        if let Some(mut image) = image {
-            let most = (INTERVALS_MAX * self.shared.interval).max(image.rows * SLOT_BYTES / 4);
-            log.limit.store(end.saturating_add(most), Relaxed);
-            (image.position, image.format) = (end, self.file.format);
-            if self.images.try_send(image).is_err() {
-                self.shared.fail(&"its checkpointer has ended");
-            }
-            log.wake(Worker::Checkpointer);
+        if let Some(image) = image {
+            self.send_image(log, image, end);
         }
+        self.return_buffer(records);
+        if was_synced || wants_sync {
+            log.wake(Worker::Syncer);
+        }
+        log.wake(Worker::Shard);
+    }
+
+    /// Starts the checkpoint at position `end`, and limits the log that is written meanwhile.
+    fn send_image(&self, log: &Log, mut image: Box<Image>, end: u64) {
+        let most = (INTERVALS_MAX * self.shared.interval).max(image.rows * SLOT_BYTES / 4);
+        log.limit.store(end.saturating_add(most), Relaxed);
+        image.position = end;
+        image.format = self.file.format;
+        if self.images.try_send(image).is_err() {
+            self.shared.fail(&"its checkpointer has ended");
+        }
+        log.wake(Worker::Checkpointer);
+    }
+
+    /// Gives the shard its buffer back, which tells it that the block is written.
+    fn return_buffer(&mut self, mut records: Vec<Slot>) {
         // The end of a fill may have brought far more records than usual.
         records.clear();
         records.shrink_to(2 * BUFFER_RECORDS);
@@ -151,9 +207,5 @@ impl Writer {
         if self.returned.try_send(records).is_err() {
             tracing::debug!("the shard of a journal has ended");
         }
-        if was_synced || wants_sync {
-            log.wake(Worker::Syncer);
-        }
-        log.wake(Worker::Shard);
     }
 }

@@ -1,6 +1,6 @@
 //! The first pass: the totals of each symbol, and what each day has.
 
-use super::{History, rest};
+use super::{History, yield_and_report};
 use crate::SnapshotError;
 use crate::file::ParquetFile;
 use crate::schema::Numbers;
@@ -61,7 +61,7 @@ pub(super) fn count(
     for (&partition, held) in &history.held {
         lacks_a_price = lacks_a_price || held.lacks_a_price()?;
         for (step, series) in held.tallies(DAY_NS).enumerate() {
-            rest(writer, step)?;
+            yield_and_report(writer, step)?;
             let series = series?.filter(|(_, tally)| tally.summary.ticks > 0);
             let Some(((table, symbol), tally)) = series else { continue };
             let name = (history.name_of)(symbol);

@@ -2,7 +2,7 @@
 //! as they fit into a fixed amount of memory.
 
 use super::count::Day;
-use super::{History, rest};
+use super::{History, yield_and_report};
 use crate::SnapshotError;
 use crate::disk::sync_directory;
 use crate::write::{Writer, directory_of, range_of};
@@ -67,7 +67,7 @@ fn write_together(
     let mut waiting = Vec::new();
     let mut bytes = 0;
     for (step, (partition, series)) in steps.enumerate() {
-        rest(writer, step)?;
+        yield_and_report(writer, step)?;
         let Some((key, ticks)) = series? else { continue };
         let name = (history.name_of)(key.1).into_bytes().into();
         let series = Series { name, key, partition, ticks };
@@ -92,7 +92,7 @@ fn write_sorted(
 ) -> Result<(), SnapshotError> {
     all.sort_unstable_by(|a, b| (a.name.data(), a.key).cmp(&(b.name.data(), b.key)));
     all.iter().try_for_each(|Series { name, key, partition, ticks }| {
-        let mut take = |run: Run<'_>| writer.take(day, (name, key.0), &run);
+        let mut take = |run: Run<'_>| writer.take(day, name, key.0, &run);
         match ticks {
             Gathered::Many => partition.series(*key).ticks().read(range_of(day), take),
             Gathered::Few(ticks) => {

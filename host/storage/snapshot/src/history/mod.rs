@@ -10,6 +10,7 @@ mod reuse;
 pub use reuse::Earlier;
 
 use crate::SnapshotError;
+use crate::error::StopCause;
 use crate::write::{Progress, Target, Writer, Written, times_of};
 use std::collections::BTreeMap;
 use zepto_core::PartitionId;
@@ -35,7 +36,7 @@ pub struct History<'a> {
 pub fn write(
     target: Target<'_>,
     mut history: History<'_>,
-    step: &mut dyn FnMut(Progress) -> Result<(), String>,
+    step: &mut dyn FnMut(Progress) -> Result<(), StopCause>,
     give_way: &dyn Fn(),
 ) -> Result<Written, SnapshotError> {
     let mut writer = Writer::new(target, step, give_way);
@@ -64,7 +65,7 @@ pub fn write(
 }
 
 /// Lets other threads run after a step of a pass. Now and then, the caller may stop the work.
-fn rest(writer: &mut Writer<'_>, step: usize) -> Result<(), SnapshotError> {
+fn yield_and_report(writer: &mut Writer<'_>, step: usize) -> Result<(), SnapshotError> {
     (writer.give_way)();
     if step.is_multiple_of(STEPS_PER_REPORT) { writer.report() } else { Ok(()) }
 }

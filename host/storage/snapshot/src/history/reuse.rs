@@ -1,5 +1,5 @@
 //! Takes the files of a day from an earlier snapshot. They become hard links, so each snapshot
-//! stays whole when others are deleted.
+//! stays complete when others are deleted.
 
 use super::count::Day;
 use crate::disk::sync_directory;
@@ -70,7 +70,7 @@ fn link(from: &Path, file: &FileEntry, writer: &mut Writer<'_>) -> Result<(), Sn
     let to = writer.target.directory;
     let checked = match fs::hard_link(&old, to.join(&file.path)) {
         Ok(()) => from,
-        // A writer that has died has left it.
+        // An earlier writer of this snapshot has left the file, so check that one.
         Err(error) if error.kind() == ErrorKind::AlreadyExists => to,
         Err(error) => return Err(SnapshotError::file(&old)(error)),
     };

@@ -7,6 +7,7 @@ use zepto_abi::Tick;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::{CHUNK_TICKS_MAX, SEGMENT_ROWS_MAX};
 
+use crate::cold::TimeBounds;
 use crate::series::rows::{Origin, Rows};
 use crate::series::segment::OptionalColumns;
 
@@ -79,14 +80,14 @@ impl Decoded {
 pub(crate) struct ColdRows {
     pub(crate) key: SeriesKey,
     /// The earliest and the latest event time.
-    pub(crate) times: (u64, u64),
+    pub(crate) times: TimeBounds,
     chunk: Arc<Decoded>,
     rows: Range<usize>,
     ordered: bool,
 }
 
 impl ColdRows {
-    /// Those of the series at a place of the chunk.
+    /// The rows of the series at a place of the chunk.
     pub(crate) fn new(chunk: &Arc<Decoded>, place: usize) -> Self {
         let (key, rows) = chunk.series[place].clone();
         let all = &chunk.times[rows.clone()];
@@ -106,7 +107,7 @@ impl ColdRows {
         chunks.map(|ticks| Self::new(&Arc::new(Decoded::of(ticks)), 0))
     }
 
-    /// Those that `stay`, if any.
+    /// The rows for which `stays` is true, if any.
     pub(crate) fn filter(self, stays: impl Fn(&Tick) -> bool) -> Option<Self> {
         match Vec::from_iter(self.ticks().filter(stays)) {
             left if left.is_empty() => None,
@@ -138,6 +139,6 @@ impl ColdRows {
     /// The optional columns of some rows of the chunk.
     pub(crate) fn optional_columns(&self, rows: Range<usize>) -> OptionalColumns<'_> {
         let words = self.chunk.words.each_ref().map(|it| it.as_ref().map(|it| &it[rows.clone()]));
-        (self.chunk.flags.as_ref().map(|flags| &flags[rows]), words)
+        OptionalColumns { flags: self.chunk.flags.as_ref().map(|flags| &flags[rows]), words }
     }
 }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 pub(crate) use decoded::ColdRows;
 pub use decoded::Decoded;
-pub use outline::{Bounds, Outline};
+pub use outline::{Bounds, MinMax, Outline, SeriesBounds, TimeBounds};
 
 use crate::{Mask, ReadError};
 
@@ -51,7 +51,7 @@ pub struct Entry {
     pub is_hole: bool,
     /// Whether it stands for a chunk, rather than a page.
     pub is_chunk: bool,
-    /// Where that is. Only [`Slices::open`] knows what it means.
+    /// Where the chunk or page is. Only [`Slices::open`] knows what it means.
     pub address: [u64; 2],
 }
 
@@ -69,11 +69,11 @@ pub enum Opened {
 pub struct Saved {
     /// The ticks.
     pub slices: Arc<dyn Slices>,
-    /// Those of them that are deleted.
+    /// The deletions whose ticks may still be in the slices.
     pub masks: Vec<Mask>,
     /// The ticks that are missing, because their chunks were damaged.
     pub holes: Vec<Bounds>,
-    /// All this holds below this sequence.
+    /// The slices, masks and holes describe the copy only below this sequence.
     pub end: u64,
 }
 
@@ -111,8 +111,8 @@ pub struct Cold {
     pub border: u64,
     /// The cold ticks. Deleted ones count until their files are written again.
     pub ticks: u64,
-    /// None of them has an event time outside of these.
-    pub(crate) times: (u64, u64),
+    /// No cold tick and no hole has an event time outside of these bounds.
+    pub(crate) times: TimeBounds,
 }
 
 impl Cold {
@@ -125,7 +125,7 @@ impl Cold {
         Arc::new(Self { saved, border, ticks, times })
     }
 
-    /// The same after a deletion or a cut.
+    /// A new value with a deletion or a cut applied. A cut may lower the border.
     pub(crate) fn changed(&self, change: impl FnOnce(&mut Saved)) -> Arc<Self> {
         let mut saved = self.saved.clone();
         change(&mut saved);

@@ -10,7 +10,8 @@ use crate::ReadError;
 use crate::query::{KindSet, Position};
 use crate::read::merge::{Piece, Sink, Window, give_due};
 
-/// Chunks with overlapping times that stay decoded. Further ones are decoded for each turn.
+/// Chunks with overlapping times that stay decoded. Further ones are decoded again each time that
+/// some of their rows are due.
 const OPEN_MAX: usize = 128;
 
 /// The reader needs no more ticks, or cannot get them.

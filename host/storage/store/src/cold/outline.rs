@@ -5,10 +5,18 @@ use crate::query::Position;
 use core::ops::Range;
 
 use serde::{Deserialize, Serialize};
+use zepto_core::fetch::SeriesKey;
 
 use crate::query::{KindSet, Summary};
 
-/// Some ticks of a partition. Each pair is the lowest and the highest value.
+/// The lowest and the highest of some values. Both are included.
+pub type MinMax<T> = (T, T);
+/// The earliest and the latest event time, in nanoseconds.
+pub type TimeBounds = MinMax<u64>;
+/// The lowest and the highest series, in order of table and symbol.
+pub type SeriesBounds = MinMax<SeriesKey>;
+
+/// The number, the digest and the extent of some ticks of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bounds {
     /// Their number.
@@ -16,11 +24,11 @@ pub struct Bounds {
     /// The wrapping sum of their [digests](zepto_core::slot::digest).
     pub digest: u64,
     /// Their tables and symbols.
-    pub series: ((u16, u32), (u16, u32)),
+    pub series: SeriesBounds,
     /// Their sequences.
-    pub sequences: (u64, u64),
+    pub sequences: MinMax<u64>,
     /// Their event times.
-    pub times: (u64, u64),
+    pub times: TimeBounds,
 }
 
 /// What an index says about one or more chunks.
@@ -38,7 +46,7 @@ pub struct Outline {
     pub summary: Option<Summary>,
 }
 
-fn widen<T: Ord + Copy>(bounds: &mut (T, T), other: (T, T)) {
+fn widen<T: Ord + Copy>(bounds: &mut MinMax<T>, other: MinMax<T>) {
     *bounds = (bounds.0.min(other.0), bounds.1.max(other.1));
 }
 

@@ -7,7 +7,7 @@ use zepto_core::fetch::SeriesKey;
 use zepto_core::slot;
 
 use super::walk::{ALL_TIMES, AS_STORED, BY_SERIES, BY_TIME, ColdView, LATEST_FIRST, Rank};
-use super::{ColdRows, Entry, Opened, Outline, Saved};
+use super::{ColdRows, Entry, Opened, Outline, Saved, TimeBounds};
 use crate::{Mask, ReadError};
 
 impl ColdView {
@@ -21,7 +21,7 @@ impl ColdView {
         let wanted = self.series.0..=self.series.1;
         while let Some(node) = walk.pop() {
             let (low, high) = node.bounds().series;
-            if self.is_whole(&node) {
+            if self.is_complete(&node) {
                 keys.extend([low, high].into_iter().filter(|key| wanted.contains(key)));
             }
             let low = low.max(self.series.0);
@@ -41,7 +41,7 @@ impl ColdView {
     }
 
     /// The earliest and the latest event time of a view of one series.
-    pub(crate) fn time_bounds(&self) -> Result<Option<(u64, u64)>, ReadError> {
+    pub(crate) fn time_bounds(&self) -> Result<Option<TimeBounds>, ReadError> {
         let lowest = |rank: Rank, of: fn((u64, u64)) -> u64| {
             let mut walk = self.walk(ALL_TIMES, rank);
             let mut best = None;
@@ -60,7 +60,7 @@ impl ColdView {
         Ok(first.zip(last.map(|last| !last)))
     }
 
-    /// Whether some tick `is` something. Reads only the chunks that `may` have one.
+    /// Whether any tick matches the predicate `is`. Reads only chunks whose outline matches `may`.
     pub(crate) fn any(
         &self,
         may: impl Fn(&Outline) -> bool,
@@ -83,7 +83,7 @@ impl ColdView {
         let mut sum = (0, 0u64);
         let mut add = |ticks, digest| sum = (sum.0 + ticks, sum.1.wrapping_add(digest));
         while let Some(node) = walk.pop() {
-            if self.is_whole(&node) {
+            if self.is_complete(&node) {
                 add(node.bounds().ticks, node.bounds().digest);
                 continue;
             }

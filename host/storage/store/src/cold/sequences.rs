@@ -6,7 +6,7 @@ use zepto_abi::Tick;
 use zepto_core::fetch::SeriesKey;
 
 use super::walk::{ALL_TIMES, AS_STORED, BY_SEQUENCE, ColdView, Node};
-use super::{Bounds, ColdRows};
+use super::{Bounds, ColdRows, TimeBounds};
 use crate::ReadError;
 use crate::query::NewTicks;
 
@@ -54,7 +54,7 @@ impl ColdView {
     /// The ticks of the intact chunks with some times, by series. The others are added to `holes`.
     pub(crate) fn load(
         &self,
-        times: (u64, u64),
+        times: TimeBounds,
         holes: &mut Vec<Bounds>,
     ) -> Result<BTreeMap<SeriesKey, Vec<ColdRows>>, ReadError> {
         let mut walk = self.walk(times, AS_STORED);

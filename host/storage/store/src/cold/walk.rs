@@ -8,16 +8,15 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 
 use zepto_core::defect::Defect;
-use zepto_core::fetch::SeriesKey;
 
-use super::{Bounds, Cold, ColdRows, Entry, Opened, Outline};
+use super::{Bounds, Cold, ColdRows, Entry, MinMax, Opened, Outline, SeriesBounds, TimeBounds};
 use crate::query::{KindSet, Summary};
 use crate::{Mask, ReadError};
 
 /// The lowest and the highest series that there can be.
-pub(crate) const ALL_SERIES: (SeriesKey, SeriesKey) = ((0, 0), (u16::MAX, u32::MAX));
+pub(crate) const ALL_SERIES: SeriesBounds = ((0, 0), (u16::MAX, u32::MAX));
 /// The same for event times.
-pub(crate) const ALL_TIMES: (u64, u64) = (0, u64::MAX);
+pub(crate) const ALL_TIMES: TimeBounds = (0, u64::MAX);
 
 /// How long a reader goes on opening slices.
 #[derive(Clone, Default)]
@@ -50,7 +49,7 @@ impl fmt::Debug for Patience {
 pub(crate) struct ColdView {
     pub(crate) cold: Arc<Cold>,
     /// The lowest and the highest series.
-    pub(crate) series: (SeriesKey, SeriesKey),
+    pub(crate) series: SeriesBounds,
     pub(crate) sequences: Range<u64>,
     pub(crate) patience: Patience,
 }
@@ -59,8 +58,12 @@ pub(crate) struct ColdView {
 #[derive(Clone)]
 pub(crate) enum Node<'a> {
     Slice(usize, &'a Bounds),
-    /// The slice, a page of its index, and a place in that.
-    Entry(usize, Arc<[Entry]>, usize),
+    /// The entry at `place` in a page of the index of a slice.
+    Entry {
+        slice: usize,
+        page: Arc<[Entry]>,
+        place: usize,
+    },
     Hole(&'a Bounds),
 }
 
@@ -68,15 +71,15 @@ impl Node<'_> {
     pub(crate) fn bounds(&self) -> &Bounds {
         match self {
             Self::Slice(_, bounds) | Self::Hole(bounds) => bounds,
-            Self::Entry(_, page, place) => &page[*place].outline.bounds,
+            Self::Entry { page, place, .. } => &page[*place].outline.bounds,
         }
     }
 
     pub(crate) fn entry(&self) -> Option<&Entry> {
-        if let Self::Entry(_, page, place) = self { Some(&page[*place]) } else { None }
+        if let Self::Entry { page, place, .. } = self { Some(&page[*place]) } else { None }
     }
 
-    /// False if its outline says so.
+    /// Whether the node may have wanted ticks, judged by its outline. True if it has no outline.
     pub(crate) fn may(&self, have: impl FnOnce(&Outline) -> bool) -> bool {
         self.entry().is_none_or(|entry| have(&entry.outline))
     }
@@ -126,13 +129,13 @@ impl Eq for Queued<'_> {}
 /// The nodes that may have ticks of a view at some times.
 pub(crate) struct Walk<'a> {
     view: &'a ColdView,
-    times: (u64, u64),
+    times: TimeBounds,
     rank: Rank,
     queue: BinaryHeap<Queued<'a>>,
     queued: u64,
 }
 
-fn overlap<T: Ord>(a: (T, T), b: (T, T)) -> bool {
+fn overlap<T: Ord>(a: MinMax<T>, b: MinMax<T>) -> bool {
     a.0 <= b.1 && b.0 <= a.1
 }
 
@@ -140,7 +143,7 @@ impl ColdView {
     /// The cold ticks among some series and sequences; `None` if there can be none.
     pub(crate) fn of(
         cold: &Arc<Cold>,
-        series: (SeriesKey, SeriesKey),
+        series: SeriesBounds,
         sequences: Range<u64>,
         patience: &Patience,
     ) -> Option<Self> {
@@ -154,7 +157,7 @@ impl ColdView {
     }
 
     /// Begins a walk. Both times are included.
-    pub(crate) fn walk(&self, times: (u64, u64), rank: Rank) -> Walk<'_> {
+    pub(crate) fn walk(&self, times: TimeBounds, rank: Rank) -> Walk<'_> {
         let mut walk = Walk { view: self, times, rank, queue: BinaryHeap::new(), queued: 0 };
         if self.sequences.end > self.cold.border || overlap(times, self.cold.times) {
             let saved = &self.cold.saved;
@@ -171,12 +174,12 @@ impl ColdView {
         self.cold.saved.masks.iter().filter(|_| !Defect::ColdTicksUnmasked.planted())
     }
 
-    fn has_sequences(&self, (first, last): (u64, u64)) -> bool {
+    fn has_sequences(&self, (first, last): MinMax<u64>) -> bool {
         self.sequences.start <= first && last < self.sequences.end
     }
 
     /// Whether all ticks of a node are there, and have sequences of the view.
-    pub(crate) fn is_whole(&self, node: &Node<'_>) -> bool {
+    pub(crate) fn is_complete(&self, node: &Node<'_>) -> bool {
         !matches!(node, Node::Hole(_))
             && node.entry().is_none_or(|entry| !entry.is_hole)
             && self.has_sequences(node.bounds().sequences)
@@ -213,13 +216,14 @@ impl<'a> Walk<'a> {
     pub(crate) fn summary<'n>(&self, node: &'n Node<'_>) -> Option<&'n Summary> {
         let Outline { bounds, summary, .. } = &node.entry()?.outline;
         let is_inside = self.times.0 <= bounds.times.0 && bounds.times.1 <= self.times.1;
-        summary.as_ref().filter(|_| is_inside && self.view.is_whole(node))
+        summary.as_ref().filter(|_| is_inside && self.view.is_complete(node))
     }
 
     /// The bytes of a chunk that has only ticks of the view. Only [`Self::open`] tells of failures.
     pub(crate) fn stored(&self, node: &Node<'_>) -> Option<Vec<u8>> {
-        let (view, Node::Entry(slice, ..)) = (self.view, node) else { return None };
-        let is_own = node.bounds().series == view.series && view.is_whole(node);
+        let view = self.view;
+        let Node::Entry { slice, .. } = node else { return None };
+        let is_own = node.bounds().series == view.series && view.is_complete(node);
         let entry = node.entry().filter(|it| it.is_chunk && is_own && view.patience.goes_on())?;
         view.cold.saved.slices.stored(*slice, entry)
     }
@@ -231,12 +235,16 @@ impl<'a> Walk<'a> {
         let slice = match node {
             Node::Hole(hole) => return Err(ReadError::Damaged(**hole)),
             _ if !view.patience.goes_on() => return Err(ReadError::Stopped),
-            Node::Slice(slice, _) | Node::Entry(slice, ..) => *slice,
+            Node::Slice(slice, _) | Node::Entry { slice, .. } => *slice,
         };
         let chunk = match view.cold.saved.slices.open(slice, node.entry())? {
             Opened::Chunk(chunk) => chunk,
             Opened::Page(page) => {
-                self.push((0..page.len()).map(|place| Node::Entry(slice, page.clone(), place)));
+                self.push((0..page.len()).map(|place| Node::Entry {
+                    slice,
+                    page: page.clone(),
+                    place,
+                }));
                 return Ok(Vec::new());
             }
         };

@@ -8,7 +8,7 @@ use zepto_core::fetch::SeriesKey;
 use super::{HeldPartition, HeldSeries};
 use crate::ReadError;
 use crate::cold::walk::{BY_SERIES, Walk};
-use crate::cold::{Bounds, ColdRows};
+use crate::cold::{Bounds, ColdRows, TimeBounds};
 use crate::query::Summary;
 use crate::series::ReadView;
 
@@ -20,7 +20,8 @@ pub(super) type Swept<T> = Result<Option<(SeriesKey, T)>, ReadError>;
 pub(super) trait Collector {
     type Series: Default;
 
-    /// Whether it can do without reading these ticks. They have a summary if all of them count.
+    /// Whether the ticks within `bounds` need not be decoded. `summary` is given only if all of
+    /// them are part of the sweep.
     fn skips(&self, series: &mut Self::Series, bounds: &Bounds, summary: Option<&Summary>) -> bool;
 
     fn add_saved(&self, series: &mut Self::Series, rows: &ColdRows);
@@ -32,7 +33,7 @@ impl HeldPartition {
     /// Visits the series that may have ticks from the first time to the last, in order.
     pub(super) fn sweep<C: Collector>(
         &self,
-        times: (u64, u64),
+        times: TimeBounds,
         collector: C,
     ) -> impl Iterator<Item = Swept<C::Series>> {
         let mut walk = self.saved.as_ref().map(|saved| saved.walk(times, BY_SERIES));
@@ -73,8 +74,9 @@ impl HeldPartition {
         }
         for rows in walk.open(&node)? {
             let end = self.end_on_disk(rows.key);
-            let is_whole = rows.sequences().1 < end;
-            let rows = if is_whole { Some(rows) } else { rows.filter(|tick| tick.sequence < end) };
+            let is_complete = rows.sequences().1 < end;
+            let rows =
+                if is_complete { Some(rows) } else { rows.filter(|tick| tick.sequence < end) };
             if let Some(rows) = rows {
                 collector.add_saved(begun.entry(rows.key).or_default(), &rows);
             }

@@ -23,9 +23,7 @@ impl Store {
     /// Nothing has changed.
     pub fn evict(&mut self, id: PartitionId, border: u64) -> Result<(), StoreError> {
         let held = self.held();
-        let before = self.shared.budget.set_overdraft(true);
-        let evicted = self.try_evict(id, border);
-        self.shared.budget.set_overdraft(before);
+        let evicted = self.with_overdraft(|store| store.try_evict(id, border));
         let freed = held.saturating_sub(self.held());
         self.history.iter_mut().for_each(|history| history.evicted_bytes += freed);
         evicted
@@ -48,7 +46,7 @@ impl Store {
                 rows += all;
                 emptied.push(old);
             } else if old.view(border).first_time().is_some() {
-                let new = self.above(&old, border)?;
+                let new = self.series_from(&old, border)?;
                 rows += new.removed;
                 kept.push(new.series.clone());
                 replaced.push(new);
@@ -68,7 +66,7 @@ impl Store {
     }
 
     /// A series with the rows of another one from a sequence on.
-    fn above(&self, old: &Series, border: u64) -> Result<Replacement, StoreError> {
+    fn series_from(&self, old: &Series, border: u64) -> Result<Replacement, StoreError> {
         let before = &self.tails[old.index as usize];
         let view = old.view(u64::MAX);
         let (gone, staged) =
@@ -98,7 +96,7 @@ impl Store {
             let mut directory = all.without_oldest(count);
             let mut writer = None::<SegmentWriter>;
             if edge.first_sequence < border {
-                let copy = self.copy(edge, &RowFilter::new(0..=u64::MAX, 0..border))?;
+                let copy = self.segment_without(edge, &RowFilter::new(0..=u64::MAX, 0..border))?;
                 rows -= (edge.len() - copy.segment().len()) as u64;
                 directory.replace_oldest(copy.segment().clone());
                 match directory.segments().nth(1) {

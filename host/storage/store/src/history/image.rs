@@ -13,7 +13,7 @@ use zepto_core::fetch::SeriesKey;
 use zepto_core::slot::Expired;
 
 use crate::cold::walk::{ALL_SERIES, ColdView, Patience};
-use crate::cold::{Bounds, Cold, ColdRows};
+use crate::cold::{Bounds, Cold, ColdRows, SeriesBounds, TimeBounds};
 use crate::partition::SeriesList;
 use crate::read::since::first_from;
 use crate::series::rows::Rows;
@@ -44,7 +44,7 @@ pub struct ColdImage(pub Option<Arc<Cold>>);
 #[derive(Debug)]
 enum Listed {
     /// All rows are below the end of the partition. Series that come later have none of them.
-    Whole(SeriesList),
+    Complete(SeriesList),
     /// Each series has its own end.
     Filling(Vec<SeriesImage>),
 }
@@ -53,7 +53,7 @@ enum Listed {
 #[derive(Clone, Debug)]
 pub struct SeriesImage {
     series: Arc<Series>,
-    /// The sequence.
+    /// Rows from this sequence on are not part of the image.
     pub end: u64,
 }
 
@@ -63,7 +63,7 @@ pub struct SeriesRows {
     /// Rows before those in memory, if they were [loaded](ColdImage::load).
     cold: Vec<ColdRows>,
     view: KeptView,
-    /// Where those in memory begin.
+    /// Where the rows in memory begin.
     pub left: Left,
 }
 
@@ -100,7 +100,7 @@ impl Store {
         let series = if is_filling {
             Listed::Filling(partition.all_series().into_iter().map(with_end).collect())
         } else {
-            Listed::Whole(partition.series_list())
+            Listed::Complete(partition.series_list())
         };
         Some(PartitionImage {
             end,
@@ -114,7 +114,7 @@ impl Store {
 
 impl PartitionImage {
     /// The rows of some series, in order of table and symbol.
-    pub fn into_rows(self, is_wanted: impl Fn((u16, u32)) -> bool) -> Vec<SeriesRows> {
+    pub fn into_rows(self, is_wanted: impl Fn(SeriesKey) -> bool) -> Vec<SeriesRows> {
         let mut all = self.into_series();
         all.retain(|series| is_wanted(series.key()));
         all.sort_unstable_by_key(SeriesImage::key);
@@ -125,7 +125,7 @@ impl PartitionImage {
     pub fn into_series(self) -> Vec<SeriesImage> {
         let image = |series: &Arc<Series>| SeriesImage { series: series.clone(), end: self.end };
         match self.series {
-            Listed::Whole(ref list) => list.iter().map(image).collect(),
+            Listed::Complete(ref list) => list.iter().map(image).collect(),
             Listed::Filling(all) => all,
         }
     }
@@ -134,7 +134,7 @@ impl PartitionImage {
 #[expect(clippy::missing_errors_doc, reason = "all reads fail in the ways of `ReadError`")]
 impl ColdImage {
     /// The lowest and the highest series that there can be.
-    pub const ALL_SERIES: (SeriesKey, SeriesKey) = ALL_SERIES;
+    pub const ALL_SERIES: SeriesBounds = ALL_SERIES;
 
     /// See [`Cold::border`].
     pub fn border(&self) -> u64 {
@@ -149,7 +149,7 @@ impl ColdImage {
 
     /// Ranges that cover all event times, each with about so many cold ticks.
     #[must_use]
-    pub fn periods(&self, ticks: u64) -> Vec<(u64, u64)> {
+    pub fn periods(&self, ticks: u64) -> Vec<TimeBounds> {
         let mut slices = self.0.as_ref().map_or(Vec::new(), |it| it.saved.slices.bounds().to_vec());
         slices.sort_unstable_by_key(|slice| slice.times.1);
         let mut periods = Vec::new();
@@ -159,22 +159,23 @@ impl ColdImage {
             sum += more;
             if sum >= ticks && (first..u64::MAX).contains(&last) {
                 periods.push((first, last));
-                (first, sum) = (last + 1, 0);
+                first = last + 1;
+                sum = 0;
             }
         }
         periods.push((first, u64::MAX));
         periods
     }
 
-    fn view(&self, series: (SeriesKey, SeriesKey), sequences: Range<u64>) -> Option<ColdView> {
+    fn view(&self, series: SeriesBounds, sequences: Range<u64>) -> Option<ColdView> {
         ColdView::of(self.0.as_ref()?, series, sequences, &Patience::Endless)
     }
 
     /// Adds the cold ticks among some series and sequences to rows that are in order of their keys.
-    /// Returns those that are damaged.
+    /// Returns the bounds of the damaged chunks.
     pub fn load(
         &self,
-        series: (SeriesKey, SeriesKey),
+        series: SeriesBounds,
         sequences: Range<u64>,
         all: &mut Vec<SeriesRows>,
     ) -> Result<Vec<Bounds>, ReadError> {
@@ -189,8 +190,8 @@ impl ColdImage {
     /// without any of the `times` are left out.
     pub fn intact(
         &self,
-        series: (SeriesKey, SeriesKey),
-        times: (u64, u64),
+        series: SeriesBounds,
+        times: TimeBounds,
         mut from: u64,
     ) -> impl Iterator<Item = Result<Vec<SeriesRows>, ReadError>> {
         core::iter::from_fn(move || {
@@ -206,7 +207,7 @@ impl ColdImage {
     /// The series that have a cold tick among some sequences.
     pub fn keys(
         &self,
-        series: (SeriesKey, SeriesKey),
+        series: SeriesBounds,
         sequences: Range<u64>,
     ) -> Result<BTreeSet<SeriesKey>, ReadError> {
         let mut keys = BTreeSet::new();
@@ -224,7 +225,7 @@ impl ColdImage {
 
 impl SeriesImage {
     /// The table and the symbol.
-    pub fn key(&self) -> (u16, u32) {
+    pub fn key(&self) -> SeriesKey {
         (self.series.table, self.series.symbol)
     }
 
@@ -287,7 +288,7 @@ impl SeriesRows {
     }
 
     /// The table and the symbol.
-    pub fn key(&self) -> (u16, u32) {
+    pub fn key(&self) -> SeriesKey {
         (self.view.table, self.view.symbol)
     }
 
@@ -303,7 +304,7 @@ impl SeriesRows {
         (moved + self.staged(sequences).count()) as u64
     }
 
-    /// These rows, in order.
+    /// The rows with some sequences, in order.
     pub fn ticks(&self, sequences: &Range<u64>) -> impl Iterator<Item = Tick> {
         let (table, symbol) = self.key();
         let all = self.runs(sequences);
@@ -312,7 +313,7 @@ impl SeriesRows {
         moved.chain(self.staged(sequences).copied())
     }
 
-    /// Those of these rows that are in columns, in order.
+    /// The rows with some sequences that are in columns, in order.
     pub fn columns(&self, sequences: &Range<u64>) -> impl Iterator<Item = SequencedColumns<'_>> {
         self.runs(sequences).map(|rows| SequencedColumns {
             base: rows.base,
@@ -321,7 +322,7 @@ impl SeriesRows {
         })
     }
 
-    /// The others, which come after them.
+    /// The staged rows with some sequences. They follow those of [`Self::columns`].
     pub fn staged(&self, sequences: &Range<u64>) -> impl Iterator<Item = &Tick> {
         self.view.staged.iter().filter(|tick| sequences.contains(&tick.sequence))
     }

@@ -34,7 +34,7 @@ impl Mask {
         Self { series: series.into_iter().collect(), whole_table: None, rows }
     }
 
-    /// Whether it is about a series.
+    /// Whether the deletion applies to a series.
     pub fn selects(&self, table: u16, symbol: u32) -> bool {
         self.whole_table == Some(table) || self.series.contains(&(table, symbol))
     }
@@ -44,7 +44,7 @@ impl Mask {
         self.rows.has(tick) && self.selects(tick.table, tick.symbol)
     }
 
-    /// Whether it may hide some of these ticks.
+    /// Whether the mask may hide a tick within some bounds.
     pub fn touches(&self, Bounds { series: (low, high), sequences, times, .. }: &Bounds) -> bool {
         let has_series = self.whole_table.is_some_and(|table| (low.0..=high.0).contains(&table))
             || self.series.range(low..).next().is_some_and(|first| first <= high);
@@ -55,7 +55,7 @@ impl Mask {
             && *self.rows.times.end() >= times.0
     }
 
-    /// Whether it is sure to hide all of them.
+    /// Whether the mask is sure to hide every tick within some bounds.
     pub fn covers(&self, Bounds { series: (low, high), sequences, times, .. }: &Bounds) -> bool {
         let has_series = low.0 == high.0 && self.whole_table == Some(low.0)
             || low == high && self.series.contains(low);

@@ -39,7 +39,7 @@ pub(crate) struct History {
     queue: BTreeSet<(u64, PartitionId)>,
     /// All bytes that were ever evicted.
     pub(crate) evicted_bytes: u64,
-    /// Since when it has no room, and no eviction is coming.
+    /// Since when the store has no room, and no eviction is coming.
     stalled: Option<Nanos>,
 }
 
@@ -47,8 +47,16 @@ pub(crate) struct History {
 struct Evictable {
     /// The ticks below this sequence are on all copies.
     settled: u64,
-    /// Its place in the queue.
+    /// The event time under which the partition is in the queue, if it is.
     time_ns: Option<u64>,
+}
+
+/// The next ticks that a partition evicts. They are all in one slice.
+struct EvictionStep {
+    /// The latest event time of the slice.
+    latest_ns: u64,
+    /// The border after the step.
+    border: u64,
 }
 
 impl Store {
@@ -72,7 +80,7 @@ impl Store {
         });
     }
 
-    /// Changes that limit, if the store has history.
+    /// Sets the held bytes beyond which ticks are evicted, if the store has history.
     pub fn evict_beyond(&mut self, bytes: u64) {
         self.history.iter_mut().for_each(|history| history.hot_bytes_max = bytes);
     }
@@ -147,10 +155,8 @@ impl Store {
     /// Call it before each round, and begin no batch of new ticks while it
     /// [awaits](Self::awaits_room) room.
     pub fn watch_room(&mut self, now: Nanos, is_evicting: bool) {
-        let (Some(History { stalled, .. }), budget) = (&mut self.history, &self.shared.budget)
-        else {
-            return;
-        };
+        let Some(History { stalled, .. }) = &mut self.history else { return };
+        let budget = &self.shared.budget;
         *stalled = (!budget.has_room_for(0) && !is_evicting).then(|| stalled.unwrap_or(now));
         let is_near = budget.used().saturating_sub(budget.max()) < OVERDRAFT_BYTES;
         budget.is_elastic.store(
@@ -159,7 +165,8 @@ impl Store {
         );
     }
 
-    /// Whether it has no room, and is not [full](Self::is_full) only because of that.
+    /// Whether a store with history has no room, but expects an eviction. New ticks then wait,
+    /// whereas a [full](Self::is_full) store refuses them.
     #[must_use]
     #[inline]
     pub fn awaits_room(&self) -> bool {
@@ -179,8 +186,9 @@ impl Store {
         let has_surplus = is_urgent || self.held() > (self.hot_room() / 8 * 5).min(*hot_bytes_max);
         let Some(&(_, id)) = queue.first().filter(|_| has_surplus) else { return false };
         match self.next_step(id) {
-            // If the system has no memory for the edges, the next call tries again.
-            Some((_, border)) => self.evict(id, border).is_ok(),
+            // If the system has no memory to copy the segments at the border, the next call tries
+            // again.
+            Some(step) => self.evict(id, step.border).is_ok(),
             None => {
                 self.enqueue(id);
                 true
@@ -188,19 +196,19 @@ impl Store {
         }
     }
 
-    /// The latest event time of the next ticks to evict, and the border after them.
-    fn next_step(&self, id: PartitionId) -> Option<(u64, u64)> {
+    /// `None` unless the partition has ticks in memory that are saved and settled.
+    fn next_step(&self, id: PartitionId) -> Option<EvictionStep> {
         let cold = self.cold(id)?;
         let settled = self.history.as_ref()?.copies[id.0 as usize].settled;
         let end = settled.min(cold.saved.end);
         let slice = cold.saved.since(cold.border).first()?.within(&(cold.border..end))?;
         let series = u64::from(self.partitions[id.0 as usize].series);
         let most = slice.sequences.0 + STEP_SEQUENCES + series * STEP_SEQUENCES_PER_SERIES;
-        Some((slice.times.1, slice.range().end.min(most)))
+        Some(EvictionStep { latest_ns: slice.times.1, border: slice.range().end.min(most) })
     }
 
     fn enqueue(&mut self, id: PartitionId) {
-        let next = self.next_step(id).map(|(time_ns, _)| time_ns);
+        let next = self.next_step(id).map(|step| step.latest_ns);
         let Some(History { copies, queue, .. }) = &mut self.history else { return };
         if let Some(before) = core::mem::replace(&mut copies[id.0 as usize].time_ns, next) {
             queue.remove(&(before, id));

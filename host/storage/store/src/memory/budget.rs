@@ -20,7 +20,8 @@ pub(crate) struct Budget {
     usable: u64,
     /// Memory is taken also beyond `max`. Only the writer uses it.
     overdraft: AtomicBool,
-    /// The same, and the store is never full: its writer waits for an eviction instead.
+    /// Acts like `overdraft`, and the store is never full: its writer waits for an eviction
+    /// instead.
     pub(crate) is_elastic: AtomicBool,
     arena: Arena,
 }
@@ -46,6 +47,7 @@ impl Budget {
         before
     }
 
+    /// Whether memory may be taken beyond the limit.
     pub(crate) fn has_overdraft(&self) -> bool {
         self.overdraft.load(Relaxed) || self.is_elastic.load(Relaxed)
     }

@@ -39,7 +39,8 @@ impl Store {
         self.shared.budget.arena().adopt(&memory.0);
     }
 
-    /// The work for a second thread. A store needs none, and wakes only the first.
+    /// The work for a second thread. A store works without a preparer, and wakes only the first one
+    /// that runs.
     pub fn preparer(&self) -> Preparer {
         Preparer(Arc::clone(&self.shared.budget))
     }

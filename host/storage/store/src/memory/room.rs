@@ -34,6 +34,14 @@ impl Store {
         self.shared.budget.set_overdraft(is_allowed);
     }
 
+    /// Makes a change that a full store must not refuse, and restores the earlier setting.
+    pub(crate) fn with_overdraft<T>(&mut self, change: impl FnOnce(&mut Self) -> T) -> T {
+        let before = self.shared.budget.set_overdraft(true);
+        let result = change(self);
+        self.shared.budget.set_overdraft(before);
+        result
+    }
+
     /// The bytes in use, and their limit.
     pub fn bytes(&self) -> (u64, u64) {
         (self.shared.budget.used(), self.shared.budget.max())

@@ -213,7 +213,7 @@ pub struct StoredChunk {
 pub(crate) struct BlockBuilder {
     block: Block,
     columns: ColumnSet,
-    /// Those in columns.
+    /// The rows in the columns of the block, without those in `chunks`.
     rows: usize,
     chunks: Vec<StoredChunk>,
     chunk_rows: usize,

@@ -1,7 +1,7 @@
 //! How many ticks a partition has, and from which times. Indexes answer most of that.
 
-use crate::cold::ColdRows;
 use crate::cold::walk::{ALL_SERIES, ALL_TIMES, AS_STORED, BY_TIME, ColdView, Node, Walk};
+use crate::cold::{ColdRows, SeriesBounds, TimeBounds};
 use crate::partition::SeriesList;
 use crate::{ReadError, StoreReader};
 use std::collections::BTreeMap;
@@ -42,8 +42,8 @@ impl Extent {
     /// all of it is meant.
     pub fn count<G: Ord>(
         &self,
-        series @ (low, high): (SeriesKey, SeriesKey),
-        times: (u64, u64),
+        series @ (low, high): SeriesBounds,
+        times: TimeBounds,
         group: fn(SeriesKey) -> G,
     ) -> Result<BTreeMap<G, u64>, ReadError> {
         let mut counts = BTreeMap::new();
@@ -74,7 +74,7 @@ impl Extent {
             let bounds = node.bounds();
             let (first, last) = node.bounds().series;
             let has_all = low <= first && last <= high && is_inside(bounds.times);
-            if has_all && group(first) == group(last) && view.is_whole(&node) {
+            if has_all && group(first) == group(last) && view.is_complete(&node) {
                 add(first, bounds.ticks);
                 continue;
             }
@@ -86,13 +86,13 @@ impl Extent {
         Ok(counts)
     }
 
-    /// The earliest event time, or another one if that is earlier.
+    /// The minimum of `oldest_ns` and the event times of the ticks.
     pub fn oldest(&self, mut oldest_ns: u64) -> Result<u64, ReadError> {
         self.hot_runs(&mut |_, times| oldest_ns = oldest_ns.min(times.0));
         let Some(view) = &self.cold else { return Ok(oldest_ns) };
         let mut walk = view.walk(ALL_TIMES, BY_TIME);
         while let Some(node) = walk.pop().filter(|it| it.bounds().times.0 < oldest_ns) {
-            oldest_ns = if view.is_whole(&node) {
+            oldest_ns = if view.is_complete(&node) {
                 node.bounds().times.0
             } else {
                 intact(&mut walk, &node)?.iter().map(|it| it.times.0).fold(oldest_ns, u64::min)
@@ -103,7 +103,7 @@ impl Extent {
 
     /// Tells of each segment and slice about how many ticks it has, and their earliest and latest
     /// time. Reads no file.
-    pub fn runs(&self, take: &mut dyn FnMut(u64, (u64, u64))) {
+    pub fn runs(&self, take: &mut dyn FnMut(u64, TimeBounds)) {
         self.hot_runs(take);
         let Some(ColdView { cold, sequences, .. }) = &self.cold else { return };
         for slice in cold.saved.slices.bounds().iter().filter_map(|it| it.within(sequences)) {
@@ -111,7 +111,7 @@ impl Extent {
         }
     }
 
-    fn hot_runs(&self, take: &mut dyn FnMut(u64, (u64, u64))) {
+    fn hot_runs(&self, take: &mut dyn FnMut(u64, TimeBounds)) {
         for view in self.series.iter().map(|series| series.view(self.end)) {
             view.segments_since(0)
                 .filter(|it| it.len() > 0)

@@ -51,7 +51,8 @@ impl<F: FnMut(Piece<'_>) -> ControlFlow<()>> Sink for F {
 /// Gives a sink the ticks of a range that follow a position. It may leave out those of other kinds.
 pub(crate) fn in_order(
     view: &ReadView,
-    (range, kinds): (TimeRange, KindSet),
+    range: TimeRange,
+    kinds: KindSet,
     after: Option<Position>,
     sink: &mut impl Sink,
 ) -> Result<ControlFlow<()>, ReadError> {

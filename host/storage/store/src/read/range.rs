@@ -6,6 +6,7 @@ use zepto_abi::{Kind, Tick};
 use zepto_core::limits::RANGE_ROWS_MAX;
 
 use crate::ReadError;
+use crate::cold::TimeBounds;
 use crate::cold::walk::LATEST_FIRST;
 use crate::query::{KindSet, Position, RangePage, TimeRange};
 use crate::read::merge::{self, Piece};
@@ -26,7 +27,7 @@ pub(crate) fn page(
     let limit = limit.clamp(1, RANGE_ROWS_MAX);
     let mut ticks = Vec::new();
     // One tick more, to know whether another page follows.
-    let read = merge::in_order(view, (range, KindSet::ALL), after, &mut |piece: Piece<'_>| {
+    let read = merge::in_order(view, range, KindSet::ALL, after, &mut |piece: Piece<'_>| {
         match piece {
             Piece::Staged(tick) => ticks.push(*tick),
             Piece::Rows(rows) => {
@@ -74,13 +75,13 @@ pub(crate) fn last(
 /// The search for the last tick.
 struct Last<'a> {
     view: &'a ReadView,
-    times: (u64, u64),
+    times: TimeBounds,
     kinds: &'a KindSet,
     best: Option<Tick>,
 }
 
 impl Last<'_> {
-    /// A trade of size 0 is none.
+    /// Whether a tick can be the result. A trade of size 0 does not count as a trade.
     fn counts(&self, kind: u8, size: u64) -> bool {
         self.kinds.contains(kind) && (kind != Kind::TRADE || size > 0)
     }
@@ -109,7 +110,8 @@ impl Last<'_> {
     fn search_cold(&mut self) -> Result<(), ReadError> {
         // At the same time, a tick in memory comes after all cold ones.
         let from_ns = self.best.map_or(Some(self.times.0), |it| it.event_time_ns.checked_add(1));
-        let (Some(cold), Some(from_ns)) = (&self.view.cold, from_ns) else { return Ok(()) };
+        let Some(cold) = &self.view.cold else { return Ok(()) };
+        let Some(from_ns) = from_ns else { return Ok(()) };
         let mut walk = cold.walk((from_ns, self.times.1), LATEST_FIRST);
         while let Some(node) = walk.pop()
             && self.is_later(node.bounds().positions().1)

@@ -10,6 +10,7 @@ use zepto_abi::{Kind, Tick};
 use zepto_core::time_unit::{Contradiction, nanoseconds};
 
 use crate::ReadError;
+use crate::cold::TimeBounds;
 use crate::cold::walk::AS_STORED;
 use crate::query::{Aggregate, Edge, KindSet, Summary, TimeRange};
 use crate::read::sums::{Numbers, Sums, count_where};
@@ -70,7 +71,8 @@ fn each_cold(
     takes_summaries: bool,
     mut give: impl FnMut(Part<'_>),
 ) -> Result<(), ReadError> {
-    let (Some(cold), Some(last_ns)) = (&view.cold, range.last_ns()) else { return Ok(()) };
+    let Some(cold) = &view.cold else { return Ok(()) };
+    let Some(last_ns) = range.last_ns() else { return Ok(()) };
     let mut walk = cold.walk((range.from_ns, last_ns), AS_STORED);
     while let Some(node) = walk.pop() {
         if let Some(summary) = walk.summary(&node).filter(|_| takes_summaries) {
@@ -93,7 +95,7 @@ pub(crate) fn wrong_unit(
         return Ok(range.check_unit(|| time_bounds(view)).err());
     };
     let hot = time_bounds(view);
-    let with = |(first, last): (u64, u64)| {
+    let with = |(first, last): TimeBounds| {
         hot.map_or((first, last), |it| (first.min(it.0), last.max(it.1)))
     };
     // Usually, the range and all cold ticks of the partition are in nanoseconds.
@@ -106,7 +108,7 @@ pub(crate) fn wrong_unit(
 }
 
 /// Bounds of the event times in memory; `None` without ticks.
-fn time_bounds(view: &ReadView) -> Option<(u64, u64)> {
+fn time_bounds(view: &ReadView) -> Option<TimeBounds> {
     let mut segments = view.segments(0, u64::MAX).filter(|rows| rows.len() > 0);
     let ends = [segments.next(), segments.next_back()].into_iter().flatten();
     let between = if view.ordered { 0 } else { usize::MAX };

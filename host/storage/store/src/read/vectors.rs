@@ -29,23 +29,23 @@ pub(crate) fn sums(numbers: Numbers<'_>, kinds: &KindSet) -> Option<Sums> {
     if numbers.prices.len() < ROWS_MIN || !has_two_halves(numbers.prices[0]) {
         return None;
     }
-    let kinds = kinds.consecutive()?;
-    versions().next()?(numbers, kinds)
+    let (first, last) = kinds.consecutive()?;
+    versions().next()?(numbers, first, last)
 }
 
 /// [`in_halves`], compiled for some instructions.
-type Version = fn(Numbers<'_>, (u8, u8)) -> Option<Sums>;
+type Version = fn(Numbers<'_>, u8, u8) -> Option<Sums>;
 
 /// The versions that this processor can run, the fastest first.
 #[cfg(target_arch = "x86_64")]
 fn versions() -> impl Iterator<Item = Version> {
     #[target_feature(enable = "avx512f,avx512bw,avx512dq,avx512vl")]
-    fn avx512(numbers: Numbers<'_>, kinds: (u8, u8)) -> Option<Sums> {
-        in_halves(numbers, kinds)
+    fn avx512(numbers: Numbers<'_>, first: u8, last: u8) -> Option<Sums> {
+        in_halves(numbers, first, last)
     }
     #[target_feature(enable = "avx2")]
-    fn avx2(numbers: Numbers<'_>, kinds: (u8, u8)) -> Option<Sums> {
-        in_halves(numbers, kinds)
+    fn avx2(numbers: Numbers<'_>, first: u8, last: u8) -> Option<Sums> {
+        in_halves(numbers, first, last)
     }
     // The first processors with AVX-512 slow down the whole core when they use it, and the ticks
     // with it. They lack IFMA.
@@ -55,9 +55,9 @@ fn versions() -> impl Iterator<Item = Version> {
         && is_x86_feature_detected!("avx512dq")
         && is_x86_feature_detected!("avx512vl");
     // SAFETY: it is returned only if the processor has these instructions.
-    let wide: Version = |numbers, kinds| unsafe { avx512(numbers, kinds) };
+    let wide: Version = |numbers, first, last| unsafe { avx512(numbers, first, last) };
     // SAFETY: as above.
-    let narrow: Version = |numbers, kinds| unsafe { avx2(numbers, kinds) };
+    let narrow: Version = |numbers, first, last| unsafe { avx2(numbers, first, last) };
     let narrow = is_x86_feature_detected!("avx2").then_some(narrow);
     has_avx512.then_some(wide).into_iter().chain(narrow)
 }
@@ -95,7 +95,7 @@ fn has_two_halves(price: i64) -> bool {
 
 /// The sums over the rows whose kinds are from `first` to `last`.
 #[inline(always)]
-fn in_halves(numbers: Numbers<'_>, (first, last): (u8, u8)) -> Option<Sums> {
+fn in_halves(numbers: Numbers<'_>, first: u8, last: u8) -> Option<Sums> {
     let Numbers { kinds, prices, sizes } = numbers;
     let keep = |kind: u8| kind.wrapping_sub(first) <= last.wrapping_sub(first);
     let count = count_where(kinds, keep);
@@ -138,7 +138,7 @@ mod tests {
     const SIZE_MAX: u64 = (1 << Sums::SIZE_BITS_MAX) - 1;
 
     /// Checks that every version is exact, and gives an answer if and only if it should.
-    fn check(rows: &[(u8, i64, u64)], (first, last): (u8, u8)) {
+    fn check(rows: &[(u8, i64, u64)], first: u8, last: u8) {
         let (kinds, prices, sizes): (Vec<_>, Vec<_>, Vec<_>) = rows.iter().copied().collect();
         let mut plain = Aggregate::default();
         let mut fits = true;
@@ -154,7 +154,7 @@ mod tests {
         });
         for version in versions() {
             let numbers = Numbers { kinds: &kinds, prices: &prices, sizes: &sizes };
-            let found = version(numbers, (first, last));
+            let found = version(numbers, first, last);
             let found = found.map(|s| (s.count, s.size.into(), s.notional, s.high, s.low));
             assert_eq!(found, expected, "kinds {first} to {last} of {rows:?}");
         }
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn full_segments_of_extremes_are_exact() {
         for price in PRICES {
-            SIZES.iter().for_each(|size| check(&[(1, price, *size); SEGMENT_ROWS_MAX], (1, 1)));
+            SIZES.iter().for_each(|size| check(&[(1, price, *size); SEGMENT_ROWS_MAX], 1, 1));
         }
     }
 
@@ -189,9 +189,11 @@ mod tests {
             let mut rows: Vec<_> = (0..len).map(row).collect();
             if seed % 2 == 0 {
                 let row = &mut rows[draw() as usize % len];
-                (row.1, row.2) = (PRICES[draw() as usize % 8], SIZES[draw() as usize % 6]);
+                row.1 = PRICES[draw() as usize % 8];
+                row.2 = SIZES[draw() as usize % 6];
             }
-            check(&rows, [(1, 1), (2, 3), (0, u8::MAX)][seed as usize % 3]);
+            let (first, last) = [(1, 1), (2, 3), (0, u8::MAX)][seed as usize % 3];
+            check(&rows, first, last);
         }
     }
 }

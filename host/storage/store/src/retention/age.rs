@@ -4,6 +4,7 @@
 //! ones. A tick from the future would hold them for years. It goes with the next old tick instead.
 
 use crate::Store;
+use crate::cold::TimeBounds;
 use crate::series::row::TIME;
 
 /// A tick is from the future if it is further ahead of the clock than this. Clocks differ by less.
@@ -46,7 +47,7 @@ impl Kept {
     }
 
     /// Looks at each time only if the bounds do not tell.
-    fn age_within(self, (min_ns, max_ns): (u64, u64), times: impl FnOnce() -> Age) -> Age {
+    fn age_within(self, (min_ns, max_ns): TimeBounds, times: impl FnOnce() -> Age) -> Age {
         match () {
             () if max_ns < self.oldest_ns => Age::Old,
             () if max_ns <= self.newest_ns => Age::Kept,

@@ -22,7 +22,7 @@ use zepto_core::slot::Expired;
 
 use crate::retention::age::Kept;
 use crate::retention::allowance::Allowance;
-use crate::retention::oldest::Queue;
+use crate::retention::oldest::{Queue, Trimmed};
 use crate::series::segment::Segment;
 use crate::series::tail::Tail;
 use crate::{Retention, Store};
@@ -40,7 +40,7 @@ pub(crate) struct Expiry {
     pub(crate) allowance: Allowance,
     /// The time of the last call that had one.
     pub(crate) now_ns: u64,
-    /// How far that time may be ahead.
+    /// How far `now_ns` may be ahead; see [`Store::set_clock_jump`].
     clock_jump_ns: u64,
     /// What the last call has dropped.
     dropped: Vec<Expired>,
@@ -122,7 +122,7 @@ impl Store {
     /// some of the series.
     pub fn expire(&mut self, now_ns: u64) -> u64 {
         let rows = self.expire_by_count_and_age(now_ns);
-        self.try_again();
+        self.recheck_unsettled();
         rows + self.by_bytes().0
     }
 
@@ -185,9 +185,9 @@ impl Store {
     fn by_bytes(&mut self) -> (u64, bool) {
         let Some(limit) = self.expiry.retention.bytes_max else { return (0, false) };
         let allowed = self.allowed(limit);
-        let (rows, goes_on) = self.drop_oldest(allowed);
+        let Trimmed { rows, has_more } = self.drop_oldest(allowed);
         self.shared.counters.expired_by_bytes.add(rows);
-        (rows, !goes_on && self.held() > allowed)
+        (rows, !has_more && self.held() > allowed)
     }
 
     fn by_age(&mut self, kept: Kept, left: &mut usize) -> u64 {
@@ -221,7 +221,8 @@ impl Store {
         let mut dropped = Dropped::default();
         let cursor = &self.cursors[index];
         let tail = &mut self.tails[index];
-        let (Some(series), Some(writer)) = (cursor.series(), &tail.writer) else { return dropped };
+        let Some(series) = cursor.series() else { return dropped };
+        let Some(writer) = &tail.writer else { return dropped };
         let Some(directory) = series.directory() else { return dropped };
         let watermark = self.shared.watermark(PartitionId(cursor.partition));
         let filling = writer.segment().number;

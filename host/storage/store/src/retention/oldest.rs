@@ -20,7 +20,7 @@ const WRONG_AFTER_NS: u64 = 24 * 3_600 * 1_000_000_000;
 /// once, so a round of a shard may begin thousands.
 const STEPS_MAX: usize = 8192;
 /// Most series whose watermarks one call checks again.
-const TRY_AGAIN_MAX: usize = 256;
+const RECHECKED_MAX: usize = 256;
 
 /// What the next piece of a series is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -102,17 +102,24 @@ impl Queue {
     }
 }
 
+/// What one call of [`Store::drop_oldest`] has done.
+pub(crate) struct Trimmed {
+    /// The dropped rows.
+    pub(crate) rows: u64,
+    /// Whether another call would get further.
+    pub(crate) has_more: bool,
+}
+
 impl Store {
-    /// Drops the oldest pieces while more than `bytes_max` are held. Returns the dropped rows, and
-    /// whether another call would get further.
-    pub(crate) fn drop_oldest(&mut self, bytes_max: u64) -> (u64, bool) {
+    /// Drops the oldest pieces while more than `bytes_max` are held.
+    pub(crate) fn drop_oldest(&mut self, bytes_max: u64) -> Trimmed {
         let mut rows = 0;
         for _ in 0..STEPS_MAX {
             if self.held() <= bytes_max {
-                return (rows, false);
+                return Trimmed { rows, has_more: false };
             }
             let Some((noted, index)) = self.expiry.queue.next(self.held() > self.ceiling()) else {
-                return (rows, self.try_again());
+                return Trimmed { rows, has_more: self.recheck_unsettled() };
             };
             let index = index as usize;
             let mut place = self.place_of(index);
@@ -127,19 +134,20 @@ impl Store {
             }
             self.expiry.queue.set(index, &mut self.tails[index], place);
         }
-        (rows, true)
+        Trimmed { rows, has_more: true }
     }
 
     /// Checks some of the unsettled pieces, and returns whether one is settled now.
-    pub(crate) fn try_again(&mut self) -> bool {
+    pub(crate) fn recheck_unsettled(&mut self) -> bool {
         let queue = &self.expiry.queue;
         let mut next = queue.next_try.or_else(|| queue.first(Piece::Unsettled));
         let mut is_any = false;
-        for _ in 0..TRY_AGAIN_MAX {
+        for _ in 0..RECHECKED_MAX {
             next = next.and_then(|from| self.expiry.queue.places.range(from..).next().copied());
             let Some((noted, index)) = next else { break };
             next = Some((noted, index + 1));
-            let (index, place) = (index as usize, self.place_of(index as usize));
+            let index = index as usize;
+            let place = self.place_of(index);
             if place.is_none_or(|place| place.piece != Piece::Unsettled) {
                 self.expiry.queue.set(index, &mut self.tails[index], place);
                 is_any = true;

@@ -31,12 +31,12 @@ impl Store {
     pub fn expire_in_replay(&mut self, now_ns: u64, used_max: u64) {
         self.publish();
         while self.expire_by_count_and_age(now_ns) > 0 {}
-        self.try_again();
-        let mut goes_on = self.shared.budget.used() > used_max;
-        while goes_on {
-            let rows;
-            (rows, goes_on) = self.drop_oldest(self.ceiling());
-            self.shared.counters.expired_by_bytes.add(rows);
+        self.recheck_unsettled();
+        let mut has_more = self.shared.budget.used() > used_max;
+        while has_more {
+            let trimmed = self.drop_oldest(self.ceiling());
+            has_more = trimmed.has_more;
+            self.shared.counters.expired_by_bytes.add(trimmed.rows);
         }
     }
 

@@ -42,7 +42,7 @@ impl Cursor {
         self.slots.is_some()
     }
 
-    /// Whether they are all used.
+    /// Whether all eight slots have a staged row.
     #[inline(always)]
     pub(crate) fn is_full(&self) -> bool {
         self.staged as usize >= STAGED_ROWS

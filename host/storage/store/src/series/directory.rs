@@ -13,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 
 use zepto_core::limits::GROUP_SEGMENTS_MAX;
 
+use crate::cold::TimeBounds;
 use crate::series::segment::Segment;
 
 #[derive(Debug, Default)]
@@ -25,7 +26,7 @@ pub(crate) struct Directory {
 pub(crate) struct Group {
     places: Box<[OnceLock<Arc<Segment>>]>,
     /// Set by the first reader that needs them after a later group has begun.
-    time_bounds: OnceLock<(u64, u64)>,
+    time_bounds: OnceLock<TimeBounds>,
 }
 
 /// Places in a series' first group. Each further group has twice as many, up to the limit.
@@ -138,7 +139,7 @@ impl Group {
     }
 
     /// Earliest and latest event time of a group whose segments get no more rows.
-    fn time_bounds(&self) -> (u64, u64) {
+    fn time_bounds(&self) -> TimeBounds {
         *self.time_bounds.get_or_init(|| {
             let all = self.segments().map(|segment| segment.time_bounds());
             all.fold((u64::MAX, 0), |(min, max), (first, last)| (min.min(first), max.max(last)))

@@ -22,6 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use arc_swap::ArcSwapOption;
 use zepto_abi::Tick;
+use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::STAGED_ROWS;
 use zepto_core::slot::Expired;
 
@@ -58,14 +59,15 @@ pub(crate) struct Series {
 /// Charged for a series: itself with the counts of `Arc` and the header of the allocator.
 pub(crate) const SERIES_BYTES: usize = (size_of::<Series>() + 16 + 8).next_multiple_of(16);
 const FIRST_DIRECTORY_BYTES: usize = 160;
-/// Charged with its second row.
+/// Charged when a series gets its second row, and with it all slots of staging.
 pub(crate) const WIDE_BYTES: usize = size_of::<Slots>() + FIRST_DIRECTORY_BYTES;
 
 impl Series {
     /// An empty series whose sequences begin at `first_sequence`.
     pub(crate) fn create(
         budget: &Arc<Budget>,
-        (table, symbol): (u16, u32),
+        table: u16,
+        symbol: u32,
         index: u32,
         first_sequence: u64,
     ) -> Result<Arc<Self>, StoreError> {
@@ -88,7 +90,7 @@ impl Series {
         &self,
         staged: impl IntoIterator<Item = &'a Tick>,
     ) -> Result<Arc<Self>, StoreError> {
-        let next = Self::create(&self.budget, (self.table, self.symbol), self.index, 1)?;
+        let next = Self::create(&self.budget, self.table, self.symbol, self.index, 1)?;
         if self.staging.wide().is_some() {
             next.widen()?;
         }
@@ -98,7 +100,7 @@ impl Series {
         Ok(next)
     }
 
-    /// Gives it all slots for staged rows (writer only). On `Full` nothing has changed.
+    /// Gives the series all slots for staged rows (writer only). On `Full` nothing has changed.
     pub(crate) fn widen(&self) -> Result<(), StoreError> {
         self.budget.take(FIRST_DIRECTORY_BYTES)?;
         let block = self.budget.take_block(size_of::<Slots>());
@@ -216,15 +218,23 @@ pub(crate) struct ReadView {
     directory: Option<Arc<Directory>>,
     staged: [Tick; STAGED_ROWS],
     staged_len: usize,
-    /// The earlier ticks. The methods here leave them out.
+    /// The earlier ticks, which are read from the disk. The methods of this view leave them out.
     pub(crate) cold: Option<ColdView>,
 }
 
 impl ReadView {
     /// The view of a series that is not in memory.
-    pub(crate) fn empty((table, symbol): (u16, u32)) -> Self {
-        let (staged, staged_len, directory, cold) = Default::default();
-        Self { table, symbol, below: 0, ordered: true, directory, staged, staged_len, cold }
+    pub(crate) fn empty((table, symbol): SeriesKey) -> Self {
+        Self {
+            table,
+            symbol,
+            below: 0,
+            ordered: true,
+            directory: None,
+            staged: [Tick::default(); STAGED_ROWS],
+            staged_len: 0,
+            cold: None,
+        }
     }
 
     /// Lets go of the segments that end at a sequence or before. Returns where its rows begin then.
@@ -249,7 +259,7 @@ impl ReadView {
         self.groups(from_ns, last_ns).flat_map(|(segments, _)| segments)
     }
 
-    /// The same in groups, each with a time that none of its rows is before.
+    /// Like [`Self::segments`], in groups, each with a time that none of its rows is before.
     pub(crate) fn groups(
         &self,
         from_ns: u64,
@@ -301,7 +311,7 @@ pub(crate) struct KeptView {
 }
 
 impl KeptView {
-    /// What it has on disk.
+    /// The part of the view that is read from the disk.
     pub(crate) fn cold(&self) -> Option<&ColdView> {
         self.cold.as_deref()
     }

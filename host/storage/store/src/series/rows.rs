@@ -2,10 +2,10 @@
 
 use zepto_abi::Tick;
 
-use crate::cold::ColdRows;
+use crate::cold::{ColdRows, TimeBounds};
 use crate::held::Columns;
 use crate::query::{Edge, Position};
-use crate::series::segment::{OptionalValues, Segment};
+use crate::series::segment::{OptionalColumns, OptionalValues, Segment};
 
 /// What rows are a part of.
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +40,8 @@ impl<'a> Rows<'a> {
     /// The rows with their optional values.
     pub(crate) fn columns(&self) -> Columns<'a> {
         let rows = self.from..self.from + self.len();
-        let (flags, [receive_times_ns, first, second]) = match self.origin {
+        let OptionalColumns { flags, words: [receive_times_ns, first, second] } = match self.origin
+        {
             Origin::Segment(segment) => segment.optional_columns(rows),
             Origin::Chunk(chunk) => chunk.optional_columns(rows),
         };
@@ -101,7 +102,7 @@ impl Rows<'_> {
     }
 
     /// Bounds of the event times. They may be wider than needed.
-    pub(crate) fn time_bounds(&self) -> (u64, u64) {
+    pub(crate) fn time_bounds(&self) -> TimeBounds {
         match (self.times, self.origin) {
             ([first, .., last], _) if self.ordered => (*first, *last),
             (_, Origin::Segment(segment)) => segment.time_bounds(),
@@ -115,7 +116,7 @@ impl Rows<'_> {
         let optional = match self.origin {
             Origin::Segment(segment) => segment.optional_values(at),
             Origin::Chunk(chunk) => {
-                let (flags, words) = chunk.optional_columns(at..at + 1);
+                let OptionalColumns { flags, words } = chunk.optional_columns(at..at + 1);
                 let [receive_time_ns, user @ ..] = words.map(|word| word.map_or(0, |it| it[0]));
                 OptionalValues { receive_time_ns, user, flags: flags.map_or(0, |it| it[0]) }
             }

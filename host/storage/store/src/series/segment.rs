@@ -23,6 +23,7 @@ use zepto_abi::Kind;
 use zepto_core::limits::{SEGMENT_ROWS_MAX, SEGMENT_ROWS_MIN, STAGED_ROWS};
 
 use crate::StoreError;
+use crate::cold::TimeBounds;
 use crate::memory::arena::Block;
 use crate::memory::budget::Budget;
 use crate::query::Summary;
@@ -456,7 +457,7 @@ impl Segment {
 
     /// Earliest and latest event time. They may be wider while the writer adds rows. In an empty
     /// segment, the first is greater than the second.
-    pub(crate) fn time_bounds(&self) -> (u64, u64) {
+    pub(crate) fn time_bounds(&self) -> TimeBounds {
         (self.min_time_ns.load(Relaxed), self.max_time_ns.load(Relaxed))
     }
 
@@ -479,14 +480,13 @@ impl Segment {
         }
     }
 
-    /// The optional columns of published rows, as far as they exist: flags, then the words in the
-    /// order of [`OPTIONAL_WORDS`].
+    /// The optional columns of published rows, as far as they exist.
     pub(crate) fn optional_columns(&self, rows: Range<usize>) -> OptionalColumns<'_> {
         let flags = self.optional::<u8>(&self.flags).map(|cells| &cells[rows.clone()]);
         let words = self.words.each_ref();
         let words =
             words.map(|column| self.optional::<u64>(column).map(|cells| &cells[rows.clone()]));
-        (flags, words)
+        OptionalColumns { flags, words }
     }
 
     fn filled<T>(&self, column: &Column<T>) -> &[T] {
@@ -511,7 +511,11 @@ impl Segment {
 }
 
 /// Flags and words of consecutive rows; `None` where all are zero.
-pub(crate) type OptionalColumns<'a> = (Option<&'a [u8]>, [Option<&'a [u64]>; 3]);
+pub(crate) struct OptionalColumns<'a> {
+    pub(crate) flags: Option<&'a [u8]>,
+    /// In the order of [`OPTIONAL_WORDS`].
+    pub(crate) words: [Option<&'a [u64]>; 3],
+}
 
 /// The values of a row in the optional columns.
 pub(crate) struct OptionalValues {

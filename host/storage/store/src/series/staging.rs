@@ -57,7 +57,7 @@ pub(crate) struct Staging {
     end: AtomicU64,
     /// A block of the arena, or null. Set once.
     slots: AtomicPtr<Slots>,
-    /// The only slot until then.
+    /// The only slot until `slots` is set.
     first: Slot,
 }
 
@@ -107,7 +107,7 @@ impl Staging {
         unsafe { self.slots.load(Acquire).as_ref() }
     }
 
-    /// They are used from 0 upwards.
+    /// The slots that exist: one or eight. Rows fill them from index 0 on.
     pub(crate) fn slots(&self) -> &[Slot] {
         self.wide().map_or(core::slice::from_ref(&self.first), |slots| slots)
     }

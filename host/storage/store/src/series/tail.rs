@@ -50,7 +50,8 @@ impl Tail {
         series: &Series,
         budget: &Arc<Budget>,
         number: u64,
-        (staging, from): (&StagedRows, usize),
+        staging: &StagedRows,
+        from: usize,
         limit: usize,
     ) -> Result<(bool, Pushed), StoreError> {
         let first_sequence = staging[from][SEQUENCE];

@@ -87,7 +87,7 @@ impl RowFilter {
 /// A series that is ready to take the place of another one.
 pub(crate) struct Replacement {
     pub series: Arc<Series>,
-    /// Without a writer if the old one goes on.
+    /// With `keeps_writer`, this tail gets the segment writer of the old series.
     pub tail: Tail,
     pub keeps_writer: bool,
     pub staged: u32,
@@ -100,9 +100,10 @@ pub(crate) struct Replacement {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Replaced {
     Changed,
-    /// And their list, because sequences will be used again. Say that a checkpoint has an image up
-    /// to sequence 9, and a fill then gives sequence 7 to a series that the cut has left whole. If
-    /// the image still shared that series, the checkpoint would save both ticks with sequence 7.
+    /// Every series and the list of series, because sequences will be used again. Say that a
+    /// checkpoint has an image up to sequence 9, and a fill then gives sequence 7 to a series that
+    /// the cut has not changed. If the image still shared that series, the checkpoint would save
+    /// both ticks with sequence 7.
     All,
 }
 
@@ -160,10 +161,7 @@ impl Store {
         doomed: impl Fn(&Series) -> Option<RowFilter>,
         change: impl FnOnce(&mut Saved),
     ) -> Result<Removed, StoreError> {
-        let before = self.shared.budget.set_overdraft(true);
-        let removed = self.try_remove(id, replaced, doomed, change);
-        self.shared.budget.set_overdraft(before);
-        removed
+        self.with_overdraft(|store| store.try_remove(id, replaced, doomed, change))
     }
 
     fn try_remove(
@@ -178,7 +176,9 @@ impl Store {
         let mut kept = Vec::new();
         let mut replacements = Vec::new();
         for old in partition.all_series() {
-            match doomed(&old).map_or(Ok(None), |doomed| self.without(&old, &doomed, replaced))? {
+            match doomed(&old)
+                .map_or(Ok(None), |doomed| self.series_without(&old, &doomed, replaced))?
+            {
                 Some(new) => {
                     let has_rows = new.tail.rows + u64::from(new.staged) > 0;
                     kept.extend(has_rows.then(|| new.series.clone()));
@@ -217,7 +217,7 @@ impl Store {
     }
 
     /// A series without the doomed rows; `None` if it can stay as it is.
-    fn without(
+    fn series_without(
         &self,
         old: &Series,
         doomed: &RowFilter,
@@ -254,7 +254,7 @@ impl Store {
             // The newest segment needs a writer: retention relies on that.
             let is_last = place + 1 == segments.len();
             let is_shared = left == segment.len() && (keeps_writer || !is_last);
-            let copy = if is_shared { None } else { Some(self.copy(segment, doomed)?) };
+            let copy = if is_shared { None } else { Some(self.segment_without(segment, doomed)?) };
             let segment = copy.as_ref().map_or(segment, SegmentWriter::segment).clone();
             tail.note_segment(&series, &segment, is_last);
             series.push_segment(segment);
@@ -267,7 +267,7 @@ impl Store {
     }
 
     /// A segment with the rows of another one that stay. It takes over its number.
-    pub(crate) fn copy(
+    pub(crate) fn segment_without(
         &self,
         old: &Segment,
         doomed: &RowFilter,

@@ -47,10 +47,8 @@ impl Store {
         if local.shared.is_some() {
             return Err(StoreError::AlreadyOpen);
         }
-        let before = self.shared.budget.set_overdraft(true);
-        let partition = Partition::create(&self.shared.budget, id, epoch);
-        self.shared.budget.set_overdraft(before);
-        let partition = partition?;
+        let partition =
+            self.with_overdraft(|store| Partition::create(&store.shared.budget, id, epoch))?;
         let first_sequence = next_sequence;
         let shared = Some(partition.clone());
         self.partitions[id.0 as usize] =
@@ -129,7 +127,8 @@ impl Store {
             return;
         }
         let local = &mut self.partitions[id.0 as usize];
-        (local.series, local.emptied) = (kept, 0);
+        local.series = kept;
+        local.emptied = 0;
         empty.iter().for_each(|series| local.note_forgotten(series.expired()));
         self.shared.counters.series.sub(empty.len() as u64);
         for series in empty {
@@ -219,7 +218,7 @@ impl Store {
         let partition = local.shared.as_ref().ok_or(StoreError::NotOpen)?;
         let index = self.free.last().copied().unwrap_or(self.cursors.len() as u32);
         let budget = &self.shared.budget;
-        let series = Series::create(budget, (table, symbol), index, next_sequence)?;
+        let series = Series::create(budget, table, symbol, index, next_sequence)?;
         partition.insert(series.clone(), local.series as usize)?;
         local.series += 1;
         let cursor = Cursor::new(Some(series), id.0, 0);

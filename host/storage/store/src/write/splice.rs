@@ -32,10 +32,7 @@ impl Store {
         {
             return Err(StoreError::OutOfBounds);
         }
-        let before = self.shared.budget.set_overdraft(true);
-        let spliced = self.on_credit(|store| store.try_splice(id, ticks));
-        self.shared.budget.set_overdraft(before);
-        spliced
+        self.with_overdraft(|store| store.on_credit(|store| store.try_splice(id, ticks)))
     }
 
     fn try_splice(&mut self, id: PartitionId, ticks: &[Tick]) -> Result<(), StoreError> {
@@ -44,7 +41,7 @@ impl Store {
         for ticks in ticks.chunk_by(|a, b| (a.table, a.symbol) == (b.table, b.symbol)) {
             let index = self.create_series(ticks[0].table, ticks[0].symbol)?.0;
             let old = self.cursors[index as usize].series().cloned().ok_or(StoreError::NotOpen)?;
-            replacements.insert(index, self.with(&old, ticks)?);
+            replacements.insert(index, self.series_with(&old, ticks)?);
         }
         let next =
             |old: Arc<Series>| replacements.get(&old.index).map_or(old, |new| new.series.clone());
@@ -59,7 +56,7 @@ impl Store {
     }
 
     /// A series with some more rows.
-    fn with(&mut self, old: &Series, ticks: &[Tick]) -> Result<Replacement, StoreError> {
+    fn series_with(&mut self, old: &Series, ticks: &[Tick]) -> Result<Replacement, StoreError> {
         let first = ticks[0].sequence;
         let last = ticks[ticks.len() - 1].sequence;
         let view = old.view(u64::MAX);

@@ -40,7 +40,7 @@ pub struct Store {
     pub(crate) cursors: Vec<Cursor>,
     /// By series: what moving rows into columns needs.
     pub(crate) tails: Vec<Tail>,
-    /// Number of series with all their slots.
+    /// Number of *wide* series: those with eight slots for staged rows instead of one.
     pub(crate) wide: usize,
     /// Series indexes that can be reused.
     pub(crate) free: Vec<u32>,
@@ -115,7 +115,8 @@ impl Local {
 
     pub(crate) fn note_forgotten(&mut self, Expired { table, symbol, below }: Expired) {
         if below > self.forgotten_below {
-            (self.forgotten_below, self.last_forgotten) = (below, (table, symbol));
+            self.forgotten_below = below;
+            self.last_forgotten = (table, symbol);
             self.kept_from = self.kept_from.max(below);
         }
     }
@@ -204,7 +205,8 @@ impl Store {
         self.append_with(series, || *tick)
     }
 
-    /// The same for a tick that is read only when it is stored, which saves a copy.
+    /// Like [`append`](Self::append), for a tick that is read only when it is stored, which saves a
+    /// copy.
     ///
     /// # Errors
     /// As for [`append`](Self::append).
@@ -318,9 +320,8 @@ impl Store {
     fn try_move_staged(&mut self, index: usize) -> Result<(), StoreError> {
         let count = self.cursors.len() - self.free.len();
         let cursor = &mut self.cursors[index];
-        let (Some(series), Some(rows)) = (cursor.series(), cursor.rows()) else {
-            return Err(StoreError::NotOpen);
-        };
+        let Some(series) = cursor.series() else { return Err(StoreError::NotOpen) };
+        let Some(rows) = cursor.rows() else { return Err(StoreError::NotOpen) };
         let tail = &mut self.tails[index];
         while (tail.moved as usize) < STAGED_ROWS {
             let from = tail.moved as usize;
@@ -332,7 +333,7 @@ impl Store {
                     limit = SEGMENT_ROWS_MIN;
                 }
                 let (has_full, begun) =
-                    tail.begin_segment(series, budget, self.segments, (rows, from), limit)?;
+                    tail.begin_segment(series, budget, self.segments, rows, from, limit)?;
                 if has_full {
                     self.expiry.note_growth(index, tail, begun.max_time_ns);
                 }

@@ -211,7 +211,8 @@ impl Harness {
                     assert_eq!(opened, Err(StoreError::AlreadyOpen));
                 } else {
                     assert_eq!(opened, Ok(()));
-                    let (next, watermark) = (*next, *next);
+                    let next = *next;
+                    let watermark = next;
                     let opening =
                         ModelPartition { epoch: epoch.0, next, watermark, rows: Vec::new() };
                     self.model.insert(*partition, opening);

@@ -85,7 +85,7 @@ impl Filled {
         let mut all = Vec::new();
         let mut slots = Vec::new();
         while cursor.next < end {
-            let past = self.store.read_past((interest, &cursor), end, (rows, rows), &mut slots);
+            let past = self.store.read_past(interest, &cursor, end, rows, rows, &mut slots);
             assert!(past.next > cursor.next);
             cursor.next = past.next;
             all.extend(&slots);

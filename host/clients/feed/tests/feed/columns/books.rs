@@ -171,10 +171,10 @@ fn quote_far_out_of_order_is_named() {
 }
 
 #[test]
-fn first_edition_names_each_late_quote() {
+fn legacy_rules_name_each_late_quote() {
     let text = "time,bid,ask\n1723161601,10,20\n1723161603,10,20\n1723161602,10,25\n";
     let options = Options { direction: Some(Direction::Forward), ..named("", "A") };
-    let mut feed = open(text, &options.in_first_edition()).unwrap();
+    let mut feed = open(text, &options.with_legacy_rules()).unwrap();
     rows(&mut *feed).unwrap();
     assert!(feed.notes().to_string().starts_with("1 x quote far out of order"));
 }

@@ -357,7 +357,7 @@ fn position_fits_input_with_same_beginning() {
     let position = first.position().unwrap();
     drop(write(&lines));
     let found = feed::Origin::furthest(&path, &Options::default(), &[position]).unwrap();
-    assert_eq!(found, [Found { position, is_inside_line: false, is_first_edition: false }]);
+    assert_eq!(found, [Found { position, is_inside_line: false, has_legacy_rules: false }]);
     drop(write(&lines[1..]));
     assert_eq!(feed::Origin::furthest(&path, &Options::default(), &[position]).unwrap(), []);
 }

@@ -71,7 +71,7 @@ struct Planner {
     /// The input that is being read, by table.
     tables: Vec<Outliner>,
     books: InputBooks,
-    /// The inputs before it.
+    /// The inputs that were read to their end.
     outlines: Vec<Outline>,
     scope: Scope,
 }
@@ -112,7 +112,7 @@ impl Planner {
                 Some(times) => Ok(times.clone().into()),
                 None => outline.find_period(stored, &receipts),
             };
-            // An error about books comes first, because named times would not mend it.
+            // An error about books comes first, because naming the times would not avoid it.
             let times = period.as_ref().map_or(outline.times(), |period| period.times.clone());
             for selection in outline.during(times) {
                 self.scope.check(stored, &selection)?;
@@ -171,7 +171,7 @@ impl Replacement {
         Ok(planner.finish(cluster, cut)?)
     }
 
-    /// The same for the ticks of a snapshot.
+    /// As [`Self::by_inputs`], for the ticks of a snapshot.
     pub(crate) fn by_snapshot(
         cluster: Blocking<'_>,
         mut all: Ticks,
@@ -201,14 +201,14 @@ impl Replacement {
     pub fn count(&self, cluster: Blocking<'_>) -> Result<Option<u64>, OverlapError> {
         let stored = Stored { cluster, cut: &self.cut };
         let mut ticks = 0;
-        let mut is_whole = true;
+        let mut is_complete = true;
         for (index, selection) in self.deleted.selections().iter().enumerate() {
-            is_whole &= stored.scan(selection, &mut |name, tick| {
+            is_complete &= stored.scan(selection, &mut |name, tick| {
                 ticks += u64::from(self.deleted.find(name, tick) == Some(index));
                 Ok(())
             })?;
         }
-        Ok(is_whole.then_some(ticks))
+        Ok(is_complete.then_some(ticks))
     }
 
     /// Notes an input whose rows are all stored.
@@ -217,8 +217,8 @@ impl Replacement {
         self.positions.extend(position);
     }
 
-    /// Deletes the old ticks, and counts them. Damage among them does not keep them beside the new
-    /// ones.
+    /// Deletes the old ticks, and counts them. Those that a disk cannot read are deleted too, but
+    /// not counted.
     ///
     /// # Errors
     /// Some of them may be left.

@@ -78,7 +78,7 @@ struct Order {
 pub(super) struct Outline {
     /// What messages call the input.
     pub input: String,
-    /// Their times do not count.
+    /// The symbols and kinds of the input. The times of these selections are ignored.
     series: Vec<Selection>,
     timeline: Timeline,
     symbols: BTreeMap<String, Presence>,
@@ -130,7 +130,8 @@ fn receipt_ns(tick: &Tick) -> u64 {
 }
 
 impl Outline {
-    /// What it stands for during some times. A symbol or kind with only stray rows is left out.
+    /// The ticks that the input replaces during some times. A symbol or kind with only stray rows
+    /// is left out.
     pub fn during(&self, times: Times) -> Vec<Selection> {
         let mut selections = Vec::new();
         for all in self.all_during(times.clone()) {
@@ -153,7 +154,7 @@ impl Outline {
         self.series.iter().map(|series| of(series).during(times.clone())).collect()
     }
 
-    /// The same with its receive times in the place of event times.
+    /// All symbols and kinds of the input, with its receive times in the place of event times.
     pub fn receipts(&self) -> Vec<Selection> {
         self.received.span().map_or_else(Vec::new, |times| self.all_during(times))
     }
@@ -170,7 +171,7 @@ impl Outline {
         let mut has_far_ticks = false;
         let received = self.received.span();
         for selection in self.during(self.timeline.times()) {
-            let is_whole = stored.scan(&selection, &mut |name, tick| {
+            let is_complete = stored.scan(&selection, &mut |name, tick| {
                 let as_received = Tick { event_time_ns: receipt_ns(tick), ..*tick };
                 match received.as_ref().filter(|own| !own.contains(&receipt_ns(tick))) {
                     None if self.received.is_of_later_input(tick) => period.add_hole(name, tick),
@@ -190,7 +191,7 @@ impl Outline {
                 }
                 Ok(())
             })?;
-            if !is_whole && self.timeline.has_long_pause() {
+            if !is_complete && self.timeline.has_long_pause() {
                 return Err(self.unclear(Ambiguity::Damage));
             }
         }
@@ -266,10 +267,10 @@ impl Outline {
         }
         for all in self.during(period.times.clone()) {
             let of = |names| Selection { symbols: Symbols::Named(names), ..all };
-            let mut whole = Vec::new();
+            let mut without_holes = Vec::new();
             for name in names_of(&all) {
                 let Some(holes) = period.holes.get(name) else {
-                    whole.push(name.clone());
+                    without_holes.push(name.clone());
                     continue;
                 };
                 let mut from_ns = first_ns;
@@ -280,8 +281,8 @@ impl Outline {
                     from_ns = to_ns.saturating_add(1);
                 }
             }
-            if !whole.is_empty() {
-                deleted.add(of(whole));
+            if !without_holes.is_empty() {
+                deleted.add(of(without_holes));
             }
         }
         Ok(())

@@ -14,7 +14,7 @@ const LATE_MAX: usize = 1 << 16;
 /// The receive times of the rows of one input and table.
 #[derive(Default)]
 pub(super) struct Reception {
-    /// They begin with zero if any row has none.
+    /// The receive times. A row without one adds the time zero.
     times: Runs,
     last_event_ns: u64,
     /// The event times of the rows that came more than a long pause after them.

@@ -77,7 +77,7 @@ impl Scope {
         {
             return Err(OverlapError::ReplacesLevels(name.into()));
         }
-        // In the first edition, only the receive time may tell the day of a snapshot.
+        // With the legacy rules, only the receive time may tell the day of a snapshot.
         if has_time(effective_ns(stored)) || has_time(stored.receive_time_ns) {
             Ok(())
         } else {

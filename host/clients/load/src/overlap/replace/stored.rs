@@ -19,7 +19,7 @@ pub(super) struct Stored<'a> {
 }
 
 impl Stored<'_> {
-    /// Gives the selected ticks, and returns whether it has read all. A replacement also mends
+    /// Gives the selected ticks, and returns whether it has read all. A replacement also repairs
     /// damage, so this skips the ticks that a disk cannot read. It may then give others twice.
     pub fn scan(self, selection: &Selection, give: Give<'_>) -> Result<bool, OverlapError> {
         let names = names_of(selection);

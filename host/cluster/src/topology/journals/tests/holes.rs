@@ -12,18 +12,18 @@ impl Log {
         let copy = OfferedCopy { partition: P, base_epoch, end: 10, settled: 3 };
         let offer = Offer::new((1..=incarnation.0).map(record).collect(), [copy]);
         let holed = vec![HoledCopy { partition: P, ticks: 4, settled: 10 }];
-        let step = JournalStep::offering((node, incarnation), offer, holed, self.0.version);
+        let step = JournalStep::offering(node, incarnation, offer, holed, self.0.version);
         self.ok(Command::Journal(Box::new(step)));
         self.activate(node);
     }
 
     fn mender(&self) -> Option<NodeId> {
-        self.leader().filter(|_| self.0.placement.is_mending(P))
+        self.leader().filter(|_| self.0.placement.is_repairing(P))
     }
 
     fn report(&mut self, left: Option<(u64, u64)>) {
-        let since = self.0.placement.mending_since(P).unwrap();
-        let step = JournalStep::Mended(vec![Mended { partition: P, since, left }]);
+        let since = self.0.placement.repairing_since(P).unwrap();
+        let step = JournalStep::Repaired(vec![Repaired { partition: P, since, left }]);
         // The second entry changes nothing.
         (0..2).for_each(|_| drop(self.ok(Command::Journal(Box::new(step.clone())))));
     }
@@ -40,7 +40,7 @@ fn copy_with_holes_waits_for_a_sound_one_and_catches_up() {
 }
 
 #[test]
-fn mending_waits_for_a_holder_that_dies_meanwhile() {
+fn repairing_waits_for_a_holder_that_dies_meanwhile() {
     for node in [A, B] {
         let mut log = Log::after_deaths();
         [A, B].into_iter().for_each(|node| log.restart_holed(node));

@@ -41,7 +41,7 @@ impl Log {
             end: 20,
             settled: 20,
         };
-        fate(&self.0.placement, (node, self.incarnation(node)), &copy, 0)
+        fate(&self.0.placement, node, self.incarnation(node), &copy, 0)
     }
 
     fn has_loss(&self) -> bool {

@@ -20,7 +20,7 @@ use zepto_rpc::{CallError, Peers, SideChannel};
 use zepto_transport::mailbox::{LaneReceiver, Opened, Supervisor};
 use zepto_transport::ucx::UcxOptions;
 use zepto_transport::waiting::Poller;
-use zepto_transport::{AnyTransport, Ucx};
+use zepto_transport::{AnyTransport, Ucx, UcxError};
 
 /// The log line of a lane that takes a detour.
 pub const FALLS_BACK: &str = "UCX cannot carry this lane; it goes over RPC";
@@ -57,6 +57,19 @@ pub struct Dialer {
     detours: Mutex<BTreeMap<(NodeId, u16), Detour>>,
 }
 
+/// Why a thread has no UCX worker.
+#[derive(Debug, thiserror::Error)]
+enum WorkerError {
+    #[error(transparent)]
+    Open(#[from] UcxError),
+    #[error("UCX is not wanted")]
+    NotWanted,
+
+    #[error(transparent)]
+    Poller(#[from] std::io::Error),
+}
+
+/// Records that UCX has failed to a shard, in one incarnation of its node.
 struct Detour {
     incarnation: Incarnation,
     why: Failure,
@@ -66,14 +79,22 @@ struct Detour {
 impl Dialer {
     /// With options, the first lane gives the poller a worker, unless it has one.
     pub fn new(
-        (peers, host): (Peers, Vec<u8>),
+        peers: Peers,
+        host: Vec<u8>,
         poller: Arc<Poller>,
         options: Option<UcxOptions>,
         list: LaneList,
     ) -> Arc<Self> {
         let options = options.map(Mutex::new);
-        let (connections, detours) = Default::default();
-        Arc::new(Self { peers, host, poller, options, list, connections, detours })
+        Arc::new(Self {
+            peers,
+            host,
+            poller,
+            options,
+            list,
+            connections: Connections::default(),
+            detours: Mutex::default(),
+        })
     }
 
     /// Opens a lane to a shard.
@@ -98,8 +119,8 @@ impl Dialer {
         {
             return Ok(opened(&lane, open.finish(self.list.add(role))));
         }
-        let here = (&self.peers, self.host.as_slice());
-        let mut opened = self.connections.open_lane(here, &at.address, lane).await?;
+        let mut opened =
+            self.connections.open_lane(&self.peers, &self.host, &at.address, lane).await?;
         if let Some(supervisor) = self.take_detour(at, over_ucx, role) {
             opened.sender = opened.sender.supervised_by(supervisor);
         }
@@ -116,7 +137,8 @@ impl Dialer {
         request: SubscribeRequest,
     ) -> Result<LaneReceiver<AnyTransport>, AskError> {
         let SubscribeRequest { node, incarnation, shard, slots, .. } = request;
-        // A probe tests both directions.
+        // The request for the probes of a detour. A producer's lane will do, since a probe tests
+        // both directions.
         let purpose = LanePurpose::Producer { memory_only: false };
         let lane = LaneRequest { node, incarnation, shard, slots, purpose };
         let role = Role::Owner(at.name.clone());
@@ -130,8 +152,9 @@ impl Dialer {
                 return Ok(open.finish(self.list.add(role)));
             }
         }
-        let here = (&self.peers, self.host.as_slice());
-        let mut opened = open_subscriber_lane(here, &at.address, request, &self.poller).await?;
+        let mut opened =
+            open_subscriber_lane(&self.peers, &self.host, &at.address, request, &self.poller)
+                .await?;
         if let Some(supervisor) = self.take_detour(at, lane, role) {
             opened = opened.supervised_by(supervisor);
         }
@@ -144,7 +167,7 @@ impl Dialer {
             && self.detours.locked().get(&(lane.node, lane.shard)).is_none_or(is_other)
     }
 
-    fn note(&self, lane: &LaneRequest, why: Failure) {
+    fn record_detour(&self, lane: &LaneRequest, why: Failure) {
         let incarnation = lane.incarnation;
         let mut detours = self.detours.locked();
         let last = detours.get(&(lane.node, lane.shard));
@@ -167,34 +190,37 @@ impl Dialer {
         let this = Arc::clone(self);
         let tried = match tokio::task::spawn_blocking(move || this.worker()).await.map_err(lost)? {
             Ok(ucx) => match self.connect(at, lane, &wanted).await? {
-                // A task of its own: if it stopped halfway, the peer might put with a void key.
+                // The handshake is spawned so that it cannot be cancelled halfway: the peer might
+                // then put with a revoked key.
                 Ok(side) => tokio::spawn(open(ucx, side, lane.slots)).await.map_err(lost)?,
                 Err(failure) => Err(failure),
             },
-            Err(why) => Err(Failure::Path(why)),
+            Err(error) => Err(Failure::Path(error.to_string())),
         };
         let this = Arc::clone(self);
         let lane = lane.clone();
         match tried {
             Ok(open) => {
-                open.guard.on_failure(Box::new(move |why| this.note(&lane, why)));
+                open.guard.on_failure(Box::new(move |why| this.record_detour(&lane, why)));
                 Ok(Some(open))
             }
             Err(Failure::Gone(why)) => Err(AskError::Unknown(why)),
             Err(why) => {
-                self.note(&lane, why);
+                self.record_detour(&lane, why);
                 Ok(None)
             }
         }
     }
 
-    fn worker(&self) -> Result<Ucx, String> {
-        let options = self.options.as_ref().ok_or("UCX is not wanted")?.locked();
+    /// The UCX worker of the poller. The first call opens it, which may block.
+    fn worker(&self) -> Result<Ucx, WorkerError> {
+        let options = self.options.as_ref().ok_or(WorkerError::NotWanted)?.locked();
         if let Some(ucx) = self.poller.ucx() {
             return Ok(ucx.clone());
         }
-        let ucx = Ucx::open(&options).map_err(|error| error.to_string())?;
-        self.poller.drive(ucx.clone()).map_err(|error| error.to_string()).map(|()| ucx)
+        let ucx = Ucx::open(&options)?;
+        self.poller.drive(ucx.clone())?;
+        Ok(ucx)
     }
 
     async fn connect(

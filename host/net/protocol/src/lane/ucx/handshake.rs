@@ -13,7 +13,8 @@ use zepto_transport::mailbox::{LaneReceiver, LaneSender};
 use zepto_transport::ucx::{Paired, Path, UcxAddress};
 use zepto_transport::{AnyTransport, LaneError, LaneSpec, Receiver, Sender, TransportError, Ucx};
 
-/// Time for the first lines to arrive, and for the last ones. Ticks wait for a lane that opens.
+/// Time for the peer's first lines to arrive when a lane opens, and for its last ones when it
+/// closes. It is short, because ticks wait while a lane opens.
 pub(super) const ARRIVE_WITHIN: Duration = Duration::from_secs(2);
 
 /// Why UCX does not carry a lane.
@@ -86,7 +87,7 @@ pub async fn open_sender(
         let mut end = this.blocking(|paired| offer.complete(paired, UcxAddress(credit))).await?;
         this.exchange_grants().await?;
         end.open()?;
-        let path = this.prove(Path::new(end.regions()), || end.open()).await?;
+        let path = this.prove(Path::new(end.region(), end.remote()), || end.open()).await?;
         Ok((end, path))
     };
     let opened = opened.await;
@@ -114,7 +115,7 @@ pub async fn open_receiver(
         this.notes.send(&Note::Accept { credit: own.0 });
         this.exchange_grants().await?;
         end.open()?;
-        let path = this.prove(Path::new(end.regions()), || end.open()).await?;
+        let path = this.prove(Path::new(end.region(), end.remote()), || end.open()).await?;
         Ok((end, path))
     };
     let opened = opened.await;
@@ -182,16 +183,18 @@ impl Handshake {
         let path =
             path.ok_or_else(|| Failure::Path("the peer's memory cannot be opened".into()))?;
         let is_decided = || !matches!(is_open(), Ok(false)) || path.has_failed();
-        let is_in =
+        let has_received =
             timeout(ARRIVE_WITHIN, drive(&self.ucx, is_decided)).await.is_ok() && is_open()?;
-        self.notes.send(&Note::Arrived(is_in));
-        let Note::Arrived(is_out) = self.next().await? else { return Err(unexpected()) };
+        self.notes.send(&Note::Arrived(has_received));
+        let Note::Arrived(has_delivered) = self.next().await? else { return Err(unexpected()) };
         // UCX pairs the endpoints of two workers in the order of their creation. If an end replaced
         // one that works, it would always be one ahead of the other end.
-        if !is_out {
+        if !has_delivered {
             path.abort();
         }
-        (is_in && is_out).then_some(path).ok_or_else(|| Failure::Path("nothing arrives".into()))
+        (has_received && has_delivered)
+            .then_some(path)
+            .ok_or_else(|| Failure::Path("nothing arrives".into()))
     }
 
     fn conclude<E>(self, opened: Result<(E, Path), Failure>) -> Result<Open<E>, Failure> {

@@ -12,13 +12,13 @@ use zepto_transport::Ucx;
 use zepto_transport::mailbox::Supervisor;
 use zepto_transport::ucx::{Path, Way};
 
-/// Time between two heartbeats, and between two looks at those of the peer.
+/// Time between two heartbeats, and between two checks of those of the peer.
 const BEAT_EVERY: Duration = Duration::from_millis(250);
-/// Looks without a heartbeat from which the peer is asked over TCP.
-const QUIET_LOOKS: u32 = 2;
-/// Such looks with an answer after which the path has failed. All this takes less than the two
-/// seconds of the fastest failover.
-const ANSWERED_LOOKS: u32 = 4;
+/// After this many checks without a heartbeat, the peer is pinged over TCP.
+const QUIET_CHECKS: u32 = 2;
+/// The path has failed if the peer answers this many pings, and still no heartbeat arrives. All
+/// this takes less than the two seconds of the fastest failover.
+const ANSWERED_CHECKS: u32 = 4;
 
 type Report = Box<dyn Fn(Failure) + Send + Sync>;
 
@@ -70,8 +70,12 @@ impl Drop for Guard {
 
 impl Guard {
     pub fn start(ucx: Ucx, path: Path, notes: Notes) -> Self {
-        let (report, has_ended, dropped) = Default::default();
-        let shared = Arc::new(Shared { path, report, has_ended, dropped });
+        let shared = Arc::new(Shared {
+            path,
+            report: OnceLock::new(),
+            has_ended: AtomicBool::new(false),
+            dropped: Notify::new(),
+        });
         tokio::spawn(supervise(ucx, notes, Arc::clone(&shared)));
         Self { shared, listed: None }
     }
@@ -115,50 +119,51 @@ async fn supervise(ucx: Ucx, mut notes: Notes, shared: Arc<Shared>) {
 /// Returns when the lane has to end.
 async fn watch(ucx: &Ucx, notes: &mut Notes, shared: &Shared) -> Result<(), Failure> {
     let path = &shared.path;
-    let mut looks = interval(BEAT_EVERY);
+    let mut checks = interval(BEAT_EVERY);
     let mut pulse = Pulse::default();
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for beat in 1.. {
         let note = tokio::select! {
             biased;
             note = notes.receive() => Some(note?),
             () = shared.dropped.notified() => break,
-            _ = looks.tick() => None,
+            _ = checks.tick() => None,
         };
         path.beat(beat);
         ucx.help();
         shared.check()?;
         match note {
             Some(Note::Ping) => notes.send(&Note::Pong),
-            Some(Note::Pong) => pulse.is_asked = false,
+            Some(Note::Pong) => pulse.awaits_pong = false,
             Some(_) => return Err(unexpected()),
-            None if pulse.look(path.beats())? => notes.send(&Note::Ping),
+            None if pulse.check(path.beats())? => notes.send(&Note::Ping),
             None => {}
         }
     }
     shared.check()
 }
 
-/// Tells a failed path from a paused process. It counts looks, so a pause of this one is harmless.
+/// Tells a failed path from a paused process. It counts checks instead of time, so a pause of this
+/// process is harmless.
 #[derive(Default)]
 struct Pulse {
     beats: u64,
     quiet: u32,
-    is_asked: bool,
+    awaits_pong: bool,
 }
 
 impl Pulse {
-    /// Returns whether to ask the peer.
-    fn look(&mut self, beats: u64) -> Result<bool, Failure> {
+    /// Takes the peer's last heartbeat, and returns whether to ping the peer.
+    fn check(&mut self, beats: u64) -> Result<bool, Failure> {
         if core::mem::replace(&mut self.beats, beats) != beats {
             self.quiet = 0;
-        } else if !self.is_asked {
+        } else if !self.awaits_pong {
             self.quiet += 1;
-            if self.quiet == QUIET_LOOKS + ANSWERED_LOOKS {
+            if self.quiet == QUIET_CHECKS + ANSWERED_CHECKS {
                 return Err(Failure::Path("nothing arrives any more".into()));
             }
-            self.is_asked = self.quiet >= QUIET_LOOKS;
-            return Ok(self.is_asked);
+            self.awaits_pong = self.quiet >= QUIET_CHECKS;
+            return Ok(self.awaits_pong);
         }
         Ok(false)
     }
@@ -168,20 +173,20 @@ impl Pulse {
 mod tests {
     use super::*;
 
-    /// The look at which the path fails, and the questions until then.
+    /// The check at which the path fails, and the questions until then.
     fn run(beats: impl Fn(u32) -> u32, answers: bool) -> (Option<u32>, u32) {
         let mut pulse = Pulse::default();
         let mut questions = 0;
-        let failed = (1..100).find(|look| {
-            pulse.is_asked &= !answers;
-            pulse.look(beats(*look).into()).map(|asks| questions += u32::from(asks)).is_err()
+        let failed = (1..100).find(|check| {
+            pulse.awaits_pong &= !answers;
+            pulse.check(beats(*check).into()).map(|asks| questions += u32::from(asks)).is_err()
         });
         (failed, questions)
     }
 
     #[test]
     fn only_silence_of_a_running_peer_fails_the_path() {
-        assert_eq!(run(|look| look / 2, true), (None, 0), "heartbeats with jitter");
+        assert_eq!(run(|check| check / 2, true), (None, 0), "heartbeats with jitter");
         assert_eq!(run(|_| 0, false), (None, 1), "a paused peer");
         let failed = run(|_| 0, true).0.expect("a cut");
         assert!(BEAT_EVERY * (failed + 1) < Duration::from_secs(2));

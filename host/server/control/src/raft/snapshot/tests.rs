@@ -68,7 +68,7 @@ fn with_job(topology: Topology) -> Topology {
 /// With partitions that await their ticks.
 fn with_return(topology: Topology) -> Topology {
     let topology = after(topology, [Command::Upgrade { version: Version::RETURNS }]);
-    assert!(topology.placement.returns.is_running());
+    assert!(topology.placement.auto_restores.is_running());
     topology
 }
 
@@ -168,10 +168,10 @@ fn bytes_of_holes_are_stable() {
     let topology = after(before, [Command::Journal(Box::new(step)), activate(1, 3)]);
     let bytes = encode(&topology).unwrap();
     let copies = [1, 1, 1, 1, 4, 8, 0];
-    let mending = [1, 1, 12, 0];
+    let repairing = [1, 1, 12, 0];
     let fills = [1, 0];
     let names = [1, 0];
-    assert!(bytes.ends_with(&[&copies[..], &mending, &fills, &names].concat()), "{bytes:?}");
+    assert!(bytes.ends_with(&[&copies[..], &repairing, &fills, &names].concat()), "{bytes:?}");
     assert_eq!(decode(&bytes).unwrap().placement, topology.placement);
 }
 
@@ -303,7 +303,7 @@ fn bytes_of_every_format_are_stable() {
     }
     let placement = format!("05ce93bd9aa5f2e5a3a801c1010101000002{}", "00".repeat(25));
     let feeds = "02030105ac02070a02040105ac02070a0200";
-    let (stored, names) = split(&topology).unwrap();
+    let Split { bytes: stored, names } = split(&topology).unwrap();
     assert_eq!((hex(&stored), names), (format!("030200000003{placement}{feeds}"), 2));
     let block = encode_names(&topology.symbols, 0..2).unwrap();
     assert_eq!(hex(&block), "01780441422043");
@@ -328,11 +328,11 @@ fn joined_snapshot_is_whole() {
         Ok::<_, SnapshotError>((ids.end - ids.start, encode_names(latest, ids)?))
     };
     for topology in &topologies {
-        let (stored, names) = split(topology).unwrap();
+        let Split { bytes: stored, names } = split(topology).unwrap();
         assert_eq!(names, topology.symbols.len());
         assert!(join(&stored, block).unwrap() == encode(topology).unwrap(), "{names} names");
     }
-    let (stored, _) = split(&topologies[6]).unwrap();
+    let stored = split(&topologies[6]).unwrap().bytes;
     let short = |number| Ok::<_, SnapshotError>((BLOCK_NAMES - 1, block(number)?.1));
     assert!(matches!(join(&stored, short), Err(SnapshotError::Malformed(_))));
 }

@@ -92,7 +92,7 @@ impl Fleet {
         let opening = async {
             loop {
                 let link = Port(Arc::clone(&self.switch));
-                match Raft::open(&path, (name, name), link, Times::FAST, no_events()) {
+                match Raft::open(&path, name, name, link, Times::FAST, no_events()) {
                     // A task of its earlier incarnation may hold the file a moment longer.
                     Err(LogError::InUse(_)) => sleep(Duration::from_millis(1)).await,
                     opened => break opened.unwrap(),

@@ -110,7 +110,7 @@ async fn restart_keeps_applied_entries() {
     let times = crate::raft::Times::FAST;
     let events = Box::new(move |index, _, _| sink.lock().unwrap().push(index));
     let (log, worker) =
-        crate::raft::Raft::open(&fleet.path("a"), ("a", "a"), link, times, events).unwrap();
+        crate::raft::Raft::open(&fleet.path("a"), "a", "a", link, times, events).unwrap();
     let worker = crate::testing::on_a_thread(move || worker.run());
     let raft = log.start().await.unwrap();
     assert!(raft.state().index() >= index);

@@ -15,6 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use zepto_protocol::message::Role;
+use zepto_rpc::Rejection;
 use zepto_rpc::secure::{Chain, ClusterSecret, Key};
 
 /// The pages that need no login.
@@ -41,7 +42,7 @@ pub(super) async fn check(
     let caller = if is_probe && key.is_none() && chain.is_none() {
         Err(String::new())
     } else {
-        access.web_caller((key.as_deref(), chain), address).await
+        access.web_caller(key.as_deref(), chain, address).await.map_err(|error| error.to_string())
     };
     match caller {
         Ok(caller) if caller.restriction().is_none() || allows_restricted(request.uri().path()) => {
@@ -55,8 +56,8 @@ pub(super) async fn check(
             passed => passed,
         },
         Ok(caller) => {
-            let (_, why) = caller.deny("http", "the right to all symbols; use a monitor");
-            forbidden(why + ", or the view Ticks of the web page")
+            let why = caller.deny("http", "the right to all symbols; use a monitor");
+            forbidden(why.text + ", or the view Ticks of the web page")
         }
         Err(why) => challenge(&why),
     }
@@ -78,7 +79,7 @@ impl<S: Sync> FromRequestParts<S> for Reader {
 
     async fn from_request_parts(request: &mut Parts, _: &S) -> Result<Self, Response> {
         if let Some(caller) = request.extensions.remove::<Caller>() {
-            caller.need(Role::Reader, || "http".into()).map_err(|(_, why)| forbidden(why))?;
+            caller.need(Role::Reader, || "http".into()).map_err(forbidden)?;
             return Ok(Self(Some(caller)));
         }
         let port = request.extensions.get::<OpenPort>();
@@ -105,10 +106,10 @@ impl Reader {
         self.0.as_ref().and_then(Caller::restriction).is_none_or(|own| own.has_symbol(name))
     }
 
-    /// Denies a series that it does not have.
-    pub fn check(&self, table: u16, symbol: &str) -> Result<(), String> {
+    /// Denies a series that the reader may not read.
+    pub fn check(&self, table: u16, symbol: &str) -> Result<(), Rejection> {
         let checked = self.0.as_ref().map(|caller| caller.check_series("http", table, symbol));
-        checked.unwrap_or(Ok(())).map_err(|(_, why)| why)
+        checked.unwrap_or(Ok(()))
     }
 }
 

@@ -74,8 +74,8 @@ impl Admin {
         if observer.local.access.is_none() {
             router = router.layer(Extension(port));
         }
-        let server =
-            tokio::spawn(serve(listener, (router, observer.local.access.clone()), stopped));
+        let pages = Pages { router, access: observer.local.access.clone() };
+        let server = tokio::spawn(serve(listener, pages, stopped));
         tracing::info!(%address, "admin HTTP");
         Ok(Some(Self { address, stop: Some(stop), server: Some(server) }))
     }
@@ -107,7 +107,11 @@ impl Drop for Admin {
 }
 
 /// The pages, and who may see them.
-type Pages = (Router, Option<Arc<Access>>);
+#[derive(Clone)]
+struct Pages {
+    router: Router,
+    access: Option<Arc<Access>>,
+}
 
 /// Accepts connections up to the limit; further ones wait in the kernel.
 async fn serve(listener: TcpListener, pages: Pages, mut stopped: oneshot::Receiver<()>) {
@@ -151,7 +155,8 @@ fn log_panic(ended: Result<(), tokio::task::JoinError>) {
 }
 
 /// Serves one request.
-async fn serve_connection(stream: TcpStream, address: SocketAddr, (router, access): Pages) {
+async fn serve_connection(stream: TcpStream, address: SocketAddr, pages: Pages) {
+    let Pages { router, access } = pages;
     let served = async {
         let Some(access) = access else { return serve_request(stream, router).await };
         let tls = access.certificates.as_ref().map(|it| TlsAcceptor::from(it.for_https()));

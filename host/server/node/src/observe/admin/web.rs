@@ -86,7 +86,7 @@ async fn limit(State(web): State<Arc<Web>>, request: Request, next: Next) -> Ans
 }
 
 async fn cluster(State(web): State<Arc<Web>>) -> Answer {
-    let (joined, _) = web.observer.membership().map_err(unavailable)?;
+    let joined = &web.observer.membership().map_err(unavailable)?.joined;
     let mut view = web.cluster.lock().await;
     let text = match view.current() {
         Some(text) => text,
@@ -106,7 +106,7 @@ struct SearchQuery {
 }
 
 async fn symbols(State(web): State<Arc<Web>>, reader: Reader, query: Query<SearchQuery>) -> Answer {
-    let (joined, _) = web.observer.membership().map_err(unavailable)?;
+    let joined = &web.observer.membership().map_err(unavailable)?.joined;
     let state = joined.log.state();
     let mut search = Search::new(&query.text);
     for first in (0..state.symbols_len()).step_by(NAMES_AT_ONCE as usize) {

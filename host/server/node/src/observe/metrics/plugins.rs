@@ -22,7 +22,8 @@ fn with(report: &Report, label: &'static str, value: &str) -> Labels {
 pub(super) fn write(
     page: &mut Page<'_>,
     reports: &[Report],
-    (now, wall_s): (Nanos, f64),
+    now: Nanos,
+    wall_s: f64,
 ) -> fmt::Result {
     let info = |report: &Report| {
         let labels = vec![
@@ -39,7 +40,7 @@ pub(super) fn write(
     page.gauge("zepto_plugin_up", "1 while the plugin gets events", up)?;
     events(page, reports)?;
     failures(page, reports)?;
-    discovery(page, reports, (now, wall_s))?;
+    discovery(page, reports, now, wall_s)?;
     let own = reports.iter().flat_map(|report| {
         let metrics = report.tally.metrics.iter();
         metrics.map(|(name, value)| (with(report, "name", name), *value as f64))
@@ -99,7 +100,7 @@ fn failures(page: &mut Page<'_>, reports: &[Report]) -> fmt::Result {
     page.counter("zepto_plugin_calls_refused", "Calls and answers that were refused", refused)
 }
 
-fn discovery(page: &mut Page<'_>, reports: &[Report], (now, wall_s): (Nanos, f64)) -> fmt::Result {
+fn discovery(page: &mut Page<'_>, reports: &[Report], now: Nanos, wall_s: f64) -> fmt::Result {
     let discoveries =
         || reports.iter().filter_map(|report| Some((report, report.discovery.as_ref()?)));
     let nodes = discoveries().map(|(report, discovery)| (of(report), discovery.nodes as f64));

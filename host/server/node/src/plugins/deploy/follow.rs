@@ -2,6 +2,7 @@
 //! service, and answers to the log.
 
 use super::Deployer;
+use super::modules::ModuleError;
 use crate::context::{Joined, Local};
 use core::future::pending;
 use core::time::Duration;
@@ -89,6 +90,11 @@ pub(crate) async fn follow(deployer: Arc<Deployer>, local: Arc<Local>, joined: J
     }
 }
 
+/// An error as the text that goes into the control log.
+fn refusal(error: impl core::error::Error) -> Trouble {
+    Trouble::Refused(error.to_string())
+}
+
 /// Whether no earlier version waits for a failure. A start or a stop says nothing about that.
 fn is_past_probation(state: State) -> bool {
     !matches!(state, State::Starting | State::Probation | State::Stopped)
@@ -142,8 +148,8 @@ impl Node {
         match &action {
             Action::Rest(_) => {}
             Action::Propose(change) => self.propose(plugin, change.clone()).await,
-            Action::Advance(_) | Action::Return(_) => {
-                let switched = self.switch((plugins, plugin), &action, follower, deploy).await;
+            Action::Advance(_) | Action::RollBack(_) => {
+                let switched = self.switch(plugins, plugin, &action, follower, deploy).await;
                 if let Err(trouble) = switched {
                     let (Trouble::Missing(why) | Trouble::Refused(why)) = &trouble;
                     tracing::warn!(plugin, why, "the cluster's version is not in service");
@@ -158,7 +164,8 @@ impl Node {
 
     async fn switch(
         &self,
-        (plugins, plugin): (&Plugins, &str),
+        plugins: &Plugins,
+        plugin: &str,
         action: &Action,
         follower: &mut Follower,
         deploy: Option<&Deploy>,
@@ -169,19 +176,19 @@ impl Node {
             Action::Advance(module) => {
                 plugins.deploy(plugin, self.get(plugin, module).await?).await
             }
-            Action::Return(Some(module)) => {
+            Action::RollBack(Some(module)) => {
                 plugins.go_back(plugin, Some(self.get(plugin, module).await?)).await
             }
             _ => plugins.go_back(plugin, None).await,
         };
-        done.map_err(Trouble::Refused)?;
+        done.map_err(refusal)?;
         follower.switched(deploy);
-        self.note(plugin, follower).await.map_err(Trouble::Refused)?;
+        self.note(plugin, follower).await.map_err(refusal)?;
         follower.kept();
         Ok(())
     }
 
-    async fn note(&self, plugin: &str, follower: &Follower) -> Result<(), String> {
+    async fn note(&self, plugin: &str, follower: &Follower) -> Result<(), ModuleError> {
         let plugin = plugin.to_owned();
         let runs = follower.runs();
         let probation = follower.probation();
@@ -190,16 +197,20 @@ impl Node {
 
     async fn note_or_warn(&self, plugin: &str, follower: &Follower) {
         if let Err(why) = self.note(plugin, follower).await {
-            tracing::warn!(plugin, why, "the next start may begin with another version");
+            tracing::warn!(
+                plugin,
+                why = why.to_string(),
+                "the next start may begin with another version"
+            );
         }
     }
 
     /// A module, from this node's disk or from another node.
     async fn get(&self, plugin: &str, module: Module) -> Result<PluginFile, Trouble> {
-        self.check_pin(plugin, module).map_err(Trouble::Refused)?;
+        self.check_pin(plugin, module).map_err(refusal)?;
         let open = async || {
             let opened = self.deployer.modules.with(move |modules| modules.open(module));
-            opened.await.map_err(Trouble::Refused)
+            opened.await.map_err(refusal)
         };
         if let Some(file) = open().await? {
             return Ok(file);
@@ -225,15 +236,16 @@ impl Node {
         Err(Trouble::Missing(format!("no node has sent the module{reasons}; deploy it again")))
     }
 
-    fn check_pin(&self, plugin: &str, module: Module) -> Result<(), String> {
+    fn check_pin(&self, plugin: &str, module: Module) -> Result<(), ModuleError> {
         let pinned = self.deployer.allowed.locked().get(plugin).and_then(|one| one.pinned);
         let Some(pinned) = pinned else { return Ok(()) };
         pinned.check(Sha256(module.sha256)).map_err(|error| match stock::which(pinned) {
-            Some(name) => format!(
-                "{error}; the grants that the stock {name}.wasm gets by itself are for no other \
-                 module, so start the node with --grant {plugin}:..."
-            ),
-            None => error.to_string(),
+            Some(name) => ModuleError::StockGrants {
+                plugin: plugin.into(),
+                stock: name,
+                source: Box::new(error),
+            },
+            None => error.into(),
         })
     }
 
@@ -254,7 +266,7 @@ impl Node {
             let is_last = part.is_last;
             offset += part.bytes.len() as u64;
             let written = self.deployer.modules.with(move |modules| modules.write(module, &part));
-            written.await.map_err(Trouble::Refused)?;
+            written.await.map_err(refusal)?;
             if is_last {
                 return Ok(());
             }
@@ -275,7 +287,7 @@ impl Node {
         let plugins = self.deployer.names();
         let swept = self.deployer.modules.with(move |modules| modules.sweep(&needed, &plugins));
         if let Err(why) = swept.await {
-            tracing::warn!(why, "unused modules are not removed");
+            tracing::warn!(why = why.to_string(), "unused modules are not removed");
         }
     }
 

@@ -7,7 +7,7 @@ mod modules;
 use crate::context::Joined;
 use crate::journal::sync::left;
 use crate::service::refusal::{catch_up, committed, refused};
-use modules::Modules;
+use modules::{ModuleError, Modules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Mutex;
@@ -27,6 +27,7 @@ use zepto_protocol::message::{
     Response,
 };
 use zepto_rpc::HandlerError;
+use zepto_rpc::Rejection;
 
 pub(crate) use follow::follow;
 
@@ -79,13 +80,17 @@ impl Deployer {
                     all.insert(plugin, deployed);
                 }
                 Ok(None) => {}
-                Err(why) => tracing::warn!(plugin, why, "starting with the configured file"),
+                Err(why) => tracing::warn!(
+                    plugin,
+                    why = why.to_string(),
+                    "starting with the configured file"
+                ),
             }
         }
         all
     }
 
-    /// Forgets those of them that have not opened.
+    /// Forgets the versions of [`Self::last_run`] that have failed to open.
     pub fn started(&self, plugins: &Plugins) {
         for plugin in self.names().iter().filter(|plugin| !plugins.is_deployed(plugin)) {
             self.show(plugin, None, None, None);
@@ -134,11 +139,11 @@ impl Deployer {
     /// Answers a request. Modules are given out even before the node is a member again.
     pub async fn answer(
         &self,
-        joined: Result<&Joined, (Refusal, String)>,
+        joined: Result<&Joined, Rejection>,
         request: DeployRequest,
         until: Instant,
     ) -> Result<Response, HandlerError> {
-        let malformed = |text| HandlerError::Refused(Refusal::Malformed, text);
+        let malformed = |error: ModuleError| refused(Refusal::Malformed, &error.to_string());
         Ok(Response::Deploy(match request {
             DeployRequest::Fetch { module, offset } => {
                 let part = self.modules.with(move |modules| modules.read(module, offset));
@@ -176,9 +181,9 @@ impl Deployer {
         plugin: &str,
         module: Module,
         part: ModulePart,
-    ) -> Result<(), String> {
+    ) -> Result<(), ModuleError> {
         if !self.allowed.locked().contains_key(plugin) {
-            return Err(format!("this node does not allow deploys of {plugin:?}"));
+            return Err(ModuleError::NotAllowed(plugin.into()));
         }
         let mut needed = self.needed(deploys);
         needed.insert(module.to_string());
@@ -195,7 +200,7 @@ impl Deployer {
 fn last_run(
     modules: &Modules,
     config: &PluginConfig,
-) -> Result<Option<(Deployed, Option<Probation>)>, String> {
+) -> Result<Option<(Deployed, Option<Probation>)>, ModuleError> {
     let plugin = config.called();
     let Some(module) = modules.noted(&plugin)? else { return Ok(None) };
     let Some(file) = modules.open(module)? else { return Ok(None) };

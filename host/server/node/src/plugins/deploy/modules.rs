@@ -16,6 +16,7 @@ use std::sync::Arc;
 use zepto_cluster::controllers::deploy::Probation;
 use zepto_cluster::topology::deploys::Module;
 use zepto_core::limits::{MODULE_PART_BYTES_MAX, PLUGIN_FILE_BYTES_MAX};
+use zepto_plugin::error::LoadError;
 use zepto_plugin::file::{PluginFile, Sha256, Target};
 use zepto_plugin::kv;
 use zepto_protocol::message::ModulePart;
@@ -27,14 +28,45 @@ const PROBATION: &str = "probation";
 /// Uploads that may wait for their deploy. One more replaces the oldest.
 const UPLOADS_MAX: usize = 4;
 
-/// The directory of the modules. Its errors are texts that name the file.
+/// The directory of the modules.
 #[derive(Clone)]
 pub(super) struct Modules(Arc<Path>);
 
-type Result<T> = core::result::Result<T, String>;
+/// Why a node cannot store, read or run a deployed module.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ModuleError {
+    #[error("this node does not allow deploys of {0:?}")]
+    NotAllowed(String),
+    #[error(
+        "a module has up to {PLUGIN_FILE_BYTES_MAX} bytes, in parts of up to \
+         {MODULE_PART_BYTES_MAX}"
+    )]
+    TooLarge,
+    #[error("native code is never deployed; build the plugin for wasm32")]
+    Native,
+    #[error("it does not have it")]
+    Absent,
+    #[error("{path} is damaged: it has the hash {found}")]
+    WrongHash { path: PathBuf, found: Sha256 },
+    #[error("{0} is damaged")]
+    DamagedNote(PathBuf),
+    #[error("{path}: {source}")]
+    File { path: PathBuf, source: io::Error },
+    #[error(
+        "{source}; the grants that the stock {stock}.wasm gets by itself are for no other module, \
+         so start the node with --grant {plugin}:..."
+    )]
+    StockGrants { plugin: String, stock: &'static str, source: Box<LoadError> },
+    #[error(transparent)]
+    Load(#[from] LoadError),
+    #[error(transparent)]
+    Panicked(#[from] tokio::task::JoinError),
+}
 
-fn about(path: &Path) -> impl Fn(io::Error) -> String {
-    move |error| format!("{}: {error}", path.display())
+type Result<T> = core::result::Result<T, ModuleError>;
+
+fn about(path: &Path) -> impl Fn(io::Error) -> ModuleError {
+    move |source| ModuleError::File { path: path.into(), source }
 }
 
 /// `None` for a file that does not exist.
@@ -55,12 +87,12 @@ fn sync(directory: &Path) -> Result<()> {
 
 /// The file at a path, if it is this module, and WebAssembly.
 fn verified(path: &Path, module: Module) -> Result<PluginFile> {
-    let file = PluginFile::read(path).map_err(|error| error.to_string())?;
+    let file = PluginFile::read(path)?;
     if file.sha256.0 != module.sha256 {
-        return Err(format!("{} is damaged: it has the hash {}", path.display(), file.sha256));
+        return Err(ModuleError::WrongHash { path: path.into(), found: file.sha256 });
     }
     if file.target != Target::Wasm {
-        return Err("native code is never deployed; build the plugin for wasm32".into());
+        return Err(ModuleError::Native);
     }
     Ok(file)
 }
@@ -77,8 +109,7 @@ impl Modules {
         work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let modules = self.clone();
-        let done = tokio::task::spawn_blocking(move || work(&modules)).await;
-        done.map_err(|error| error.to_string())?
+        tokio::task::spawn_blocking(move || work(&modules)).await?
     }
 
     fn path(&self, stem: impl core::fmt::Display, extension: &str) -> PathBuf {
@@ -89,10 +120,7 @@ impl Modules {
     pub fn write(&self, module: Module, part: &ModulePart) -> Result<()> {
         let end = part.offset.saturating_add(part.bytes.len() as u64);
         if part.bytes.len() > MODULE_PART_BYTES_MAX || end > PLUGIN_FILE_BYTES_MAX {
-            return Err(format!(
-                "a module has up to {PLUGIN_FILE_BYTES_MAX} bytes, in parts of up to \
-                 {MODULE_PART_BYTES_MAX}"
-            ));
+            return Err(ModuleError::TooLarge);
         }
         let path = self.path(module, UPLOAD);
         let write = || {
@@ -130,7 +158,10 @@ impl Modules {
         match verified(&path, module) {
             Ok(file) => return Ok(Some(file)),
             Err(why) if path.exists() => {
-                tracing::warn!(why, "a deployed module is unusable; the node fetches it again");
+                tracing::warn!(
+                    why = why.to_string(),
+                    "a deployed module is unusable; the node fetches it again"
+                );
                 remove(&path)?;
             }
             Err(_) => {}
@@ -154,7 +185,7 @@ impl Modules {
             file.take(MODULE_PART_BYTES_MAX as u64).read_to_end(&mut bytes)?;
             Ok(ModulePart { offset, is_last: bytes.len() < MODULE_PART_BYTES_MAX, bytes })
         };
-        if_present(read()).map_err(about(&path))?.ok_or_else(|| "it does not have it".to_owned())
+        if_present(read()).map_err(about(&path))?.ok_or(ModuleError::Absent)
     }
 
     /// The module with which a plugin starts; `None` for its configured file.
@@ -164,7 +195,7 @@ impl Modules {
             return Ok(None);
         };
         let hash = text.trim().parse::<Sha256>();
-        let hash = hash.map_err(|_| format!("{} is damaged", path.display()))?;
+        let hash = hash.map_err(|_| ModuleError::DamagedNote(path))?;
         Ok(Some(Module { sha256: hash.0 }))
     }
 
@@ -173,11 +204,12 @@ impl Modules {
         let path = self.path(plugin, PROBATION);
         let bytes = if_present(fs::read(&path)).map_err(about(&path))?;
         let noted = bytes.map(|bytes| serde_json::from_slice::<Probation>(&bytes)).transpose();
-        let noted = noted.map_err(|_| format!("{} is damaged", path.display()))?;
+        let noted = noted.map_err(|_| ModuleError::DamagedNote(path))?;
         Ok(noted.filter(|noted| noted.module == module))
     }
 
-    /// Notes both on the disk, in an order in which a crash leaves no module without its probation.
+    /// Notes the module of a plugin and its probation. A probation is written first and removed
+    /// last, so that a crash leaves no new module without it.
     pub fn note(
         &self,
         plugin: &str,
@@ -259,10 +291,20 @@ mod tests {
         let wasm = b"\0asm\x01\0\0\0";
         let native = b"\x7fELF\x02\x01\x01\0";
         let module = named(wasm);
-        assert!(upload(&modules, named(native), native).unwrap_err().contains("never deployed"));
-        assert!(upload(&modules, module, b"\0asm\x01\0\0\0x").unwrap_err().contains("damaged"));
+        assert!(
+            upload(&modules, named(native), native)
+                .unwrap_err()
+                .to_string()
+                .contains("never deployed")
+        );
+        assert!(
+            upload(&modules, module, b"\0asm\x01\0\0\0x")
+                .unwrap_err()
+                .to_string()
+                .contains("damaged")
+        );
         let far = ModulePart { offset: u64::MAX, bytes: vec![1], is_last: false };
-        assert!(modules.write(module, &far).unwrap_err().contains("up to"));
+        assert!(modules.write(module, &far).unwrap_err().to_string().contains("up to"));
         assert_eq!(files(&modules), 0);
 
         // An interrupted upload has left more bytes than the module has.
@@ -295,11 +337,11 @@ mod tests {
         modules.open(first).unwrap().unwrap();
         let probation = Some(Probation { module: first, before: None, turn_of: Some(7) });
         modules.note("a", Some(first), probation).unwrap();
-        assert_eq!(modules.probation("a", first), Ok(probation));
-        assert_eq!(modules.probation("a", named(&all[1])), Ok(None));
+        assert_eq!(modules.probation("a", first).unwrap(), probation);
+        assert_eq!(modules.probation("a", named(&all[1])).unwrap(), None);
         modules.sweep(&used, &["a".to_owned()].into()).unwrap();
-        assert_eq!((modules.noted("a"), files(&modules)), (Ok(Some(first)), UPLOADS_MAX + 3));
+        assert_eq!((modules.noted("a").unwrap(), files(&modules)), (Some(first), UPLOADS_MAX + 3));
         modules.sweep(&BTreeSet::new(), &BTreeSet::new()).unwrap();
-        assert_eq!((modules.noted("a"), files(&modules)), (Ok(None), UPLOADS_MAX));
+        assert_eq!((modules.noted("a").unwrap(), files(&modules)), (None, UPLOADS_MAX));
     }
 }

@@ -34,8 +34,8 @@ impl<'a> Environment<'a> {
     }
 }
 
-fn invalid(text: String) -> ConfigError {
-    ConfigError::Value { key: "plugins", text }
+fn invalid(why: impl ToString) -> ConfigError {
+    ConfigError::Value { key: "plugins", text: why.to_string() }
 }
 
 /// Completes the configuration of the stock plugins.
@@ -207,8 +207,7 @@ fn gossip(config: &Config, plugin: &mut PluginConfig) -> Result<(), ConfigError>
         if listen.port() == 0 {
             return Err(invalid(
                 "gossip: the node's port is only known after the start, so give the gossip's: \
-                 --plugin-config gossip='{\"bind\": \"127.0.0.1:7946\"}'"
-                    .into(),
+                 --plugin-config gossip='{\"bind\": \"127.0.0.1:7946\"}'",
             ));
         }
         own.insert("bind".into(), json!(gossip_address(listen).to_string()));

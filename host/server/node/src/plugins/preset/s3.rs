@@ -33,6 +33,31 @@ struct Bucket {
     part_mib: Option<u32>,
 }
 
+/// What is wrong with a [`Bucket`].
+#[derive(Debug, thiserror::Error)]
+enum BucketError {
+    #[error("{0:?} is not the name of a bucket; give only the name, and a folder as \"prefix\"")]
+    Name(String),
+    #[error("\"prefix\" may have letters, digits and . - _ / = only")]
+    Prefix,
+    #[error("give the bucket's \"region\", or the \"endpoint\" of a server other than Amazon's")]
+    NoRegion,
+    #[error(
+        "give either \"role\", \"token_file\" and \"sts_endpoint\", or \"credentials\" and \
+         \"profile\""
+    )]
+    RoleAndCredentials,
+    #[error("set AWS_SECRET_ACCESS_KEY, too")]
+    NoSecretKey,
+    #[error(
+        "there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a \
+         file like ~/.aws/credentials as \"credentials\", or give the pod a role"
+    )]
+    NoCredentials,
+    #[error("a role needs \"{key}\" or {variables}")]
+    IncompleteRole { key: &'static str, variables: String },
+}
+
 pub(super) fn apply(
     plugin: &mut PluginConfig,
     environment: &Environment<'_>,
@@ -42,16 +67,16 @@ pub(super) fn apply(
     if own.contains_key("url") && !plugin.grants.is_empty() {
         return Ok(());
     }
-    let wrong = |why: String| invalid(format!("{name}: {why}"));
+    let wrong = |why: &dyn core::fmt::Display| invalid(format!("{name}: {why}"));
     let bucket: Bucket = serde_json::from_value(Value::Object(own)).map_err(|error| {
-        wrong(format!(
+        wrong(&format!(
             "{error}; give --plugin-config {name}='{{\"bucket\": \"NAME\", \"region\": \
              \"eu-west-1\"}}'"
         ))
     })?;
     let var = |name: &str| (environment.var)(name).filter(|value| !value.is_empty());
-    let (url, region) = bucket.url(&var).map_err(wrong)?;
-    let origin = url.parse::<Target>().map_err(wrong)?.origin;
+    let (url, region) = bucket.url(&var).map_err(|error| wrong(&error))?;
+    let origin = url.parse::<Target>().map_err(|error| wrong(&error))?.origin;
     plugin.config = json!({
         "url": url, "part_mib": bucket.part_mib, "storage_class": bucket.storage_class,
         "encryption": bucket.encryption, "kms_key": bucket.kms_key,
@@ -62,15 +87,20 @@ pub(super) fn apply(
     }
     if plugin.limits == Limits::default() {
         // For the longest list of files that fits into a message.
-        (plugin.limits.memory, plugin.limits.event) = (Size(64 << 20), Duration::from_secs(1));
+        plugin.limits.memory = Size(64 << 20);
+        plugin.limits.event = Duration::from_secs(1);
     }
     if !plugin.grants.is_empty() {
         return Ok(());
     }
-    let source = bucket.source(&var, &region).map_err(wrong)?;
+    let source = bucket.source(&var, &region).map_err(|error| wrong(&error))?;
     let signing = format!("{region}/s3={source}@{origin}");
     if source != "env" {
-        signing.parse::<SigningGrant>().map_err(wrong)?.read().map_err(wrong)?;
+        signing
+            .parse::<SigningGrant>()
+            .map_err(|error| wrong(&error))?
+            .read()
+            .map_err(|error| wrong(&error))?;
     }
     let ca = bucket.ca.map(|file| format!(";ca={file}")).unwrap_or_default();
     let http = format!("http=HEAD,PUT,POST,DELETE {url}*{ca}");
@@ -100,19 +130,16 @@ impl Bucket {
     }
 
     /// The URL of the prefix, which ends with a slash, and the region.
-    fn url(&self, var: Variables<'_>) -> Result<(String, String), String> {
+    fn url(&self, var: Variables<'_>) -> Result<(String, String), BucketError> {
         let Self { bucket, .. } = self;
         let has_only = |text: &str, more: &str| {
             text.chars().all(|c| c.is_ascii_alphanumeric() || more.contains(c))
         };
         if bucket.is_empty() || !has_only(bucket, ".-_") {
-            return Err(format!(
-                "{bucket:?} is not the name of a bucket; give only the name, and a folder as \
-                 \"prefix\""
-            ));
+            return Err(BucketError::Name(bucket.clone()));
         }
         if !has_only(&self.prefix, ".-_/=") {
-            return Err("\"prefix\" may have letters, digits and . - _ / = only".into());
+            return Err(BucketError::Prefix);
         }
         let folders = self.prefix.split('/').filter(|folder| !folder.is_empty());
         let prefix: String = folders.map(|folder| folder.replace('=', "%3D") + "/").collect();
@@ -121,9 +148,7 @@ impl Bucket {
             let url = format!("{}/{bucket}/{prefix}", endpoint.trim_end_matches('/'));
             return Ok((url, region.unwrap_or_else(|| DEFAULT_REGION.into())));
         }
-        let region = region.ok_or(
-            "give the bucket's \"region\", or the \"endpoint\" of a server other than Amazon's",
-        )?;
+        let region = region.ok_or(BucketError::NoRegion)?;
         let host = amazon("s3", &region);
         // Amazon's certificates do not cover names with more dots.
         let url = if bucket.contains('.') {
@@ -135,16 +160,18 @@ impl Bucket {
     }
 
     /// Where the credentials are, as a grant names it.
-    fn source(&self, var: Variables<'_>, region: &str) -> Result<String, String> {
+    fn source(&self, var: Variables<'_>, region: &str) -> Result<String, BucketError> {
         let is_named = self.credentials.is_some() || self.profile.is_some();
         if self.role.is_some() || self.token_file.is_some() || self.sts_endpoint.is_some() {
-            let both = "give either \"role\", \"token_file\" and \"sts_endpoint\", or \
-                        \"credentials\" and \"profile\"";
-            return if is_named { Err(both.into()) } else { self.role(var, region) };
+            return if is_named {
+                Err(BucketError::RoleAndCredentials)
+            } else {
+                self.role(var, region)
+            };
         }
         if !is_named && var("AWS_ACCESS_KEY_ID").is_some() {
             let secret = var("AWS_SECRET_ACCESS_KEY").map(|_| "env".to_owned());
-            return secret.ok_or_else(|| "set AWS_SECRET_ACCESS_KEY, too".to_owned());
+            return secret.ok_or(BucketError::NoSecretKey);
         }
         let at_home = var("HOME").map(|home| format!("{home}/.aws/credentials"));
         let at_home = at_home.filter(|file| std::path::Path::new(file).exists());
@@ -153,18 +180,15 @@ impl Bucket {
         if !is_named && file.is_none() && var("AWS_ROLE_ARN").is_some() {
             return self.role(var, region);
         }
-        let file = file.ok_or(
-            "there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a \
-             file like ~/.aws/credentials as \"credentials\", or give the pod a role",
-        )?;
+        let file = file.ok_or(BucketError::NoCredentials)?;
         let profile = self.profile.clone().or_else(|| var("AWS_PROFILE"));
         Ok(format!("file:{file}#{}", profile.as_deref().unwrap_or("default")))
     }
 
     /// The role, as a grant names it.
-    fn role(&self, var: Variables<'_>, region: &str) -> Result<String, String> {
-        let needed = |key: &str, names: &[&str], value| {
-            let missing = || format!("a role needs \"{key}\" or {}", names.join(" or "));
+    fn role(&self, var: Variables<'_>, region: &str) -> Result<String, BucketError> {
+        let needed = |key, names: &[&str], value| {
+            let missing = || BucketError::IncompleteRole { key, variables: names.join(" or ") };
             given(value, var, names).ok_or_else(missing)
         };
         let arn = needed("role", &["AWS_ROLE_ARN"], &self.role)?;

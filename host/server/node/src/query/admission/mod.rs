@@ -29,6 +29,7 @@ use zepto_core::partitions::Partitions;
 use zepto_protocol::message::{
     PartialResult, Query, QueryKind, ReadAnswer, Response, Restriction, SeriesQuery, SubQuery,
 };
+use zepto_rpc::Rejection;
 use zepto_rpc::{HandlerError, Peers};
 use zepto_store::reading::{Step, Wanted};
 
@@ -55,6 +56,12 @@ pub struct Queries {
     parts: Summaries<PartialResult>,
     /// Those of partial ones, which must not queue behind a part that waits for a replica.
     partial_parts: Summaries<PartialResult>,
+}
+
+/// A step of a scan, and the series that its caller may see.
+struct RestrictedStep {
+    restriction: Restriction,
+    step: Step,
 }
 
 impl Queries {
@@ -147,21 +154,22 @@ impl Queries {
     /// The encoded page of a scan of some series.
     pub async fn page(
         &self,
-        step: (Restriction, Step),
+        restriction: Restriction,
+        step: Step,
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
-        let step = Arc::new(step);
-        match self.once_mended(deadline, || self.read_page(Arc::clone(&step), deadline)).await {
+        let step = Arc::new(RestrictedStep { restriction, step });
+        match self.once_repaired(deadline, || self.read_page(Arc::clone(&step), deadline)).await {
             // A scan would take the node for silent, and wait for another owner.
             Err(HandlerError::Refused(Refusal::Offline, why)) => {
-                Err((Refusal::LimitReached, why).into())
+                Err(Rejection::new(Refusal::LimitReached, why).into())
             }
             page => page,
         }
     }
 
-    /// Repeats a read that has met damage, while another copy may mend that in time.
-    async fn once_mended<T, F: Future<Output = Result<T, HandlerError>>>(
+    /// Repeats a read that has met damage, while another copy may repair that in time.
+    async fn once_repaired<T, F: Future<Output = Result<T, HandlerError>>>(
         &self,
         deadline: Instant,
         read: impl Fn() -> F,
@@ -181,12 +189,12 @@ impl Queries {
 
     async fn read_page(
         &self,
-        step: Arc<(Restriction, Step)>,
+        asked: Arc<RestrictedStep>,
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
         let owner = Arc::clone(&self.owner);
-        let is_short = step.1.question.wanted == Wanted::Last;
-        let page = move || owner.page(&step, deadline);
+        let is_short = asked.step.question.wanted == Wanted::Last;
+        let page = move || owner.page(&asked.restriction, &asked.step, deadline);
         if is_short {
             let _permit = self.newest.enter(halfway(deadline)).await?;
             return block(move || Ok(page())).await?;
@@ -200,7 +208,7 @@ impl Queries {
         part: SubQuery,
         deadline: Instant,
     ) -> Result<PartialResult, HandlerError> {
-        self.once_mended(deadline, || self.read_part(part.clone(), deadline)).await
+        self.once_repaired(deadline, || self.read_part(part.clone(), deadline)).await
     }
 
     async fn read_part(
@@ -224,13 +232,13 @@ impl Queries {
                 let view = owner.confirmed_view(&self.coordinator.log, deadline).await?;
                 if view.ownership(owner.me) != ownership {
                     return Err(
-                        (Refusal::StaleEpoch, "this node has another view".to_owned()).into()
+                        Rejection::new(Refusal::StaleEpoch, "this node has another view").into()
                     );
                 }
                 self.partial_parts.answer(ownership, || block(move || owner.summaries(&view))).await
             }
             SubQuery::Series { table, symbol, epoch, range, of } => {
-                let scan = self.owner.series((table, symbol), epoch, range, of).await?;
+                let scan = self.owner.series(table, symbol, epoch, range, of).await?;
                 if let Some(part) = scan.run_at_once() {
                     return Ok(part?);
                 }
@@ -249,7 +257,7 @@ impl Queries {
 
 /// Runs a read on a thread that may block.
 async fn block<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, (Refusal, String)> + Send + 'static,
+    work: impl FnOnce() -> Result<T, Rejection> + Send + 'static,
 ) -> Result<T, HandlerError> {
     match spawn_blocking(work).await {
         Ok(done) => Ok(done?),

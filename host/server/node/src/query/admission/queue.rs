@@ -47,9 +47,14 @@ impl Drop for Waiting<'_> {
 impl Queue {
     /// An empty queue for `permits` concurrent queries.
     pub fn new(permits: usize) -> Self {
-        let [last, front, served, pace_ns] = [0; 4].map(AtomicU64::new);
-        let permits = Arc::new(Semaphore::new(permits));
-        Self { permits, last, front, served, pace_ns, waiting: AtomicU32::new(0) }
+        Self {
+            permits: Arc::new(Semaphore::new(permits)),
+            last: AtomicU64::new(0),
+            front: AtomicU64::new(0),
+            served: AtomicU64::new(0),
+            pace_ns: AtomicU64::new(0),
+            waiting: AtomicU32::new(0),
+        }
     }
 
     /// The number of queries that wait.

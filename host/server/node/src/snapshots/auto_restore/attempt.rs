@@ -74,8 +74,12 @@ impl Attempt<'_> {
             );
             return Err(Obstacle::Failed(self.partitions.clone(), why));
         }
-        let size = (checked.manifest.ticks, checked.manifest.bytes());
-        match snapshots.hooks.may_restore(self.snapshot, &path, size).await {
+        let manifest = &checked.manifest;
+        match snapshots
+            .hooks
+            .may_restore(self.snapshot, &path, manifest.ticks, manifest.bytes())
+            .await
+        {
             Err(HandlerError::Refused(_, why)) => {
                 Err(Obstacle::Failed(self.partitions.clone(), why))
             }

@@ -33,7 +33,7 @@ impl Lead {
         placement: &Placement,
         known: &Known,
     ) {
-        let unchanged_for = self.members.1.elapsed();
+        let unchanged_for = self.members_changed.elapsed();
         let leads = snapshots.log.is_leader();
         let is_due = if snapshots.expected.locked().is_empty() {
             self.asked.is_none() || (leads && self.is_stale(PATIENCE / 2))

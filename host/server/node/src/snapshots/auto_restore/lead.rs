@@ -2,7 +2,7 @@
 //! node leads the log.
 
 use super::compat::of_older_program;
-use super::{CHECK_EVERY, members_key, propose_return};
+use super::{CHECK_EVERY, members_key, propose_step};
 use crate::log::wait;
 use crate::snapshots::Snapshots;
 use core::time::Duration;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 use zepto_cluster::recovery::files::Folder;
-use zepto_cluster::recovery::restore::{Inputs, PATIENCE, Return, next};
+use zepto_cluster::recovery::restore::{Inputs, PATIENCE, RestorePolicy, next};
 use zepto_cluster::topology::snapshots::Snapshots as Known;
 use zepto_cluster::topology::{Member, Placement};
 use zepto_control::ControlLog;
@@ -23,8 +23,9 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 /// What this node has seen.
 pub(super) struct Lead {
-    /// See [`members_key`], and when it last changed.
-    pub members: (u64, Instant),
+    /// See [`members_key`].
+    members_key: u64,
+    pub members_changed: Instant,
     /// When the nodes were last asked, unless members or version have changed since.
     pub asked: Option<Instant>,
 }
@@ -32,15 +33,19 @@ pub(super) struct Lead {
 /// Runs until the node ends.
 pub(crate) async fn run(snapshots: Arc<Snapshots>) {
     let state = snapshots.log.state();
-    let mut lead = Lead { members: (0, Instant::now()), asked: None };
+    let mut lead = Lead { members_key: 0, members_changed: Instant::now(), asked: None };
     let mut last_version = state.version();
     loop {
         let index = state.index();
         let version = state.version();
         let view = state.view();
         let placement = view.placement();
-        if members_key(placement) != lead.members.0 {
-            lead = Lead { members: (members_key(placement), Instant::now()), asked: None };
+        if members_key(placement) != lead.members_key {
+            lead = Lead {
+                members_key: members_key(placement),
+                members_changed: Instant::now(),
+                asked: None,
+            };
         }
         if core::mem::replace(&mut last_version, version) != version {
             lead.asked = None;
@@ -75,7 +80,7 @@ impl Lead {
             folders,
             which: snapshots.which,
             is_new: is_new(snapshots, known),
-            is_patient: self.members.1.elapsed() < PATIENCE,
+            is_patient: self.members_changed.elapsed() < PATIENCE,
             now_ms: snapshots.env.wall_ms(),
         }
     }
@@ -83,8 +88,8 @@ impl Lead {
     async fn step(&mut self, snapshots: &Snapshots, placement: &Placement, known: &Known) {
         let may_resume = snapshots.may_return()
             && placement.offline().next().is_some()
-            && self.members.1.elapsed() >= PATIENCE;
-        let is_due = placement.returns.is_running()
+            && self.members_changed.elapsed() >= PATIENCE;
+        let is_due = placement.auto_restores.is_running()
             || (is_new(snapshots, known) && self.asked.is_none())
             || (may_resume && self.is_stale(PATIENCE / 2));
         if !is_due {
@@ -93,7 +98,7 @@ impl Lead {
         self.asked = Some(Instant::now());
         let (folders, _) = folders(snapshots, placement, true).await;
         if let Some(step) = next(&self.input(snapshots, placement, known, &folders))
-            && !propose_return(snapshots, step).await
+            && !propose_step(snapshots, step).await
         {
             self.asked = None;
         }
@@ -102,7 +107,9 @@ impl Lead {
 
 /// Whether the cluster may still begin with the ticks of another one.
 fn is_new(snapshots: &Snapshots, known: &Known) -> bool {
-    snapshots.is_new && snapshots.which == Return::Latest && known.restores.iter().next().is_none()
+    snapshots.is_new
+        && snapshots.which == RestorePolicy::Latest
+        && known.restores.iter().next().is_none()
 }
 
 /// What the members that answer have in their folders, and whether any runs an older program.
@@ -124,7 +131,11 @@ pub(super) async fn folders(
             }
             Ok(_) => None,
             Err(error) => {
-                tracing::debug!(node = member.name, error, "a node did not tell what it has saved");
+                tracing::debug!(
+                    node = member.name,
+                    error = error.to_string(),
+                    "a node did not tell what it has saved"
+                );
                 None
             }
         }

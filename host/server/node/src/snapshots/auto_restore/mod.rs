@@ -17,8 +17,8 @@ use crate::service::refusal::refused;
 use compat::propose_restore;
 use core::time::Duration;
 use zepto_cluster::topology::Placement;
+use zepto_cluster::topology::auto_restores::AutoRestoreStep;
 use zepto_cluster::topology::restores::{RestoreEnd, RestoreStep};
-use zepto_cluster::topology::returns::ReturnStep;
 use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
 use zepto_core::hash::mix;
@@ -27,7 +27,7 @@ use zepto_rpc::HandlerError;
 
 /// Longest time between two checks of the log.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// Attempts to cancel a return whose parts advance meanwhile.
+/// Attempts to cancel an automatic restore whose parts advance meanwhile.
 const CANCEL_ATTEMPTS: usize = 5;
 
 /// Changes whenever a member starts or ends.
@@ -37,9 +37,9 @@ fn members_key(placement: &Placement) -> u64 {
     words.fold(u64::from(placement.copies), |key, word| mix(key ^ word).wrapping_add(1))
 }
 
-/// Proposes a step of a return. Returns whether it took effect.
-async fn propose_return(snapshots: &Snapshots, step: ReturnStep) -> bool {
-    propose(snapshots, Command::Return(Box::new(step))).await
+/// Proposes a step of an automatic restore. Returns whether it took effect.
+async fn propose_step(snapshots: &Snapshots, step: AutoRestoreStep) -> bool {
+    propose(snapshots, Command::AutoRestore(Box::new(step))).await
 }
 
 impl Snapshots {
@@ -54,15 +54,15 @@ impl Snapshots {
         for _ in 0..CANCEL_ATTEMPTS {
             let view = state.view();
             let known = state.snapshots().unwrap_or_default();
-            let returns = &view.placement().returns;
+            let auto_restores = &view.placement().auto_restores;
             let open = known.restores.iter().find_map(|restore| {
                 Some((restore.id, restore.parts.iter().find(|part| part.end.is_none())?.node))
             });
-            if returns.is_running() {
-                let seen = returns.changed;
+            if auto_restores.is_running() {
+                let seen = auto_restores.changed;
                 let at_ms = self.env.wall_ms();
                 let cancelled_by = cancelled_by.to_owned();
-                propose_return(self, ReturnStep::End { seen, at_ms, cancelled_by }).await;
+                propose_step(self, AutoRestoreStep::End { seen, at_ms, cancelled_by }).await;
             } else if let Some((id, node)) = open {
                 let end = RestoreEnd::Failed(format!("{cancelled_by} has cancelled the return"));
                 propose_restore(self, RestoreStep::End { id, node, end }).await;

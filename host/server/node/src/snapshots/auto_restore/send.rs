@@ -2,7 +2,7 @@
 
 use super::attempt::{Attempt, Obstacle};
 use super::compat::send_before_returns;
-use super::{CHECK_EVERY, members_key, propose_return};
+use super::{CHECK_EVERY, members_key, propose_step};
 use crate::log::wait;
 use crate::snapshots::Snapshots;
 use core::time::Duration;
@@ -11,7 +11,9 @@ use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 use zepto_cluster::recovery::restore::for_folder;
 use zepto_cluster::topology::Placement;
-use zepto_cluster::topology::returns::{Outcome, Part, PartStage, ReturnStep, shortened};
+use zepto_cluster::topology::auto_restores::{
+    AutoRestoreStep, Outcome, Part, PartStage, shortened,
+};
 use zepto_control::ControlLog;
 use zepto_core::lock::Lock;
 use zepto_rpc::Backoff;
@@ -41,9 +43,14 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
         let is_own = |part: &&Part| part.is_open() && part.source.node == snapshots.node;
         // Only an attempt finds that files can be read again, and none comes without a part.
         snapshots.notes.unreadable.locked().retain(|name, _| {
-            placement.returns.parts.iter().filter(is_own).any(|part| part.source.snapshot == *name)
+            placement
+                .auto_restores
+                .parts
+                .iter()
+                .filter(is_own)
+                .any(|part| part.source.snapshot == *name)
         });
-        for part in placement.returns.parts.iter().filter(is_own) {
+        for part in placement.auto_restores.parts.iter().filter(is_own) {
             obstacles.extend(send_part(&snapshots, part, view.index(), full > 0).await.err());
         }
         for restore in known.restores.iter() {
@@ -63,7 +70,7 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
         let until = Instant::now() + pause;
         let is_same = |now: &Placement| {
             members_key(now) == members
-                && now.returns.is_running() == placement.returns.is_running()
+                && now.auto_restores.is_running() == placement.auto_restores.is_running()
         };
         while Instant::now() < until && is_same(state.view().placement()) {
             wait::for_change(state, state.index(), CHECK_EVERY).await;
@@ -71,7 +78,7 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
     }
 }
 
-/// What an obstacle makes the return wait for.
+/// What an obstacle makes the automatic restore wait for.
 pub(super) fn waits_for(snapshots: &Snapshots, obstacle: &Obstacle) -> Option<String> {
     let node = &snapshots.name;
     match obstacle {
@@ -94,11 +101,11 @@ async fn send_part(
     let partitions = &part.source.partitions;
     let attempt = Attempt { snapshots, snapshot, partitions };
     let report = |outcome| {
-        propose_return(snapshots, ReturnStep::Report { part: part.producer, begun, outcome })
+        propose_step(snapshots, AutoRestoreStep::Report { part: part.producer, begun, outcome })
     };
     let is_wanted = || {
         let view = snapshots.log.state().view();
-        let now = view.placement().returns.part(part.producer);
+        let now = view.placement().auto_restores.part(part.producer);
         now.is_some_and(|now| now.is_open() && now.source == part.source)
             && view.placement().keeps_sent(part, begun)
     };

@@ -34,7 +34,7 @@ fn peer(bytes: &mut Vec<u8>, id: &str, incarnation: u64, ip: u32, host: &str) {
 }
 
 /// A datagram in which a member reports `count` other members, numbered from `first`.
-fn gossip(first: u32, count: u32, (id_bytes, host): (usize, &str), state: u8) -> Vec<u8> {
+fn gossip(first: u32, count: u32, id_bytes: usize, host: &str, state: u8) -> Vec<u8> {
     let member = |bytes: &mut Vec<u8>, at: u32| {
         peer(bytes, &format!("{at:0id_bytes$}"), 1, 0x0a01_0000 + at, host);
     };
@@ -88,7 +88,7 @@ fn flood(id_bytes: usize, host_bytes: usize) {
     let most = 10_000.min((7 << 20) / (760 + 6 * text_bytes as u32));
     for (state, wanted) in [(ALIVE, most * 94 / 100..=most + 1), (DOWN, 2..=2)] {
         for first in (1..most + 2 * count).step_by(count as usize) {
-            let bytes = gossip(first, count, (id_bytes, host), state);
+            let bytes = gossip(first, count, id_bytes, host, state);
             deliver(&mut runner, &Delivery::datagram(bound.unwrap(), "10.1.0.0:7946", &bytes));
         }
         // Timers send probes and updates to other members.

@@ -12,6 +12,7 @@ use tokio::task::JoinHandle;
 use zepto_apiserver::{DEADLINE, Double};
 use zepto_plugin::config::{Limits, PluginConfig};
 use zepto_plugin::context::Setting;
+use zepto_plugin::error::CommandError;
 use zepto_plugin::file::PluginFile;
 use zepto_plugin::grant::{Grant, Grants};
 use zepto_plugin::manager::{Command, Handle, Manager, Parts, Report};
@@ -151,7 +152,7 @@ impl Node {
     }
 
     /// Passes another configuration to the plugin.
-    pub async fn configure(&self, double: &Double, more: &Value) -> Result<(), String> {
+    pub async fn configure(&self, double: &Double, more: &Value) -> Result<(), CommandError> {
         let (reply, answer) = oneshot::channel();
         let configure = Command::Configure(configuration(double, more), reply);
         assert!(self.handle.commands.send(configure).await.is_ok());

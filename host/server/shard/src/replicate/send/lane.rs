@@ -131,13 +131,13 @@ impl<T: Transport> SendLane<T> {
         self.room() >= SLOTS_PER_TICK && self.unsent_watermarks.is_empty()
     }
 
-    /// The same, and for the record that asks for a sync at the end of the batch.
+    /// Whether the record that asks for a sync at the end of the batch fits behind one more tick.
     #[inline]
     pub fn has_room_to_sync(&self) -> bool {
         self.room() > SLOTS_PER_TICK
     }
 
-    /// Both, for several ticks.
+    /// Whether there is room for so many ticks with their records, and for a sync.
     pub fn has_room_for(&self, ticks: u64) -> bool {
         self.room() > ticks * SLOTS_PER_TICK && self.unsent_watermarks.is_empty()
     }
@@ -240,7 +240,7 @@ impl<T: Transport> SendLane<T> {
     pub fn send_commit_watermark(&mut self, partition: PartitionId, ledger: &Ledger) {
         let epoch = ledger.epoch(partition);
         if self.bound.get(partition.0 as usize) != Some(&epoch) {
-            self.open(partition, epoch, ledger.store.next_sequence(partition).unwrap_or(1));
+            self.open(partition, epoch, ledger.store().next_sequence(partition).unwrap_or(1));
         }
         self.push_commit_watermark(partition, Some(ledger.unsettled(partition)));
     }
@@ -384,7 +384,7 @@ impl<T: Transport> SendLane<T> {
                     Some(control) => control.ok().and_then(|control| control.partition()),
                 };
                 let begin = match control {
-                    Some(Ok(Control::BeginFill { epoch, .. })) => Some(epoch),
+                    Some(Ok(Control::BeginFill(begin))) => Some(begin.epoch),
                     _ => None,
                 };
                 if let Some(partition) =
@@ -395,7 +395,8 @@ impl<T: Transport> SendLane<T> {
             }
         }
         self.sender.release(settled);
-        (self.acknowledged, self.consumed) = (settled, consumed);
+        self.acknowledged = settled;
+        self.consumed = consumed;
         self.memory.acknowledge(settled);
         Ok(())
     }

@@ -67,7 +67,7 @@ pub(crate) struct SendLanes<T: Transport> {
     reported: BTreeMap<(PartitionId, NodeId), Epoch>,
     /// Partitions whose unsettled ticks must be sent again, because copies may lack them.
     pub(crate) uncommitted: BTreeSet<PartitionId>,
-    /// The programs of all members know the question for room.
+    /// Whether replicas are asked for room. Set once all members run a release that can answer.
     pub(crate) asks_for_room: bool,
     /// See [`Allowance::pages`].
     pub(crate) pages: Option<PageSize>,
@@ -231,7 +231,8 @@ impl<T: Transport> SendLanes<T> {
     /// room.
     #[inline(never)]
     pub fn send(&mut self, run: &Run<'_>, producer: u32, ledger: &mut Ledger) {
-        let Some(id) = ledger.producers.get_mut(producer).map(|sequences| sequences.producer())
+        let Some(id) =
+            ledger.producers_mut().get_mut(producer).map(|sequences| sequences.producer())
         else {
             return;
         };
@@ -251,7 +252,7 @@ impl<T: Transport> SendLanes<T> {
     /// agree that their copies are the owner's. The caller has checked the room.
     pub fn confirm(&mut self, partition: PartitionId, ledger: &Ledger) {
         let epoch = ledger.epoch(partition);
-        let next = ledger.store.next_sequence(partition).unwrap_or(1);
+        let next = ledger.store().next_sequence(partition).unwrap_or(1);
         let route = *self.route(partition);
         for lane in route.lanes() {
             let lane = &mut self.lanes[usize::from(*lane)];
@@ -275,7 +276,7 @@ impl<T: Transport> SendLanes<T> {
             return None;
         }
         let epoch = ledger.epoch(partition);
-        let next = ledger.store.next_sequence(partition)?;
+        let next = ledger.store().next_sequence(partition)?;
         let positions = places.iter().map(|place| {
             let lane = &mut self.lanes[usize::from(*place)];
             lane.rebind(partition, epoch, next, ledger.commit_watermark(partition));
@@ -319,9 +320,9 @@ impl<T: Transport> SendLanes<T> {
     ) -> Result<Draft, NoPage> {
         let mut lanes = self.lanes.iter_mut().filter(|lane| lane.to.node == node);
         let supply = lanes.find_map(|lane| lane.backfill.supply(fetch.partition));
-        let (Some(supply), Some(size), Some(view)) = (supply, self.pages, &self.view) else {
-            return Err(NoPage::End);
-        };
+        let supply = supply.ok_or(NoPage::End)?;
+        let size = self.pages.ok_or(NoPage::End)?;
+        let view = self.view.as_ref().ok_or(NoPage::End)?;
         let is_optional = is_optional(view.placement(), self.me.node, fetch.partition);
         supply.draft(ledger, fetch, size, is_optional.then_some(&mut self.pace))
     }
@@ -350,12 +351,17 @@ impl<T: Transport> SendLanes<T> {
     }
 
     /// Sends ticks that copies lack; returns the number of slots.
-    pub fn fill(&mut self, ledger: &mut Ledger, now: Nanos) -> usize {
+    pub fn fill(
+        &mut self,
+        ledger: &mut Ledger,
+        unchecked: &BTreeSet<PartitionId>,
+        now: Nanos,
+    ) -> usize {
         if self.lanes.iter().all(|lane| lane.backfill.is_idle()) {
             return 0;
         }
         // Only pages can have cold ticks.
-        if self.pages.is_none() && ledger.store.has_history() {
+        if self.pages.is_none() && ledger.store().has_history() {
             return 0;
         }
         let mut changed = Vec::new();
@@ -369,8 +375,13 @@ impl<T: Transport> SendLanes<T> {
         for lane in self.lanes.iter_mut().filter(|lane| now >= lane.backfill.rests_until) {
             let ticks = self.pace.ticks();
             let is_limited = self.pace.is_limited();
-            let mut allowance =
-                Allowance { is_optional: &is_optional, ticks, is_limited, pages: self.pages };
+            let mut allowance = Allowance {
+                is_optional: &is_optional,
+                ticks,
+                is_limited,
+                pages: self.pages,
+                unchecked,
+            };
             sent += lane.fill(ledger, now, &mut allowance, &mut changed);
             self.pace.spend(ticks - allowance.ticks);
             if let Some(partition) = lane.backfill.too_slow(&is_optional) {
@@ -443,7 +454,7 @@ impl<T: Transport> SendLanes<T> {
             _ if lane.memory.is_awaited_by(partition) => {}
             _ if has_no_room && lane.memory.is_asked() => {
                 lane.backfill.cancel(partition);
-                lane.memory.refuse_copy(partition, ledger.store.bytes_of(partition), now);
+                lane.memory.refuse_copy(partition, ledger.store().bytes_of(partition), now);
             }
             // The replica knows a newer epoch. Nothing can begin here before that view arrives.
             Some(epoch) if epoch == held && reason == Refusal::StaleEpoch => {
@@ -457,7 +468,7 @@ impl<T: Transport> SendLanes<T> {
                 );
                 // A copy that is in sync has the settled ticks.
                 let settled = if filling { 1 } else { ledger.unsettled(partition) };
-                let end = ledger.store.next_sequence(partition).unwrap_or(1);
+                let end = ledger.store().next_sequence(partition).unwrap_or(1);
                 let rewind = ChangeKind::Rewind { node, settled: settled.clamp(1, end), end };
                 self.diverged.insert((partition, node), (held, rewind));
             }
@@ -478,7 +489,7 @@ impl<T: Transport> SendLanes<T> {
         let Some(place) = self.lanes.iter().position(|lane| lane.number == number) else { return };
         let lane = self.lanes.remove(place);
         tracing::warn!(to = %lane.to.node, "lost the lane to a replica; opening another one");
-        ledger.counters.broken_lanes += 1;
+        ledger.counters_mut().broken_lanes += 1;
         let Some(view) = self.view.clone() else { return };
         if Defect::LostLaneCountsAsTaken.planted() {
             return;
@@ -500,7 +511,7 @@ impl<T: Transport> SendLanes<T> {
         )
     }
 
-    /// The same for slots that the replica has taken, whatever its disk does.
+    /// The position up to which a replica has taken slots, even if its journal lacks them.
     pub fn consumed(&self, number: u32) -> u64 {
         let lane = self.lanes.iter().find(|lane| lane.number == number);
         lane.map_or(u64::MAX, SendLane::consumed)

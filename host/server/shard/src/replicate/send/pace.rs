@@ -19,7 +19,8 @@ pub(crate) struct Pace {
 
 impl Pace {
     pub fn set(&mut self, bytes_per_s: u64) {
-        (self.bytes_per_s, self.allowance) = (bytes_per_s, 0);
+        self.bytes_per_s = bytes_per_s;
+        self.allowance = 0;
     }
 
     pub fn is_limited(&self) -> bool {
@@ -34,7 +35,7 @@ impl Pace {
         self.allowance = (self.allowance + u128::from(self.bytes_per_s) * passed).min(most);
     }
 
-    /// The allowance is enough for one tick in any case.
+    /// The largest allowance. It is enough for one tick, however low the limit is.
     fn most(&self) -> u128 {
         let least = u128::from(SLOT_BYTES) * 1_000_000_000;
         (u128::from(self.bytes_per_s) * u128::from(KEPT_NS)).max(least)

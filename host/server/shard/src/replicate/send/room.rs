@@ -83,7 +83,8 @@ impl Room {
         self.state != State::NotAsked
     }
 
-    /// Whether ticks have to wait for the first answer. Otherwise each new lane would bring more.
+    /// Whether ticks have to wait for the replica's first answer. Otherwise a full replica would
+    /// get further ticks with every new lane.
     #[inline]
     pub fn is_unknown(&self) -> bool {
         self.state == State::Unknown

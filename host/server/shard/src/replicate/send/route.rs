@@ -19,7 +19,7 @@ pub(crate) struct Route {
     binding: u8,
     /// Every replica that is in sync, or may be by now, has a lane and counts as a copy.
     pub is_complete: bool,
-    /// Also, there are as many copies as declared.
+    /// The route is complete, and there are as many copies as declared.
     pub has_enough_copies: bool,
     /// A replica that is in sync, or may be by now, is full.
     pub has_full_replica: bool,
@@ -107,7 +107,7 @@ impl<'a> Targets<'a> {
     pub fn of(view: &'a View, me: Identity, partition: PartitionId) -> Option<Self> {
         let placement = view.placement();
         let assignment = placement.assignment(partition)?;
-        if assignment.owner() != Some(me.node) || placement.is_mending(partition) {
+        if assignment.owner() != Some(me.node) || placement.is_repairing(partition) {
             return None;
         }
         let member = placement.member(me.node)?;

@@ -112,7 +112,7 @@ impl<T: Transport> SendLanes<T> {
         self.rebuild_some((0..count as u32).map(PartitionId), ledger);
     }
 
-    /// The same if only the routes of some partitions may have changed.
+    /// Computes the routes of some partitions again. The lanes must still have their places.
     pub(super) fn rebuild_some(
         &mut self,
         partitions: impl Iterator<Item = PartitionId>,

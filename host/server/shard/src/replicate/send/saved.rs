@@ -18,14 +18,14 @@ const SHARE_WITHIN: Duration = Duration::from_millis(500);
 /// The disk at the other end of one lane.
 #[derive(Debug, Default)]
 pub(crate) struct Saved {
-    /// It has the slots below this one. `None` before the first question: until then, the replica
-    /// acknowledges the end of a fill only once it is synced.
+    /// The replica has synced the slots below this index. `None` before the first question: until
+    /// then, it acknowledges the end of a fill only once that is synced.
     pub below: Option<u64>,
     /// The end of the slots that it is syncing, and the time of the next question about them.
     syncing: Option<(u64, Nanos)>,
     /// The slot of the question without an answer.
     asked: Option<u64>,
-    /// Since when a copy waits for others.
+    /// Since when a finished copy has waited for others to share its sync.
     sharing: Option<Nanos>,
 }
 
@@ -42,7 +42,8 @@ impl Saved {
         }
         self.sharing = None;
         let end = self.syncing.map_or(index, |(end, _)| end);
-        (self.syncing, self.asked) = (Some((end, now.after(ASK_AGAIN_AFTER))), Some(index));
+        self.syncing = Some((end, now.after(ASK_AGAIN_AFTER)));
+        self.asked = Some(index);
         self.below.get_or_insert(0);
         Some(Control::IsSynced { again: end < index })
     }

@@ -103,7 +103,7 @@ impl<T: Transport> SendLanes<T> {
     #[cold]
     fn send_all_watermarks(&mut self, place: usize, ledger: &Ledger) {
         let is_unsettled = |partition: &PartitionId| {
-            let end = ledger.store.next_sequence(*partition).unwrap_or(1);
+            let end = ledger.store().next_sequence(*partition).unwrap_or(1);
             self.route(*partition).lanes().contains(&(place as u16))
                 && ledger.unsettled(*partition) < end
         };

@@ -12,7 +12,7 @@ pub(super) fn earlier_rows(
     partition: PartitionId,
     sequences: Range<u64>,
 ) -> Option<Stage> {
-    ledger.store.copy_partition(partition, sequences).map(Stage::Earlier)
+    ledger.store().copy_partition(partition, sequences).map(Stage::Earlier)
 }
 
 impl Backfill {

@@ -13,7 +13,7 @@ mod send;
 use crate::fetch::{PageSize, Supply};
 use crate::replicate::send::saved::Saved;
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::defect::Defect;
 use zepto_core::limits::{FILL_AGAIN_MS, FILL_AGAIN_MS_MAX, FILL_BATCH, FILL_WAITING_MAX};
@@ -36,6 +36,8 @@ pub(crate) struct Allowance<'a> {
     pub is_limited: bool,
     /// `None` while the cluster has a version in which copies fetch nothing.
     pub pages: Option<PageSize>,
+    /// The partitions whose fills must not begin yet, because their cold ticks are being checked.
+    pub unchecked: &'a BTreeSet<PartitionId>,
 }
 
 /// What a copy needs.

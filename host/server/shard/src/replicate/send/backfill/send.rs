@@ -8,13 +8,25 @@ use core::time::Duration;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
 use zepto_core::limits::{FILL_BATCH, FILL_RECENT_MAX, FILL_WAITING_MAX};
-use zepto_core::slot::{self, Control, Slot};
+use zepto_core::slot::{self, BeginFill, Control, Slot};
 use zepto_core::time::Nanos;
 use zepto_transport::Transport;
 
 /// Pause after a step that had nothing to send, for each copy that fetches. A step looks at all of
 /// them, and a move has hundreds.
 const REST_FOR: Duration = Duration::from_micros(2);
+
+/// The ticks that a backfill or repair brings.
+struct Extent {
+    /// A copy that catches up keeps its own ticks below this sequence. Zero for any other.
+    from: u64,
+    /// The ticks from this sequence on go first, through the lane.
+    unsettled: u64,
+    /// Whether the copy fetches the earlier ticks in pages.
+    fetches: bool,
+    /// See [`Job::counts_when_complete`].
+    counts_when_complete: bool,
+}
 
 impl<T: Transport> SendLane<T> {
     /// Sends part of what the copies lack, as far as there is room, and returns the number of
@@ -56,24 +68,23 @@ impl<T: Transport> SendLane<T> {
     fn tend_supplies(&mut self, ledger: &Ledger, size: PageSize) {
         let due = self.backfill.jobs.iter().filter_map(|(&partition, job)| match job.supply()? {
             Supply { is_over: true, .. } => Some((partition, None)),
-            supply => Some((
-                partition,
-                Some(supply.due((ledger, partition), self.backfill.waiting, size)?),
-            )),
+            supply => {
+                Some((partition, Some(supply.due(ledger, partition, self.backfill.waiting, size)?)))
+            }
         });
         for (partition, frontier) in Vec::from_iter(due.take(FILL_BATCH)) {
             if !self.has_room() {
                 return;
             }
             let epoch = ledger.epoch(partition);
-            let next = ledger.store.next_sequence(partition).unwrap_or(1);
+            let next = ledger.store().next_sequence(partition).unwrap_or(1);
             self.bind(partition, epoch, next, ledger);
-            let at = (epoch, self.head());
+            let index = self.head();
             if let Some(frontier) = frontier
                 && let Some(Job { stage: Stage::Fetching(supply), waiting, .. }) =
                     self.backfill.jobs.get_mut(&partition)
             {
-                let record = supply.tell(partition, frontier, at);
+                let record = supply.tell(partition, frontier, epoch, index);
                 let left = (*waiting).min(next.saturating_sub(frontier) as usize);
                 self.backfill.waiting -= core::mem::replace(waiting, left) - left;
                 self.push(&record.slot());
@@ -82,14 +93,13 @@ impl<T: Transport> SendLane<T> {
         }
     }
 
-    /// Begins a backfill or repair from the queue if there is room; returns whether it took one.
-    fn begin_next(
-        &mut self,
+    /// The queued repair, or else the backfill, that may begin now.
+    fn next_due(
+        &self,
         ledger: &Ledger,
         now: Nanos,
         allowance: &Allowance<'_>,
-        changed: &mut Vec<PartitionId>,
-    ) -> bool {
+    ) -> Option<(PartitionId, Need)> {
         let has_room = self.backfill.waiting + self.backfill.expected <= FILL_WAITING_MAX / 4;
         // New ticks wait at the replica until a copy is complete. With a limit, copies take longer,
         // so there is one at a time.
@@ -102,44 +112,33 @@ impl<T: Transport> SendLane<T> {
             ledger.epoch(**partition) > queued.beyond
                 && now >= queued.from
                 && !ledger.has_undeleted(**partition)
-                && (queued.need.keeps() || !ledger.unchecked.contains(*partition))
+                && (queued.need.keeps() || !allowance.unchecked.contains(*partition))
                 && !(is_busy && queued.need == Need::Fill && is_optional(**partition))
         };
         let Queue { repairs, fills } = &self.backfill.queued;
         let next = repairs.iter().find(due);
         let next = next.or_else(|| if has_room { fills.iter().find(due) } else { None });
-        let Some((&partition, &Queued { need, .. })) = next else { return false };
+        next.map(|(partition, queued)| (*partition, queued.need))
+    }
+
+    /// Begins a backfill or repair from the queue if there is room; returns whether it took one.
+    fn begin_next(
+        &mut self,
+        ledger: &Ledger,
+        now: Nanos,
+        allowance: &Allowance<'_>,
+        changed: &mut Vec<PartitionId>,
+    ) -> bool {
+        let Some((partition, need)) = self.next_due(ledger, now, allowance) else { return false };
         let epoch = ledger.epoch(partition);
-        let Some(next) = ledger.store.next_sequence(partition) else {
+        let Some(next) = ledger.store().next_sequence(partition) else {
             // The partition is not open, so there is nothing to copy.
             self.backfill.queued.remove(partition);
             return true;
         };
-        // Cold ticks never go through a lane. In-sync copies have them.
-        let border = ledger.store.border(partition);
-        let settled =
-            if need.keeps() { border } else { border.min(ledger.recorded_settled(partition)) };
-        let commit_watermark = ledger.unsettled(partition).max(settled);
-        // A new copy with more unsettled ticks than `FILL_RECENT_MAX` counts only when complete.
-        let unsettled = if need.keeps() {
-            commit_watermark
-        } else {
-            commit_watermark.max(next.saturating_sub(FILL_RECENT_MAX)).max(border)
-        };
-        // Where retention has overtaken a copy, only pages tell which of its ticks may stay. It
-        // could not follow them with cold ticks.
-        let kept_from = ledger.store.kept_from(partition).unwrap_or(1);
         let has_pages = allowance.pages.is_some();
-        let from = self.caught_up_from(ledger, partition).filter(|from| (2..=next).contains(from));
-        let from = from
-            .filter(|from| {
-                !need.keeps() && (has_pages && !ledger.store.has_history() || kept_from <= *from)
-            })
-            .unwrap_or(0);
-        let commit_watermark = commit_watermark.max(from);
-        let unsettled = unsettled.max(from);
-        let fetches =
-            has_pages && !need.keeps() && unsettled > 1 && from < unsettled.max(kept_from);
+        let Extent { from, unsettled, fetches, counts_when_complete } =
+            self.extent(ledger, partition, need, next, has_pages);
         let begun = self.head();
         let keep = need.keeps();
         let earlier = if fetches {
@@ -150,9 +149,8 @@ impl<T: Transport> SendLane<T> {
         } else {
             super::compat::earlier_rows(ledger, partition, from..unsettled)
         };
-        let (Some(recent), Some(earlier)) =
-            (ledger.store.copy_partition(partition, unsettled..next), earlier)
-        else {
+        let recent = ledger.store().copy_partition(partition, unsettled..next);
+        let Some((recent, earlier)) = recent.zip(earlier) else {
             self.backfill.queued.remove(partition);
             return true;
         };
@@ -161,14 +159,12 @@ impl<T: Transport> SendLane<T> {
         }
         self.backfill.queued.remove(partition);
         let fetches = fetches.then(|| ledger.deleted(partition));
-        self.push(
-            &Control::BeginFill { partition, epoch, next, unsettled, keep, from, fetches }.slot(),
-        );
+        let begin = BeginFill { partition, epoch, next, unsettled, keep, from, fetches };
+        self.push(&Control::BeginFill(begin).slot());
         self.push_commit_watermark(partition, ledger.commit_watermark(partition));
         self.note_bound(partition, epoch);
-        let producers = ledger.producers.known_in(partition).collect();
+        let producers = ledger.producers().known_in(partition).collect();
         let stage = Stage::Unsettled(recent, Box::new(earlier));
-        let counts_when_complete = unsettled > commit_watermark;
         // In a repair, only ticks that the replica lacked wait there.
         let expected = if need.keeps() { 0 } else { (next - unsettled) as usize };
         self.backfill.expected += expected;
@@ -189,9 +185,45 @@ impl<T: Transport> SendLane<T> {
         true
     }
 
+    /// Decides which of the ticks below `next` a copy gets, and how.
+    fn extent(
+        &self,
+        ledger: &Ledger,
+        partition: PartitionId,
+        need: Need,
+        next: u64,
+        has_pages: bool,
+    ) -> Extent {
+        // Cold ticks never go through a lane. In-sync copies have them.
+        let border = ledger.store().border(partition);
+        let settled =
+            if need.keeps() { border } else { border.min(ledger.recorded_settled(partition)) };
+        let commit_watermark = ledger.unsettled(partition).max(settled);
+        // A new copy with more unsettled ticks than `FILL_RECENT_MAX` counts only when complete.
+        let unsettled = if need.keeps() {
+            commit_watermark
+        } else {
+            commit_watermark.max(next.saturating_sub(FILL_RECENT_MAX)).max(border)
+        };
+        // Where retention has overtaken a copy, only pages tell which of its ticks may stay. It
+        // could not follow them with cold ticks.
+        let kept_from = ledger.store().kept_from(partition).unwrap_or(1);
+        let from = self.caught_up_from(ledger, partition).filter(|from| (2..=next).contains(from));
+        let from = from
+            .filter(|from| {
+                !need.keeps() && (has_pages && !ledger.store().has_history() || kept_from <= *from)
+            })
+            .unwrap_or(0);
+        let commit_watermark = commit_watermark.max(from);
+        let unsettled = unsettled.max(from);
+        let fetches =
+            has_pages && !need.keeps() && unsettled > 1 && from < unsettled.max(kept_from);
+        Extent { from, unsettled, fetches, counts_when_complete: unsettled > commit_watermark }
+    }
+
     /// The sequence from which the replica lacks ticks, if its journal has the earlier ones.
     fn caught_up_from(&self, ledger: &Ledger, partition: PartitionId) -> Option<u64> {
-        let placement = ledger.view.as_ref()?.placement();
+        let placement = ledger.view()?.placement();
         let copy = placement.journals.offered(self.to.node, partition)?;
         let from = placement.catches_up_from(self.to.node, partition);
         let from = from.or(Defect::FillMixesHistories.planted().then_some(copy.end))?;
@@ -225,7 +257,7 @@ impl<T: Transport> SendLane<T> {
         let Some(partition) = next else { return false };
         let is_optional = (allowance.is_optional)(partition);
         let epoch = ledger.epoch(partition);
-        let next = ledger.store.next_sequence(partition).unwrap_or(1);
+        let next = ledger.store().next_sequence(partition).unwrap_or(1);
         let before = self.head();
         // The epoch may have changed since the beginning.
         self.bind(partition, epoch, next, ledger);
@@ -256,7 +288,7 @@ impl<T: Transport> SendLane<T> {
             job.expected -= sent;
             self.backfill.expected -= sent;
         }
-        ledger.counters.rows_copied += rows.len() as u64;
+        ledger.counters_mut().rows_copied += rows.len() as u64;
         if !rows.is_empty() {
             let digest = rows.iter().fold(0, |sum: u64, row| sum.wrapping_add(slot::digest(row)));
             let count = rows.len() as u32;
@@ -279,7 +311,7 @@ impl<T: Transport> SendLane<T> {
         while self.fill_room() >= 3 {
             let job = self.backfill.jobs.get_mut(&partition);
             let Some(index) = job.and_then(|job| job.producers.pop()) else { return };
-            let Some(sequences) = ledger.producers.get_mut(index) else { continue };
+            let Some(sequences) = ledger.producers_mut().get_mut(index) else { continue };
             let last = sequences.last(partition);
             self.introduce(index, sequences.producer());
             self.push(&Control::Accepted { index, partition, last }.slot());
@@ -289,7 +321,7 @@ impl<T: Transport> SendLane<T> {
     /// Moves a copy to its next stage if this one is done; returns whether it counts from now on.
     fn advance_stage(&mut self, partition: PartitionId) -> bool {
         let Some(mut job) = self.backfill.jobs.remove(&partition) else { return false };
-        let before = matches!(job.stage, Stage::Unsettled(..));
+        let was_unsettled = matches!(job.stage, Stage::Unsettled(..));
         job.stage = match job.stage {
             Stage::Unsettled(copy, earlier)
                 if copy.is_done() && job.producers.is_empty() && !job.need.keeps() =>
@@ -298,7 +330,7 @@ impl<T: Transport> SendLane<T> {
             }
             stage => stage,
         };
-        let all = match &job.stage {
+        let is_all_sent = match &job.stage {
             Stage::Unsettled(copy, _) => {
                 copy.is_done() && job.producers.is_empty() && job.need.keeps()
             }
@@ -307,11 +339,11 @@ impl<T: Transport> SendLane<T> {
             Stage::Fetching(supply) => supply.is_over,
             Stage::Sent(_) | Stage::Complete => false,
         };
-        if all && self.has_room() {
+        if is_all_sent && self.has_room() {
             self.push(&Control::Filled { partition, rows: job.rows }.slot());
             job.stage = Stage::Sent(self.head());
         }
-        let counts = before && !matches!(job.stage, Stage::Unsettled(..));
+        let counts = was_unsettled && !matches!(job.stage, Stage::Unsettled(..));
         if counts {
             // Retention may have dropped some of these rows.
             self.backfill.expected -= core::mem::take(&mut job.expected);

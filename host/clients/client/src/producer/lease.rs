@@ -1,5 +1,5 @@
-//! Commands that compare their rows with the stored ticks take turns. Otherwise two would find the
-//! same row missing, and both store it.
+//! The lease on a table. A command holds it while it compares its rows with the stored ticks.
+//! Otherwise two commands would find the same row missing, and both store it.
 
 use crate::connection::ask::if_supported;
 use crate::producer::sending::STALLED_AFTER;
@@ -13,43 +13,44 @@ use zepto_cluster::topology::writers::{Scope, WriterStep};
 use zepto_core::Epoch;
 
 const RENEW_EVERY: Duration = Duration::from_secs(1);
-const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// Answers of the log without a renewal, after which the holder is fenced. They are counted, so
-/// that a time without a leader costs nobody the turn.
-const SILENT_LOOKS: u32 = 25;
-/// Time for the log to note the end. Without that, the turn expires.
+const POLL_EVERY: Duration = Duration::from_millis(200);
+/// The holder is fenced after this many answers of the log without a renewal. Answers are counted
+/// instead of time, so that no lease expires while the log has no leader.
+const SILENT_POLLS_MAX: u32 = 25;
+/// Time for the log to record the end of a lease. If it does not, the lease expires.
 const END_WITHIN: Duration = Duration::from_secs(2);
 
-/// A turn, which is renewed until it is dropped.
+/// A lease, which is renewed until it is dropped.
 #[derive(Debug)]
-pub struct Turn {
+pub struct Lease {
     client: Client,
     holder: u64,
     token: Epoch,
     _renewing: Task,
 }
 
-impl Turn {
-    /// Waits for the turn of a table, or of all, as long as its holder runs. Calls `waits` once if
-    /// there is a holder. `None` if the cluster is too old to have turns.
+impl Lease {
+    /// Waits for the lease on a table, or on all, as long as its holder renews it. Calls `waits`
+    /// once if there is a holder. `None` if the cluster is too old to have leases.
     pub async fn take(
         client: &Client,
         table: Option<u16>,
         waits: impl FnOnce(),
     ) -> Result<Option<Self>, ClientError> {
         let patient = client.patient();
-        let scope = Scope::Turn(table);
+        let scope = Scope::Lease(table);
         let holder = random();
         let mut waits = Some(waits);
         let mut seen = None;
-        let mut looks = 0;
+        let mut silent_polls = 0;
         loop {
             let until = Instant::now() + STALLED_AFTER;
             let Some(held) = if_supported(patient.held_at(&scope, until).await)? else {
                 return Ok(None);
             };
-            looks = if core::mem::replace(&mut seen, held) == held { looks + 1 } else { 0 };
-            if held.is_none() || looks >= SILENT_LOOKS {
+            silent_polls =
+                if core::mem::replace(&mut seen, held) == held { silent_polls + 1 } else { 0 };
+            if held.is_none() || silent_polls >= SILENT_POLLS_MAX {
                 // Slow disks delay the answer, so renewals begin now.
                 let _renewing = Task(spawn(&Handle::current(), renew(client.clone(), holder)));
                 let take =
@@ -63,12 +64,14 @@ impl Turn {
                     }));
                 }
             }
-            waits.take().into_iter().for_each(|waits| waits());
-            sleep(LOOK_EVERY).await;
+            if let Some(waits) = waits.take() {
+                waits();
+            }
+            sleep(POLL_EVERY).await;
         }
     }
 
-    /// Has owners refuse the ticks of a new producer once the turn is over.
+    /// Has owners refuse the ticks of a new producer once the lease has ended.
     pub fn bind(&self, producer: &mut TickProducer) {
         producer.producer.set_token(self.token);
     }

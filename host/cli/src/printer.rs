@@ -21,8 +21,8 @@ pub async fn print(text: String) -> Result<(), Failure> {
     printed.map_err(|error| Failure::failed("cannot write the output", error))?
 }
 
-/// How ticks are shown.
-pub struct Shown {
+/// Formats batches of ticks, and keeps the names of symbols and the widths of columns between them.
+pub struct TickPrinter {
     pub names: BTreeMap<u32, String>,
     /// `None` for a table.
     lines: Option<Lines>,
@@ -30,10 +30,11 @@ pub struct Shown {
     pub zone: TimeZone,
 }
 
-impl Shown {
+impl TickPrinter {
     /// Begins the output. That of CSV has a header, unless an earlier run has printed it.
     pub async fn begin(
-        (csv, json): (bool, bool),
+        csv: bool,
+        json: bool,
         zone: TimeZone,
         has_header: bool,
     ) -> Result<Self, Failure> {
@@ -42,6 +43,7 @@ impl Shown {
         Ok(Self { names: BTreeMap::new(), lines: text.map(Lines::new), widths: Vec::new(), zone })
     }
 
+    /// Asks the cluster for the names of those symbol ids that have none yet.
     pub async fn learn_names(
         &mut self,
         client: &Client,
@@ -60,6 +62,7 @@ impl Shown {
         Ok(())
     }
 
+    /// Formats the next ticks. A symbol whose name is unknown is left empty.
     pub fn text(&mut self, ticks: &[Tick]) -> String {
         let name = |tick: &Tick| self.names.get(&tick.symbol).map_or("", String::as_str);
         if let Some(lines) = &mut self.lines {

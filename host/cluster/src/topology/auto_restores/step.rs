@@ -1,10 +1,10 @@
-//! How entries of the log advance and end a return. Part of `apply`.
+//! How entries of the log advance and end an automatic restore. Part of `apply`.
 
 use super::super::copies::Tally;
 use super::super::jobs::JobId;
 use super::super::restores::{Restore, RestoreEnd, RestorePart};
 use super::super::{Event, FeedPosition, Member, Placement, Refused, Topology};
-use super::{Awaited, FeedNumbers, Part, PartStage, Returned, Returns, Served, Source};
+use super::{AutoRestores, Awaited, FeedNumbers, Part, PartStage, Returned, Served, Source};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use zepto_core::partitions::Partitions;
 /// Parts that the log remembers after their end.
 const CHECKED_MAX: usize = 256;
 
-/// A step of a return, as an entry of the log. `seen` is [`Returns::changed`] as the leader knew
-/// it: a step that comes late is refused.
+/// A step of an automatic restore, as an entry of the log. `seen` is [`AutoRestores::changed`] as
+/// the leader knew it: a step that comes late is refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ReturnStep {
+pub enum AutoRestoreStep {
     /// Tells nodes what to send. Partitions that have ticks of another part begin empty.
     Assign {
         /// See above.
@@ -41,7 +41,7 @@ pub enum ReturnStep {
         /// How the attempt went.
         outcome: Outcome,
     },
-    /// Ends the return. Partitions whose parts were not sent have lost their ticks.
+    /// Ends the automatic restore. Partitions whose parts were not sent have lost their ticks.
     End {
         /// See above.
         seen: u64,
@@ -96,19 +96,23 @@ fn producer(epoch: Epoch, number: usize) -> ProducerId {
 }
 
 impl Topology {
-    pub(in super::super) fn step_return(&mut self, epoch: Epoch, step: &ReturnStep) -> Result {
-        let returns = &self.placement.returns;
+    pub(in super::super) fn step_auto_restore(
+        &mut self,
+        epoch: Epoch,
+        step: &AutoRestoreStep,
+    ) -> Result {
+        let auto_restores = &self.placement.auto_restores;
         match step {
             _ if !self.placement.has_histories() => invalid("the cluster version has no returns"),
-            ReturnStep::Assign { seen, .. } | ReturnStep::End { seen, .. }
-                if *seen != returns.changed =>
+            AutoRestoreStep::Assign { seen, .. } | AutoRestoreStep::End { seen, .. }
+                if *seen != auto_restores.changed =>
             {
                 invalid("the return has changed meanwhile")
             }
-            ReturnStep::Assign { at_ms, sources, .. } => {
+            AutoRestoreStep::Assign { at_ms, sources, .. } => {
                 self.placement.assign(epoch, *at_ms, sources)
             }
-            ReturnStep::Resume { seen, partitions } => {
+            AutoRestoreStep::Resume { seen, partitions } => {
                 let placement = &self.placement;
                 let is_same =
                     |p: &PartitionId| placement.assignments[p.0 as usize].epoch.0 <= *seen;
@@ -119,23 +123,23 @@ impl Topology {
                 }
                 self.placement.reassign_offline(epoch, &offline)
             }
-            _ if !returns.is_running() => invalid("no ticks are returning"),
-            ReturnStep::Wait(why) => {
+            _ if !auto_restores.is_running() => invalid("no ticks are returning"),
+            AutoRestoreStep::Wait(why) => {
                 let why = shortened(why);
-                Arc::make_mut(&mut self.placement.returns).waits_for.clone_from(&why);
+                Arc::make_mut(&mut self.placement.auto_restores).waits_for.clone_from(&why);
                 Ok(Event::return_waits(why))
             }
-            ReturnStep::Report { part, begun, outcome } => {
-                self.placement.report(epoch, (*part, *begun), outcome)
+            AutoRestoreStep::Report { part, begun, outcome } => {
+                self.placement.report(epoch, *part, *begun, outcome)
             }
-            ReturnStep::End { at_ms, cancelled_by, .. } => {
+            AutoRestoreStep::End { at_ms, cancelled_by, .. } => {
                 Ok(self.end_return(epoch, *at_ms, cancelled_by))
             }
         }
     }
 
     fn end_return(&mut self, epoch: Epoch, at_ms: u64, cancelled_by: &str) -> Vec<Event> {
-        let before = Arc::clone(&self.placement.returns);
+        let before = Arc::clone(&self.placement.auto_restores);
         let sent = |partition| {
             let mut parts = before.parts_of(partition).filter(|part| !part.has_failed()).peekable();
             let first = parts.peek().copied();
@@ -170,13 +174,19 @@ impl Topology {
                     history.source.unwrap_or(u64::MAX).min(source.index)
                 }
             });
-            (history.returned, history.awaited) = (source.map(Returned::of), None);
+            history.returned = source.map(Returned::of);
+            history.awaited = None;
         }
         let numbers = self.placement.kept_numbers(epoch);
         let changed = epoch.0;
         let checked = before.checked.clone();
-        self.placement.returns =
-            Arc::new(Returns { histories, changed, numbers, checked, ..Returns::default() });
+        self.placement.auto_restores = Arc::new(AutoRestores {
+            histories,
+            changed,
+            numbers,
+            checked,
+            ..AutoRestores::default()
+        });
         let why = match cancelled_by {
             "" => "its node was removed from the cluster".to_owned(),
             by => shortened(&format!("{by} has cancelled the return")),
@@ -187,7 +197,7 @@ impl Topology {
         }
         let mut events = Vec::new();
         if !cancelled_by.is_empty() {
-            events.push(Event::ReturnCancelled(shortened(cancelled_by)));
+            events.push(Event::AutoRestoreCancelled(shortened(cancelled_by)));
         }
         if let Some(first) = before.parts.first() {
             let at_ms = if before.begun_ms == 0 { at_ms } else { before.begun_ms };
@@ -195,7 +205,7 @@ impl Topology {
             let is_foreign = first.source.is_foreign;
             let restores = &mut Arc::make_mut(&mut self.snapshots).restores;
             restores.push(Restore { id, at_ms, is_foreign, parts });
-            events.push(Event::ReturnEnded);
+            events.push(Event::AutoRestoreEnded);
         }
         events.extend(tally.events());
         events
@@ -206,8 +216,8 @@ impl Placement {
     fn assign(&mut self, epoch: Epoch, at_ms: u64, sources: &[Source]) -> Result {
         let Some(first) = sources.first() else { return invalid("nothing returns") };
         let is_foreign = first.is_foreign;
-        let returns = &self.returns;
-        let mut kinds = sources.iter().chain(returns.parts.iter().map(|part| &part.source));
+        let auto_restores = &self.auto_restores;
+        let mut kinds = sources.iter().chain(auto_restores.parts.iter().map(|part| &part.source));
         if kinds.any(|source| source.is_foreign != is_foreign) {
             return invalid("the ticks of two clusters cannot return together");
         }
@@ -221,10 +231,11 @@ impl Placement {
         if all.len() != count {
             return invalid("a partition returns from two snapshots");
         }
-        let begun: Vec<PartitionId> = all.iter().filter(|p| returns.has_begun(*p)).collect();
-        let is_mixed = |p: &PartitionId| returns.awaits(*p).is_none_or(|one| one.is_mixed);
+        let begun: Vec<PartitionId> = all.iter().filter(|p| auto_restores.has_begun(*p)).collect();
+        let is_mixed = |p: &PartitionId| auto_restores.awaits(*p).is_none_or(|one| one.is_mixed);
         if begun.iter().any(|partition| is_foreign || is_mixed(partition))
-            || (!is_foreign && all.iter().any(|partition| returns.awaits(partition).is_none()))
+            || (!is_foreign
+                && all.iter().any(|partition| auto_restores.awaits(partition).is_none()))
         {
             return invalid("a partition has other ticks");
         }
@@ -232,29 +243,31 @@ impl Placement {
         if !Defect::SourcesAreMixed.planted() {
             self.begin_empty(epoch, &begun, &mut tally);
         }
-        let returns = Arc::make_mut(&mut self.returns);
-        returns.take_from_parts(&all);
+        let auto_restores = Arc::make_mut(&mut self.auto_restores);
+        auto_restores.take_from_parts(&all);
         for (number, source) in sources.iter().enumerate() {
             let producer = producer(epoch, number);
             let stage = PartStage::Open(String::new());
-            returns.parts.push(Part { producer, source: source.clone(), is_checked: false, stage });
+            auto_restores.parts.push(Part {
+                producer,
+                source: source.clone(),
+                is_checked: false,
+                stage,
+            });
         }
-        for history in returns.histories.iter_mut().filter(|_| is_foreign) {
+        for history in auto_restores.histories.iter_mut().filter(|_| is_foreign) {
             let nothing = Awaited::of(epoch.0, epoch.0, Served::default());
             history.awaited = Some(Awaited { is_mixed: true, ..nothing });
         }
-        returns.begun_ms = if returns.begun_ms == 0 { at_ms } else { returns.begun_ms };
-        (returns.changed, returns.waits_for) = (epoch.0, String::new());
+        auto_restores.begun_ms =
+            if auto_restores.begun_ms == 0 { at_ms } else { auto_restores.begun_ms };
+        auto_restores.changed = epoch.0;
+        auto_restores.waits_for = String::new();
         Ok([Event::RestoreBegan(all.len())].into_iter().chain(tally.events()).collect())
     }
 
-    fn report(
-        &mut self,
-        epoch: Epoch,
-        (id, begun): (ProducerId, u64),
-        outcome: &Outcome,
-    ) -> Result {
-        let parts = &self.returns.parts;
+    fn report(&mut self, epoch: Epoch, id: ProducerId, begun: u64, outcome: &Outcome) -> Result {
+        let parts = &self.auto_restores.parts;
         let Some(place) = parts.iter().position(|part| part.producer == id && part.is_open())
         else {
             return invalid("this part of the return has ended");
@@ -262,15 +275,18 @@ impl Placement {
         if matches!(outcome, Outcome::Sent { .. }) && !self.keeps_sent(&parts[place], begun) {
             return invalid("a partition has lost the ticks that were sent");
         }
-        let returns = Arc::make_mut(&mut self.returns);
-        let part = &mut returns.parts[place];
+        let auto_restores = Arc::make_mut(&mut self.auto_restores);
+        let part = &mut auto_restores.parts[place];
         let node = part.source.node;
         let snapshot = part.source.snapshot.clone();
         let events = match outcome {
             Outcome::Checked => {
-                returns.checked.extend((!part.is_checked).then_some(id));
-                returns.checked.drain(..returns.checked.len().saturating_sub(CHECKED_MAX));
-                (part.is_checked, part.stage) = (true, PartStage::Open(String::new()));
+                auto_restores.checked.extend((!part.is_checked).then_some(id));
+                auto_restores
+                    .checked
+                    .drain(..auto_restores.checked.len().saturating_sub(CHECKED_MAX));
+                part.is_checked = true;
+                part.stage = PartStage::Open(String::new());
                 Vec::new()
             }
             Outcome::Waits(why) => {
@@ -279,7 +295,7 @@ impl Placement {
             }
             Outcome::Sent { ticks, feeds, numbers } => {
                 part.stage = PartStage::Sent { ticks: *ticks, numbers: numbers.clone() };
-                returns.feeds = Some(earliest(returns.feeds.take(), feeds));
+                auto_restores.feeds = Some(earliest(auto_restores.feeds.take(), feeds));
                 vec![Event::RestoreEnded(node, snapshot, RestoreEnd::Complete(*ticks))]
             }
             Outcome::Failed(partitions, why) => {
@@ -288,12 +304,12 @@ impl Placement {
                 failed.source.partitions = part.source.partitions.without(&rest);
                 failed.producer = producer(epoch, 0);
                 part.source.partitions = rest;
-                returns.parts.push(failed);
-                returns.parts.retain(|part| !part.source.partitions.is_empty());
+                auto_restores.parts.push(failed);
+                auto_restores.parts.retain(|part| !part.source.partitions.is_empty());
                 vec![Event::RestoreEnded(node, snapshot, RestoreEnd::Failed(shortened(why)))]
             }
         };
-        returns.changed = epoch.0;
+        auto_restores.changed = epoch.0;
         Ok(events)
     }
 
@@ -303,10 +319,11 @@ impl Placement {
         all.all(|(partition, one)| one.base_epoch.0 <= begun || !part.feeds(partition))
     }
 
-    /// The numbers of feeds that the log keeps after the end of a return, the newest first.
+    /// The numbers of feeds that the log keeps after the end of an automatic restore, the newest
+    /// first.
     fn kept_numbers(&self, epoch: Epoch) -> Vec<(u64, FeedNumbers)> {
         let mut kept: Vec<(u64, FeedNumbers)> = Vec::new();
-        for part in self.returns.parts.iter().filter(|part| !part.source.is_foreign) {
+        for part in self.auto_restores.parts.iter().filter(|part| !part.source.is_foreign) {
             let PartStage::Sent { numbers, .. } = &part.stage else { continue };
             for FeedNumbers { feed, last } in numbers {
                 let own = last.iter().copied().filter(|(partition, _)| part.feeds(*partition));
@@ -316,7 +333,7 @@ impl Placement {
                 }
             }
         }
-        kept.extend(self.returns.numbers.iter().cloned());
+        kept.extend(self.auto_restores.numbers.iter().cloned());
         let mut room = if Defect::FeedNumbersForgotten.planted() { 0 } else { FEED_NUMBERS_MAX };
         kept.retain_mut(|(ended, numbers)| {
             numbers.last.retain(|(partition, _)| self.is_older(*partition, *ended));
@@ -328,7 +345,7 @@ impl Placement {
     }
 }
 
-impl Returns {
+impl AutoRestores {
     /// Whether ticks of a partition may have been sent. The partition is numbered like those of the
     /// parts.
     pub fn has_begun(&self, partition: PartitionId) -> bool {

@@ -1,4 +1,4 @@
-//! Copies with damaged checkpoints mend each other at their start.
+//! Copies with damaged checkpoints repair each other at their start.
 
 use crate::journal::{
     SHORT_LOG, assert_summary, crash, in_memory, journaled, kill_all, wait_checkpoint,
@@ -35,7 +35,7 @@ fn rows() -> impl Iterator<Item = u64> {
 }
 
 /// Starts the nodes, checks that they have all ticks, and returns their logs.
-fn mend(site: Site) -> String {
+fn repair(site: Site) -> String {
     let mut site = with_two_flips(site);
     site.start(site.all());
     for _ in 0..2 {
@@ -54,12 +54,12 @@ fn mend(site: Site) -> String {
 
 #[test]
 fn one_wrong_bit_in_each_copy_costs_no_tick() {
-    let log = mend(in_memory(2, SHORT_LOG));
+    let log = repair(in_memory(2, SHORT_LOG));
     assert!(log.contains("mended a copy"), "{log}");
 }
 
 /// A start reads only the ticks that may be unsettled, so it finds both bits, one or none.
 #[test]
 fn one_wrong_bit_in_each_history_costs_no_tick() {
-    mend(journaled(2, SHORT_LOG));
+    repair(journaled(2, SHORT_LOG));
 }

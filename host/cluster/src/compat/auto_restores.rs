@@ -4,13 +4,13 @@
 //! partitions take other ticks while theirs return. So every partition without a restore since it
 //! was last empty may await ticks, and is mixed.
 
+use crate::topology::auto_restores::{AutoRestores, Awaited, History, Served};
 use crate::topology::restores::{RestoreEnd, Restores};
-use crate::topology::returns::{Awaited, History, Returns, Served};
 use crate::topology::{Assignment, Placement, Refused, Topology};
 use std::sync::Arc;
 use zepto_abi::PartitionId;
 
-impl Returns {
+impl AutoRestores {
     /// The state that follows from the restores of an older cluster version.
     pub fn inherited(placement: &Placement, restores: &Restores) -> Self {
         let history = |(partition, assignment): (PartitionId, &Assignment)| {
@@ -48,12 +48,12 @@ impl Topology {
         if restores.is_sending(&self.placement) {
             return Err(Refused::Invalid("ticks are returning from snapshots".into()));
         }
-        let mut returns = Returns::inherited(&self.placement, restores);
+        let mut auto_restores = AutoRestores::inherited(&self.placement, restores);
         // A cluster that was just founded has never had a tick.
         if self.symbols.count() == 0 {
-            returns.histories.iter_mut().for_each(|history| history.awaited = None);
+            auto_restores.histories.iter_mut().for_each(|history| history.awaited = None);
         }
-        self.placement.returns = Arc::new(returns);
+        self.placement.auto_restores = Arc::new(auto_restores);
         Arc::make_mut(&mut self.snapshots).restores.interrupt();
         Ok(())
     }

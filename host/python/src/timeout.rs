@@ -1,5 +1,5 @@
-//! Makes the user's timeout hold. By itself, the client gives up a silent node within seconds,
-//! but lets work that has begun wait for a failover.
+//! Enforces the user's timeout. Without this, the client would give up a silent node within
+//! seconds, but let work that has begun wait for a failover.
 
 use crate::errors::is_unavailable;
 use core::time::Duration;
@@ -20,7 +20,8 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// The result of some calls, or [`ClientError::Unknown`].
+    /// Waits for `calls`, but fails with [`ClientError::Unknown`] once a node is silent for the
+    /// limit.
     pub(crate) async fn guard<T>(
         &self,
         calls: impl Future<Output = Result<T, ClientError>>,
@@ -32,7 +33,8 @@ impl Watchdog {
         }
     }
 
-    /// Waits until, for the whole limit, an owner has not served and `progress` has not changed.
+    /// Returns a message once an owner has not answered for the length of the limit, while
+    /// `progress` has not changed. Without a limit, it never returns.
     pub(crate) async fn silence(&self, progress: impl Fn() -> u64) -> String {
         let Some(limit) = self.limit else { return core::future::pending().await };
         loop {
@@ -44,7 +46,7 @@ impl Watchdog {
             };
             let served = async {
                 sleep(ASK_AFTER).await;
-                timeout(limit, persist(Duration::MAX, is_unavailable, || self.client.cut())).await
+                timeout(limit, retry(Duration::MAX, is_unavailable, || self.client.cut())).await
             };
             tokio::select! {
                 () = moved => {}
@@ -56,16 +58,16 @@ impl Watchdog {
     }
 }
 
-/// Repeats a call that is harmless to repeat while its error `may_pass`, until `within` is over.
-/// The first attempt has all the time that it needs: it may have many answers.
-pub(crate) async fn persist<T, F: Future<Output = Result<T, ClientError>>>(
+/// Repeats a call while its error `is_transient`, until `within` is over. The call must be safe to
+/// repeat. The first attempt has no time limit, because it may consist of many requests.
+pub(crate) async fn retry<T, F: Future<Output = Result<T, ClientError>>>(
     within: Duration,
-    may_pass: impl Fn(&ClientError) -> bool,
+    is_transient: impl Fn(&ClientError) -> bool,
     call: impl Fn() -> F,
 ) -> Result<T, ClientError> {
     let begun = Instant::now();
     let mut result = call().await;
-    while result.as_ref().is_err_and(&may_pass) {
+    while result.as_ref().is_err_and(&is_transient) {
         let again = async {
             sleep(PAUSE).await;
             call().await

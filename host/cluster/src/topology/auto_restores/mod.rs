@@ -1,9 +1,11 @@
-//! The return of ticks: which partitions wait for ticks from snapshots, and what brings them back.
+//! The automatic restore of ticks: which partitions wait for ticks from snapshots, and what brings
+//! them back.
 //!
-//! A partition that begins empty again *awaits* its ticks. Until the return ends, it takes only the
-//! ticks of its [`Part`], so it never holds anything that is not in a file. That is what makes a
-//! return safe to interrupt: a stop has nothing to save, and after a kill the same part is sent
-//! again. A part always has the same producer id, so owners store each of its ticks once.
+//! A partition that begins empty again *awaits* its ticks. Until the automatic restore ends, it
+//! takes only the ticks of its [`Part`], so it never holds anything that is not in a file. That is
+//! what makes a return safe to interrupt: a stop has nothing to save, and after a kill the same
+//! part is sent again. A part always has the same producer id, so owners store each of its ticks
+//! once.
 //!
 //! The log also keeps the [`History`] of each partition. It tells which files the ticks in memory
 //! come from, and so which files a newer one may replace. A file is placed in that history by the
@@ -11,7 +13,7 @@
 
 mod step;
 
-pub use step::{Outcome, ReturnStep, shortened};
+pub use step::{AutoRestoreStep, Outcome, shortened};
 
 use super::restores::{RestoreEnd, RestorePart};
 use super::{Assignment, FeedPosition, Member, Placement};
@@ -25,10 +27,10 @@ use zepto_core::hash::digest;
 use zepto_core::limits::IN_SYNC_MAX;
 use zepto_core::partitions::Partitions;
 
-/// The return that is running, and the history of all partitions. Empty before
+/// The automatic restore that is running, and the history of all partitions. Empty before
 /// [`Version::RETURNS`](zepto_core::version::Version::RETURNS).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Returns {
+pub struct AutoRestores {
     /// By partition.
     pub(crate) histories: Paged<History>,
     /// Index of the last entry that changed what is awaited or sent.
@@ -200,7 +202,7 @@ impl Part {
     }
 }
 
-impl Returns {
+impl AutoRestores {
     pub(crate) fn new(histories: Vec<History>, changed: u64) -> Self {
         Self { histories: histories.into(), changed, ..Self::default() }
     }
@@ -274,12 +276,13 @@ impl Placement {
     /// The first index of a file whose ticks a partition is known to have.
     pub fn origin(&self, partition: PartitionId) -> u64 {
         let since = || self.assignment(partition).map_or(u64::MAX, |one| one.base_epoch.0);
-        self.returns.history(partition).map_or_else(since, |history| history.origin)
+        self.auto_restores.history(partition).map_or_else(since, |history| history.origin)
     }
 
     /// The numbers of a feed's last rows that came back with the ticks of partitions.
     pub fn returned_numbers(&self, feed: ProducerId) -> impl Iterator<Item = (PartitionId, u64)> {
-        let own = self.returns.numbers.iter().filter(move |(_, numbers)| numbers.feed == feed);
+        let own =
+            self.auto_restores.numbers.iter().filter(move |(_, numbers)| numbers.feed == feed);
         own.flat_map(|(ended, numbers)| {
             numbers.last.iter().copied().filter(|(partition, _)| self.is_older(*partition, *ended))
         })
@@ -287,13 +290,13 @@ impl Placement {
 
     /// The feeds that have [`Self::returned_numbers`].
     pub fn returned_feeds(&self) -> impl Iterator<Item = ProducerId> + '_ {
-        self.returns.numbers.iter().map(|(_, numbers)| numbers.feed)
+        self.auto_restores.numbers.iter().map(|(_, numbers)| numbers.feed)
     }
 
     /// Whether every partition has its rows of a feed, or awaits them.
     pub fn has_rows(&self, position: &FeedPosition) -> bool {
         (0..).map(PartitionId).zip(&self.assignments).all(|(partition, assignment)| {
-            let awaited = self.returns.awaits(partition).filter(|awaited| !awaited.is_mixed);
+            let awaited = self.auto_restores.awaits(partition).filter(|awaited| !awaited.is_mixed);
             awaited.map_or(assignment.base_epoch.0, |awaited| awaited.from) <= position.since.0
         })
     }
@@ -305,7 +308,7 @@ impl Placement {
 
     /// Whether the log keeps the history of partitions.
     pub(crate) fn has_histories(&self) -> bool {
-        !self.returns.histories.is_empty()
+        !self.auto_restores.histories.is_empty()
     }
 
     /// Notes that a partition takes ticks with the copies that it has now. See [`Served::by`].
@@ -320,7 +323,7 @@ impl Placement {
         let is_proposed = by.is_some() && !Defect::EarlierStopIsWhole.planted();
         if self.has_histories() && (is_proposed || owner.is_some_and(Member::is_active)) {
             let served = Served { index: epoch.0, by, holders: assignment.copies };
-            Arc::make_mut(&mut self.returns).histories[partition].served = served;
+            Arc::make_mut(&mut self.auto_restores).histories[partition].served = served;
         }
     }
 
@@ -328,15 +331,17 @@ impl Placement {
     /// node that has stopped before stays a holder: its file may be the best one, though not whole.
     pub(super) fn note_counted_fills(&mut self, epoch: Epoch) {
         let copies = usize::from(self.copies);
-        for partition in 0..self.returns.histories.len() {
+        for partition in 0..self.auto_restores.histories.len() {
             if let Some(one) = self.assignments.get(partition).filter(|one| one.epoch == epoch)
                 && (one.in_sync().count() + 1..=one.count()).contains(&copies)
                 && let Some(owner) = one.owner().and_then(|owner| self.member(owner))
                 && owner.is_active()
             {
                 let by = Some((owner.id, owner.incarnation));
-                let served = &mut Arc::make_mut(&mut self.returns).histories[partition].served;
-                (served.index, served.by) = (epoch.0, by);
+                let served =
+                    &mut Arc::make_mut(&mut self.auto_restores).histories[partition].served;
+                served.index = epoch.0;
+                served.by = by;
             }
         }
     }
@@ -363,17 +368,17 @@ impl Placement {
         if !self.has_histories() || partitions.is_empty() {
             return;
         }
-        let is_interrupted = !self.returns.parts.is_empty();
-        let returns = Arc::make_mut(&mut self.returns);
-        let is_foreign = returns.parts.iter().any(|part| part.source.is_foreign);
+        let is_interrupted = !self.auto_restores.parts.is_empty();
+        let auto_restores = Arc::make_mut(&mut self.auto_restores);
+        let is_foreign = auto_restores.parts.iter().any(|part| part.source.is_foreign);
         let mut began_again = Vec::new();
         for partition in partitions {
             let Assignment { base_epoch, .. } = self.assignments[partition.0 as usize];
-            let history = &mut returns.histories[partition.0 as usize];
+            let history = &mut auto_restores.histories[partition.0 as usize];
             let new =
                 Awaited { is_interrupted, ..Awaited::of(base_epoch.0, epoch.0, history.served) };
             history.awaited = Some(match history.awaited {
-                _ if Defect::ReturnForgotten.planted() => new,
+                _ if Defect::AutoRestoreForgotten.planted() => new,
                 // Its own ticks may have been saved, so the choice of a file begins again.
                 Some(old) if old.is_mixed && !is_foreign => {
                     began_again.push(*partition);
@@ -383,32 +388,32 @@ impl Placement {
                 None => new,
             });
         }
-        if Defect::ReturnForgotten.planted() {
+        if Defect::AutoRestoreForgotten.planted() {
             began_again = partitions.to_vec();
         }
-        returns.take_from_parts(&began_again.into_iter().collect());
-        for part in &mut returns.parts {
+        auto_restores.take_from_parts(&began_again.into_iter().collect());
+        for part in &mut auto_restores.parts {
             if !part.has_failed() && partitions.iter().any(|partition| part.feeds(*partition)) {
                 part.stage = PartStage::Open(String::new());
             }
         }
-        returns.changed = epoch.0;
+        auto_restores.changed = epoch.0;
     }
 
     /// Notes that a partition may have lost some of its ticks: earlier files may have more, and a
     /// return has to send its parts again.
     pub(crate) fn note_shortened(&mut self, epoch: Epoch, partition: PartitionId) {
-        let returns = Arc::make_mut(&mut self.returns);
-        let Some(history) = returns.histories.get_mut(partition.0 as usize) else { return };
+        let auto_restores = Arc::make_mut(&mut self.auto_restores);
+        let Some(history) = auto_restores.histories.get_mut(partition.0 as usize) else { return };
         if history.awaited.is_none() {
             history.origin = epoch.0;
             return;
         }
-        let parts = returns.parts.iter_mut();
+        let parts = auto_restores.parts.iter_mut();
         for part in parts.filter(|part| !part.has_failed() && part.feeds(partition)) {
             part.stage = PartStage::Open(String::new());
         }
-        returns.changed = epoch.0;
+        auto_restores.changed = epoch.0;
     }
 
     /// Notes that an operator does not wait for the nodes that are not running.
@@ -416,7 +421,8 @@ impl Placement {
         let absent: Vec<NodeId> =
             self.members.iter().filter(|member| !member.takes_part()).map(|one| one.id).collect();
         for partition in partitions {
-            let history = Arc::make_mut(&mut self.returns).histories.get_mut(partition.0 as usize);
+            let history =
+                Arc::make_mut(&mut self.auto_restores).histories.get_mut(partition.0 as usize);
             let Some(awaited) = history.and_then(|history| history.awaited.as_mut()) else {
                 return;
             };
@@ -426,7 +432,7 @@ impl Placement {
     }
 }
 
-impl Returns {
+impl AutoRestores {
     /// Takes partitions away from the parts that were to send them.
     fn take_from_parts(&mut self, taken: &Partitions) {
         for part in self.parts.iter_mut().filter(|part| !part.has_failed()) {

@@ -1,4 +1,5 @@
-//! Why a write has ended early. Its thread notes that, and a thread of Python makes the exception.
+//! Why a write has ended early. The sending thread must not call Python, so it records the failure
+//! as plain data, and a thread of Python makes the exception.
 
 use crate::errors::{InputError, UnavailableError, WriteError, with};
 use pyo3::PyErr;
@@ -13,7 +14,7 @@ enum Cause {
 }
 
 #[derive(Clone)]
-pub(crate) struct Unwritten {
+pub(crate) struct WriteFailure {
     cause: Cause,
     text: String,
     file: Option<String>,
@@ -21,7 +22,7 @@ pub(crate) struct Unwritten {
     value: Option<String>,
 }
 
-impl Unwritten {
+impl WriteFailure {
     /// An input is refused before any row is sent.
     pub(crate) fn input(text: String) -> Self {
         Self { cause: Cause::Input, text, file: None, row: None, value: None }
@@ -56,7 +57,7 @@ impl Unwritten {
     }
 }
 
-impl From<Failure> for Unwritten {
+impl From<Failure> for WriteFailure {
     fn from(failure: Failure) -> Self {
         let input = Self::input(failure.to_string());
         match failure {

@@ -1,0 +1,146 @@
+//! Why a feed ends even if malformed rows are skipped. Messages name the option that helps.
+
+use thiserror::Error;
+use zepto_core::limits::JSON_LINE_BYTES_MAX;
+
+use super::{BadRow, Fault, NOT_LINES};
+use crate::flag::Flag;
+
+/// The reason of a [`FeedError::Unclear`](super::FeedError::Unclear).
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum UnclearError {
+    /// A line of JSON is longer than the limit.
+    #[error("a line of JSON is longer than {JSON_LINE_BYTES_MAX} bytes; {NOT_LINES}")]
+    LongJsonLine,
+    /// A key that the user has named appears after a similar one was read in its place.
+    #[error(
+        "the key `{key}` is not in the first lines, so `{other}` was read instead; write \
+         `{other}` if that is right, or else delete the rows so far, and remove the lines above \
+         this one"
+    )]
+    GuessedKey {
+        /// The named key.
+        key: String,
+        /// The key that was read.
+        other: String,
+    },
+    /// A key with a known name appears after the columns were chosen.
+    #[error(
+        "the key `{key}` is not in the first lines, and may change what a row means; name its \
+         value with {}, or add {}",
+        Flag::Named("columns"),
+        Flag::With("ignore", .key)
+    )]
+    LateKey {
+        /// Its path.
+        key: String,
+    },
+    /// The keys of a quote are in two lists.
+    #[error(
+        "bids and asks are in two lists, which are levels of a book and no quote; feed each as \
+         price and size, with {} or {}",
+        Flag::With("kind", "bid"),
+        Flag::With("kind", "ask")
+    )]
+    QuoteInTwoLists,
+    /// A line of JSON has prices or sizes at two depths.
+    #[error(
+        "prices or sizes are both in a list and beside it; name the keys of one of them with {}, \
+         and the others with {}",
+        Flag::Named("columns"),
+        Flag::Named("ignore")
+    )]
+    NestedPrices,
+    /// The pages of a Parquet row group do not fit the memory.
+    #[error(transparent)]
+    PagesTooLarge(Box<dyn std::error::Error + Send + Sync>),
+    /// A line among the rows of CSV is a different header.
+    #[error("another header follows, so the columns may change; split the file here")]
+    SecondHeader,
+    /// The symbol that the user has given for all rows is not valid.
+    #[error("{} `{name}`: {fault}", Flag::Named("symbol"))]
+    BadSymbolOption {
+        /// The symbol.
+        name: String,
+        /// What is wrong with it.
+        fault: Fault,
+    },
+    /// An export has ticks of more than one table.
+    #[error(
+        "has ticks of several tables; `snapshot restore` keeps them apart, and {} merges them",
+        Flag::With("ignore", "table_id")
+    )]
+    SeveralTables,
+    /// One symbol stands for several contracts, such as options with different strikes.
+    #[error(
+        "{symbol} has several values in the column `{column}`; give each contract a symbol of its \
+         own, as with {}, or add {} to merge them",
+        Flag::Columns(&[("suffix", .column)]),
+        Flag::With("ignore", .column)
+    )]
+    SeveralContracts {
+        /// The symbol.
+        symbol: String,
+        /// The column that tells them apart.
+        column: String,
+    },
+    /// One symbol would have the ticks of two exchanges.
+    #[error(
+        "{symbol} is of the exchange `{exchange}` here, but has ticks of {} already; {advice}",
+        .earlier.as_ref().map_or("another one".to_owned(), |name| format!("`{name}`"))
+    )]
+    SeveralExchanges {
+        /// The symbol.
+        symbol: String,
+        /// The exchange of this row.
+        exchange: String,
+        /// That of its earlier ticks, if the name is known.
+        earlier: Option<String>,
+        /// The options that keep the exchanges apart, or merge them.
+        advice: String,
+    },
+    /// A file has its oldest rows at its end, which is not written yet.
+    #[error(
+        "runs backward, and is still being written, so its oldest rows may be missing; feed it \
+         when it is complete, or add {} if it is",
+        Flag::On("complete")
+    )]
+    BackwardAndGrowing,
+    /// The times turn out to run backward, after rows were delivered in the order of the file.
+    #[error(
+        "the times run backward, so equal ones are stored in the wrong order; delete the rows so \
+         far, and add {}",
+        Flag::With("order", "backward")
+    )]
+    Backward,
+    /// The times are local, and their zone is unknown.
+    #[error(
+        "{because} says that the times are local; name their zone, such as {}, or {}",
+        Flag::With("timezone", "America/New_York"),
+        Flag::With("timezone", "UTC")
+    )]
+    LocalTimes {
+        /// What shows that they are local.
+        because: String,
+    },
+    /// The time is only a date, and a column that is not used may have the rest.
+    #[error(
+        "the column `{day}` has only the date, and `{clock}` may be the time of day: add {}, or \
+         {}",
+        Flag::Columns(&[("time", &format!("{day}+{clock}"))]),
+        Flag::With("ignore", .clock)
+    )]
+    DateWithoutClock {
+        /// The column of the date.
+        day: String,
+        /// The other column.
+        clock: String,
+    },
+    /// No price has shown which of its two scales a file of Databento has.
+    #[error("{}", Fault::PriceScaleUnclear)]
+    PriceScale,
+    /// The fault of one row shows that others, which look right, are misread.
+    #[error("{}", .0.what())]
+    Row(BadRow),
+}
