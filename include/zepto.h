@@ -766,7 +766,8 @@ typedef struct zepto_gaps {
   // Number of partitions whose ticks are still returning from snapshots.
   uint32_t returning_partitions;
   // When the node last noticed that ticks were lost, or may have been in a power cut, ns since
-  // 1970; 0 if not within a day.
+  // 1970; 0 if no loss is on record. With a journal, a loss stays on record until an operator
+  // clears it, otherwise for a day.
   uint64_t lost_at_ns;
   // Changes whenever a partition begins empty again or is shortened; 0 for an unknown symbol.
   uint64_t generation;

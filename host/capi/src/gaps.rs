@@ -16,7 +16,8 @@ pub struct zepto_gaps {
     /// Number of partitions whose ticks are still returning from snapshots.
     pub returning_partitions: u32,
     /// When the node last noticed that ticks were lost, or may have been in a power cut, ns since
-    /// 1970; 0 if not within a day.
+    /// 1970; 0 if no loss is on record. With a journal, a loss stays on record until an operator
+    /// clears it, otherwise for a day.
     pub lost_at_ns: u64,
     /// Changes whenever a partition begins empty again or is shortened; 0 for an unknown symbol.
     pub generation: u64,

@@ -96,7 +96,7 @@ impl Listener {
     /// Waits for the thread, and drops the argument of the callback.
     fn close(self) -> zepto_status {
         if !self.state.is_same_process() {
-            // The child does not have the thread.
+            // After a `fork`, the child process does not have the thread.
             core::mem::forget(self);
             return ZEPTO_OK;
         }

@@ -31,11 +31,11 @@ pub enum Broken<'a> {
 /// What the node does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reaction {
-    /// It stops its heartbeats at once, and ends.
+    /// The node stops its heartbeats at once, and ends.
     End,
-    /// It ends once other members own its partitions.
+    /// The node ends once other members own its partitions.
     HandOver,
-    /// It goes on without the part, and reports that.
+    /// The node goes on without the part, and reports that.
     GoOn,
 }
 

@@ -23,8 +23,8 @@ pub struct Started {
 }
 
 impl Started {
-    /// How far the wall clock has jumped ahead since. A jump back counts as none: of two times, the
-    /// earlier one deletes less.
+    /// How far the wall clock has jumped ahead since the node started. A jump back counts as none:
+    /// of two times, the earlier one deletes less.
     #[must_use]
     pub fn jump_ns(self, now: Nanos, wall_ns: u64) -> u64 {
         let expected_ns = self.wall_ns.saturating_add(now.0.saturating_sub(self.at.0));
@@ -35,8 +35,8 @@ impl Started {
     /// How far the wall clock may be ahead. A start with a wrong clock looks like a long stop, so
     /// at first, time goes on from the end of the last run.
     ///
-    /// Ticks expire at `age`. By then, all of the last run are too old on any clock, and a margin
-    /// would only let new ones fill the memory.
+    /// Ticks expire at `age`. By then, all ticks of the last run are too old on any clock, and a
+    /// margin would only let new ticks fill the memory.
     #[must_use]
     pub fn margin_ns(self, now: Nanos, wall_ns: u64, age: Duration) -> u64 {
         let last_run_ns =

@@ -26,7 +26,8 @@ pub fn departure(
     node: NodeId,
     is_silent: impl Fn(NodeId) -> bool,
 ) -> Departure {
-    // Until it sees that it leaves, a move may have made it the owner.
+    // Until the node sees itself as LEAVING, a move may have made it the owner without its
+    // knowledge.
     let is_active = placement.member(node).is_some_and(Member::is_active);
     let depends = |assignment: &Assignment| match assignment.owner() {
         Some(owner) if owner == node => true,

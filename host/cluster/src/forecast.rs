@@ -43,7 +43,7 @@ impl Forecast {
         Self { before, after: topology.placement }
     }
 
-    /// The same after members were told to leave; `None` if one of them cannot leave.
+    /// Like [`Self::of`], but after members were told to leave; `None` if one of them cannot leave.
     pub fn without(before: Placement, nodes: &[NodeId]) -> Option<Self> {
         let mut topology = newest(before.clone());
         for &node in nodes {
@@ -55,7 +55,7 @@ impl Forecast {
         Some(Self { before, ..Self::of(topology.placement) })
     }
 
-    /// The same with another number of copies; `None` if the log would refuse it.
+    /// Like [`Self::of`], but with another number of copies; `None` if the log would refuse it.
     pub fn with_copies(before: Placement, copies: u8) -> Option<Self> {
         let mut topology = newest(before.clone());
         let applied = topology.apply(before.index + 1, 0, &Command::Copies { copies });

@@ -40,7 +40,7 @@ pub struct Sizes {
     pub members: BTreeMap<NodeId, Memory>,
     /// The bytes of one copy of each partition.
     pub partitions: BTreeMap<PartitionId, u64>,
-    /// Whether all these are bytes on disks instead, because the cluster keeps history.
+    /// Whether the sizes are of disks instead of memory, because the cluster keeps history.
     pub are_on_disk: bool,
 }
 

@@ -6,13 +6,13 @@ use zepto_abi::{NodeId, PartitionId};
 /// How far a copy is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CopyStage {
-    /// It has not begun.
+    /// The copy has not begun.
     Pending,
     /// New ticks go to the copy, too. It is getting those that may be unsettled.
     DualWrite,
-    /// It is getting the earlier ticks.
+    /// The copy is getting the earlier ticks.
     Copying,
-    /// It has everything, and will soon be in sync.
+    /// The copy has everything, and will soon be in sync.
     Complete,
     /// The node has no room for it. Only since [`RETURNS`](crate::version::Version::RETURNS).
     NoRoom,

@@ -57,13 +57,13 @@ pub struct Sequences {
     seen: Nanos,
     /// The producer is only known from a journal, so it counts as idle. `seen` gives its order.
     is_replayed: bool,
-    /// It has sent to this shard itself, not only through an owner.
+    /// The producer has sent to this shard itself, not only through an owner.
     is_direct: bool,
     /// Number of lanes in which the producer is bound now.
     lanes: u32,
     /// The producer's current lane: the newest one that introduced it.
     session: u32,
-    /// The fencing token of that lane, or zero.
+    /// The fencing token of the current lane, or zero.
     token: Epoch,
     pages: Vec<Option<Box<[u64; PAGE]>>>,
 }
@@ -82,7 +82,7 @@ impl Sequences {
         }
     }
 
-    /// Sorts the one first that was seen longest ago.
+    /// A sort key that puts the least recently seen producer first.
     fn age_order(&self) -> impl Ord + use<> {
         (self.lanes > 0, !self.is_replayed, self.seen)
     }
@@ -221,7 +221,8 @@ impl Producers {
         {
             return Err(Refusal::LimitReached);
         }
-        // The other half is for owners, which cannot take back the ticks that they have stored.
+        // Half of the capacity is reserved for replicated producers: their owners cannot take back
+        // the ticks that they have stored.
         let index = self.bind_within(self.max.max(self.capacity / 2), producer, now)?;
         self.get_mut(index).into_iter().for_each(|one| one.is_direct = true);
         Ok(index)

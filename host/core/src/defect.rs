@@ -98,7 +98,8 @@ defects! {
     ComparesExpired,
     /// A node whose log a full disk has broken goes on sending heartbeats.
     GoesOnWithoutLog,
-    /// A partition that is emptied while its ticks return awaits only those that had returned.
+    /// A partition that is emptied while its ticks are being restored awaits only those that were
+    /// restored already.
     AutoRestoreForgotten,
     /// Files from before a loss are deleted for newer ones, which lack their ticks.
     LossReplacesFiles,
@@ -115,7 +116,8 @@ defects! {
     EarlierStopIsWhole,
     /// A partition that is open again takes the ticks of a part that is over.
     RetiredPartSends,
-    /// Any file counts as whole for a partition that was stopped just as its return ended.
+    /// Any file counts as whole for a partition that was stopped just as its automatic restore
+    /// ended.
     OlderFileIsWhole,
     /// A full replica refuses ticks that its owner has stored.
     FullReplicaRefuses,

@@ -28,7 +28,7 @@ pub enum Purpose {
         base_epoch: Epoch,
         /// The sequence after the hole.
         to: u64,
-        /// Its lowest and its highest series.
+        /// The lowest and the highest series of the hole.
         series: (SeriesKey, SeriesKey),
     },
     /// A new copy. The owner knows where its pages end.
@@ -37,9 +37,9 @@ pub enum Purpose {
         attempt: (Incarnation, u64),
         /// The node with the copy.
         node: NodeId,
-        /// The ticks that it has stored in this attempt; `None` before the first page.
+        /// The ticks that the copy has stored in this attempt; `None` before the first page.
         stored: Option<u64>,
-        /// Whether it takes no further page. It tells why when the owner ends the fill.
+        /// Whether the copy takes no further page. It tells why when the owner ends the fill.
         has_failed: bool,
     },
 }
@@ -55,7 +55,7 @@ pub struct Page {
     pub deleted: u64,
     /// Every later owner has the same ticks below this sequence. Zero if that is not told.
     pub settled: u64,
-    /// Whether it may have a hole among these ticks.
+    /// Whether the copy may have a hole among these ticks.
     pub has_holes: bool,
     /// `None` unless its retention has dropped ticks of this page or of later ones.
     pub retained: Option<Retained>,
@@ -80,7 +80,7 @@ pub enum NoPage {
 }
 
 impl Fetch {
-    /// Whether it asks for the ticks of a series.
+    /// Whether the request asks for the ticks of a series.
     pub fn wants(&self, key: SeriesKey) -> bool {
         match self.purpose {
             Purpose::Repair { series: (low, high), .. } => (low..=high).contains(&key),

@@ -11,7 +11,7 @@ pub const fn mix64(table: u16, symbol: u32) -> u64 {
     mix(((table as u64) << 32) | symbol as u64)
 }
 
-/// The same mix for any 64-bit key. The ring uses it for its tokens.
+/// The mix of [`mix64`] for any 64-bit key. The ring uses it for its tokens.
 #[inline(always)]
 pub const fn mix(key: u64) -> u64 {
     const A: u64 = 0x9E37_79B9_7F4A_7C15;

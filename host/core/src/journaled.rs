@@ -8,7 +8,7 @@ use zepto_abi::{Epoch, Incarnation, PartitionId};
 pub struct IncarnationRecord {
     /// The incarnation.
     pub incarnation: Incarnation,
-    /// How much of what it wrote is still there.
+    /// How much of what the incarnation wrote is still in the journal.
     pub condition: Condition,
 }
 
@@ -19,7 +19,7 @@ pub enum Condition {
     Damaged,
     /// The machine has lost power: ticks that were not synced may be gone.
     Short,
-    /// Everything.
+    /// The journal has everything that was written to it.
     Whole,
 }
 
@@ -41,17 +41,17 @@ pub struct OfferedCopy {
 pub struct HoledCopy {
     /// The partition.
     pub partition: PartitionId,
-    /// The most ticks that it lacks. With zero, it lacks only the numbers of its producers, because
-    /// its fill has not ended. It then takes no partition from another copy.
+    /// The most ticks that the copy lacks. With zero, it lacks only the numbers of its producers,
+    /// because its fill has not ended. It then takes no partition from another copy.
     pub ticks: u64,
-    /// The ticks that it has below this sequence were settled.
+    /// The ticks that the copy has below this sequence were settled.
     pub settled: u64,
 }
 
 /// The ticks of a copy that the owner may lack. They go to a file before the copy is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Aside {
-    /// Their first sequence.
+    /// The first sequence to set aside.
     pub from: u64,
     /// The deletions after this index of the log are not carried out. Zero if that is unknown.
     pub deleted: u64,

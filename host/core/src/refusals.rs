@@ -9,7 +9,8 @@ use serde::ser::{SerializeMap, SerializeTuple};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zepto_abi::Refusal;
 
-/// One place for each of these, and one for all others. Released messages fix their number.
+/// The reasons that have a counter of their own; all others share one. Released messages fix the
+/// number of counters.
 const COUNTED: &[Refusal] = Refusal::ALL.split_at(15).0;
 const PLACES: usize = COUNTED.len() + 1;
 /// The name of the last place.

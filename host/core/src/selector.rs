@@ -6,7 +6,7 @@ use core::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
 use zepto_abi::Tick;
 
-/// Ticks by table, symbol, event time and kind; or one of these.
+/// Ticks by table, symbol, event time and kind; or a single tick.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Encoded", into = "Encoded")]
 pub struct Selector {
@@ -29,7 +29,7 @@ pub struct Selector {
 pub struct SingleTick {
     /// Its sequence in its partition.
     pub sequence: u64,
-    /// The log keeps it, so it stays the same in later versions.
+    /// A hash of the tick's values. The log stores it, so the hash function must never change.
     digest: u64,
 }
 
@@ -64,7 +64,8 @@ impl Selector {
         }
     }
 
-    /// Whether it leaves out ticks of its symbols and times, which earlier versions cannot do.
+    /// Whether the selector is limited to some kinds or to one tick, which earlier versions cannot
+    /// express.
     pub fn is_narrow(&self) -> bool {
         self.kinds != KindSet::ALL || self.single.is_some()
     }

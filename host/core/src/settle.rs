@@ -16,7 +16,7 @@ struct Batch {
     end: u64,
     /// How many entries of [`Settling::tails`] belong to the batch.
     tails: usize,
-    /// How many entries of [`Settling::marks`] belong to it.
+    /// How many entries of [`Settling::marks`] belong to the batch.
     marks: usize,
 }
 

@@ -123,7 +123,8 @@ pub enum Control {
         partition: PartitionId,
         /// The sequence of its last acknowledged tick there.
         last: u64,
-        /// The record is void if the partition began empty after this index: then it has lost them.
+        /// The record is void if the partition began empty after this index: then it has lost the
+        /// producer's ticks.
         since: Epoch,
     },
     /// An owner asks a replica for room. The replica refuses the record as `Overloaded` if it is
@@ -160,7 +161,8 @@ pub enum Control {
     /// its disk yet. From now on, the end of a fill waits for no sync. Only since
     /// [`CHUNKS`](crate::version::Version::CHUNKS).
     IsSynced {
-        /// Whether it is only about the records of the last question.
+        /// Whether this repeats the last `IsSynced`, and so covers only the records before that
+        /// one.
         again: bool,
     },
 }

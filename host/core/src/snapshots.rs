@@ -11,11 +11,11 @@ use zepto_abi::{Incarnation, NodeId};
 pub struct Header<'a> {
     /// The name of the snapshot.
     pub name: &'a str,
-    /// Whether the cluster makes it by itself.
+    /// Whether the cluster makes the snapshot by itself.
     pub is_scheduled: bool,
     /// Index of the log entry that fixed the cut.
     pub index: u64,
-    /// When that was: milliseconds since 1970, UTC.
+    /// The time of the cut: milliseconds since 1970, UTC.
     pub cut_ms: u64,
     /// How far feeds were.
     pub feeds: &'a [FeedPosition],

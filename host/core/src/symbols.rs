@@ -158,7 +158,7 @@ impl Symbols {
         self.count() == 0
     }
 
-    /// Whether no tick can exist: no id is issued, and zero is none.
+    /// Whether no tick can exist: no id is issued, and zero is not a valid id.
     pub fn is_blank(&self) -> bool {
         self.ends == [0]
     }

@@ -42,8 +42,9 @@ impl Node {
         kill_process(pid, signal).map_err(|error| Failure::failed(&doing, error))
     }
 
-    /// Whether all threads of the process are stopped; one that syncs a file stops late. Only then
-    /// does the kernel continue the process if the demo is killed.
+    /// Whether all threads of the process are stopped; one that syncs a file stops late. If the
+    /// demo is killed, the kernel sends SIGHUP and SIGCONT to the node's orphaned process group,
+    /// but only if the process has stopped completely by then.
     pub(super) fn is_paused(&self) -> bool {
         let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         self.pid().is_some_and(|pid| matches!(waitid(WaitId::Pid(pid), options), Ok(Some(_))))

@@ -117,8 +117,8 @@ impl World {
             let outcomes = feeder.accepted.iter().zip(1..);
             let outcomes = outcomes.map(|(id, ticket)| (*id, feeder.producer.outcome(ticket)));
             // An owner that lacks ticks refuses the next ones, which a better copy may have.
-            let may_return = self.journals.is_overtaken || levels.is_rolled_back;
-            if !feeder.plan.is_feed && (refused.is_empty() || !may_return) {
+            let may_auto_restore = self.journals.is_overtaken || levels.is_rolled_back;
+            if !feeder.plan.is_feed && (refused.is_empty() || !may_auto_restore) {
                 self.conservation.tickets(feeder.number, outcomes, &sound, true)?;
             }
         }

@@ -102,7 +102,7 @@ impl World {
         let machine = &self.machines[node];
         let Some(process) = &machine.process else { return };
         let shard = &process.shards[usize::from(number)].shard;
-        let holes = shard.unmended();
+        let holes = shard.unrepaired();
         let index = self.log.index();
         let all_run = self.machines.iter().all(|it| it.is_lost || self.is_healthy(it.id));
         if holes.is_empty() || !all_run || shard.view_index() < self.log.placement().index {

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 const UNITS: u64 = 1_000_000_000;
 /// The first number with more than eight digits.
 const EIGHT: u64 = 100_000_000;
-/// Makes characters of eight digits.
+/// ORing this into a word of eight digit values turns them into ASCII.
 const ZEROS: u64 = u64::from_le_bytes(*b"00000000");
 const DAY_S: u64 = 86_400;
 /// Room for the longest line, and for a store beyond its end.

@@ -45,19 +45,20 @@ impl Buffer {
         &self.bytes[start..self.start]
     }
 
-    /// Gives back the last taken bytes.
+    /// Gives back the last taken bytes. They must not be part of a [`Self::position`] yet.
     pub(super) fn give_back(&mut self, count: usize) {
         self.start -= count;
     }
 
-    /// The position behind the taken bytes.
+    /// The length and hash of all taken bytes, by which a resumed feed recognises its input.
     pub(super) fn position(&mut self) -> Position {
         self.digest.update(&self.bytes[self.digested..self.start]);
         self.digested = self.start;
         self.digest.position()
     }
 
-    /// Moves the remaining bytes to the start, and reads more input with one call of `read`.
+    /// Moves the remaining bytes to the start, and reads more input with one call of `read`. The
+    /// buffer must not be full: a read of no bytes counts as the end of the input.
     pub(super) fn fill(
         &mut self,
         read: impl FnOnce(&mut [u8]) -> io::Result<usize>,

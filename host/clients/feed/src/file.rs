@@ -40,8 +40,8 @@ pub trait Format: Send {
     /// Every error ends the feed.
     fn step(&mut self, out: &mut Vec<Row>) -> Result<Step, FeedError>;
 
-    /// Reads records of the usual form from the buffer, as long as they follow each other and make
-    /// no more than `room` rows. They are those that [`Self::step`] would make.
+    /// Fast path: parses consecutive records of the common form from the buffer, up to `room` rows.
+    /// It must produce the same rows as [`Self::step`].
     #[inline]
     fn run(&mut self, _out: &mut Vec<Row>, _room: usize) {}
 

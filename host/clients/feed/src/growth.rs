@@ -9,8 +9,8 @@ use std::sync::Arc;
 use super::options::Options;
 use super::source::Source;
 
-/// A file that ends within a line is watched until its last change is so old: it may have a writer
-/// that cannot be seen.
+/// A file with an unterminated last line counts as complete only after it has been unchanged for
+/// this long. It may have a writer that `/proc` does not show, as on another machine.
 pub const SETTLES_AFTER: Duration = Duration::from_secs(1);
 /// The link to an open file has this permission if the file is open for writing.
 const WRITES: u32 = 0o200;
@@ -73,8 +73,8 @@ fn grows(mut file: &File, bytes: Option<u64>) -> bool {
     file.metadata().is_ok_and(|meta| meta.len() != read)
 }
 
-/// Whether one of the processes that this user may look at has the file open for writing. This
-/// one counts, too: a feed only reads, but a program in Python may record and feed at once.
+/// Whether any process visible in `/proc` has the file open for writing. That includes the current
+/// process, because a Python program may record and feed at once.
 fn has_writer(file: &File) -> bool {
     let Ok(own) = file.metadata() else { return false };
     let Ok(processes) = fs::read_dir("/proc") else { return false };

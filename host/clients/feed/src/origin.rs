@@ -18,13 +18,13 @@ pub trait Origin: Send + Sync {
         None
     }
 
-    /// The furthest of some positions whose bytes it begins with.
+    /// The furthest of `positions` whose checksum matches the input's bytes up to that position.
     fn furthest_in_bytes(&self, _positions: &[Position]) -> Result<Option<Found>, FeedError> {
         Ok(None)
     }
 
-    /// The furthest of some positions that it begins with: for each set of rules, one of those that
-    /// count rows, and one of those that count bytes.
+    /// The furthest of `positions` that match a prefix of the input. For both the current and the
+    /// legacy parsing rules, the result has at most one position in rows and one in bytes.
     fn furthest(&self, options: &Options, positions: &[Position]) -> Result<Vec<Found>, FeedError> {
         if positions.is_empty() {
             return Ok(Vec::new());
@@ -32,7 +32,8 @@ pub trait Origin: Send + Sync {
         let reading = self.open(options)?.reading();
         let mut all = furthest_of(self, options, reading, positions)?;
         let first = options.with_legacy_rules();
-        // No earlier feed has the levels that `depth` asks for, or began a file that it refuses.
+        // Try the legacy rules only if an earlier release could have begun this feed: it did not
+        // read the levels that `depth` asks for, nor files that the legacy rules refuse.
         if reading == options.reading(false) && reading != 0 && self.open(&first).is_ok() {
             let earlier = furthest_of(self, &first, 0, positions)?;
             all.extend(earlier.into_iter().map(|at| Found { has_legacy_rules: true, ..at }));
@@ -40,8 +41,9 @@ pub trait Origin: Send + Sync {
         Ok(all)
     }
 
-    /// A checksum of the first row; `None` if there is none, or if it is malformed. It names the
-    /// input in the cluster, so it is that of the legacy rules if they read the input.
+    /// A checksum of the first row; `None` if there is none, or if it is malformed. It identifies
+    /// the input in the cluster and must be stable across releases, so the legacy rules are used if
+    /// they can parse the row.
     fn first_row(&self, options: &Options) -> Result<Option<u64>, FeedError> {
         let of = |mut feed: Box<dyn Feed>| {
             let mut rows = Vec::new();

@@ -10,9 +10,10 @@ use super::{Feed, Row};
 /// The end of the last row that a feed gave out, in the decompressed input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
-    /// Number of bytes before it; or the number of rows, with the highest bit set.
+    /// The byte offset of the position; or, if the highest bit is set, the number of rows before
+    /// it.
     pub bytes: u64,
-    /// Checksum of these.
+    /// The checksum of the bytes or rows before the position.
     pub checksum: u64,
 }
 
@@ -127,7 +128,8 @@ const CHUNK_BYTES: usize = 256 << 10;
 pub struct Found {
     /// The position.
     pub position: Position,
-    /// Whether a line goes on behind it: its end was missing when its row was stored.
+    /// Whether the position is in the middle of a line, because the line was unterminated when its
+    /// row was stored and has grown since.
     pub is_inside_line: bool,
     /// Whether its feed continues with the [legacy rules](crate::Options::has_legacy_rules).
     pub has_legacy_rules: bool,

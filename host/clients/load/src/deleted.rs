@@ -5,12 +5,12 @@ use zepto_core::Tick;
 use zepto_core::selector::Selector;
 use zepto_core::symbols::for_cluster;
 
-/// Times are grouped by their bits above these: about 20 hours.
+/// A period is the event time shifted right by this many bits, and lasts about 20 hours.
 const PERIOD_BITS: u32 = 46;
 /// The most groups whose selectors are cached. With more, the cache is cleared.
 const GROUPS_MAX: usize = 1 << 16;
 
-/// Some deletions. There may be thousands, of which few concern one series on one day.
+/// An indexed set of deletions. There may be thousands, but few concern one series on one day.
 #[derive(Debug, Default)]
 pub(crate) struct Deleted {
     selectors: Vec<Selector>,
@@ -21,19 +21,21 @@ pub(crate) struct Deleted {
     spent: BTreeSet<usize>,
 }
 
-/// Ticks have the symbol ids of programs.
+/// Ticks passed to these methods carry the symbol ids that applications see. Selectors use the
+/// cluster's internal ids, so the methods convert.
 impl Deleted {
     pub fn new(selectors: impl IntoIterator<Item = Selector>) -> Self {
         Self { selectors: selectors.into_iter().collect(), ..Self::default() }
     }
 
-    /// Whether a deletion has the symbol, time and kind of a tick.
+    /// Whether any deletion selects the symbol, time and kind of `tick`.
     #[inline]
     pub fn covers(&mut self, tick: &Tick) -> bool {
         !self.selectors.is_empty() && self.any(tick, |_, _| true)
     }
 
-    /// Whether a tick is deleted. Of equal ticks, the deletion of a single one takes the first.
+    /// Whether `tick` is deleted. A single-tick deletion matches only the first of several equal
+    /// ticks.
     #[inline]
     pub fn takes(&mut self, tick: &Tick) -> bool {
         if self.selectors.is_empty() {
@@ -47,8 +49,8 @@ impl Deleted {
         is_taken
     }
 
-    /// Notes a tick that the cluster has. A deletion of a range that covers it must be older than
-    /// it.
+    /// Notes that `tick` is still stored. Any range deletion that covers the tick must therefore
+    /// have run before the tick was written.
     pub fn note_stored(&mut self, tick: &Tick) {
         let mut spent = core::mem::take(&mut self.spent);
         self.any(tick, |index, selector| {

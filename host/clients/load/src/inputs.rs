@@ -13,7 +13,7 @@ use crate::route::Choices;
 pub struct Input {
     /// What messages call it; `-` is standard input.
     pub name: String,
-    /// Its length in the unit of its progress; `None` for a pipe.
+    /// The input's length, in the unit in which its feed reports progress; `None` for a pipe.
     pub length: Option<u64>,
     /// Its rows.
     pub rows: Rows,
@@ -21,8 +21,8 @@ pub struct Input {
 
 /// The rows of an input.
 pub enum Rows {
-    /// The cluster remembers how far they got, so each is stored once. A file stays closed until it
-    /// is fed.
+    /// The cluster keeps a feed position for the input, so each row is stored once. A file stays
+    /// closed until it is fed.
     Remembered(Box<dyn Origin>),
     /// The cluster keeps no position for them.
     Unremembered(Box<dyn Origin>),
@@ -31,7 +31,7 @@ pub enum Rows {
 }
 
 impl Rows {
-    /// Their feed. One that is open keeps its options.
+    /// Opens a feed of the rows. A pipe that is already open ignores `options`.
     ///
     /// # Errors
     /// Those of [`zepto_feed::open`].
@@ -52,9 +52,9 @@ pub fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, FeedError> {
     all.map(|all| all.concat())
 }
 
-/// Reads the beginning of each file. `empty` is told of those that have nothing, if there are
-/// others: some vendors have an empty file for a day without trades. For a replacement, which
-/// reads each input twice, it copies a pipe to its end.
+/// Validates the beginning of each file. Among several files, an empty file is skipped and reported
+/// to `empty`: some vendors deliver one for a day without trades. A replacement reads each input
+/// twice, so in that mode a pipe is first copied in full.
 ///
 /// # Errors
 /// A file cannot be read or would be misread, or two files have one symbol of two exchanges.
@@ -131,8 +131,8 @@ pub(crate) fn read_rows(
     Ok(())
 }
 
-/// The options to read from the top. The first row of a file that runs backward is known only when
-/// all of it was read.
+/// Returns `options` set to read in file order. Otherwise a file in descending time order would
+/// have to be read completely to yield its first row.
 pub(crate) fn forward(options: &Options) -> Options {
     Options { direction: Some(Direction::Forward), ..options.clone() }
 }

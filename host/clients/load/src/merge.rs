@@ -14,7 +14,7 @@ use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions, Refusal};
 use zepto_core::limits::INTERN_BATCH_MAX;
 use zepto_core::{ProducerId, Tick};
 
-/// Ticks after which a batch ends with its series.
+/// Once a batch has this many ticks, it is sent at the end of the current series.
 const BATCH_TICKS: usize = 1 << 19;
 
 /// Why not all ticks are in the cluster.
@@ -41,11 +41,12 @@ pub struct Merged {
     pub sent: u64,
     /// Those that the cluster had.
     pub present: u64,
-    /// Those that a later deletion has selected.
+    /// Ticks that were not sent, because a deletion newer than the source selects them.
     pub deleted: u64,
-    /// Those that a deletion selects which may be earlier or later. They were not sent.
+    /// Ticks that were not sent, because a deletion selects them and it is unknown whether the
+    /// deletion is older or newer than the source.
     pub undecided: u64,
-    /// Those for which retention would have dropped newer ones. They were not sent.
+    /// Ticks that were not sent, because retention would have dropped newer ticks to make room.
     pub without_room: u64,
     /// Whether a source may be older than the deletions that the cluster remembers.
     pub may_undelete: bool,
@@ -62,7 +63,7 @@ pub struct Merge<'a> {
     later: Deleted,
     /// Whether ticks of the source are [`Merged::undecided`] or [`Merged::without_room`].
     has_rest: bool,
-    /// The batch: series of one table. The symbol of a tick is a place among the names.
+    /// The current batch, all of one table. The `symbol` of each tick is an index into `names`.
     names: Vec<String>,
     ticks: Vec<Tick>,
     merged: Merged,
@@ -94,7 +95,8 @@ impl<'a> Merge<'a> {
         self.later = Deleted::new(later.map(|(_, selector)| selector.clone()));
     }
 
-    /// Sends the rest of the source. Returns whether the cluster has or has deleted all its ticks.
+    /// Sends the rest of the source. Returns whether every tick of the source is now either stored
+    /// or known to be deleted.
     ///
     /// # Errors
     /// Ticks are not in the cluster.
@@ -185,8 +187,9 @@ impl<'a> Merge<'a> {
     }
 }
 
-/// Notes that a restore begins to send ticks. Programs of cluster version 15 do not compare a file
-/// after a loss; they refuse it if its position was written before that of this feed of no file.
+/// Records in the control log that a restore begins to send ticks. It also writes a dummy feed
+/// position for programs of cluster version 15. After a data loss, they do not compare a file with
+/// the stored ticks, but refuse it if its position is older than the dummy.
 async fn note_restore(client: Client) -> Result<(), ClientError> {
     let mark = FeedPosition { feed: ProducerId(1), ..client.new_feed(0, 0) };
     client.keep_feed_position(&mark, STALLED_AFTER).await?;

@@ -1,15 +1,16 @@
 //! Finds the earlier feed of a file whose first row has changed.
 //!
-//! A position has no field for a path, so the highest bits of its random id are a digest of it. Two
-//! paths may have the same one, and a path may get another file. So a tag only says that the file
-//! is worth a comparison with the stored ticks.
+//! A feed position has no field for a path, so the highest bits of its random id carry a hash of
+//! the path: the *tag*. Hashes may collide, and a path may be reused for another file. So a
+//! matching tag only means that the file is worth comparing with the stored ticks.
 
 use std::path::Path;
 use zepto_client::FeedPosition;
 use zepto_core::ProducerId;
 use zepto_core::hash::{digest, mix};
 
-/// The bits of an id that have the tag. The id of a record keeps twelve random ones.
+/// The bits of a feed id that store the tag. An id from `overlap::record::new` also fixes its low
+/// 32 bits, which leaves twelve random bits.
 const MASK: u64 = !0 << 44;
 
 /// A digest of the path of a file, and of its table. Clusters keep it, so it must not change.
@@ -18,7 +19,8 @@ pub(crate) struct PathTag(u64);
 
 impl PathTag {
     pub fn new(path: &Path, table: u16) -> Option<Self> {
-        // The file itself may be a link that has got another target.
+        // Resolve only the folder: the file may be a symbolic link whose target changes between
+        // feeds.
         let folder = std::path::absolute(path).ok()?.parent()?.canonicalize().ok()?;
         let path = folder.join(path.file_name()?);
         Some(Self(mix(digest(path.as_os_str().as_encoded_bytes()) ^ u64::from(table)) & MASK))

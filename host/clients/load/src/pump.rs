@@ -39,8 +39,8 @@ pub struct Target {
     pub rows_per_s: Option<u64>,
     /// Rows at the beginning that are not sent: an earlier feed has stored them.
     pub skip_rows: u64,
-    /// The position at which the feed continues, also that of its producer. The cluster then keeps
-    /// later positions, too. Otherwise it keeps none.
+    /// The feed position at which the feed and its producer resume. If set, the feed saves its
+    /// progress in the cluster as it goes; with `None`, it does not.
     pub from: Option<FeedPosition>,
 }
 
@@ -175,7 +175,7 @@ pub fn pump(
     Pumped { account, not_sent, ids, rows, elapsed, end }
 }
 
-/// The row with a number as a [`Gate`] takes it. `tag` is that of its exchange.
+/// Converts row `number` of an input to a tick for a [`Gate`]. `tag` identifies the row's exchange.
 #[inline]
 pub(crate) fn tick_of(row: &Row, table: u16, number: u64, tag: u64) -> Tick {
     let Row { event_time_ns, receive_time_ns, symbol, kind, flags, price, size, .. } = *row;

@@ -11,7 +11,7 @@ use zepto_cluster::topology::Member;
 use zepto_core::env::Env as _;
 use zepto_feed::Row;
 
-/// Time for a node to tell its retention. The feed does not depend on it.
+/// Timeout for asking a node for its retention limits. The feed proceeds without an answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// Least bytes of a stored tick.
 pub(crate) const TICK_BYTES_MIN: u64 = 32;
@@ -19,7 +19,8 @@ pub(crate) const TICK_BYTES_MIN: u64 = 32;
 /// A limit, and the node that has it.
 pub type Limit = Option<(u64, String)>;
 
-/// The limits of the nodes. Those with older programs do not tell them.
+/// The retention limits of each node. A node that is too old or does not answer counts as
+/// unlimited.
 pub(crate) async fn limits_of(client: &Client) -> Vec<(Retention, Member)> {
     let view = client.view();
     let members = view.placement().members.iter().filter(|member| member.can_hold());
@@ -71,7 +72,8 @@ impl Watch {
         }
     }
 
-    /// Counts the next rows. Returns whether they have the first one that is too old.
+    /// Counts the next rows. Returns whether they include the feed's first row beyond the age
+    /// limit.
     pub fn note(&mut self, rows: &[Row]) -> bool {
         if self.age_ns.is_none() && self.ticks_per_symbol.is_none() && self.bytes.is_none() {
             return false;
@@ -101,10 +103,12 @@ impl Watch {
         self.rows.iter().map(|rows| rows.saturating_sub(most)).sum()
     }
 
-    /// The least number of the other rows that do not fit the limits in bytes.
+    /// A lower bound on the rows that the byte limits drop, excluding rows already counted as too
+    /// old or too many.
     pub fn too_large(&self) -> u64 {
         let rows = self.rows.iter().sum::<u64>() - self.too_many();
-        // The oldest times go first, so an old day may go however small it is.
+        // Retention drops the oldest event times first, so even a small file of an old day may be
+        // dropped.
         let gone = self.gone.saturating_sub(self.too_old + self.too_many());
         self.bytes.map_or(0, |bytes| rows.saturating_sub(bytes / TICK_BYTES_MIN).max(gone))
     }

@@ -1,8 +1,9 @@
 //! How the rows of an input reach the cluster, given what earlier feeds have left.
 //!
-//! Where it can, a feed goes *by numbers*: it keeps positions, and owners recognise its rows, also
-//! from two commands at once. After an edit, a deletion or a loss, the numbers may stand for other
-//! rows. Then it goes *by comparison* with the stored ticks, as `skip` always does.
+//! Where possible, a feed deduplicates *by row numbers*: it saves feed positions, and owners
+//! recognise repeated rows, even from two concurrent commands. After an edit, a deletion or a data
+//! loss, a number may refer to a different row. The feed then deduplicates *by comparison* with the
+//! stored ticks, as the overlap mode `skip` always does.
 
 use crate::inputs::Rows;
 use crate::overlap::record::{self, Mark};
@@ -32,8 +33,9 @@ pub struct Choices {
     pub replaced_times: Option<RangeInclusive<u64>>,
     /// Whether rows are sent that an earlier feed has stored.
     pub again: bool,
-    /// Whether the caller has promised to store an input once. One that has changed since it was
-    /// fed is then refused instead of compared, and one that may be forgotten is compared.
+    /// Whether the caller guarantees that an input is stored only once. An input that has changed
+    /// since it was fed is then refused. An input whose position the cluster may have dropped is
+    /// compared with the stored ticks.
     pub is_once: bool,
     /// The number of the next input's first row.
     pub first_row: u64,
@@ -50,7 +52,7 @@ pub enum Earlier {
     Changed,
     /// Rows of which some may be lost, edited or deleted since.
     Unsure,
-    /// Perhaps rows, whose position the cluster has dropped.
+    /// Unknown: the file may have been fed, and the cluster may have dropped its position since.
     Forgotten,
     /// This many rows at its beginning.
     Stored(u64),
@@ -68,13 +70,13 @@ pub struct Route<'a> {
     pub earlier: Earlier,
     /// Whether earlier feeds have sent all rows: the feed is at its end, and nothing is to be sent.
     pub is_complete: bool,
-    /// The last stored row came from a line without an end, which has more characters now.
+    /// Whether the last stored row came from an unterminated line that has grown since.
     pub is_inside_line: bool,
 }
 
 impl<'a> Route<'a> {
-    /// Finds the route of an input. It may read all of it. If the gauges are stopped by then, the
-    /// route serves only the report, and must not be sent.
+    /// Finds the route of an input, which may require reading the whole input. If the command is
+    /// stopped meanwhile, the returned route is only good for the report, and must not be sent.
     ///
     /// # Errors
     /// No row can be sent.
@@ -242,8 +244,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(self.numbered(self.open()?, gate, from))
     }
 
-    /// Whether rows of the file may be stored under other numbers. One that has only grown has at
-    /// most two positions: its own, and a copy.
+    /// Whether another version of the file may have stored its rows under different row numbers. A
+    /// file that was only appended to has at most two positions: its own, and a copy.
     fn may_have_other_versions(&self, from: &FeedPosition) -> bool {
         let Start { kept, of_same_path, may_be_unlisted, .. } = &self.start;
         let may_have_had_other_first_row = of_same_path.is_some() || *may_be_unlisted;
@@ -251,7 +253,7 @@ impl<'a, 'b> Planner<'a, 'b> {
             && (record::is_record(from) || kept.len() > 2 || may_have_had_other_first_row)
     }
 
-    /// Whether the file is another version of the last one at its path.
+    /// Whether the file is an edited version of the file that was last fed from the same path.
     fn is_corrected(&self) -> Result<bool, StartError> {
         let Some(earlier) = self.start.of_same_path else { return Ok(false) };
         let view = self.cluster.client.view();
@@ -265,8 +267,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(survey.begins_with_stored_rows(&mut *self.open()?)?)
     }
 
-    /// The route of a file whose position the cluster may have dropped. It keeps no mark, so a
-    /// repetition after an interruption comes here again.
+    /// The route of a file whose position the cluster may have dropped. No in-progress marker is
+    /// saved, so a retry after an interruption takes this route again.
     fn forgotten(&self) -> Result<Route<'a>, StartError> {
         let view = self.cluster.client.view();
         let survey = Survey::new(self.cluster, &view, self.new_feed(), self.choices.first_row)?;
@@ -307,13 +309,14 @@ impl<'a, 'b> Planner<'a, 'b> {
 
     fn compared(&self, mut gate: Gate<'a>, earlier: Earlier) -> Result<Route<'a>, StartError> {
         gate.skip_stored(self.cluster);
-        // Any position with the same first row lets the next feed look for the rows of this one.
+        // The next feed must learn that rows of this file may be stored. Any saved position with
+        // the same first row shows that, so a marker is needed only if there is none.
         let mark = self.start.kept.is_empty().then_some(Mark::Comparing);
         Ok(Route { earlier, ..self.unnumbered(gate, mark)? })
     }
 
-    /// A route whose sender keeps no positions. The cluster keeps `mark` now, and the position when
-    /// the gate closes.
+    /// A route that saves no positions while it sends. The in-progress marker `mark` is saved now,
+    /// and the final position when the gate closes.
     fn unnumbered(&self, mut gate: Gate<'a>, mark: Option<Mark>) -> Result<Route<'a>, StartError> {
         let Start { kept, from, first_row, tag, .. } = &self.start;
         if *first_row == 0 {

@@ -10,8 +10,8 @@ use zepto_feed::{Direction, FeedError, Flag, Options, Origin, Position};
 
 /// Time for the control log to tell the positions of feeds.
 const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
-/// With this many positions in the cluster, a moved file gets none for its new path: the first
-/// files of a moved folder would push the positions of its last ones out.
+/// Once the cluster keeps this many positions, a moved file gets no extra position for its new
+/// path. Otherwise the first files of a moved folder would evict the positions of the last files.
 const CROWDED: usize = FEED_POSITIONS_MAX / 2;
 
 /// What earlier feeds of a file have left.
@@ -33,11 +33,12 @@ pub(crate) struct Start {
     pub of_same_path: Option<FeedPosition>,
     /// The furthest position that fits the file.
     pub from: Option<FeedPosition>,
-    /// The last stored row came from a line without an end, which has more characters now.
+    /// Whether the last stored row came from an unterminated line that has grown since.
     pub is_inside_line: bool,
     /// The direction in which the file is read; `None` detects it from the rows.
     pub direction: Option<Direction>,
-    /// Whether an earlier release has begun the feed, and made other rows of the file.
+    /// Whether an earlier release began the feed and parsed the file into different rows. The feed
+    /// must then resume with the rules of that release.
     pub has_legacy_rules: bool,
 }
 
@@ -131,7 +132,8 @@ async fn find_among(
     }
     let found = file.furthest(options, &kept.iter().map(as_read).collect::<Vec<_>>())?;
     let place = |kept: &FeedPosition| found.iter().find(|at| at.position == as_read(kept));
-    // Unlike its copy, a position has the id by which owners know the later rows.
+    // On a tie, prefer an original position to its copy: only the original has the producer id by
+    // which owners deduplicate the rows after it.
     let fitting = kept.iter().filter_map(|kept| Some((*kept, *place(kept)?)));
     let best = fitting.max_by_key(|(kept, at)| (kept.rows, !at.has_legacy_rules, !is_record(kept)));
     let (from, at) = best.unzip();
@@ -161,8 +163,9 @@ fn as_read(kept: &FeedPosition) -> Position {
     Position { bytes: kept.bytes, checksum: kept.checksum }
 }
 
-/// Has the cluster forget those of these positions that fit a file. Otherwise an interrupted feed
-/// with `again` would continue behind the rows of an earlier one, which may be deleted.
+/// Makes the cluster forget the positions in `kept` that match `file`, and the in-progress markers.
+/// Otherwise an interrupted feed with `again` would resume after the rows of an earlier feed, which
+/// may have been deleted.
 async fn forget(
     client: &Client,
     file: &dyn Origin,

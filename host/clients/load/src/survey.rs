@@ -1,4 +1,4 @@
-//! Reads a file that was fed before, to find out what the cluster has of it now.
+//! Reads a file that was fed before, to find out which of its rows are still stored.
 
 use crate::deleted::Deleted;
 use crate::overlap::checksums::Checksums;
@@ -37,25 +37,27 @@ pub(crate) struct Reading {
     ids: Vec<u32>,
     /// Whether there are rows after the position.
     pub has_more: bool,
-    /// Whether the last feed was about to send some of these.
+    /// Whether the previous feed may have begun to send rows after the position.
     pub was_interrupted: bool,
     /// Whether it has ended at an error, which the feed will report.
     pub has_failed: bool,
 }
 
-/// What a cluster without a loss has of a file.
+/// Which rows of a file are stored, assuming that no partition has lost ticks since its feed.
 pub(crate) struct Findings {
     pub reading: Reading,
-    /// Rows before the position that are absent, because the cluster has nothing of their times.
+    /// Rows before the position that are absent: they lie outside the stored time range of their
+    /// series.
     pub counts: Counts,
     /// The sums of the other rows before the position.
     sums: Checksums,
-    /// By partition: how many of the rows after the position are stored. `None` if these are not
-    /// the first ones, or some may be deleted: then owners would take missing rows for repeated.
+    /// By partition: how many rows after the position are stored. `None` if the stored rows are not
+    /// a prefix, or some may be deleted: owners would then discard missing rows as duplicates.
     pub found: Option<Vec<u64>>,
     /// Whether any row after the position lies within the stored times of its symbol.
     pub meets_stored: bool,
-    /// The stored ticks in the times of such rows that are not among those found.
+    /// The number of stored ticks in the time range of the rows after the position that match no
+    /// row.
     others: u64,
 }
 
@@ -86,14 +88,16 @@ impl<'a> Survey<'a> {
         all.filter(move |(index, _)| has_index(*index)).map(|(_, one)| one.clone())
     }
 
-    /// The deletions with some indexes. Those that the log has forgotten may have taken anything.
+    /// The deletions whose log index satisfies `has_index`. If the log has dropped deletions newer
+    /// than the position, they are assumed to cover the whole table.
     fn deleted(&self, has_index: impl Fn(u64) -> bool) -> Deleted {
         let is_unknown = self.deletions.forgotten > self.from.since.0;
         let anything = is_unknown.then(|| Selector::new(self.from.table, None, 0..=u64::MAX));
         Deleted::new(self.selectors(has_index).chain(anything))
     }
 
-    /// Sums up the rows before the position, and compares those after it.
+    /// Computes checksums of the rows before the position, and compares the later rows with the
+    /// stored ticks.
     pub fn examine(&self, feed: &mut dyn Feed) -> Result<Findings, OverlapError> {
         // When partitions begin again without a loss, `since` moves past the earlier deletions.
         let renewed = self.view.placement().assignments.iter().map(|it| it.base_epoch.0).max();
@@ -120,7 +124,8 @@ impl<'a> Survey<'a> {
             }
             rest.pass(tick);
             if row.first_word.is_some() {
-                // It has no row number, so it may equal a later row.
+                // This row's tick is stored without a row number, so it could be mistaken for a
+                // later row unless both are compared.
                 rest.holds(names, tick)?;
             }
             if rest.may_have(names, tick)? {
@@ -193,11 +198,11 @@ impl<'a> Survey<'a> {
         Ok(())
     }
 
-    /// Whether the cluster has more or fewer rows of the file than their numbers have shown. Call
-    /// it after [`Self::count_absent`].
+    /// Whether matching by value finds more or fewer stored rows than matching by row number did.
+    /// Call it after [`Self::count_absent`].
     ///
-    /// Say that a file loses its first row, and gets a trade that equals its last one. That trade
-    /// has the number under which the other is stored, and so seems to be stored, too.
+    /// Example: a file loses its first row, and gains a trade equal to its last trade. The new
+    /// trade has the row number under which the old trade is stored, so it wrongly seems stored.
     pub fn have_numbers_misled(
         &self,
         findings: &Findings,
@@ -210,7 +215,8 @@ impl<'a> Survey<'a> {
             by_values += u64::from(is_stored)
         })?;
         Ok(match by_values.checked_sub(by_numbers) {
-            // A few equal trades among those of another source are other trades.
+            // If only a few of the unmatched stored ticks equal rows of the file, they are taken
+            // for distinct trades from another source.
             Some(unnoticed) => 2 * unnoticed > findings.others,
             None => found > 0,
         })
@@ -221,10 +227,11 @@ impl<'a> Survey<'a> {
         Deleted::new(self.selectors(|index| index > self.from.since.0))
     }
 
-    /// Which rows before the position stay out of a comparison.
+    /// Determines which rows before the position must not be sent again, because they were deleted.
     ///
-    /// A deletion from before the last feed of the file may be older or younger than its rows. It
-    /// counts, unless the loss has left nothing of the file, or it selects rows that are stored.
+    /// A deletion older than the file's last feed may have run before or after the rows were
+    /// stored. It is respected, unless the data loss has left nothing of the file, or it selects
+    /// rows that are still stored.
     pub fn fed_before(&self, feed: &mut dyn Feed) -> Result<FedBefore, OverlapError> {
         let since = self.from.since.0;
         let mut respected = Vec::from_iter(self.selectors(|index| index > since));
@@ -262,8 +269,9 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Whether the cluster has most rows of the file, or most of as many as the position counts. A
-    /// file that only follows the earlier one may share a trade with it, which is another trade.
+    /// Whether more than half of the file's rows are stored, or more than half of the position's
+    /// row count if that is smaller. A single match is not enough: consecutive files may contain
+    /// equal but distinct trades.
     pub fn shares_most_rows(&self, feed: &mut dyn Feed) -> Result<bool, OverlapError> {
         let mut rows = 0;
         let mut stored = 0;
@@ -312,8 +320,8 @@ impl<'a> Survey<'a> {
         Ok(rows)
     }
 
-    /// A deletion without an end covers all rows that will ever come. So it counts only up to the
-    /// first tick that was stored in its place.
+    /// Shortens an open-ended deletion to end just before the first tick now stored in its range.
+    /// Otherwise it would cover all future rows.
     fn up_to_later_ticks(&self, selector: Selector) -> Result<Selector, ClientError> {
         if selector.last_ns < u64::MAX - 1 || selector.single.is_some() {
             return Ok(selector);
@@ -338,8 +346,8 @@ impl<'a> Survey<'a> {
         Ok(Selector { last_ns: first_ns.unwrap_or(u64::MAX).saturating_sub(1), ..selector })
     }
 
-    /// Gives the rows with numbers below `end` as they would be sent, each with whether the cluster
-    /// has it.
+    /// Calls `give` for each row numbered below `end`, with its tick and whether that tick is
+    /// stored.
     fn compare(
         &self,
         feed: &mut dyn Feed,
@@ -394,7 +402,8 @@ impl<'a> Survey<'a> {
                 number += 1;
             }
             if number > self.end() && !core::mem::replace(&mut reading.has_more, true) {
-                // A feed that goes on keeps the bytes of the rows that it sends next.
+                // Before a feed sends a batch, it saves a position whose bytes include the batch.
+                // So if the saved bytes include this row, the previous feed was about to send it.
                 reading.was_interrupted = self.from.rows == 0
                     || feed.position().is_some_and(|at| at.bytes <= self.from.bytes);
             }

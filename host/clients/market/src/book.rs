@@ -111,7 +111,8 @@ pub struct Book {
     /// Whether it has taken bids or asks, and whether it has taken orders, since it was cleared.
     has_prices: bool,
     has_orders: bool,
-    /// Whether a tick has told all of a side, and none is missing since.
+    /// By side: whether its state is complete, because a tick has set the whole side and no tick is
+    /// known to be missing since.
     is_known: [bool; 2],
     /// Whether it has only unmarked best prices, which may be those of one side.
     may_lack_side: bool,
@@ -164,9 +165,9 @@ impl Book {
         Quote { time_ns: self.changed_ns.unwrap_or(0), bid, ask }
     }
 
-    /// Whether the ticks have the beginning of the book, and all that followed it: a `clear` or
-    /// both best prices, each order that is cancelled, and no deletion between. Otherwise it may be
-    /// wrong in what has not changed since.
+    /// Whether the book was built from a complete history: it starts at a `clear` or with both best
+    /// prices, no unknown order was cancelled, and no ticks were deleted since. Otherwise, entries
+    /// that have not been updated since the gap may be wrong or missing.
     #[inline]
     pub fn has_beginning(&self) -> bool {
         self.is_known == [true; 2] || self.may_lack_side
@@ -220,7 +221,7 @@ impl Book {
     }
 
     fn clear(&mut self, said: Option<BookKind>) {
-        // Without a choice, a book depends on nothing before its clear.
+        // Unless the caller chose a kind of book, a clear also resets the inferred kind.
         let kept = self.prices.filter(|_| self.wanted.is_some());
         let prices = said.filter(|kind| *kind != BookKind::Orders).or(kept);
         *self = Self { is_known: [true; 2], prices, ..Self::new(self.wanted) };
@@ -258,7 +259,7 @@ impl Book {
         match given {
             _ if self.prices == Some(BookKind::Top) => {
                 *best = given;
-                // The tick before may not have said what it is.
+                // An earlier bid or ask without a mark byte may have been stored as a level.
                 levels.clear();
             }
             None => levels.clear(),

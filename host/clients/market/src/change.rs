@@ -7,7 +7,7 @@ use zepto_abi::{Kind, Tick};
 
 /// The flag of an order that stands for a whole side.
 const TOP_OF_BOOK: u8 = 64;
-/// The flag of a tick that repeats a book.
+/// The flag of a tick that belongs to a book snapshot.
 const SNAPSHOT: u8 = 32;
 /// The flag of the last tick of an event, such as a snapshot.
 const LAST: u8 = 128;
@@ -30,7 +30,7 @@ pub(crate) enum Action {
     Set,
     /// An order loses this size.
     Cancel,
-    /// An order is the best price of a venue that tells nothing else.
+    /// The order replaces its whole side, because its venue publishes only the top of the book.
     Top,
 }
 
@@ -56,7 +56,7 @@ impl Change {
             (mark::LEVEL, 0) => Some(BookKind::Levels),
             _ => None,
         };
-        // Sides come at random, so neither gets a branch of its own.
+        // The side is unpredictable, so select it without a branch.
         let change = |action, is_bid, said| {
             Some(Self { action, side: select_unpredictable(is_bid, Side::Bid, Side::Ask), said })
         };
@@ -105,8 +105,9 @@ pub fn effective_ns(tick: &Tick) -> u64 {
     }
 }
 
-/// Finds out whether some ticks have all orders of a snapshot. A feed gives them the numbers of the
-/// rows after its clear, and the last one has a flag.
+/// Checks whether all orders of a snapshot were seen. A feed stores row numbers in the first user
+/// word, and the last order has the flag `LAST`. So the distance in rows from the clear to that
+/// order is the expected count.
 #[derive(Debug)]
 pub struct SnapshotCount {
     clear: Tick,

@@ -1,8 +1,8 @@
 //! Finds the ticks that continue a book whose earlier ticks are deleted.
 //!
-//! A tick is only a change, so it needs those before it. A book loses its beginning where it runs
-//! from old ticks into the times of a deletion, and where old ticks follow these times. A file that
-//! fills them brings its own beginning.
+//! A tick is an incremental update, so it depends on the ticks before it. A book becomes incomplete
+//! (it *loses its beginning*) where ticks stored before a deletion lead into the deleted time
+//! range, or follow that range. A file that refills the range starts with a full book of its own.
 
 use crate::BookKind;
 use crate::change::{effective_ns, is_of_snapshot};
@@ -48,7 +48,7 @@ pub(crate) struct Holes {
     /// All holes, the latest start first. The book has reached those from the index `ahead` on.
     all: Vec<Hole>,
     ahead: usize,
-    /// Those that the book has reached and not left, and the highest of their sequences.
+    /// The holes that the book has entered and not left; `open_sequence` is their highest sequence.
     open: Vec<Hole>,
     open_sequence: u64,
     /// Those that are continued, and whose end is still to come; the latest end first.

@@ -1,7 +1,8 @@
 //! Gives each trade the quote before it, and later ones.
 //!
-//! The quote at a time is that of the ticks *before* it. So the order in which two files were fed
-//! does not matter. Only a best price that says so precedes a trade of its own time.
+//! The quote at a time is built from strictly earlier ticks, so the order in which two files were
+//! fed does not matter. The exception is a best price marked `BEST_BEFORE_TRADES` or
+//! `BEST_AMONG_TRADES`, which can apply to trades with the same timestamp.
 
 use crate::word::{self, mark};
 use crate::{BookError, BookKind, Builder, Hole, Quote};
@@ -177,7 +178,8 @@ impl Join {
         Ok(())
     }
 
-    /// The trades that have all their quotes. It may keep some, to move the others less often.
+    /// Removes and returns the trades that have all their quotes. Returns none until these are a
+    /// quarter of the buffer, because each removal copies the remaining trades.
     ///
     /// # Errors
     /// Too many trades wait.

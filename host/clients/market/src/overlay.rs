@@ -1,12 +1,12 @@
 //! Finds out whether two sources together give a book that neither has.
 //!
-//! A tick is only a change of the book of its source. Among the ticks of another source, it may
-//! meet other prices.
+//! A tick is an incremental update to the book of its own source. Interleaved with the ticks of
+//! another source, it may be applied to different levels.
 
 use crate::{Book, BookError, BookKind, Builder, Hole};
 use zepto_abi::Tick;
 
-/// Levels that are compared for each tick. Deeper books are not compared at each time.
+/// The comparison budget, in levels per stored tick. Deeper books are compared less often.
 const LEVELS_PER_TICK: usize = 64;
 
 /// Where a tick comes from.
@@ -57,9 +57,10 @@ impl Overlay {
         self.unchecked * LEVELS_PER_TICK >= self.stored.entries()
     }
 
-    /// After all ticks of a time: whether the stored book is that of no source with a tick at this
-    /// time. A source without a beginning is meant to continue the other, and a stored book without
-    /// one warns by itself.
+    /// Whether the stored book differs from the book of every source that has a tick at the current
+    /// time. Call it after all ticks of that time. False if any book is incomplete: an incomplete
+    /// source is assumed to continue the other, and queries already warn of an incomplete stored
+    /// book.
     pub fn is_mixed(&mut self) -> bool {
         self.unchecked = 0;
         let stored = self.stored.book();

@@ -34,7 +34,7 @@ impl Detours {
         });
     }
 
-    /// The change to propose instead of this one, which is usually the same.
+    /// Returns the change to propose: the given one, redirected if its member had no room.
     pub fn redirect(
         &self,
         placement: &Placement,
@@ -63,7 +63,7 @@ impl Detours {
         let what = match change.what {
             ChangeKind::Fill(node) if avoids(node) => ChangeKind::Fill(other().unwrap_or(node)),
             ChangeKind::Move(node) if avoids(node) => ChangeKind::Move(other().unwrap_or(node)),
-            // The log gives up no copy before another one has begun.
+            // The log keeps a needed fill until another fill has begun, so begin that first.
             ChangeKind::GiveUp(_, Obstacle::NoRoom)
                 if a.count() <= usize::from(placement.copies) =>
             {

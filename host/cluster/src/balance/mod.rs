@@ -63,8 +63,8 @@ pub fn planned(placement: &Placement, me: NodeId, guide: &Guide<'_>) -> Vec<Assi
     if changes.is_empty() && (guide.jobs.is_some() || is_calm(placement)) {
         changes = copy_moves(placement, guide.givers()).into_iter().filter(is_mine).collect();
     }
-    // A partition that is moving already takes no further place. Its copy may wait for room for
-    // good.
+    // A partition that is already moving is not counted against the limit again. Its copy may wait
+    // for room forever.
     changes.retain(|change| {
         let is_counted = placement.assignment(change.partition).as_ref().is_some_and(busy);
         is_counted || room.checked_sub(1).map(|left| room = left).is_some()
@@ -78,12 +78,13 @@ pub fn planned(placement: &Placement, me: NodeId, guide: &Guide<'_>) -> Vec<Assi
 /// What a strategy leaves to the built-in policy. Pins are followed in any case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Rest {
-    /// Nothing.
+    /// The built-in policy moves nothing.
     #[default]
     Stays,
-    /// The copies.
+    /// The built-in policy balances only the copies.
     Copies,
-    /// The copies, and the owners of the partitions that it has not named.
+    /// The built-in policy balances the copies, and the owners of the partitions that the strategy
+    /// has not named.
     Balanced,
 }
 
@@ -92,9 +93,9 @@ pub enum Rest {
 pub enum Scope<'a> {
     /// Everything.
     All,
-    /// What a strategy leaves to it.
+    /// What a strategy leaves to the built-in policy.
     Rest {
-        /// How much that is.
+        /// How much the built-in policy may move.
         rest: Rest,
         /// The partitions that the strategy has named, as in
         /// [`Choice`](crate::topology::strategy::Choice).
@@ -160,7 +161,7 @@ pub fn next_changes(placement: &Placement) -> BTreeMap<NodeId, Vec<AssignmentCha
     next_changes_of(placement, Givers::All)
 }
 
-/// The same for the changes that owners make without a plan.
+/// Like [`next_changes`], but only the changes that owners make without a plan.
 pub(crate) fn next_needed(placement: &Placement) -> BTreeMap<NodeId, Vec<AssignmentChange>> {
     next_changes_of(placement, Givers::Leaving)
 }

@@ -1,6 +1,6 @@
 //! The built-in policy: every member owns and holds its share of partitions, by weight.
 //!
-//! Moves in progress count as done, so the policy wants the same while it is carried out.
+//! Moves in progress count as done, so the policy keeps the same goal while they run.
 
 use super::ownership::{self, Candidate, Holder};
 use super::{chains, change, is_leaving, owner_of};
@@ -145,7 +145,8 @@ pub(super) fn copy_moves(placement: &Placement, givers: Givers) -> Vec<Assignmen
         let has_to_go = candidates[from].weight == 0;
         let any = has_to_go || zones.contains(&members[from].zone.as_str());
         let apart = |to: usize| !zones.contains(&members[to].zone.as_str());
-        // The members with room may all have a copy already. Then another one takes it for a while.
+        // All members below their quotas may have a copy already. A replica that has to leave then
+        // goes to another member, which exceeds its quota for a while.
         let has_room = |to: usize| room[to] > 0 || (has_to_go && candidates[to].weight > 0);
         let fits =
             |to: &usize| has_room(*to) && !assignment.holds(members[*to].id) && (any || apart(*to));

@@ -1,8 +1,9 @@
-//! What partitions await according to a log from before the cluster version with returns.
+//! What partitions await according to a log from before the cluster version with automatic
+//! restores.
 //!
 //! Such a log does not say whether anybody has looked for the ticks of a partition, and its
-//! partitions take other ticks while theirs return. So every partition without a restore since it
-//! was last empty may await ticks, and is mixed.
+//! partitions take other ticks while their own are being restored. So every partition without a
+//! restore since it was last empty may await ticks, and is mixed.
 
 use crate::topology::auto_restores::{AutoRestores, Awaited, History, Served};
 use crate::topology::restores::{RestoreEnd, Restores};

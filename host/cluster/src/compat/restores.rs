@@ -1,4 +1,4 @@
-//! How ticks come back from snapshots in a cluster from before the version with returns.
+//! How ticks come back from snapshots in a cluster from before the version with automatic restores.
 
 use crate::recovery::files::Saved;
 use crate::recovery::restore::{Inputs, next};
@@ -12,8 +12,8 @@ use zepto_abi::{Epoch, PartitionId};
 use zepto_core::limits::JOB_TEXT_BYTES_MAX;
 use zepto_core::partitions::Partitions;
 
-/// What to propose in a cluster of a version without returns, if anything. There, a partition gets
-/// one part at most, and the log does not tell what the leader waits for.
+/// What to propose in a cluster of a version without automatic restores, if anything. There, a
+/// partition gets one part at most, and the log does not tell what the leader waits for.
 pub fn next_before_returns(input: &Inputs<'_>, restores: &Restores) -> Option<RestoreStep> {
     let placement = inherited(input.placement, restores);
     let AutoRestoreStep::Assign { at_ms, sources, .. } =
@@ -28,8 +28,8 @@ pub fn next_before_returns(input: &Inputs<'_>, restores: &Restores) -> Option<Re
     Some(RestoreStep::Begin { at_ms, is_foreign, parts, feeds })
 }
 
-/// The partitions that will get a part in such a cluster. Its log does not tell, so each node finds
-/// out by itself.
+/// The partitions that will get a part in a cluster version without automatic restores. Its log
+/// does not tell, so each node finds out by itself.
 pub fn expected_before_returns(input: &Inputs<'_>, restores: &Restores) -> Partitions {
     let placement = inherited(input.placement, restores);
     let input = Inputs { placement: &placement, is_patient: false, ..*input };

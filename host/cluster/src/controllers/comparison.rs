@@ -33,13 +33,13 @@ pub struct Question {
 pub enum Outcome {
     /// Both members have the same ticks.
     Equal,
-    /// The same, and the partition has never had a tick.
+    /// The copies are equal, because the partition has never had a tick.
     Empty,
-    /// They have different ticks. Those of the owner end at this sequence.
+    /// The members have different ticks. The owner's ticks end at this sequence.
     Different(u64),
-    /// The next owner does not have all of so many newest ticks: it is repeated with fewer.
+    /// The next owner lacks some of this many newest ticks. The comparison is repeated with fewer.
     TooMany(u64),
-    /// A member did not answer, or the owner could not tell: it is repeated.
+    /// A member did not answer, or the owner could not tell: the comparison is repeated.
     Unknown,
 }
 

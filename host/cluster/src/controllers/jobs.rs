@@ -96,8 +96,18 @@ fn propose(plan: Plan) -> Effect {
 struct Sequel {
     rest: Rest,
     parallel: u16,
-    /// The jobs that operators had begun or cancelled before. One more ends the sequel.
+    /// The jobs that operators had begun or cancelled before. Any further job of an operator ends
+    /// this follow-up work.
     of_operators: Vec<JobId>,
+}
+
+/// What the planner does after the strategy has failed.
+#[derive(Clone, Copy, Debug)]
+enum Fallback {
+    /// The partitions stay where they are.
+    Stay,
+    /// The built-in policy moves them.
+    BuiltIn,
 }
 
 /// The controller. A new leader begins with a new one.
@@ -105,13 +115,13 @@ struct Sequel {
 pub struct Planner {
     /// When each running job was first seen.
     begun_ms: BTreeMap<JobId, u64>,
-    /// The change of the shares that `choice`, `sequel` and `has_failed` are about.
+    /// The change of the shares that `choice`, `sequel` and `fallback` are about.
     changed: u64,
     /// What the strategy has decided at this leader.
     choice: Option<Choice>,
     sequel: Option<Sequel>,
-    /// Whether the strategy has failed; and then, whether everything stays where it is.
-    has_failed: Option<bool>,
+    /// Set if the strategy has failed to answer.
+    fallback: Option<Fallback>,
     questions: Questions,
     /// The last change of the shares after which nothing had to move.
     settled: u64,
@@ -128,7 +138,7 @@ impl Planner {
         if core::mem::replace(&mut self.changed, jobs.changed) != jobs.changed {
             self.choice = None;
             self.sequel = None;
-            self.has_failed = None;
+            self.fallback = None;
         }
         let is_over = |job: &&Job| job.purpose != Purpose::Balance && job.left(placement) == 0;
         if let Some(job) = jobs.running().find(is_over) {
@@ -147,13 +157,14 @@ impl Planner {
             return Some(Effect::Propose(Command::Strategy(Change::Decided(choice.clone()))));
         }
         let Some(plugin) = input.plugin else { return self.next_wave(input) };
-        let is_open = self.choice(input).is_none() && (jobs.is_due() || self.has_failed.is_some());
-        if is_open && self.has_failed.is_none() {
+        let is_open = self.choice(input).is_none() && (jobs.is_due() || self.fallback.is_some());
+        if is_open && self.fallback.is_none() {
             if placement.is_catching_up() {
                 return None;
             }
         } else if let Some(effect) = self.next_wave(input) {
-            // Questions take seconds, and may follow each other without a pause.
+            // Built-in moves go first: calls of the strategy take seconds, and may follow each
+            // other without a pause.
             return Some(effect);
         }
         self.questions.begin(jobs.changed, plugin).then(|| match is_open {
@@ -198,7 +209,7 @@ impl Planner {
                 Some((answer.rest, answer.parallel))
             }
             Outcome::Failed { stays } => {
-                self.has_failed = Some(*stays);
+                self.fallback = Some(if *stays { Fallback::Stay } else { Fallback::BuiltIn });
                 None
             }
             Outcome::Decided(_) | Outcome::Postponed => None,
@@ -245,19 +256,19 @@ impl Planner {
             return None;
         }
         if placement.is_catching_up() {
-            // Once these copies are in sync, fewer ticks have to move.
+            // Wait for restarted members to catch up: afterwards, fewer ticks have to move.
             return None;
         }
         if !jobs.is_due() && self.sequel.is_none() {
-            // An earlier plan holds.
+            // No new plan is due. Only end the balancing job once it has no open moves.
             return balance.filter(|job| job.open.is_empty()).map(|job| self.end(job, input));
         }
         let (rest, parallel) =
             self.sequel.as_ref().map_or((Rest::Stays, 0), |sequel| (sequel.rest, sequel.parallel));
         let nothing = BTreeMap::new();
-        let scope = match (self.choice(input), self.has_failed) {
+        let scope = match (self.choice(input), self.fallback) {
             (Some(Choice { named, .. }), _) => Scope::Rest { rest, named, moves: &[] },
-            (None, Some(true)) => Scope::Rest { rest, named: &nothing, moves: &[] },
+            (None, Some(Fallback::Stay)) => Scope::Rest { rest, named: &nothing, moves: &[] },
             (None, _) => Scope::All,
         };
         let moves = untried(wave(placement, scope), jobs);
@@ -267,7 +278,8 @@ impl Planner {
             return Some(propose(Plan { parallel, ..balancing(input, moves) }));
         }
         if scope != Scope::All && jobs.is_due() && balance.is_none() {
-            // An empty plan that holds like an operator's. A new member is not ready before.
+            // Record that nothing moves, with an empty plan like an operator's. A new member is not
+            // ready until the log has a decision.
             let for_index = input.placed;
             return Some(propose(Plan {
                 purpose: Purpose::Plan,

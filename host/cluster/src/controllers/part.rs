@@ -14,26 +14,26 @@ use zepto_core::partitions::Partitions;
 /// How far a node is with its part of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PartStage {
-    /// It has a folder, and nothing to write.
+    /// The node has a folder, and nothing to write.
     Ready,
-    /// It writes.
+    /// The node writes.
     Writing,
-    /// All its files are on disk.
+    /// All the node's files are on disk.
     Written,
-    /// So is the manifest of this [`round`](super::snapshot::round).
+    /// The files and the manifest of this [`round`](super::snapshot::round) are on disk.
     Sealed(u64),
-    /// It cannot take part, for this reason.
+    /// The node cannot take part, for this reason.
     Failed(String),
 }
 
 /// What a node tells about its part of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartReport {
-    /// The folder. Nodes that share one tell the same.
+    /// The node's snapshot folder. Nodes that share a folder report the same value.
     pub folder: String,
-    /// The partitions that it writes or has written.
+    /// The partitions that the node writes or has written.
     pub partitions: Partitions,
-    /// How far it is.
+    /// How far the node is.
     pub stage: PartStage,
     /// A digest of its files, once they are written.
     pub files: u64,
@@ -64,8 +64,7 @@ impl PartReport {
         Written { node, folder: &self.folder, partitions: &self.partitions, files: self.files }
     }
 
-    /// The partitions that the node writes when it is asked for these, and their ends. It writes
-    /// each partition once.
+    /// The partitions among `asked` that the node still has to write, with their end sequences.
     pub fn to_write(&self, asked: &Partitions, cut: &Cut) -> Vec<(PartitionId, u64)> {
         if matches!(self.stage, PartStage::Writing | PartStage::Failed(_)) {
             return Vec::new();
@@ -112,16 +111,17 @@ impl PartReport {
 }
 
 /// The snapshot for which a node prepares when a leader asks for it. `has_earlier` says whether the
-/// node still has a part in another one, whose files it has to show or remove first.
+/// node still has a part in another snapshot, whose files it has to publish or remove first.
 pub fn to_prepare(known: &Snapshots, id: JobId, has_earlier: bool) -> Option<&Snapshot> {
     known.running().filter(|running| running.id == id && !has_earlier)
 }
 
-/// When a node cleans up: it shows or removes the files that its earlier incarnations have left. It
-/// does so when it has started, and again when the snapshot has ended that was running then.
+/// When a node cleans up: it publishes or removes the files that its earlier incarnations have
+/// left. It does so when it has started, and again when the snapshot has ended that was running
+/// then.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CleanUp {
-    /// The snapshot that was running the last time.
+    /// The snapshot that was running at the last cleanup, if any; `None` before the first cleanup.
     last: Option<Option<JobId>>,
 }
 

@@ -20,11 +20,11 @@ pub use zepto_core::snapshots::{Written, round};
 /// The answer of a node to the question for its part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// There was none.
+    /// The node did not answer.
     Silent,
-    /// It does not take part yet.
+    /// The node does not take part yet.
     Absent,
-    /// Its part.
+    /// The node's report on its part.
     Part(PartReport),
 }
 
@@ -122,7 +122,8 @@ pub fn next(
 
 /// What to do once the cut is fixed.
 fn write(placement: &Placement, parts: &BTreeMap<NodeId, &PartReport>) -> Vec<Effect> {
-    // This holds for most of the time, and the search for missing partitions takes milliseconds.
+    // Shortcut for the usual case, in which all nodes are writing: the search for missing
+    // partitions takes milliseconds.
     if parts.values().all(|part| part.stage == PartStage::Writing) {
         return Vec::new();
     }
@@ -136,7 +137,7 @@ fn write(placement: &Placement, parts: &BTreeMap<NodeId, &PartReport>) -> Vec<Ef
                 return vec![Effect::Abort(why)];
             }
         }
-        // The owner is the first of them, and writes only where no replica can.
+        // The owner is the first holder, and writes only where no replica can.
         let holders: Vec<NodeId> = assignment.in_sync().collect();
         let folder = |node: &NodeId| parts.get(node).map(|part| part.folder.as_str());
         let folders: BTreeSet<&str> = holders.iter().filter_map(folder).collect();

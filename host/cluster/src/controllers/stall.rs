@@ -8,8 +8,8 @@ use crate::topology::snapshots::Snapshot;
 use std::collections::BTreeMap;
 use zepto_abi::NodeId;
 
-/// Asked for as the time of a snapshot, this means that nobody has named one. Earlier releases
-/// take it as it is: an hour.
+/// The timeout that clients send if the operator has named none. Earlier releases take it
+/// literally, as an hour.
 pub const USUAL_MS: u64 = 3_600_001;
 /// The deadline of a snapshot that goes on while it makes progress.
 pub const NO_DEADLINE: u64 = u64::MAX;

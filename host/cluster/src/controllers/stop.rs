@@ -15,9 +15,9 @@ use zepto_core::partitions::Partitions;
 pub struct Last {
     /// The partition.
     pub partition: PartitionId,
-    /// The first sequence that it does not have.
+    /// The first sequence that the shard does not have.
     pub end: u64,
-    /// Whether it has only ticks that are returning from files.
+    /// Whether the partition has only ticks from a running automatic restore.
     pub is_returning: bool,
     /// The number of the last row of each feed that was asked for and has rows here.
     pub numbers: Vec<(ProducerId, u64)>,
@@ -32,7 +32,7 @@ pub struct Plan {
     pub ends: Vec<(PartitionId, u64)>,
     /// How far feeds are.
     pub feeds: Vec<FeedPosition>,
-    /// Their rows in these partitions, the newest feed first.
+    /// The number of each feed's last row in the written partitions, the newest feed first.
     pub numbers: Vec<FeedNumbers>,
     /// The partitions that need not be written, if there are any.
     pub unsaved: Option<Unsaved>,

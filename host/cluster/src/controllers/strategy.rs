@@ -22,9 +22,9 @@ const TELL_EVERY: Duration = Duration::from_secs(1);
 /// The strategy plugin of a node, at a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Plugin {
-    /// That time.
+    /// The time at which this state was read.
     pub now: Nanos,
-    /// Grows with each other version and each other configuration.
+    /// Grows whenever the plugin's version or configuration changes.
     pub revision: u64,
     /// Grows with each restart.
     pub restarts: u64,
@@ -35,9 +35,9 @@ pub struct Plugin {
 pub enum Reason {
     /// The members' shares have changed, and the strategy has not decided about that.
     Changed(Trigger),
-    /// It is another version, or has another configuration.
+    /// The plugin is another version, or has another configuration.
     Renewed,
-    /// Its time has come, it has restarted, or the leader is new.
+    /// The strategy's timer has expired, the plugin has restarted, or the leader is new.
     Again,
 }
 
@@ -48,13 +48,13 @@ pub struct Answer {
     pub by: String,
     /// Its moves, with those that [stay](PlannedMove::stays).
     pub moves: Vec<PlannedMove>,
-    /// What it leaves to the built-in policy.
+    /// What the strategy leaves to the built-in policy.
     pub rest: Rest,
     /// Its reason, or empty.
     pub why: String,
     /// Moves that a node may carry out at a time; zero for the default.
     pub parallel: u16,
-    /// It wants to be asked again after this time, unless that is zero.
+    /// The strategy wants to be asked again after this time, unless that is zero.
     pub ask_again_ns: u64,
 }
 
@@ -92,17 +92,17 @@ pub(super) fn untried(mut moves: Vec<PlannedMove>, jobs: &Jobs) -> Vec<PlannedMo
     moves
 }
 
-/// How a question has ended.
+/// How a request to the strategy for a plan has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// With a plan, which the log has taken.
     Decided(Answer),
-    /// Without one.
+    /// Without a plan.
     Failed {
         /// Whether nothing moves then. Otherwise the built-in policy decides.
         stays: bool,
     },
-    /// It has to be repeated, through no fault of the strategy.
+    /// The request has to be repeated, through no fault of the strategy.
     Postponed,
 }
 
@@ -126,7 +126,8 @@ impl Questions {
             None => self.revision = plugin.revision,
             Some((_, last)) if last.revision != plugin.revision => self.failures = 0,
             Some((last, _)) if last != changed => {}
-            // A question that fails may be the cause of the restart, so its pause holds.
+            // Ask again after a restart of the plugin, but keep the backoff after a failure: the
+            // failed call may have caused the restart.
             Some((_, last)) if last.restarts != plugin.restarts && self.failures == 0 => {}
             Some(_) if self.due.is_some_and(|due| due <= plugin.now) => {}
             Some(_) => return false,
@@ -162,7 +163,7 @@ impl Questions {
 /// Whether a node may call a native strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// It may, once the log has the call.
+    /// The node may call the strategy, once the log has recorded the call.
     Free,
     /// Not until the call of another node has returned, or that node is declared dead.
     Busy,

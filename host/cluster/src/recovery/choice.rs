@@ -26,7 +26,7 @@ use zepto_core::defect::Defect;
 /// Whether holders that are not running are waited for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Absent {
-    /// They may have ticks that the others lack.
+    /// Wait: the absent holders may have ticks that the others lack.
     Awaited,
     /// An operator accepts the loss.
     GivenUp,
@@ -151,7 +151,8 @@ impl Placement {
     ) -> Option<(Condition, u64)> {
         let offer = self.journals.offers.get(&node)?;
         let copy = offer.copy(partition).filter(|copy| copy.base_epoch >= self.began(partition));
-        // It may have carried out deletions that this log lacks, so no copy may catch up with it.
+        // A forked copy may have carried out deletions that this log lacks, so no other copy may
+        // catch up with it.
         let may_differ = self.copies > 1 && self.may_be_forked(partition, node);
         let best = if may_differ { Condition::Short } else { Condition::Whole };
         let condition = offer.condition(incarnation)?.min(best);
@@ -183,7 +184,7 @@ impl Placement {
         *slot = Assignment { base_epoch: slot.base_epoch, ..Assignment::of(epoch, &[node]) };
     }
 
-    /// The leader is in sync now. The other holders stay eligible until it releases them.
+    /// Makes `leader` the in-sync owner. The other holders stay eligible until it releases them.
     pub(super) fn lead(&mut self, epoch: Epoch, partition: PartitionId, leader: NodeId) {
         Arc::make_mut(&mut self.journals).remove_eligible(leader, partition);
         self.note_served(epoch, partition.0 as usize, None);

@@ -11,7 +11,7 @@ const PATH_BYTES_MAX: usize = 4096;
 pub struct DiskReport {
     /// The folder of the journal.
     pub dir: String,
-    /// Whether it takes ticks.
+    /// Whether the disk takes ticks.
     pub state: DiskState,
     /// The ticks that are set aside there, because their partitions went on without them.
     pub aside_ticks: u64,
@@ -23,7 +23,7 @@ pub struct DiskReport {
 pub enum DiskState {
     /// The disk takes ticks.
     Sound,
-    /// It has no room for the share of its node.
+    /// The disk has no room for the share of its node.
     Full,
     /// A write has failed.
     Failed,

@@ -9,11 +9,11 @@ pub use zepto_core::journaled::Aside;
 /// What a shard does with a copy that is in its store, and has no role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It becomes the owner's.
+    /// The node serves the copy as the partition's owner.
     Leads,
-    /// It may still lead or catch up. A fill may replace it at any moment.
+    /// The copy may still lead or catch up. A fill may replace it at any moment.
     Stays(Option<Aside>),
-    /// It is of no further use.
+    /// The copy is of no further use.
     Dropped(Option<Aside>),
 }
 
@@ -54,7 +54,8 @@ pub fn fate(
         (true, true) => Fate::Leads,
         (true, false) => Fate::Dropped(aside(1)),
         (false, true) if is_offline || is_offered => Fate::Stays(lacking),
-        // It cannot catch up, but the owner has yet to read its own ticks.
+        // The copy cannot catch up. It is kept, because the owner has not yet read its own cold
+        // ticks, which may be damaged.
         (false, false) if is_offered && placement.journals.has_history => Fate::Stays(lacking),
         (false, _) => Fate::Dropped(lacking),
     }

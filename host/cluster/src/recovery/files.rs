@@ -24,12 +24,12 @@ pub struct Offer {
     pub cluster: u128,
     /// Index of the log entry of its cut.
     pub index: u64,
-    /// When that was: milliseconds since 1970, UTC.
+    /// The time of the cut: milliseconds since 1970, UTC.
     pub cut_ms: u64,
-    /// If a node wrote it when it stopped: the first sequence of each partition that is not part
-    /// of it.
+    /// If a node wrote the snapshot when it stopped: the first sequence of each partition that is
+    /// not part of it.
     pub stop: Option<Vec<(PartitionId, u64)>>,
-    /// The partitions that are there.
+    /// The partitions of the snapshot that this folder has.
     pub partitions: Partitions,
     /// Partitions of the cluster.
     pub of: u32,
@@ -40,20 +40,20 @@ pub struct Offer {
 /// A snapshot that is in the folder of a node, or should be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Saved {
-    /// What it has.
+    /// The name, the cut and the partitions of the snapshot.
     pub offer: Offer,
     /// Its ticks; `u64::MAX` if a program of an older version does not tell.
     pub ticks: u64,
-    /// Whether the cluster made it by itself, and keeps only the newest ones.
+    /// Whether the cluster made the snapshot by itself, and keeps only the newest ones.
     pub is_scheduled: bool,
     /// See [`Writer`].
     pub writer: Option<Writer>,
-    /// Why it cannot be read just now.
+    /// Why the snapshot cannot be read just now.
     pub absence: Option<String>,
 }
 
-/// Partitions that a node did not save when it stopped, because they had only ticks that were
-/// returning from files. The return may have ended while it stopped.
+/// Partitions that a node did not save when it stopped, because they had only ticks that were being
+/// restored from files. The automatic restore may have ended while it stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unsaved {
     /// Index of the log at the stop.
@@ -81,25 +81,25 @@ pub struct Folder {
 /// folder that is not mounted yet from one without snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipts {
-    /// The snapshots of its stops, and the newest other one.
+    /// The snapshots that the node wrote when it stopped, and its newest other snapshot.
     pub saved: Vec<Saved>,
     /// See [`Unsaved`].
     pub unsaved: Vec<Unsaved>,
 }
 
 impl Saved {
-    /// Whether a node wrote it when it stopped.
+    /// Whether a node wrote the snapshot when it stopped.
     pub fn is_stop(&self) -> bool {
         self.offer.stop.is_some()
     }
 
-    /// Whether this node wrote it when it stopped.
+    /// Whether this node wrote the snapshot when it stopped.
     pub fn is_stop_of(&self, cluster: u128, node: NodeId) -> bool {
         let is_own = self.writer.is_some_and(|writer| writer.node == node);
         is_own && self.is_stop() && self.offer.cluster == cluster
     }
 
-    /// Of a stop: the first sequence of a partition that is not part of it.
+    /// For a snapshot written at a stop: the first sequence of a partition that it lacks.
     pub fn end(&self, partition: PartitionId) -> Option<u64> {
         let ends = self.offer.stop.as_ref()?;
         let place = ends.binary_search_by_key(&partition, |(partition, _)| *partition);
@@ -143,14 +143,15 @@ impl Receipts {
         saved.iter().filter(|one| !is_forked(&one.offer)).cloned().collect()
     }
 
-    /// What to tell about a folder in which these snapshots were `found`. `absence` says why
-    /// another one is not among them.
+    /// What to tell about a folder in which these snapshots were `found`. `absence` says why an
+    /// expected snapshot is not among them.
     pub fn folder(
         &self,
         mut found: Vec<Saved>,
         absence: impl Fn(&str) -> Option<String>,
     ) -> Folder {
-        // An operator may have moved a snapshot away. That of a stop is needed in any case.
+        // An operator may have moved a snapshot away, so it is reported as absent only if the
+        // folder is empty. A snapshot written at a stop is always needed.
         let is_empty = found.is_empty();
         for expected in self.saved.iter().filter(|one| is_empty || one.is_stop()) {
             let name = &expected.offer.snapshot;
@@ -164,8 +165,8 @@ impl Receipts {
     }
 }
 
-/// The snapshots of stops in a folder that are deleted: the ticks of all their partitions have
-/// returned from later files. Those were read completely, so they are known to be intact.
+/// The stop snapshots to delete: all their partitions were restored from later files. The restore
+/// has read those files completely, so they are known to be intact.
 pub fn replaced<'a>(placement: &Placement, saved: &'a [Saved]) -> Vec<&'a Saved> {
     let is_own = |one: &&Saved| one.is_stop() && one.offer.cluster == placement.cluster;
     let stops = || saved.iter().filter(is_own);

@@ -17,12 +17,12 @@ use zepto_core::partitions::Partitions;
 pub struct Fork {
     /// The first entry that the survivor has decided alone.
     pub index: u64,
-    /// The number of symbols that it knew.
+    /// The number of symbols that the survivor knew.
     pub symbols: u32,
 }
 
 impl Fork {
-    /// Whether it undoes what a client has learnt before it: a view, and so many symbols.
+    /// Whether the fork invalidates the view or the symbol ids that a client had before the fork.
     pub fn undoes(&self, view_index: u64, symbols: u32) -> bool {
         view_index >= self.index || symbols > self.symbols
     }

@@ -52,7 +52,7 @@ impl Placement {
     pub fn shared_below(&self, partition: PartitionId, base_epoch: Epoch) -> Option<u64> {
         let mut base_epochs = [self.assignment(partition)?.base_epoch, base_epoch];
         let mut below = u64::MAX;
-        // Both go back to the last base epoch that they have in common.
+        // Trace the partition and the copy back to their last common base epoch.
         while base_epochs[0] != base_epochs[1] {
             base_epochs.sort_unstable();
             let leader = self

@@ -118,7 +118,7 @@ impl Placement {
             let mut holders = self.journals.eligible.get(&partition).into_iter().flatten();
             let held = holders.find(|(holder, _)| *holder == node);
             let condition = held.and_then(|it| self.journals.offers[&node].condition(it.1));
-            // Up to there, it has no other ticks than the partition had last.
+            // Below this sequence, the copy has only ticks that the partition had last.
             let right_below = match condition {
                 _ if self.has_surplus(partition, node) => 1,
                 Some(Condition::Short | Condition::Whole) => u64::MAX,

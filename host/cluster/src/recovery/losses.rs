@@ -18,13 +18,13 @@ const LOSSES_MAX: usize = 32;
 pub struct Loss {
     /// The index of the entry.
     pub index: u64,
-    /// Whether they went on from a journal. Otherwise they began empty.
+    /// Whether the partitions went on from a journal. Otherwise they began empty.
     pub is_shortened: bool,
     /// The names of the nodes with these journals, or with the last copies.
     pub nodes: String,
     /// The partitions.
     pub partitions: Partitions,
-    /// When it was noticed: milliseconds since 1970, UTC. Zero until the leader has told it.
+    /// When the loss was noticed: milliseconds since 1970, UTC. Zero until the leader has told it.
     pub at_ms: u64,
     /// The ticks that emptied partitions had at the last count.
     pub ticks: Option<u64>,
@@ -35,7 +35,7 @@ pub struct Loss {
 pub struct Losses {
     /// The oldest first.
     list: Vec<Loss>,
-    /// The index up to which an operator has cleared it.
+    /// The index up to which an operator has cleared the losses.
     pub cleared: u64,
 }
 
@@ -91,7 +91,8 @@ impl Losses {
             Err(place) => self.list.insert(place, loss),
         }
         if self.list.len() > LOSSES_MAX {
-            // No ticks that come back for one of the two may end both.
+            // Merge the two oldest losses. The result has no index, so that restoring the ticks of
+            // one loss does not clear both.
             let second = self.list.remove(1);
             self.list[0].absorb(&second);
             self.list[0].index = 0;
@@ -122,7 +123,7 @@ impl Losses {
 }
 
 impl Placement {
-    /// Whether a partition was last shortened after an entry, and by more than a power cut takes.
+    /// Whether a partition was last shortened after an entry, and may have lost even synced ticks.
     pub fn has_lost_synced_ticks(&self, partition: PartitionId, after: Epoch) -> bool {
         self.journals.shortened.get(&partition).is_some_and(|it| it.at > after && !it.has_synced)
     }

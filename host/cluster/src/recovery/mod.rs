@@ -88,7 +88,7 @@ pub enum RecoveryStep {
     Describe {
         /// The entry.
         index: u64,
-        /// When they were noticed: milliseconds since 1970, UTC.
+        /// When the losses were noticed: milliseconds since 1970, UTC.
         at_ms: u64,
         /// The ticks that the emptied partitions had at the last count.
         ticks: Option<u64>,

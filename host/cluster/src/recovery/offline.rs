@@ -11,11 +11,11 @@ use zepto_core::partitions::Partitions;
 /// What would become of the offline partitions if an operator gave up their missing holders.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forecast {
-    /// Those that would go on from the journal of a running node.
+    /// The partitions that would go on from the journal of a running node.
     pub shortened: Partitions,
     /// The most ticks that these journals have of them.
     pub ticks: u64,
-    /// Those that would begin empty, and get what snapshots have.
+    /// The partitions that would begin empty, and get what snapshots have.
     pub emptied: Partitions,
 }
 

@@ -42,7 +42,7 @@ struct Resumption {
     /// The entry with which the partition resumed.
     at: Epoch,
     leader: NodeId,
-    /// What the journal was taken for.
+    /// The condition that the leader's journal was assumed to have.
     condition: Condition,
     copy: OfferedCopy,
     /// The incarnations that had all acknowledged ticks.
@@ -57,10 +57,10 @@ struct Surplus {
     claim: Option<Claim>,
 }
 
-/// A copy has all that a partition had when it resumed.
+/// A copy's claim to lead a partition: it has all ticks that the partition resumed with, and more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Claim {
-    /// When that was, and the end of the partition then.
+    /// The entry with which the partition resumed. `end` is its end sequence at that time.
     at: Epoch,
     end: u64,
     /// How much the copy has of the acknowledged ticks.
@@ -263,11 +263,12 @@ impl Placement {
         self.limit_unfinished(partition, copy.end);
         let mut resumed = Resumption { at, leader, condition, copy, holders };
         if let Some(from) = self.surplus_from(partition, leader) {
-            // Other copies may have other ticks from there on.
+            // From the leader's surplus on, other copies may have different ticks.
             resumed.copy.settled = copy.settled.min(from);
             self.forget_surplus(partition, leader);
         }
-        // A change of the journals while this lives would copy them, once for each partition.
+        // Do not change the journals while this clone lives: `Arc::make_mut` would copy them, once
+        // for each partition.
         let journals = Arc::clone(&self.journals);
         let mut is_refuted = false;
         for (&node, offer) in journals.offers.iter().filter(|(node, _)| **node != leader) {
@@ -358,7 +359,8 @@ impl Placement {
         self.recovery.evidence.surplus.range(all).filter_map(move |(&(_, node), surplus)| {
             let claim = surplus.claim?;
             let copy = self.journals.offered(node, partition)?;
-            // A later deletion would spare the surplus, and a forgotten one spoils the copy.
+            // A deletion since the partition resumed would miss the surplus ticks. A deletion that
+            // the log has forgotten cannot be repeated on a damaged copy.
             let has_deleted = self.deletions.last() > claim.at.0
                 || self.deletions.forgotten > 0 && claim.condition == Condition::Damaged;
             let counts = self.member(node)?.takes_part()
@@ -415,7 +417,7 @@ impl Placement {
         !claims.is_empty()
     }
 
-    /// Gives a partition to a member that claims it. Returns whether that one does.
+    /// Gives a partition to a member that claims it. Returns false if the member has no claim.
     pub(crate) fn follow_claim(
         &mut self,
         epoch: Epoch,

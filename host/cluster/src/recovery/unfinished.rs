@@ -12,8 +12,8 @@ use zepto_abi::{NodeId, PartitionId};
 
 type Ends = BTreeMap<(PartitionId, NodeId), u64>;
 
-/// For each such copy that was not in sync since: the lowest end at which its partition went on.
-/// `None` in a cluster of an earlier version.
+/// For each unfinished copy that was not in sync since: the lowest end at which its partition went
+/// on. `None` in a cluster of an earlier version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unfinished(Option<Ends>);
 

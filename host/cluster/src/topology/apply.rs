@@ -23,9 +23,9 @@ use zepto_core::version::Version;
 /// The result of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Applied {
-    /// It changed the topology, and these events happened, in order.
+    /// The entry changed the topology, and these events happened, in order.
     Changed(Vec<Event>),
-    /// It was refused, and changed only the index and the hash.
+    /// The entry was refused, and changed only the index and the hash.
     Refused(Refused),
 }
 
@@ -305,7 +305,7 @@ impl Placement {
             let is_expected = has_left && version.notes_ticks_after_stops();
             self.drop_ended(epoch, id, is_expected, &mut tally);
             events.extend(self.resume_without(epoch, id, &mut tally));
-            // The member is there, and has its partitions again in a moment.
+            // Report no offline partitions: the member is joining, and gets them back shortly.
             tally.offline.clear();
             events.extend(tally.events());
         }
@@ -354,7 +354,7 @@ impl Placement {
         }
     }
 
-    /// The member has kept everything that did not move yet.
+    /// Returns a leaving member to service. It keeps everything that has not moved yet.
     pub(super) fn stay(&mut self, epoch: Epoch, node: NodeId, incarnation: Incarnation) -> Result {
         self.set_state(node, incarnation, &[MemberState::Leaving], MemberState::Active)?;
         self.drained.remove(&node);
@@ -381,7 +381,8 @@ impl Placement {
         Ok(dead.chain(resumed).chain(tally.events()).collect())
     }
 
-    /// Drops the copies of a member that has ended. If that was expected, it may have saved them.
+    /// Drops the copies of a member that has ended. After an orderly stop (`is_expected`), the
+    /// member may have saved them in a snapshot.
     fn drop_ended(&mut self, epoch: Epoch, node: NodeId, is_expected: bool, tally: &mut Tally) {
         let spared = if is_expected { self.spared_by(node) } else { Vec::new() };
         self.drop_member(epoch, node, tally);

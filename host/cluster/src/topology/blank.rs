@@ -21,8 +21,8 @@ impl Topology {
         self.version.assigns_blank() && self.placement.is_blank
     }
 
-    /// A member of a blank cluster that returns with less has lost no tick. Call it after the feeds
-    /// have followed these events.
+    /// Removes the loss events of a member's activation: a blank cluster has no tick to lose. Call
+    /// it after the feeds have followed these events.
     pub(super) fn drop_blank_losses(&self, command: &Command, events: &mut Vec<Event>) {
         if self.assigns_blank() && matches!(command, Command::Activate { .. }) {
             events.retain(|it| !matches!(it, Event::DataLost { .. } | Event::Shortened { .. }));
@@ -36,7 +36,7 @@ impl Topology {
         command: &Command,
         events: &mut Vec<Event>,
     ) {
-        // The copies in journals go the usual way.
+        // While members offer copies from their journals, the normal recovery decides.
         if !self.assigns_blank() || !self.placement.journals.offers.is_empty() {
             return;
         }
@@ -64,7 +64,7 @@ impl Placement {
             return Vec::new();
         }
         let events = self.assign_again(epoch, &orphans);
-        // Feeds would take a new base epoch for a loss.
+        // Keep the old base epochs: feeds would mistake a new one for a loss of ticks.
         for (id, base_epoch) in orphans.into_iter().zip(base_epochs) {
             self.assignments[id.0 as usize].base_epoch = base_epoch;
         }

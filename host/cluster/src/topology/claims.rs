@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use zepto_abi::{Epoch, ProducerId};
 use zepto_core::limits::{FEED_POSITIONS_MAX, IDENTITY_NAME_BYTES_MAX};
 
-/// With more claims, those are dropped that nothing refers to.
+/// Above this number of claims, the claims without a feed or writer are dropped.
 const PRUNE_ABOVE: usize = 2 * FEED_POSITIONS_MAX;
-/// Entries of the log within which a claim gets its feed or writer.
+/// A new claim is assumed to get its feed or writer within this many log entries.
 const USED_WITHIN: u64 = 1024;
 
 /// By id: when it was claimed, and the name of the identity.

@@ -198,12 +198,12 @@ pub enum Command {
         node: NodeId,
         /// Its incarnation.
         incarnation: Incarnation,
-        /// Whether it does.
+        /// Whether the drain goes on after a crash.
         lasts: bool,
     },
     /// Admits, advances or ends a writer that must be alone.
     Writer {
-        /// Random bits that identify it.
+        /// Random bits that identify the writer.
         holder: u64,
         /// The step.
         step: WriterStep,
@@ -221,10 +221,10 @@ pub enum Command {
 /// backfilled in either case, and the partitions of leaving members move.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Balancing {
-    /// They do.
+    /// The balancing runs.
     #[default]
     Running,
-    /// An operator has paused it.
+    /// An operator has paused the balancing.
     Paused,
 }
 

@@ -240,7 +240,7 @@ impl Placement {
 
     /// Resets partitions that only a restarted member held: they begin empty. Returns how many.
     pub(super) fn reset_lost(&mut self, epoch: Epoch, node: NodeId, tally: &mut Tally) -> usize {
-        // Those that have this epoch have just come back from its journal.
+        // Partitions with this epoch have just resumed from the member's journal.
         let is_lost = |id: &PartitionId| self.assignments[id.0 as usize].epoch != epoch;
         let lost: Vec<PartitionId> = self.owned_by(node).filter(is_lost).collect();
         self.await_ticks(epoch, &lost);

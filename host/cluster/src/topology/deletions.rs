@@ -54,7 +54,8 @@ impl Deletion {
             && self.sequences(partition).is_some_and(|deleted| deleted.contains(&tick.sequence))
     }
 
-    /// Whether it deletes all ticks of an earlier one, since which no sequence was used again.
+    /// Whether this deletion deletes all ticks of an earlier one, since which no sequence was used
+    /// again.
     fn replaces(&self, (index, earlier): &(u64, Self), assignments: &[Assignment]) -> bool {
         let Selector { table, last_ns, .. } = self.selector;
         let up_to = |last_ns| Selector::new(table, None, 0..=last_ns);
@@ -149,7 +150,8 @@ impl Placement {
             }
         }
         if self.auto_restores.is_running() {
-            // The ticks of a part are numbered without the deleted ones.
+            // A restore numbers its ticks without the deleted ones, so a deletion would shift the
+            // numbers.
             return Err(Refused::Invalid(RETURNING.into()));
         }
         let deletions = Arc::make_mut(&mut self.deletions);

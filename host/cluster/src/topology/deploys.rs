@@ -29,17 +29,17 @@ impl fmt::Display for Module {
 /// What a member has done about a deploy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// It has put the module into service.
+    /// The member has put the module into service.
     Runs,
     /// Its configuration does not allow deploys of the plugin.
     NotAllowed,
-    /// It has no plugin of this name.
+    /// The member has no plugin of this name.
     NoPlugin,
-    /// It has refused the module, or the module has failed there on probation.
+    /// The member has refused the module, or the module has failed there on probation.
     Refused,
-    /// It ran the module, and has returned to the previous version.
+    /// The member ran the module, and has returned to the previous version.
     Returned,
-    /// It ran the module, and cannot return to the previous version yet.
+    /// The member ran the module, and cannot return to the previous version yet.
     Stuck,
 }
 
@@ -71,7 +71,7 @@ pub struct Deploy {
     pub id: u64,
     /// The new version; `None` for the file in the configuration of each node.
     pub module: Option<Module>,
-    /// The version before it, in the same way.
+    /// The version before the deploy; `None` for the configured file.
     pub previous: Option<Module>,
     /// The operator.
     pub asked_by: String,

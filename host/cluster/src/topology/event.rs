@@ -104,7 +104,7 @@ pub enum Event {
     SnapshotComplete(String, u64),
     /// A snapshot was given up, for this reason.
     SnapshotAborted(String, String),
-    /// The ticks of this many partitions return from snapshots.
+    /// The ticks of this many partitions are being restored from snapshots.
     RestoreBegan(usize),
     /// A node has sent what it had of a snapshot.
     RestoreEnded(NodeId, String, RestoreEnd),

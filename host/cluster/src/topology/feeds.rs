@@ -78,8 +78,9 @@ impl FeedPositions {
         }
     }
 
-    /// The positions for a snapshot of ticks. One that has lost rows only says that its input is
-    /// known, under another id: a restore must not take it for whole, nor overwrite the true one.
+    /// The feed positions to save in a snapshot of ticks. A feed that has lost rows is saved under
+    /// another id, only to mark its input as known: a restore must neither take it for complete nor
+    /// overwrite its real position.
     pub fn for_snapshot(&self, placement: &Placement) -> Vec<FeedPosition> {
         let saved = |position: &FeedPosition| match position {
             _ if placement.has_rows(position) => Some(*position),

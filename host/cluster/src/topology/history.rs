@@ -45,7 +45,7 @@ pub struct Keep {
 /// An entry of the log about history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HistoryStep {
-    /// Switches it on, for good.
+    /// Switches history on, for good.
     On,
     /// An operator gives up the cold ticks that a member has lost, and no other one has.
     Discard(NodeId, Partitions),
@@ -55,7 +55,7 @@ pub enum HistoryStep {
     Sweep(Keep, Deletion),
     /// A member stops, and its copies are worth waiting for.
     Restart(NodeId, Incarnation),
-    /// It has stayed away for too long.
+    /// A restarting member has stayed away for too long.
     Overdue(NodeId, Incarnation),
     /// The same as [`Self::On`] after retention, which has left other ticks in each copy. All are
     /// filled again from their owners.
@@ -63,7 +63,8 @@ pub enum HistoryStep {
 }
 
 impl Keep {
-    /// The same with another age for one table, or for all that have none of their own.
+    /// This retention, with another age for one table, or for all tables that have none of their
+    /// own.
     #[must_use]
     pub fn with(mut self, table: Option<u16>, age_ns: Option<u64>) -> Self {
         match table {
@@ -98,7 +99,7 @@ impl Keep {
         self.shortest_ns().is_some_and(|age_ns| step_ns > age_ns.clamp(STEP_NS_MIN, STEP_NS_MAX))
     }
 
-    /// Whether a node that has run for so long holds a sweep back. If sweeps were missed, the
+    /// Whether a node that has run for `running_ns` holds a sweep back. If sweeps were missed, the
     /// cluster was off or the clock is wrong, and the node cannot tell which.
     #[must_use]
     pub fn waits_for_clock(&self, now_ns: u64, running_ns: u64) -> bool {

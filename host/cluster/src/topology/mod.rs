@@ -247,7 +247,7 @@ pub struct Topology {
     pub deploys: Arc<Deploys>,
     /// What every leader must know about the migration strategy.
     pub strategy: strategy::State,
-    /// Named producers, and commands that have a turn.
+    /// Named producers, and commands that have a lease.
     pub writers: Writers,
     /// The identities of feeds and writers.
     pub claims: claims::Claims,

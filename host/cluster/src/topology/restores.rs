@@ -1,7 +1,8 @@
-//! The ticks that have returned from snapshots by themselves.
+//! The record of automatic restores from snapshots.
 //!
-//! A [return](super::auto_restores) is added here when it ends. Clusters of an older version have
-//! no other record: their restores are here from the beginning, and [`RestoreStep`] advances them.
+//! An [automatic restore](super::auto_restores) is added here when it ends. Clusters of an older
+//! version have no other record: their restores are here from the beginning, and [`RestoreStep`]
+//! advances them.
 
 use super::Placement;
 use super::auto_restores::Source;
@@ -15,14 +16,14 @@ use zepto_core::partitions::Partitions;
 /// Why a part has ended whose partitions were emptied again.
 pub const INTERRUPTED: &str = "nodes were stopped before all ticks had returned";
 
-/// Ticks that return.
+/// The record of one automatic restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restore {
     /// Its id.
     pub id: JobId,
     /// When it began: milliseconds since 1970, UTC.
     pub at_ms: u64,
-    /// Whether the ticks are those of another cluster, whose partitions are others.
+    /// Whether the ticks are those of another cluster, which has its symbols in other partitions.
     pub is_foreign: bool,
     /// What each node sends.
     pub parts: Vec<RestorePart>,
@@ -35,9 +36,9 @@ pub struct RestorePart {
     pub node: NodeId,
     /// The snapshot.
     pub snapshot: String,
-    /// When it was cut: milliseconds since 1970, UTC.
+    /// When the snapshot was cut: milliseconds since 1970, UTC.
     pub cut_ms: u64,
-    /// Whether nothing is missing, because the node wrote it when it stopped.
+    /// Whether nothing is missing, because the node wrote the snapshot when it stopped.
     pub is_stop: bool,
     /// Its partitions.
     pub partitions: Partitions,
@@ -113,7 +114,7 @@ impl Restore {
 }
 
 impl Restores {
-    /// All of them, the oldest first.
+    /// All recorded restores, the oldest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Restore> {
         self.0.iter()
     }
@@ -145,15 +146,16 @@ impl Restores {
         last.is_some_and(|(_, end)| !matches!(end, Some(RestoreEnd::Complete(_))))
     }
 
-    /// Whether all ticks return of a partition that an entry of the log has emptied. They do from
-    /// what nodes wrote when they stopped, and from the snapshot that a new cluster began with.
+    /// Whether a restore brings back all ticks of a partition that was emptied at `base_epoch`.
+    /// That holds for snapshots written at a stop, and for the snapshot that a new cluster began
+    /// with.
     pub fn has_all(&self, partition: PartitionId, base_epoch: u64) -> bool {
         let is_good = |part: &RestorePart| !matches!(part.end, Some(RestoreEnd::Failed(_)));
         self.after(base_epoch).any(|one| one.is_foreign && one.parts.iter().all(is_good))
             || self.parts_with(partition, base_epoch).any(|part| part.is_stop && is_good(part))
     }
 
-    /// Whether any ticks of such a partition have returned.
+    /// Whether any ticks were restored to a partition that was emptied at `base_epoch`.
     pub fn has_some(&self, partition: PartitionId, base_epoch: u64) -> bool {
         let mut parts = self.parts_with(partition, base_epoch);
         parts.any(|part| matches!(part.end, Some(RestoreEnd::Complete(_))))
@@ -176,7 +178,7 @@ impl Restores {
         })
     }
 
-    /// Whether the ticks of a partition have returned after an entry of the log.
+    /// Whether the ticks of a partition were restored after an entry of the log.
     pub(crate) fn has_returned(&self, partition: PartitionId, after: u64) -> bool {
         self.parts_with(partition, after).next().is_some()
     }

@@ -31,7 +31,7 @@ pub struct Snapshot {
     pub asked_by: String,
     /// When it began: milliseconds since 1970, UTC.
     pub begun_ms: u64,
-    /// When it is given up.
+    /// When the snapshot is given up.
     pub deadline_ms: u64,
     /// How far it is.
     pub stage: Stage,
@@ -48,7 +48,7 @@ pub enum Stage {
     Writing(Cut),
     /// It is complete.
     Complete {
-        /// When.
+        /// When the snapshot was completed.
         at_ms: u64,
         /// See [`Cut::at_ms`].
         cut_ms: u64,
@@ -59,9 +59,9 @@ pub enum Stage {
     },
     /// It was given up, and does not exist.
     Aborted {
-        /// When.
+        /// When the snapshot was given up.
         at_ms: u64,
-        /// Why.
+        /// Why the snapshot was given up.
         why: String,
     },
 }
@@ -123,10 +123,10 @@ pub enum SnapshotStep {
         id: JobId,
         /// The time of the proposal.
         at_ms: u64,
-        /// Why.
+        /// Why the snapshot was given up.
         why: String,
     },
-    /// Ticks return by themselves.
+    /// A step of an automatic restore, in a cluster of an older version.
     Restore(RestoreStep),
 }
 
@@ -134,7 +134,7 @@ pub enum SnapshotStep {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshots {
     list: Vec<Snapshot>,
-    /// What was restored by itself.
+    /// The record of automatic restores.
     pub restores: Restores,
 }
 
@@ -151,35 +151,35 @@ impl Snapshot {
         })
     }
 
-    /// Whether it is neither complete nor given up.
+    /// Whether the snapshot is neither complete nor given up.
     pub fn is_running(&self) -> bool {
         matches!(self.stage, Stage::Preparing | Stage::Writing(_))
     }
 }
 
 impl Snapshots {
-    /// All of them, the oldest first.
+    /// All snapshots that the log remembers, the oldest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Snapshot> {
         self.list.iter()
     }
 
-    /// The one that is running.
+    /// The snapshot that is running.
     pub fn running(&self) -> Option<&Snapshot> {
         self.list.last().filter(|snapshot| snapshot.is_running())
     }
 
-    /// The one with an id.
+    /// The snapshot with an id.
     pub fn get(&self, id: JobId) -> Option<&Snapshot> {
         self.list.iter().find(|snapshot| snapshot.id == id)
     }
 
-    /// The last one with a name.
+    /// The last snapshot with a name.
     pub fn named(&self, name: &str) -> Option<&Snapshot> {
         self.list.iter().rev().find(|snapshot| snapshot.name == name)
     }
 
-    /// Whether the files of a snapshot are to be shown or removed. Those of an unknown one may
-    /// belong to a newer snapshot, unless this node has applied all entries of the log.
+    /// Whether a snapshot has ended, so that its files can be published or removed. An unknown name
+    /// may be that of a newer snapshot, unless this node has applied the whole log (`is_current`).
     pub fn has_ended(&self, name: &str, is_current: bool) -> bool {
         self.named(name).map_or(is_current, |snapshot| !snapshot.is_running())
     }

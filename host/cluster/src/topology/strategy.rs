@@ -38,7 +38,7 @@ impl Call {
 /// What the strategy has decided since the members' shares have changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Choice {
-    /// That change: [`Jobs::changed`].
+    /// The change of the shares that this choice is for: [`Jobs::changed`].
     pub changed: u64,
     /// The partitions that its plans have named. The built-in policy leaves their owners alone,
     /// and with [`Role::Copy`] their copies, too.
@@ -107,7 +107,8 @@ impl State {
                     self.calls.remove(0);
                 }
             }
-            // Also from a node that was declared dead: the strategy has not ended it.
+            // Accepted even from a node that was declared dead: the strategy has not crashed that
+            // node.
             Change::Returned(call) => self.calls.retain(|open| open != call),
             Change::Resume => self.calls.retain(|call| !call.has_ended_node(placement)),
             Change::Decided(choice) => {

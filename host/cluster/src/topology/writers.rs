@@ -86,7 +86,7 @@ pub enum WriterStep {
     Take {
         /// The scope.
         scope: Scope,
-        /// Nothing happens if one of them was admitted or renewed after this index.
+        /// Nothing happens if a current holder was admitted or renewed after this index.
         seen: Epoch,
     },
     /// Shows that the holder still runs.
@@ -95,7 +95,7 @@ pub enum WriterStep {
     Keep {
         /// The position.
         position: u64,
-        /// The numbers that have changed since the last one.
+        /// The numbers that have changed since the last kept position.
         numbers: Numbers,
     },
     /// Ends a lease, or forgets a name.
@@ -103,7 +103,7 @@ pub enum WriterStep {
 }
 
 impl WriterStep {
-    /// Whether shards need a new view after it.
+    /// Whether shards need a new view after this step.
     pub fn changes_tokens(&self) -> bool {
         matches!(self, Self::Take { .. } | Self::End)
     }
@@ -137,7 +137,7 @@ impl Writers {
     /// Checks writers that come from a snapshot of the log.
     ///
     /// # Errors
-    /// No entries can have given them.
+    /// The tokens are out of order, or a scope or its numbers are invalid.
     pub fn check(&self, placement: &Placement) -> Result<(), Refused> {
         let tokens = self.iter().map(|writer| writer.token.0);
         if !tokens.chain([placement.index.saturating_add(1)]).is_sorted_by(|a, b| a < b) {

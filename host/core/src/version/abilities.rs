@@ -28,7 +28,7 @@ impl Version {
         self >= Self::SNAPSHOTS
     }
 
-    /// Whether the log knows which ticks are still to return, and replicas tell their room.
+    /// Whether the log knows which ticks are still to be restored, and replicas tell their room.
     pub fn keeps_returns(self) -> bool {
         self >= Self::RETURNS
     }
@@ -68,7 +68,7 @@ impl Version {
         self >= Self::CORRECTIONS
     }
 
-    /// Whether the log keeps named producers and turns.
+    /// Whether the log keeps named producers and leases.
     pub fn keeps_writers(self) -> bool {
         self >= Self::WRITERS
     }

@@ -37,7 +37,7 @@ impl Version {
     pub const GAPS: Self = Self(8);
     /// Since this version, a node can tell a client that the placement has not changed.
     pub const PLACEMENT_NEWS: Self = Self(9);
-    /// Since this version, the log knows of which partitions the ticks are still to return.
+    /// Since this version, the log knows of which partitions the ticks are still to be restored.
     pub const RETURNS: Self = Self(10);
     /// Since this version, members can keep journals, and ticks can be deleted.
     pub const JOURNAL: Self = Self(11);
@@ -51,7 +51,7 @@ impl Version {
     pub const DISKS: Self = Self(15);
     /// Since this version, a deletion can name kinds or one tick, and subscribers learn of it.
     pub const CORRECTIONS: Self = Self(16);
-    /// Since this version, the log keeps named producers and turns.
+    /// Since this version, the log keeps named producers and leases.
     pub const WRITERS: Self = Self(17);
     /// Since this version, journals have format 2, and copies fetch chunks from each other.
     pub const CHUNKS: Self = Self(18);

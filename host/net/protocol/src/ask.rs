@@ -14,7 +14,7 @@ const CHECK_AFTER: Duration = Duration::from_millis(300);
 /// Each later check waits this many times as long as the one before. A member with a long queue
 /// does not need more requests, and the connection itself notices seconds of silence.
 const CHECK_FACTOR: u32 = 4;
-/// Time for a member to answer such a check.
+/// Time for a member to answer a liveness check.
 const ALIVE_WITHIN: Duration = Duration::from_millis(500);
 
 /// Sends one request to one member over a new connection, for tools that need only one answer.
@@ -30,7 +30,7 @@ pub async fn ask_once(
     ask(&own_pool(secret), address, request, deadline).await
 }
 
-/// Who has an address, over a new connection; `None` if no node accepts one in time.
+/// Identifies the node at an address, over a new connection; `None` if no node accepts one in time.
 pub async fn identify(
     address: &str,
     secret: Option<&ClusterSecret>,

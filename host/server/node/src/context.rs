@@ -29,7 +29,7 @@ pub(crate) struct Local {
     pub started: Started,
     /// The transport between nodes, once for each shard.
     pub transports: Vec<AnyTransport>,
-    /// Its lanes to other machines, if that is UCX.
+    /// The node's lanes to other machines, if the transport is UCX.
     pub lanes: LaneList,
     /// Whether producers and subscribers may use UCX.
     pub has_ucx_clients: bool,
@@ -46,7 +46,7 @@ impl Local {
         self.started.jump_ns(self.env.now(), self.env.wall_ns())
     }
 
-    /// The wall clock without that jump: the time by which ticks expire.
+    /// The wall clock minus [`Self::clock_jump_ns`]: the time by which ticks expire.
     pub fn steady_ns(&self) -> u64 {
         let wall_ns = self.env.wall_ns();
         wall_ns - self.started.jump_ns(self.env.now(), wall_ns)

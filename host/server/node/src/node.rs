@@ -78,7 +78,6 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
     if let Some(why) = lack_of_memory(config.memory.0) {
         tracing::warn!("{why}");
     }
-    let env: Arc<dyn Env> = Arc::new(Real::new());
     let (secret, access) = access::open(&config)?;
     let rpc = zepto_rpc::Config { secret, ..zepto_rpc::Config::default() };
     let mut data_dir = DataDir::open(&config.data_dir, &config.node_id)?;
@@ -88,9 +87,75 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         config.shard_count()
     });
     let bound = zepto_rpc::bind(&config.listen)?;
+    let Connected { local, consensus } =
+        connect(&config, &rpc, access, bound.address, &mut data_dir)?;
+    let storage = Arc::new(Storage::new(&config, &local));
+    let observer = Arc::new(Observer::new(&config, Arc::clone(&local), Arc::clone(&storage)));
+    let service =
+        Arc::new(Service::new(Arc::clone(&local), Arc::clone(&observer), Arc::clone(&storage)));
+    let folder = storage.journal.guard();
+    let mut tasks = Tasks::default();
+    if let Some(access) = local.access.clone() {
+        access.audit.check()?;
+        tasks.spawn(access.run());
+    }
+    // The admin server starts before the node joins, and so shows that the node is waiting.
+    let admin = Admin::start(&config, &observer).await?;
+    let server = serve(bound.tcp, &service, rpc)?;
+    let joining = async {
+        let deployer = plugins::start(&config, &local, data_dir.path(), &mut tasks).await?;
+        service.deployer.get_or_init(|| Arc::new(deployer));
+        let entrant = Entrant {
+            config: &config,
+            local: &local,
+            joining: &service.joining,
+            observer: &observer,
+            journal: &storage.journal,
+        };
+        let (entered, settings, starting) =
+            enter(entrant, &mut data_dir, consensus.clone(), &mut tasks).await?;
+        let node = entered.node;
+        let log = entered.log.clone();
+        let failure = tasks.failure();
+        let shards = storage.journal.offer(starting, &config, &log, node, &failure).await?;
+        let rounds =
+            assemble(&config, other_cores, &service, entered, shards, bound.udp, &mut tasks)?;
+        tasks.spawn(settings.follow(node, log.clone()));
+        tasks.spawn(gone::forget(log.clone(), local.peers.clone(), consensus));
+        activate_first(&log, node, local.incarnation).await?;
+        Ok(Mutex::new(rounds))
+    };
+    let rounds = match joining.await {
+        Ok(rounds) => rounds,
+        Err(error) => {
+            close(server.task, admin).await;
+            return Err(error);
+        }
+    };
+    let address = bound.address;
+    let stop_timeout = Duration::from_millis(config.stop_timeout_ms);
+    let locks = Locks { _journal: folder, _data_dir: data_dir };
+    Ok(Node { service, storage, address, admin, locks, server, tasks, rounds, stop_timeout })
+}
+
+/// What a starting node needs to talk to others.
+struct Connected {
+    local: Arc<Local>,
+    consensus: Peers,
+}
+
+/// Opens the transports, and begins a new incarnation under which peers will know this run.
+fn connect(
+    config: &Config,
+    rpc: &zepto_rpc::Config,
+    access: Option<Arc<access::Access>>,
+    bound: SocketAddr,
+    data_dir: &mut DataDir,
+) -> Result<Connected, StartError> {
+    let env: Arc<dyn Env> = Arc::new(Real::new());
     // Needs the bound address: some transports are only allowed on loopback.
-    let transports = transport::open(&config, bound.address)?;
-    let advertised = advertise(&config, bound.address)?;
+    let transports = transport::open(config, bound)?;
+    let advertised = advertise(config, bound)?;
     let incarnation = data_dir.next_incarnation(env.wall_ms())?;
     let host = host::identity();
     let identity = Identity {
@@ -122,53 +187,7 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         access,
         plugins: OnceLock::new(),
     });
-    let storage = Arc::new(Storage::new(&config, &local));
-    let observer = Arc::new(Observer::new(&config, Arc::clone(&local), Arc::clone(&storage)));
-    let service =
-        Arc::new(Service::new(Arc::clone(&local), Arc::clone(&observer), Arc::clone(&storage)));
-    let folder = storage.journal.guard();
-    let mut tasks = Tasks::default();
-    if let Some(access) = local.access.clone() {
-        access.audit.check()?;
-        tasks.spawn(access.run());
-    }
-    // Starts before the node joins, and so shows that the node is waiting.
-    let admin = Admin::start(&config, &observer).await?;
-    let server = serve(bound.tcp, &service, rpc)?;
-    let joining = async {
-        let deployer = plugins::start(&config, &local, data_dir.path(), &mut tasks).await?;
-        service.deployer.get_or_init(|| Arc::new(deployer));
-        let entrant = Entrant {
-            config: &config,
-            local: &local,
-            joining: &service.joining,
-            observer: &observer,
-            journal: &storage.journal,
-        };
-        let (entered, settings, starting) =
-            enter(entrant, &mut data_dir, consensus.clone(), &mut tasks).await?;
-        let node = entered.node;
-        let log = entered.log.clone();
-        let failure = tasks.failure();
-        let shards = storage.journal.offer(starting, &config, &log, node, &failure).await?;
-        let rounds =
-            assemble(&config, other_cores, &service, entered, shards, bound.udp, &mut tasks)?;
-        tasks.spawn(settings.follow(node, log.clone()));
-        tasks.spawn(gone::forget(log.clone(), local.peers.clone(), consensus));
-        activate_first(&log, node, incarnation).await?;
-        Ok(Mutex::new(rounds))
-    };
-    let rounds = match joining.await {
-        Ok(rounds) => rounds,
-        Err(error) => {
-            close(server.task, admin).await;
-            return Err(error);
-        }
-    };
-    let address = bound.address;
-    let stop_timeout = Duration::from_millis(config.stop_timeout_ms);
-    let locks = Locks { _journal: folder, _data_dir: data_dir };
-    Ok(Node { service, storage, address, admin, locks, server, tasks, rounds, stop_timeout })
+    Ok(Connected { local, consensus })
 }
 
 /// The address that other nodes and clients connect to.
@@ -323,7 +342,7 @@ impl Node {
         &self.service.local.address
     }
 
-    /// What the node proves to others. A client in its process may use it, too.
+    /// The cluster secret. A client in the node's process may use it, too.
     pub fn secret(&self) -> Option<ClusterSecret> {
         self.service.local.secret.clone()
     }

@@ -46,12 +46,12 @@ impl NodeFailure {
         why.ok().flatten().unwrap_or_default()
     }
 
-    /// Receives the reason.
+    /// A channel that receives the reason when the node fails.
     pub fn receiver(&self) -> watch::Receiver<Option<String>> {
         self.why.subscribe()
     }
 
-    /// Takes a reason, and lets the node end in its own time.
+    /// A channel for reporting a failure without setting the stop flag of the threads.
     pub fn sender(&self) -> watch::Sender<Option<String>> {
         self.why.clone()
     }
@@ -96,7 +96,7 @@ impl Drop for PanicGuard {
 pub(crate) struct Tasks {
     failure: NodeFailure,
     threads: Vec<JoinHandle<()>>,
-    /// Of the threads that wait for descriptors.
+    /// Signalled at the stop, to wake the threads that wait for descriptors.
     wakeups: Vec<Arc<Wakeup>>,
     /// Aborted when dropped.
     tasks: JoinSet<()>,
@@ -119,7 +119,7 @@ impl Tasks {
         self.parking_thread(name, run).map(drop)
     }
 
-    /// The same for a thread that others unpark, too.
+    /// Like [`Self::thread`], but returns the thread, so that others can unpark it, too.
     pub fn parking_thread(
         &mut self,
         name: &str,

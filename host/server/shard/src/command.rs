@@ -23,7 +23,7 @@ use zepto_store::subscription::ShardRequest;
 use zepto_transport::Transport;
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link, Opened};
 
-/// Takes an answer on the thread of the shard, so it must not wait.
+/// A callback for the answer to a command. It runs on the shard's thread, so it must not block.
 pub type Reply<A> = Box<dyn FnOnce(A) + Send>;
 
 /// A command to a [`Shard`] of the same transports.
@@ -44,7 +44,8 @@ pub enum ShardCommand<T: Transport> {
     /// Answers whether all in-sync replicas of these partitions still accept this owner, after a
     /// round trip that begins now. No answer of a replica within a second counts as no.
     Confirm(Vec<PartitionId>, Reply<bool>),
-    /// Answers what these partitions hold; `None` for one of which that cannot be told now.
+    /// Answers with the ticks of these partitions, ready to be counted; `None` for a partition
+    /// whose copy is incomplete or has deletions pending.
     Contents(Vec<ContentsOf>, Reply<Vec<Option<Uncounted>>>),
     /// Answers with the number of a producer's last tick in each partition that the shard owns.
     ProducerNumbers(ProducerId, Reply<Numbers>),
@@ -56,7 +57,8 @@ pub enum ShardCommand<T: Transport> {
     /// Limits how fast this shard sends copies that only balance the nodes: bytes per second, zero
     /// for no limit.
     Limit(u64),
-    /// Asks replicas for room from now on: the cluster has a version that knows the question.
+    /// From now on, asks replicas whether they have room for more ticks: all members support that
+    /// request.
     AskForRoom,
     /// Lets new copies fetch their earlier ticks from now on. Follows [`Self::Errands`].
     FillWithPages,
@@ -64,9 +66,10 @@ pub enum ShardCommand<T: Transport> {
     SyncApart,
     /// All members remember the producers of several owners.
     RememberMoreProducers,
-    /// Quiet lanes of producers may rest.
+    /// Lets the shard stop polling idle producer lanes until their producers signal.
     RestLanes,
-    /// Looks at the resting lanes, too: supervisors have ended some.
+    /// Wakes the resting (unpolled) lanes that their supervisors have ended, so that the shard
+    /// closes them.
     RouseLanes,
     /// Refuses ticks from now on: the node is stopping.
     Drain,
@@ -81,13 +84,14 @@ pub enum ShardCommand<T: Transport> {
     Draft(Fetch, Reply<Result<Draft, NoPage>>),
     /// Takes the answer of a member. A request that has failed counts as [`NoPage::Later`].
     Fetched(NodeId, Fetch, Result<Fetched, NoPage>),
-    /// Does nothing but a round: an errand has ended.
+    /// Only wakes the shard, so that it picks up the result of a finished errand.
     Wake,
     /// See [`Store::evict_beyond`](zepto_store::Store::evict_beyond).
     EvictBeyond(u64),
-    /// Answers with [`Shard::unmended`].
-    Unmended(Reply<Vec<(PartitionId, Bounds)>>),
-    /// Goes on without the ticks of [unmended](Shard::unmended) holes. The log has their loss.
+    /// Answers with [`Shard::unrepaired`].
+    Unrepaired(Reply<Vec<(PartitionId, Bounds)>>),
+    /// Goes on without the ticks of [unrepaired](Shard::unrepaired) holes. The control log has
+    /// recorded their loss.
     Discard(Vec<(PartitionId, Bounds)>),
 }
 
@@ -109,7 +113,8 @@ impl<T: Transport> ShardCommand<T> {
 pub struct Watermark {
     /// The partition.
     pub partition: PartitionId,
-    /// The epoch at which it last started empty. A copy with another one has other ticks.
+    /// The base epoch of the partition. In a copy with a different base epoch, the same sequences
+    /// refer to different ticks.
     pub base_epoch: Epoch,
     /// The first sequence that may stay hidden; `None` for all ticks.
     pub end: Option<u64>,
@@ -209,7 +214,7 @@ impl<T: Transport> Shard<T> {
             }
             ShardCommand::Wake => {}
             ShardCommand::EvictBeyond(bytes) => self.ledger.evict_beyond(bytes),
-            ShardCommand::Unmended(answer) => answer(self.unmended()),
+            ShardCommand::Unrepaired(answer) => answer(self.unrepaired()),
             ShardCommand::Discard(holes) => self.discard(&holes),
         }
     }

@@ -14,8 +14,8 @@ use zepto_core::{NodeId, PartitionId};
 use zepto_store::reading::{self, End, Page, Part, Question, Step, StepError, Visible};
 use zepto_store::{HeldPartition, ReadError, StoreReader};
 
-/// How far those of some partitions are that this node owns: all ticks that were acknowledged when
-/// the view became valid are below these sequences.
+/// The watermarks of the partitions in `asked` that this node owns. All ticks that were
+/// acknowledged when the view became valid are below these sequences.
 pub fn ends<'a>(
     view: &View,
     me: NodeId,
@@ -40,8 +40,9 @@ pub fn ends<'a>(
     mine.filter_map(|(partition, _)| Some((partition, end(partition)?))).collect()
 }
 
-/// The partitions whose copies must confirm that they have all ticks below these ends. Else a new
-/// owner may tell an end that only it has reached, and another one takes later ticks there.
+/// The partitions whose copies must confirm that they have all ticks below these ends. Otherwise a
+/// new owner could report an end that only its own copy has reached, and its successor could assign
+/// sequences below that end to later ticks.
 pub fn to_confirm(ends: &[(PartitionId, u64)]) -> Vec<PartitionId> {
     let all = ends.iter().filter(|_| !Defect::CutNotConfirmed.planted());
     all.map(|(partition, _)| *partition).collect()
@@ -71,7 +72,7 @@ pub fn hold<'a>(
     ends.iter().filter_map(hold).collect()
 }
 
-/// The ends of a view as a scan keeps them.
+/// Adds the base epoch of its partition to each end, which is the form that a scan stores.
 pub fn with_base_epochs(view: &View, ends: &[(PartitionId, u64)]) -> Vec<End> {
     let end = |&(partition, sequence): &(PartitionId, u64)| {
         Some(End { partition, life: view.placement().assignment(partition)?.base_epoch, sequence })

@@ -1,24 +1,24 @@
-//! What the client at the other end of a lane may send or get.
+//! Access control: which series the client of a lane may write or subscribe to.
 //!
-//! Ticks carry ids, and rights are about names. The node knows both, so a shard asks it once about
-//! each series, and remembers the verdict.
+//! Ticks carry symbol ids, but access rights refer to symbol names. The node knows both, so a shard
+//! asks the node whether a series is allowed, and caches the answer (the *verdict*).
 
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::Arc;
 use zepto_core::slot::{self, Slot};
 use zepto_core::{ProducerId, Refusal};
 
-/// Series whose verdicts are remembered.
+/// The number of entries in the cache of verdicts, which is direct-mapped by symbol id.
 const PLACES: usize = 1 << 16;
-/// The bit of a series that is denied.
+/// Set in a cache entry if access to its series is denied.
 const DENIED: u64 = 1 << 63;
 
 /// The rights of a client. The calls run on the thread of a shard, and only read memory.
 pub trait Rights: Send {
-    /// Whether it has a series; `None` until this node knows the name of the symbol.
+    /// Whether the client may access a series; `None` until this node knows the name of the symbol.
     fn has_series(&self, table: u16, symbol: u32) -> Option<bool>;
 
-    /// Whether it may send under an id.
+    /// Whether the client may send ticks under this producer id.
     fn has_producer(&self, producer: ProducerId) -> bool;
 
     /// Takes note of a tick that is refused; returns the reason that the client understands.
@@ -37,7 +37,8 @@ impl Default for Verdicts {
 }
 
 impl Verdicts {
-    /// The place of a series, and what is there if the series is allowed.
+    /// The cache entry for a series, and the value of that entry which means "this series is
+    /// allowed".
     #[inline(always)]
     fn place(&self, table: u16, symbol: u32) -> (&AtomicU64, u64) {
         (&self.0[symbol as usize % PLACES], u64::from(table) << 32 | u64::from(symbol))
@@ -46,9 +47,9 @@ impl Verdicts {
 
 /// Checks the ticks of one lane.
 pub struct Guard {
-    /// Those of its client.
+    /// The access rights of the lane's client.
     pub rights: Box<dyn Rights>,
-    /// `None` if the client has all series.
+    /// The cached verdicts; `None` if the client may access all series.
     pub verdicts: Option<Verdicts>,
 }
 
@@ -84,7 +85,7 @@ impl Guard {
                 Some(true) => {}
                 _ if at > 0 => return Ok(at),
                 Some(false) => return Err(self.rights.deny()),
-                // The producer sends it again.
+                // This node does not know the symbol's name yet. The producer resends the tick.
                 None => return Err(Refusal::UnknownSymbol),
             }
         }

@@ -87,7 +87,8 @@ const RECORD_SETTLED_EVERY: Duration = Duration::from_secs(1);
 /// With history, a copy evicts only ticks that are recorded as settled. So that record is also
 /// written after so many appended ticks.
 const RECORD_SETTLED_TICKS: u64 = 1 << 17;
-/// It is written, too, once the store has grown by one part in so many of its room.
+/// The settled sequences are also recorded once the store has grown by its capacity divided by this
+/// number.
 const RECORD_SETTLED_PART: u64 = 32;
 /// Longest sleep while a lane may have work that nobody wakes the shard for.
 const POLL_EVERY: Duration = Duration::from_millis(1);
@@ -97,7 +98,8 @@ const POLL_EVERY: Duration = Duration::from_millis(1);
 pub struct Identity {
     /// The node.
     pub node: NodeId,
-    /// The incarnation of the node. Under a view with another one, the shard owns nothing.
+    /// The incarnation of the node. Under a view with a different incarnation, the shard owns
+    /// nothing.
     pub incarnation: Incarnation,
     /// The number of the shard.
     pub shard: u16,
@@ -140,7 +142,7 @@ pub struct Shard<T: Transport> {
     /// Whether the node has saved its replicas for a stop. The shard then confirms no more ticks to
     /// owners, because the saved files would lack them.
     is_saved: bool,
-    /// Work so far that another thread or process handed over, rather than the clock.
+    /// Counts the work that came from other threads or processes, as opposed to timers.
     handed_over: u64,
 }
 
@@ -293,7 +295,8 @@ impl<T: Transport> Shard<T> {
         self.subscribers.count()
     }
 
-    /// Whether work may arrive that nobody wakes the shard for, as from an earlier release.
+    /// Whether work may arrive that nobody wakes the shard for, such as from a peer that runs an
+    /// earlier release.
     pub fn needs_polling(&self) -> bool {
         self.ingest_lanes.awake.iter().any(IngestLane::needs_polling)
             || self.receive_lanes.iter().any(ReceiveLane::needs_polling)

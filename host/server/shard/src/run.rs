@@ -18,9 +18,9 @@ const RUN_SLOTS: usize = 64;
 pub(super) struct Target {
     /// `None` for a control record, and until the series of a tick is found.
     pub series: Option<SeriesIndex>,
-    /// That of the series.
+    /// The partition of the series.
     pub partition: PartitionId,
-    /// Once an owner has appended the tick.
+    /// The sequence of the tick, valid once an owner has appended it.
     pub sequence: u64,
 }
 

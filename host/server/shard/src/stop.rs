@@ -6,8 +6,8 @@ use zepto_cluster::controllers::stop::Last;
 use zepto_cluster::topology::Placement;
 use zepto_core::{Epoch, PartitionId, ProducerId};
 
-/// Shows readers all ticks of partitions, and tells what they are. Partitions of which this
-/// shard does not have all ticks are left out.
+/// Makes all ticks of the partitions readable, and returns each partition's end and the last tick
+/// numbers of `feeds`. Partitions of which this shard does not have all ticks are left out.
 pub(crate) fn show_all(
     ledger: &mut Ledger,
     partitions: &[(PartitionId, Epoch)],

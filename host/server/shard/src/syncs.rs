@@ -27,8 +27,8 @@ impl Syncs {
         self.0.push_back(Waiting { index, block: None, answer });
     }
 
-    /// Answers those whose wait is over; returns how many. `hides_ticks` tells whether a writer
-    /// that was fenced has ticks that are not readable yet.
+    /// Answers the callers whose wait is over; returns how many. `hides_ticks` tells whether a
+    /// writer that was fenced has ticks that are not readable yet.
     pub fn advance(&mut self, ledger: &mut Ledger, hides_ticks: impl Fn() -> bool) -> usize {
         let before = self.0.len();
         for _ in 0..before {

@@ -17,10 +17,10 @@ use zepto_cluster::topology::Placement;
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// How long all visitors get the same view.
 const SHARED_FOR: Duration = Duration::from_secs(1);
-/// How long a list of snapshots is used while none runs and the log is still. To make one, all
-/// members read their folders.
+/// How long the list of snapshots is cached while no snapshot runs and the log is unchanged. A new
+/// list makes all members read their folders.
 const SNAPSHOTS_KEPT_FOR: Duration = Duration::from_secs(10);
-/// Of jobs, moves and snapshots, each.
+/// Rows shown in each of the lists of jobs, moves and snapshots.
 const ROWS: usize = 4;
 
 /// The view of the cluster that all visitors of a node share.
@@ -99,7 +99,7 @@ async fn jobs(client: &Client) -> Result<JobsReport, ClientError> {
     Ok(all)
 }
 
-/// The last list in which nothing ran, with its time and the index of the log.
+/// The last list of snapshots in which none was running, with its time and the index of the log.
 #[derive(Debug, Default)]
 struct SnapshotCache(Option<CachedList>);
 

@@ -15,7 +15,7 @@ pub(crate) struct Answers {
     pub status: Status,
     journal: Option<JournalStatus>,
     history: Option<HistoryStatus>,
-    /// With the time of its arrival, in milliseconds since 1970.
+    /// The member's activity samples, with the time of their arrival, in milliseconds since 1970.
     pub activity: Option<(i64, Activity)>,
 }
 
@@ -68,7 +68,7 @@ impl Answers {
         })
     }
 
-    /// Its own problems, which call it "this node".
+    /// The problems that the member reports about itself. Their texts call it "this node".
     pub fn problems(&self, address: &str) -> Vec<String> {
         let journal = self.journal.clone().unwrap_or_default();
         let own = Problem::of_node(&self.status, &journal)

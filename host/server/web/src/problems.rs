@@ -58,8 +58,8 @@ pub(crate) fn of_jobs(all: &JobsReport, placement: &Placement) -> Option<Value> 
     (last.state == "FAILED" && !balance::is_balanced(placement)).then(|| json!({ "text": text }))
 }
 
-/// A failure of the last snapshot, if no operator has asked for it and so seen that. The newest
-/// snapshot comes first.
+/// A failure of the last snapshot, if that was automatic: an operator who asks for a snapshot sees
+/// the failure anyway. `all` has the newest snapshot first.
 pub(crate) fn of_snapshots(all: &SnapshotList) -> Option<Value> {
     let last = all.snapshots.iter().find(|it| it.is_complete() || it.is_aborted())?;
     let text = format!(

@@ -11,7 +11,7 @@ const STEP_MS: i64 = Activity::SAMPLE_EVERY.as_millis() as i64;
 const STEPS: i64 = Activity::SAMPLES as i64;
 
 /// The last samples of each process, with the time of their arrival. Those of a process that has
-/// ended stay, so that the past does not drop by its share.
+/// ended stay, so that past rates in the chart do not drop.
 #[derive(Debug, Default)]
 pub(crate) struct Rates(BTreeMap<(NodeId, Incarnation), Received>);
 

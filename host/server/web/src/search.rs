@@ -10,11 +10,11 @@ const SHOWN: usize = 40;
 #[derive(Debug)]
 pub struct Search {
     text: String,
-    /// One more than are shown, which tells that there are more.
+    /// The best matches: one more than are shown, to tell whether there are more.
     best: BTreeSet<(Match, String)>,
 }
 
-/// The better one first.
+/// How well a name matches. Better matches sort first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Match {
     Exact,
@@ -29,7 +29,7 @@ impl Search {
         Self { text: text.trim().into(), best: BTreeSet::new() }
     }
 
-    /// Looks at a name. It calls `is_allowed` only for one that it would keep.
+    /// Considers a name for the result. Calls `is_allowed` only if the name ranks high enough.
     pub fn offer(&mut self, name: &str, is_allowed: impl FnOnce() -> bool) {
         let Some(found) = self.match_of(name) else { return };
         let worst = self.best.last().filter(|_| self.best.len() > SHOWN);

@@ -13,7 +13,7 @@ use zepto_feed::decimal::Units;
 const BARS: u64 = 120;
 const TICKS: usize = 20;
 const DEPTH: usize = 10;
-/// Orders and levels of a book. It is built in the memory of a node.
+/// Most orders and levels of a book, because the book is built in the node's memory.
 const BOOK_ENTRIES_MAX: usize = 500_000;
 
 /// The query string of a request about a symbol.

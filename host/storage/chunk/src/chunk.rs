@@ -12,7 +12,7 @@ use zepto_store::SequencedColumns;
 use zepto_store::cold::Decoded;
 
 const COLUMNS: usize = 10;
-/// The one column whose values do not follow from those before.
+/// The index of the size column, the only column that is not delta-encoded.
 const SIZES: usize = 7;
 const CHECKSUM_BYTES: usize = 8;
 const HEADER_BYTES: usize = CHECKSUM_BYTES + 4 + 2;
@@ -55,8 +55,8 @@ fn values_of(tick: &Tick) -> [u64; COLUMNS] {
 }
 
 impl Chunk {
-    /// Takes the chunk at the start of some bytes from them, in place of the present ticks. Their
-    /// order is not checked.
+    /// Decodes the chunk at the start of `bytes`, replacing the current ticks, and advances `bytes`
+    /// past it. The order of the ticks is not checked.
     ///
     /// # Errors
     /// The bytes begin with no intact chunk. There are no ticks then.
@@ -206,7 +206,8 @@ impl Chunk {
     }
 }
 
-/// Takes a chunk from some bytes, and returns what follows its length.
+/// Verifies the checksum of the chunk at the start of `bytes`, and advances `bytes` past it.
+/// Returns the part of the chunk after the length field.
 pub(crate) fn take_checked<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (sum, rest) = bytes.split_first_chunk()?;
     let (checked, rest) =

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use zepto_core::limits::CHUNK_TICKS_MAX;
 use zepto_store::with_new_instructions;
 
-/// Values that vote on the usual one.
+/// About how many values are sampled to find the usual value or step.
 const SAMPLES: usize = 16;
 
-/// What [`Head::form`] says besides the number of deviations.
+/// The flags in the low bits of [`Head::form`]. The higher bits are the number of deviations.
 const HAS_STEPS: u16 = 1;
 const IS_SIGNED: u16 = 2;
 const FLAG_BITS: u32 = 2;
@@ -42,7 +42,8 @@ impl Default for Codec {
 }
 
 impl Codec {
-    /// Appends a column of 1 to [`CHUNK_TICKS_MAX`] values: by their `STEPS`, or as they are.
+    /// Appends a column of 1 to [`CHUNK_TICKS_MAX`] values: delta-encoded if `STEPS` is set, or as
+    /// they are.
     pub fn encode<const STEPS: bool>(&mut self, values: &[u64], out: &mut Vec<u8>) -> Option<()> {
         with_new_instructions(
             #[inline(always)]
@@ -104,7 +105,8 @@ impl Codec {
         count
     }
 
-    /// Fills `values` from the column at the start of some bytes, and takes it from them.
+    /// Fills `values` from the column at the start of `bytes`, and advances `bytes` past the
+    /// column.
     pub fn decode(&mut self, bytes: &mut &[u8], values: &mut [u64]) -> Option<()> {
         with_new_instructions(
             #[inline(always)]
@@ -247,7 +249,8 @@ fn multiply<const SIGNED: bool>(bytes: &mut &[u8], divisor: u64, all: &mut [u64]
     Some(())
 }
 
-/// The number whose product with an odd one wraps to one. Each round doubles the right bits.
+/// The multiplicative inverse of `odd` modulo 2^64, by Newton's method. Each iteration doubles the
+/// number of correct bits.
 fn inverse(odd: u64) -> u64 {
     (0..5).fold(odd, |guess, _| guess.wrapping_mul(2u64.wrapping_sub(odd.wrapping_mul(guess))))
 }

@@ -39,7 +39,7 @@ fn shift_in<const N: usize>(numbers: &[u64; N], width: usize, bytes: &mut [u8; 7
     }
 }
 
-/// Reads the group at the start of some bytes, and takes it from them.
+/// Reads the group at the start of `bytes`, and advances `bytes` past the group.
 #[inline(always)]
 pub(crate) fn unpack(bytes: &mut &[u8]) -> Option<Group> {
     let mut padded: Window;

@@ -9,7 +9,7 @@ use crate::ChunkError;
 use crate::chunk::{take_checked, take_count};
 use crate::column::{Codec, skip};
 
-/// Gives the block of a page the rows of its chunks. Other columns than these are not decoded.
+/// Decodes the chunks of a page into its block. Only `columns` are decoded.
 ///
 /// # Errors
 /// A chunk is damaged, or does not fit the block. The page is useless then.
@@ -43,7 +43,7 @@ struct Unread<'a> {
     start: usize,
     count: usize,
     rest: &'a [u8],
-    /// Its rows by time, unless they are stored so.
+    /// The chunk's row indices sorted by time; `None` if the rows are already in that order.
     order: Option<Vec<usize>>,
 }
 

@@ -24,7 +24,8 @@ pub struct CopyState {
     pub settled: u64,
     /// The copy has carried out the deletions of the control log up to this index.
     pub deleted: u64,
-    /// Whether it has rows beyond its next sequence, which do not count yet.
+    /// Whether a fill is in progress. The copy may then contain rows beyond its next sequence,
+    /// which count only once the fill ends.
     pub is_filling: bool,
 }
 
@@ -83,7 +84,7 @@ impl Copies {
                 series.retain(|(table, _)| whole_table != Some(*table));
                 self.hide(partition, Mask { series, whole_table, rows }, from);
             }
-            // Only masks tell which cold ticks are gone.
+            // Expired cold ticks are still in their files, so a mask must hide them.
             Record::Expired(ticks) if let Some(bits) = self.history_bits => {
                 self.hide(partition_of(ticks.table, ticks.symbol, bits), ticks.into(), u64::MAX)
             }

@@ -47,7 +47,7 @@ pub struct Setup {
     pub interval: u64,
     /// Free bytes of the disk below which ticks are refused.
     pub reserve: u64,
-    /// With history: bytes of checkpoints from which they are refused, too.
+    /// With history: the total size of checkpoint files at which new ticks are refused.
     pub history_bytes_max: u64,
     /// Bytes that a [slow](Pace::Slow) reading of the files takes in a second.
     pub scrub_bytes_per_s: u64,
@@ -126,7 +126,8 @@ impl Journal {
             shards.iter().all(|shard| shard.log.is_some() && shard.damaged.is_empty());
         let root = next_root(found, setup, &shards, keeps_generation);
         if found.root.is_none() {
-            // From now on, files without a root are damage.
+            // Write a root before any other file, so that a later start can treat files without a
+            // root as damage.
             Root { shards: 0, incarnations: Vec::new(), ..root.clone() }.write(&*disk)?;
         }
         if let Some(old) = found.root.as_ref().filter(|_| keeps_generation) {
@@ -168,12 +169,13 @@ impl Journal {
         &self.damage
     }
 
-    /// Whether the files at the start were a copy of those of a node that had not stopped.
+    /// Whether the start found files that were copied, as by a backup, from a node that had not
+    /// stopped cleanly.
     pub fn was_copied(&self) -> bool {
         self.is_copy
     }
 
-    /// Sets how a worker of a shard is woken. Later calls for the same one have no effect.
+    /// Sets how a worker of a shard is woken. Later calls for the same worker have no effect.
     pub fn on_wake(&self, shard: usize, worker: Worker, wake: impl Fn() + Send + Sync + 'static) {
         self.shared.logs[shard].wakers[worker as usize].get_or_init(|| Box::new(wake));
     }
@@ -213,9 +215,9 @@ impl Journal {
         }
     }
 
-    /// Adds to `lost` the files that another program has removed, replaced or cut, and has them
-    /// [written again](Self::is_rewriting) from memory. Call it every few seconds, and before the
-    /// shards stop. The journal fails if its folder has become that of another one.
+    /// Adds to `lost` the files that another program has removed, replaced or truncated, and causes
+    /// them to be [written again](Self::is_rewriting) from memory. Call it every few seconds, and
+    /// before the shards stop. The journal fails if its folder now belongs to another journal.
     ///
     /// # Errors
     /// The system has refused a call, so not all files were checked.
@@ -223,8 +225,9 @@ impl Journal {
         self.shared.check_files(lost)
     }
 
-    /// Has the files converted to a later format, as soon as the disk has room for both. Earlier
-    /// programs refuse the journal from then on. Call it until [`Self::format`] is that one.
+    /// Starts converting the files to `format`, as soon as the disk has room for both formats.
+    /// Earlier releases refuse the journal from then on. Call it until [`Self::format`] returns
+    /// `format`.
     pub fn convert(&self, format: Format) {
         let shared = &self.shared;
         let mut root = self.shared.root.locked();
@@ -247,7 +250,8 @@ impl Journal {
         if is_converted { Format::Two } else { Format::One }
     }
 
-    /// Has all files read from the disk, and the damaged ones [written again](Self::is_rewriting).
+    /// Starts a scrub: all files are read from the disk, and damaged files are [written
+    /// again](Self::is_rewriting).
     pub fn scrub(&self, pace: Pace) {
         for log in &self.shared.logs {
             log.findings.locked().begin(pace);
@@ -255,9 +259,9 @@ impl Journal {
         }
     }
 
-    /// Returns a function that asks for checkpoints of all that the logs have now, and tells
-    /// whether one is still to come. Damage to a log costs all its later ticks, and to a checkpoint
-    /// only a chunk.
+    /// Returns a function that requests checkpoints up to the current ends of the logs, and returns
+    /// whether any is still pending. Ticks are safer in a checkpoint: damage there loses one chunk,
+    /// while damage to a log loses all its later ticks.
     pub fn empty_logs(&self) -> impl Fn() -> bool + '_ {
         let logs = &self.shared.logs;
         let ends = Vec::from_iter(logs.iter().map(|log| log.written.load(Relaxed)));

@@ -277,8 +277,8 @@ impl Shared {
         self.is_full.load(Relaxed) || self.is_given_up.load(Relaxed)
     }
 
-    /// Ends all writing. After a failed sync, the system may have dropped bytes and call the next
-    /// one a success, so nothing is tried again.
+    /// Ends all writing. After a failed sync, the system may have dropped bytes and still report
+    /// the next sync as successful, so nothing is tried again.
     pub fn fail(&self, why: &impl ToString) {
         self.has_disk_error.store(true, Relaxed);
         self.failure.get_or_init(|| why.to_string());

@@ -22,7 +22,7 @@ pub struct Choice {
     pub sources: Vec<Source>,
     /// The snapshots in the directories: one, or for a stop one for each node.
     pub names: BTreeSet<String>,
-    /// What is wrong with the files in whose place other copies are read.
+    /// The errors of the damaged files for which another copy is read instead.
     pub damaged: Vec<SnapshotError>,
     /// The partitions that are in none of the directories. Only a stop may have any, because each
     /// node writes it alone.
@@ -130,8 +130,8 @@ fn intact(
     selection: &Selection,
     damaged: &mut Vec<SnapshotError>,
 ) -> Vec<Source> {
-    // A restore continues only with the same sources in the same order, also one that an earlier
-    // release has begun.
+    // A restore continues only with the same sources in the same order, including a restore that an
+    // earlier release has begun.
     if from_last {
         parts.reverse();
     }

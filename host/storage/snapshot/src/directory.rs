@@ -72,7 +72,7 @@ pub fn partial(base: &Path, name: &str) -> PathBuf {
 /// `own`, unless another node has named it already.
 ///
 /// # Errors
-/// The system refuses it.
+/// A file system call fails.
 pub fn begin(base: &Path, name: &str, own: &str) -> Result<String, SnapshotError> {
     let directory = partial(base, name);
     create_directories(&directory)?;
@@ -103,7 +103,7 @@ pub fn begin(base: &Path, name: &str, own: &str) -> Result<String, SnapshotError
 /// The name of the folder of a snapshot that is being written, if it has one yet.
 ///
 /// # Errors
-/// The system refuses it.
+/// A file system call fails.
 pub fn folder_of(base: &Path, name: &str) -> Result<Option<String>, SnapshotError> {
     let path = partial(base, name).join(FOLDER);
     Ok(found(&path, fs::read_to_string(&path))?.filter(|text| !text.is_empty()))
@@ -112,7 +112,7 @@ pub fn folder_of(base: &Path, name: &str) -> Result<Option<String>, SnapshotErro
 /// Whether a name is taken, by a snapshot that is complete or not.
 ///
 /// # Errors
-/// The system refuses it.
+/// A file system call fails.
 pub fn is_taken(base: &Path, name: &str) -> Result<bool, SnapshotError> {
     Ok(exists(&base.join(name))? || exists(&partial(base, name))?)
 }
@@ -127,7 +127,7 @@ fn pause() {
 /// not know them.
 ///
 /// # Errors
-/// The system refuses it.
+/// A file system call fails.
 pub fn seal(base: &Path, manifest: &Manifest) -> Result<(), SnapshotError> {
     manifest.write(&partial(base, &manifest.name))
 }
@@ -160,7 +160,7 @@ pub(crate) fn unlisted_files(
 /// directory has no manifest of it, neither hidden nor visible; [`discard`] removes what is left.
 ///
 /// # Errors
-/// The system refuses it. The files stay, and a later call may succeed.
+/// A file system call fails. The files stay, and a later call may succeed.
 pub fn publish(base: &Path, name: &str) -> Result<bool, SnapshotError> {
     let from = partial(base, name);
     let to = base.join(name);
@@ -185,7 +185,7 @@ pub fn publish(base: &Path, name: &str) -> Result<bool, SnapshotError> {
 /// the base directory stay, whatever the name.
 ///
 /// # Errors
-/// The system refuses it.
+/// A file system call fails.
 pub fn remove(base: &Path, name: &str) -> Result<bool, SnapshotError> {
     let visible = base.join(name);
     let proof = if is_dated(name) { visible.clone() } else { visible.join(manifest::FILE) };
@@ -196,7 +196,8 @@ pub fn remove(base: &Path, name: &str) -> Result<bool, SnapshotError> {
         let hidden = partial(base, name);
         found(&visible, fs::rename(&visible, &hidden))?;
         sync_directory(base)?;
-        // With its manifest, it could be made visible again.
+        // Remove the manifest first: as long as it exists, `publish` could make the snapshot
+        // visible again.
         found(&hidden, fs::remove_file(hidden.join(manifest::FILE)))?;
         found(&hidden, File::open(&hidden).and_then(|hidden| hidden.sync_all()))?;
         discard(base, name)?;
@@ -207,7 +208,7 @@ pub fn remove(base: &Path, name: &str) -> Result<bool, SnapshotError> {
 /// Removes the hidden directory of a snapshot. A visible one stays.
 ///
 /// # Errors
-/// The system refuses it.
+/// A file system call fails.
 pub fn discard(base: &Path, name: &str) -> Result<(), SnapshotError> {
     let hidden = partial(base, name);
     for attempt in 1.. {

@@ -42,7 +42,8 @@ pub(crate) fn create_directories(path: &Path) -> Result<(), SnapshotError> {
     parents.into_iter().try_for_each(sync_directory)
 }
 
-/// Everything below a directory but directories. One that does not exist has nothing.
+/// All entries below a directory, recursively, except directories. A missing directory counts as
+/// empty.
 pub(crate) fn files_below(directory: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
     let mut files = Vec::new();
     for entry in found(directory, fs::read_dir(directory))?.into_iter().flatten() {

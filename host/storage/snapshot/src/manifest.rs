@@ -51,7 +51,7 @@ pub struct Manifest {
     pub stop: Option<Vec<(PartitionId, u64)>>,
     /// Index of the log entry that fixed the cut.
     pub index: u64,
-    /// When that was: milliseconds since 1970, UTC.
+    /// When the cut was fixed: milliseconds since 1970, UTC.
     pub cut_ms: u64,
     /// Partitions of the cluster.
     pub partitions: u32,
@@ -79,7 +79,7 @@ pub struct Manifest {
 pub struct Part {
     /// Text id of the node.
     pub node: String,
-    /// Its folder. Nodes that share one have the same.
+    /// The name of the node's folder. Nodes that share a directory use the same name.
     pub folder: String,
     /// The partitions that it has written.
     pub partitions: Partitions,
@@ -101,7 +101,7 @@ pub struct FileEntry {
     /// Whether its prices may be null.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub has_nulls: bool,
-    /// With history: stands for the ticks of its day, of which it may have only some. A later
+    /// With history: a digest of all ticks of the file's day, which may span several files. A later
     /// snapshot that finds the same digest reuses the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub day_digest: Option<String>,
@@ -140,7 +140,8 @@ pub struct Source {
 }
 
 impl Source {
-    /// Says which ticks it gives. Clusters keep a digest of this text, so it must not change.
+    /// Identifies the ticks that are read from this source. Clusters keep a digest of this text, so
+    /// it must not change.
     pub fn key(&self) -> String {
         let days = self.days.iter().flatten().map(|day| format!(" {day}"));
         format!("{} {}{}", self.part.node, self.partitions, String::from_iter(days))
@@ -240,7 +241,8 @@ impl Manifest {
         }
     }
 
-    /// The partitions of which its directory does not have all files at their sizes. It reads none.
+    /// The partitions with a file that is missing from `directory` or has the wrong size. The
+    /// contents of the files are not read.
     pub fn lacking(&self, directory: &Path) -> Partitions {
         let is_there = |file: &FileEntry| {
             fs::metadata(directory.join(&file.path)).is_ok_and(|found| found.len() == file.bytes)
@@ -282,7 +284,7 @@ impl Manifest {
     }
 
     /// The parts that lie in the directory of this manifest, for the partitions that `take`
-    /// accepts. Each is asked for once for every part that has it.
+    /// accepts. `take` is called once for each partition of each part.
     pub fn sources(
         &self,
         directory: &Path,
@@ -356,7 +358,7 @@ fn create_draft(directory: &Path) -> io::Result<(PathBuf, File)> {
 /// The manifest and the sources of [`choice::choose`](crate::choice::choose) for all ticks.
 ///
 /// # Errors
-/// As there.
+/// As for [`choice::choose`](crate::choice::choose).
 pub fn choose(directories: &[PathBuf]) -> Result<(Manifest, Vec<Source>), SnapshotError> {
     let choice = crate::choice::choose(directories, &Selection::default())?;
     Ok((choice.manifest, choice.sources))

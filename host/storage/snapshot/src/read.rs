@@ -97,7 +97,7 @@ pub struct Ticks {
     ids: BTreeMap<String, u32>,
 }
 
-/// Series of a part that are read from another one.
+/// Series of a part that are read from another part.
 type Excluded = BTreeSet<(String, u16)>;
 
 struct UnopenedFile {

@@ -71,7 +71,8 @@ impl Total {
 /// A file is damaged or cannot be read.
 pub fn of(sources: &[Source]) -> core::result::Result<Vec<Total>, SnapshotError> {
     let mut all = Vec::new();
-    // Each source of some days of a partition has the totals of all days.
+    // A source that supplies only some days of a partition still lists the totals of all days, so
+    // count each partition once.
     let mut counted = BTreeSet::new();
     for source in sources {
         let new = BTreeSet::from_iter(source.partitions.iter().filter(|id| counted.insert(*id)));
@@ -90,7 +91,7 @@ pub(crate) fn create(target: Target<'_>) -> core::result::Result<ParquetFile, Sn
     ParquetFile::create(target.directory, format!("symbols/{}.parquet", target.prefix), schema)
 }
 
-/// Sorts totals, and appends them to that file.
+/// Sorts totals, and appends them to a file from [`create`].
 pub(crate) fn append(
     file: &mut ParquetFile,
     mut totals: Vec<Total>,

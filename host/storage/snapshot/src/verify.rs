@@ -50,7 +50,7 @@ pub(crate) fn check_selected(source: &Source, selection: &Selection) -> Result<(
 pub fn verify(directory: &Path, manifest: &Manifest) -> Result<Verified, SnapshotError> {
     let mut verified = Verified::default();
     for file in manifest.here().flat_map(|part| &part.files) {
-        // The others are checked when they are read.
+        // Files of ticks and totals are checked when they are read.
         if !file.path.starts_with("ticks/") && !file.path.starts_with("symbols/") {
             open_checked(directory, file)?;
         }

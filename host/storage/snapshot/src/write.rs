@@ -67,7 +67,7 @@ pub struct Progress {
     pub reused_bytes: u64,
     /// With history: the ticks that it has counted, which it does first.
     pub counted: u64,
-    /// With history: those for which it still has to write files.
+    /// With history: the ticks for which the writer still has to write files.
     pub unwritten: u64,
 }
 
@@ -184,7 +184,7 @@ pub(crate) fn range_of(day: u64) -> TimeRange {
     TimeRange { from_ns: day * DAY_NS, to_ns }
 }
 
-/// The directory of its files, below that of the snapshot.
+/// The directory of a day's files, below that of the snapshot.
 pub(crate) fn directory_of(day: u64) -> String {
     format!("ticks/date={}", date_of(day))
 }
@@ -284,7 +284,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Writes a batch to the file of a day, which is created with the first one.
+    /// Writes a batch to the file of a day, which is created with the first batch.
     fn flush(&mut self, day: u64) -> Result<(), SnapshotError> {
         if self.batch.len() == 0 {
             return Ok(());

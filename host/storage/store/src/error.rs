@@ -1,4 +1,4 @@
-//! The error types of the store. That of the writer is small enough for a register.
+//! The error types of the store. [`StoreError`] is small enough for a register.
 
 use crate::cold::Bounds;
 
@@ -21,7 +21,8 @@ pub enum StoreError {
     OutOfBounds,
 }
 
-/// Why ticks that have left the memory were not read. No answer has only some of its ticks.
+/// Why ticks that have left the memory were not read. A read fails instead of returning a partial
+/// answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// The disk has lost these ticks. Retry: another copy may have them.
@@ -31,7 +32,7 @@ pub enum ReadError {
     /// The system has refused to read a file, which proves no damage.
     #[error("{0}; check the disk of this node")]
     Unreadable(String),
-    /// The time of the reader is over.
+    /// The read was cancelled, or would take longer than its reader may wait.
     #[error("the ticks were not read from the disk in time; allow more time, or ask for fewer")]
     Stopped,
 }

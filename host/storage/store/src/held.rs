@@ -124,7 +124,7 @@ impl HeldPartition {
     /// All series.
     ///
     /// # Errors
-    /// Those that are not in memory cannot be listed.
+    /// The series that are not in memory cannot be listed.
     pub fn into_series(self) -> Result<Vec<HeldSeries>, ReadError> {
         let mut keys = Default::default();
         self.cold(ALL_SERIES).iter().try_for_each(|cold| cold.add_keys(&mut keys, usize::MAX))?;

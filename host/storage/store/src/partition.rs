@@ -181,12 +181,12 @@ impl SeriesList {
 }
 
 /// A hash table with open addressing. Readers search it while the writer adds series; to grow, or
-/// to remove series, the writer makes a new table. The number of places is a power of two, and at
-/// least one place is empty.
+/// to remove series, the writer makes a new table. The number of buckets is a power of two, and at
+/// least one bucket is empty.
 #[derive(Debug)]
 struct SeriesTable {
     places: Box<[OnceLock<Arc<Series>>]>,
-    /// These series have no row below its border.
+    /// The saved ticks. No series in this table contains a row below their eviction border.
     cold: ArcSwapOption<Cold>,
     budget: Arc<Budget>,
 }
@@ -200,7 +200,7 @@ impl SeriesTable {
         Ok(Self { places, cold: ArcSwapOption::empty(), budget: budget.clone() })
     }
 
-    /// The places for this number of series: at most three in four are taken.
+    /// The number of buckets for this number of series: at most three in four are taken.
     fn places_for(series: usize) -> usize {
         (4 * series).div_ceil(3).next_power_of_two().max(Self::PLACES_MIN)
     }
@@ -234,7 +234,8 @@ impl SeriesTable {
         debug_assert!(set, "one writer, and a table with an empty place");
     }
 
-    /// The places of a key, in probing order. The partition took the high bits of the hash.
+    /// The buckets for a key, in probing order. They use the low bits of the hash, because the high
+    /// bits select the partition.
     fn probe(&self, table: u16, symbol: u32) -> impl Iterator<Item = &OnceLock<Arc<Series>>> {
         let start = mix64(table, symbol) as usize;
         (0..self.places.len())

@@ -64,7 +64,8 @@ pub struct Question {
 pub struct End {
     /// The partition.
     pub partition: PartitionId,
-    /// Its base epoch. Sequences count from there. Stored cuts and programs have this name.
+    /// Its base epoch. Sequences count from there. The field is called `life` because stored cuts
+    /// and client programs depend on that name.
     pub life: Epoch,
     /// The first sequence beyond the cut.
     pub sequence: u64,
@@ -84,8 +85,8 @@ pub struct Part {
 pub struct Cursor {
     /// Table and symbol of the next series.
     pub series: (u16, u32),
-    /// If that has begun: the last position that was read, and a sequence that no unread tick is
-    /// below.
+    /// If that series is partly read: the last position that was read, and a lower bound for the
+    /// sequences of its unread ticks.
     pub within: Option<(Position, u64)>,
 }
 
@@ -149,7 +150,7 @@ pub enum StepError {
     /// The ticks of the cut are gone.
     #[error("partition {0} has lost ticks since the scan began; read again")]
     BeganAgain(PartitionId),
-    /// The rest would lack ticks that the beginning has.
+    /// A deletion ran during the scan, so later pages would be inconsistent with earlier pages.
     #[error("ticks were deleted since the scan began; read again")]
     Deleted,
     /// The series would have a hole.
@@ -185,13 +186,14 @@ pub fn read<'a>(
     read_among(step, &|_| Some(true), copy_of)
 }
 
-/// Whether a reader has a series; `None` if that is not known yet, so that it has to ask again.
+/// Whether a reader may access a series; `None` if that is not known yet, so that it has to ask
+/// again.
 pub type Visible<'a> = &'a dyn Fn(SeriesKey) -> Option<bool>;
 
-/// As [`read`], but it passes over the series that the reader does not have.
+/// As [`read`], but it passes over the series that the reader may not access.
 ///
 /// # Errors
-/// As there.
+/// As for [`read`].
 pub fn read_among<'a>(
     step: &Step,
     visible: Visible<'_>,
@@ -498,7 +500,7 @@ fn key_after((table, symbol): SeriesKey) -> Option<SeriesKey> {
     symbol.checked_add(1).map(|next| (table, next)).or_else(|| Some((table.checked_add(1)?, 0)))
 }
 
-/// A sequence that no tick of the range after a position is below.
+/// A lower bound for the sequences of the ticks in `times` that sort after `last`.
 fn first_unread(view: &ReadView, last: Position, times: TimeRange) -> u64 {
     if view.cold.is_some() {
         // With history, retention drops nothing.

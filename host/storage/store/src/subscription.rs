@@ -247,7 +247,8 @@ impl Store {
                 && series.end(self.cursors[series.index as usize].staged) > from
         });
         let dropped = |series: &Series, view: &ReadView| {
-            // The dropped ticks came before one that is too early.
+            // The dropped ticks need no report if the oldest remaining tick is still before the
+            // subscriber's start time.
             let is_early = || view.first_time().is_some_and(|first| first < interest.from_ns);
             series.expired_below().checked_sub(1).filter(|last| *last >= from && !is_early())
         };
@@ -286,7 +287,8 @@ impl Store {
     }
 }
 
-/// A sequence from `from` on that no tick of a view from `from_ns` on is below, if it may have one.
+/// A lower bound, at least `from`, for the sequences of the view's ticks with event times from
+/// `from_ns` on. `None` if there is certainly no such tick.
 fn first_candidate(view: &ReadView, from: u64, from_ns: u64) -> Option<u64> {
     let segments = view.segments_since(from).take_while(|rows| rows.len() > 0);
     let mut segments = segments.enumerate();

@@ -93,6 +93,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     args.cluster.explain("snapshot restore", client.check_role(Role::Operator).await)?;
     cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
     let waits = || eprintln!("zepto-host: {}", overlap::WAITS_FOR_LEASE);
+    // The lease keeps other imports from comparing or replacing the same ticks meanwhile.
     let lease = if args.dry_run {
         Ok(None)
     } else {
@@ -166,6 +167,7 @@ async fn restore_under_lease(
         );
         return Err(Failure::failed(&doing, text));
     }
+    // The snapshot hook may veto the restore here. The cluster also records which copies are read.
     let announced = import.announce(&client, &args.directories[0].display().to_string()).await;
     announced.map_err(|error| Failure::of_client(&doing, &error))?;
     let ticks = import.totals.iter().map(|total| total.ticks).sum();
@@ -192,6 +194,7 @@ async fn restore_under_lease(
     let reported =
         report(&args, &import.choice, &restored, &counts, bar.elapsed()).map_err(unless_stopped);
     explain_refusals(&client, &restored.account, reported).await?;
+    // Restores the positions of feeds, so that they do not send all their rows again.
     let kept = import.restore.keep_feeds(&client, DECIDE_WITHIN).await;
     kept.map_err(|error| Failure::of_client(&doing, &error))?;
     check_complete(&args, &import)

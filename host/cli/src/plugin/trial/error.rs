@@ -44,6 +44,7 @@ pub(super) enum TrialError {
     NoKind,
     #[error("it has failed: {last_error}")]
     Fault { last_error: String },
+    // No colon: `last_error` begins with "at its stop: ".
     #[error("it has failed {last_error}")]
     FaultAtStop { last_error: String },
     #[error("it has stopped")]
@@ -78,6 +79,7 @@ pub(super) enum TrialError {
     MalformedVeto { event: &'static str, source: Malformed },
     #[error("{event}: {last_error}")]
     HookFailed { event: &'static str, last_error: String },
+    // The hook has vetoed the event `kept`, which asks whether it has stored the snapshot.
     #[error("kept: {why}")]
     NotKept { why: String },
     #[error("it still works after {}; --wait gives it more time", seconds(*within))]

@@ -53,8 +53,9 @@ impl Client {
         Ok(builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?)
     }
 
-    /// The ticks that give the books from one time to another, with those of some more kinds, and
-    /// the deletions among them. It drops a choice of book for which the symbol has no ticks.
+    /// Scans the ticks needed to build the book throughout a time range, plus ticks of the kinds in
+    /// `more`, and returns the deletions that affect them. Resets `kind` to `None` if the symbol
+    /// has no ticks for that kind of book.
     #[doc(hidden)]
     pub async fn scan_book(
         &self,
@@ -113,8 +114,8 @@ impl Client {
     }
 }
 
-/// Looks for the beginning of a book. Any earlier time gives the same book, so ticks that arrive
-/// meanwhile do no harm.
+/// Finds the time from which ticks must be read to build a book. Starting too early gives the same
+/// book, so ticks that arrive during the search do no harm.
 struct Search<'a> {
     client: &'a Client,
     series: &'a Series,

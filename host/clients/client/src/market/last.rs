@@ -1,4 +1,5 @@
-//! The last ticks before a time. Owners read only forward, so counts find where these begin.
+//! The last ticks before a time. Owners scan only forward, so the client searches for the start
+//! time by counting the ticks in candidate ranges.
 
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Extent, Selection, TimeRange};
@@ -64,7 +65,8 @@ impl Client {
     }
 }
 
-/// A time from which a range has enough ticks and not many more, or else its start.
+/// Finds a start time after which `times` has at least `wanted` ticks, but not many more. Returns
+/// the start of `times` if the whole range has too few.
 async fn beginning(extent: &mut Extent, times: TimeRange, wanted: u64) -> Result<u64, ClientError> {
     // The range has enough ticks from `early_ns` on, if at all, and too few from `late_ns` on.
     let mut early_ns = times.from_ns;

@@ -98,7 +98,7 @@ pub(super) struct Changes {
     /// `Ok(None)` after the last tick.
     builder: Result<Option<Builder>, MarketError>,
     last: Quote,
-    /// The last change before the range, once a page has quotes or the last one has come.
+    /// The last change before the range. Final only after a non-empty page or the last page.
     pub before: Option<Quote>,
     pub has_beginning: bool,
 }

@@ -1,7 +1,7 @@
 //! Sorts the ticks of a replay's window by time, name and sequence.
 //!
-//! A window is larger than the caches of a core. So its ticks stay in their columns, and leave them
-//! in *slices* of time, which are sorted one by one.
+//! A window is larger than the caches of a core. So its ticks stay in columnar form, and are
+//! extracted and sorted one *slice* of time after another.
 
 use crate::Tick;
 use crate::scan::Block;
@@ -11,9 +11,9 @@ use core::ops::Range;
 const BATCH_TICKS: usize = 2048;
 /// The ticks that a slice is meant to have. They fit the second-level cache.
 const SLICE_TICKS: usize = 8192;
-/// Each slice looks at all runs, so it has at least so many ticks for each.
+/// The minimum slice size per run. Building a slice visits every run, and this amortises that cost.
 const TICKS_PER_RUN: usize = 2;
-/// One of so many times is sampled to find the ends of the slices.
+/// The sampling interval, in ticks, for choosing the boundaries of slices.
 const SAMPLE_EVERY: usize = 128;
 /// The bits of a time by which one pass of the radix sort orders.
 const DIGIT_BITS: u32 = 10;
@@ -40,7 +40,8 @@ pub(super) struct Sorted {
     blocks: Vec<Block>,
     /// By name.
     runs: Vec<Run>,
-    /// The last time of each slice that is left. The next one is last.
+    /// The inclusive end times of the remaining slices, in reverse order so that `pop` yields the
+    /// next.
     ends_ns: Vec<u64>,
     slice: Vec<Tick>,
     order: Vec<Key>,

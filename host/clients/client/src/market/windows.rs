@@ -6,7 +6,7 @@ use tokio::sync::mpsc::Sender;
 use tokio::time::Instant;
 use zepto_core::time_unit::is_nanoseconds;
 
-/// The ticks that a window is meant to have: at first few, so that the replay begins soon.
+/// Target numbers of ticks per window. The first window is small, so that the replay begins soon.
 const FIRST_TICKS: u64 = 1 << 14;
 const USUAL_TICKS: u64 = 1 << 18;
 /// With many symbols, a window gets up to twice the usual ticks, because an owner looks up each
@@ -16,7 +16,8 @@ const TICKS_PER_SYMBOL: u64 = 512;
 const TICKS_MAX: u64 = 1 << 20;
 /// The largest factor from the length of a window to that of the next.
 const GROWTH_MAX: u64 = 8;
-/// The search for dropped ticks takes at most one part in so many of the time.
+/// Limits the cost of checking whether retention has dropped unread ticks: if a check takes time
+/// `t`, the next check begins at least `CHECK_SHARE * t` after it began.
 const CHECK_SHARE: u32 = 10;
 
 /// The blocks of a window; `None` after the last one.
@@ -41,11 +42,13 @@ struct Windows {
 
 impl Windows {
     async fn read_all(&mut self) -> Result<(), ClientError> {
-        // Owners refuse a range that begins in seconds for a symbol that has nanoseconds.
+        // If a symbol has nanosecond timestamps, owners refuse a range whose start is small enough
+        // to look like another unit. Other symbols may really have such small times, so split the
+        // range at the earliest first tick with a plausible nanosecond timestamp.
         let firsts = self.extent.spans.iter().map(|span| span.first_ns);
         let all = self.extent.selection.times;
         let ranges = match firsts.filter(|first_ns| is_nanoseconds(*first_ns)).min() {
-            // No range can end just before the very last time.
+            // As an end, `NO_END` means "unbounded", so the range cannot be split at that value.
             Some(ns) if ns < TimeRange::NO_END => {
                 vec![TimeRange { to_ns: ns, ..all }, TimeRange { from_ns: ns, ..all }]
             }
@@ -129,8 +132,8 @@ impl Windows {
         Ok(times)
     }
 
-    /// Sends a window at the beginning of the rest of the range. Now and then, it first makes sure
-    /// that retention has dropped no tick of either.
+    /// Sends the window `times`, which is the beginning of the unread range `rest`. Periodically,
+    /// it first recounts the remaining ticks, and fails if retention has dropped any.
     async fn send(
         &mut self,
         blocks: Vec<Block>,
@@ -154,7 +157,7 @@ impl Windows {
     }
 }
 
-/// The length of time that has `wanted` ticks, if this one has `ticks`.
+/// Estimates the duration that contains `wanted` ticks, given that `length_ns` contains `ticks`.
 fn scaled(length_ns: u64, wanted: u64, ticks: u64) -> u64 {
     let scaled = u128::from(length_ns) * u128::from(wanted) / u128::from(ticks);
     u64::try_from(scaled).unwrap_or(u64::MAX).max(1)

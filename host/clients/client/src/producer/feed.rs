@@ -1,7 +1,7 @@
 //! The producer of a feed. Another producer can continue it under the same id, after a crash too.
 //!
-//! The number of a row in its partition is its place among all rows of the feed there. So the owner
-//! stores a row once, however many producers send it. Three rules keep it that way:
+//! The n-th row that a feed sends to a partition always gets sequence number n. So the owner stores
+//! a row once, however many producers send it. Three rules keep it that way:
 //!
 //! * *A continued feed passes all rows before its position.* They are counted, not sent. If their
 //!   partition began empty meanwhile, they are sent again.
@@ -139,7 +139,8 @@ impl<L: Lanes> Producer<L> {
         self.feed.as_ref()?.refused
     }
 
-    /// While the feed takes no rows, each tick has to pass [`Feed::check`].
+    /// Disables the fast path while the feed accepts no rows, so that each tick reaches
+    /// [`Feed::check`].
     pub(super) fn update_fast_path(&mut self) {
         let is_open = self.feed.as_ref().is_none_or(|feed| feed.check().is_ok());
         self.fast_symbols = if is_open { self.symbols } else { 0 };

@@ -1,8 +1,10 @@
 //! The positions of a named producer.
 //!
-//! Its ticks are a feed that cannot be read from its beginning, so a position has the number of its
-//! last tick in each partition. From time to time, the producer notes these at a mark, waits until
-//! those ticks are acknowledged, and has the log keep them. Later ticks go on meanwhile.
+//! A *mark* is a position in the source that the program has reported. Unlike a file, the source
+//! cannot be reread from its beginning to recompute sequence numbers, so a saved position includes
+//! the last sequence number of each partition. Periodically, the producer captures these numbers at
+//! a mark, waits until the ticks up to them are acknowledged, and saves them in the control log.
+//! Later ticks are sent meanwhile.
 
 use super::{IngestError, KEEP_EVERY, Lanes, Producer};
 use core::time::Duration;
@@ -96,7 +98,7 @@ impl<L: Lanes> Producer<L> {
         Ok(())
     }
 
-    /// Has the last mark kept as soon as possible.
+    /// Requests that the last marked position be saved as soon as possible.
     ///
     /// # Errors
     /// `Busy` until it is kept, and `Position` if ticks follow it.

@@ -95,10 +95,10 @@ pub trait Lanes {
     /// Notes that an owner of the view with this index has acknowledged ticks.
     fn note_acknowledged(&mut self, _view_index: u64) {}
 
-    /// Has the cluster sync its ticks, and then keep the position of a named producer.
+    /// Asks the cluster to sync its ticks, and then to save the position of a named producer.
     fn keep_position(&mut self, _holder: u64, _step: WriterStep) {}
 
-    /// Returns once the position that the log has after [`Lanes::keep_position`].
+    /// Returns the answer to [`Lanes::keep_position`], once: the position now in the control log.
     fn poll_position(&mut self) -> Option<Result<u64, Refusal>> {
         None
     }
@@ -125,7 +125,8 @@ pub enum IngestError {
     /// input sends that row again.
     #[error("an earlier row was refused: {0}")]
     Refused(Refusal),
-    /// A continued feed passes the rows before its position, and ingests those after it.
+    /// A resumed feed must call `pass` for the rows before its position and `ingest` for later
+    /// rows. The wrong method was called for this row.
     #[error("the row is on the other side of the feed position")]
     Misplaced,
     /// The producer has no name, or a mark is not above the one before it.
@@ -135,8 +136,8 @@ pub enum IngestError {
 
 /// Time between two positions that the cluster keeps of a feed or a named producer.
 pub(crate) const KEEP_EVERY: Duration = Duration::from_secs(2);
-/// Longest sleep while a lane has answers that nobody wakes the producer for, as a node of an
-/// earlier release does.
+/// Longest sleep while a lane must be polled, because its answers arrive without a wakeup. Nodes of
+/// earlier releases send no wakeups.
 const POLL_EVERY: Duration = Duration::from_micros(50);
 /// Longest sleep while ticks wait for a lane that may have to be requested again.
 const REQUEST_EVERY: Duration = Duration::from_millis(100);
@@ -247,7 +248,8 @@ impl<L: Lanes> Producer<L> {
         }
     }
 
-    /// Has owners take ticks only while a token is valid. Must be called before a lane is open.
+    /// Sets the fencing token: owners accept ticks only while it is valid. Must be called before a
+    /// lane is open.
     pub(crate) fn set_token(&mut self, token: Epoch) {
         debug_assert!(self.windows.is_empty(), "lanes begin with the token");
         self.token = Some(token);
@@ -434,8 +436,8 @@ impl<L: Lanes> Producer<L> {
         work
     }
 
-    /// Tells the next sync of new acknowledgements. The sender of a whole input looks for losses
-    /// itself.
+    /// Records new acknowledgements, so that the next sync can detect if those ticks were lost. The
+    /// sender of a whole input checks for losses itself.
     #[inline]
     fn report_acknowledged(&mut self, settled_before: u64, view_index: u64) {
         if self.account.settled > settled_before && !self.sends_whole_input {
@@ -448,7 +450,7 @@ impl<L: Lanes> Producer<L> {
         self.windows.iter_mut().flatten().for_each(|window| window.set_parked(is_parked));
     }
 
-    /// The time from the last poll until the next work that nobody wakes the producer for.
+    /// How long the producer may sleep after the last poll before work is due that sends no wakeup.
     pub(crate) fn sleep_max(&self) -> Option<Duration> {
         if self.windows.iter().flatten().any(Window::needs_polling) {
             return Some(POLL_EVERY);

@@ -144,9 +144,9 @@ impl TickProducer {
         self.producer.position()
     }
 
-    /// Notes that all ticks of the source up to a position are taken. It returns at once, so call
-    /// it after each message. While the producer is polled, the cluster keeps a mark every two
-    /// seconds.
+    /// Marks that all ticks of the source up to `position` were ingested. It returns at once, so
+    /// call it after each message. While the producer is polled, the cluster saves the latest
+    /// marked position every two seconds.
     ///
     /// # Errors
     /// [`IngestError::Position`], or [`IngestError::Refused`] once the producer has ended.
@@ -189,9 +189,9 @@ impl TickProducer {
         })
     }
 
-    /// Why the producer takes no more ticks. After [`Refusal::Fenced`], another process has its
-    /// name, and after [`Refusal::Mismatch`], its source has not repeated itself. After any other
-    /// reason, open it again.
+    /// Why the producer accepts no more ticks. [`Refusal::Fenced`] means that another process has
+    /// taken its name. [`Refusal::Mismatch`] means that the source replayed different ticks than
+    /// before. After any other reason, open the producer again.
     pub fn ended(&self) -> Option<Refusal> {
         self.producer.ended()
     }

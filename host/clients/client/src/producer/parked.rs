@@ -35,8 +35,8 @@ pub(super) struct Retry {
     pub view_index: u64,
 }
 
-/// The ticks of a stopped partition, in order: first those with a number, then those that get one
-/// when they are sent.
+/// The ticks of a stopped partition. Ticks in `sent` already have sequence numbers, and go first.
+/// Ticks in `fresh` are numbered when they are sent.
 #[derive(Debug, Default)]
 pub(super) struct Parked {
     /// Sent before, to be sent again with the same numbers.
@@ -46,8 +46,8 @@ pub(super) struct Parked {
     /// Nothing is sent until a lane is settled up to here. Otherwise these ticks could overtake
     /// earlier ones of the partition.
     pub waits_for: Option<LanePosition>,
-    /// The lane that has taken the ticks before these. If the partition moves, these wait until it
-    /// has settled them.
+    /// The lane that carries the partition's earlier ticks. If the partition moves, the parked
+    /// ticks wait until that lane has settled the earlier ticks.
     pub sending_lane: Option<u16>,
     /// The pause after a temporary refusal.
     pub retry: Option<Retry>,
@@ -68,12 +68,13 @@ impl Parked {
         self.sent.make_contiguous().sort_by(|a, b| {
             let (producer_a, a) = slot::producer_of(&a.slot);
             let (producer_b, b) = slot::producer_of(&b.slot);
-            // The lane carries the low half of the numbers, which are all from one window.
+            // A slot has only the low 32 bits of its sequence number. The numbers are at most a
+            // window apart, so a wrapping comparison is correct.
             producer_a.cmp(&producer_b).then((a.wrapping_sub(b) as i32).cmp(&0))
         });
     }
 
-    /// The last number that is settled, if everything that is not waiting here is.
+    /// The last settled sequence number, assuming that all unsettled ticks are parked here.
     pub fn settled(&self, stream: &Stream) -> u64 {
         let first = self.sent.front().map(|tick| stream.number(&tick.slot));
         first.map_or(stream.sequence, |first| first - 1)

@@ -89,7 +89,8 @@ impl<L: Lanes> Producer<L> {
         let partition = self.installed.route(table, symbol).partition;
         self.streams[partition.0 as usize].lane = NO_LANE;
         if self.postponed.get(&partition).is_some_and(|first| index >= *first) {
-            // Taken back with the first postponed tick. An owner may refuse earlier ones later.
+            // `take_postponed` takes this tick back along with the partition's first postponed
+            // tick. The index is compared because the refusal of an earlier tick may arrive later.
             return;
         }
         if is_temporary(reason) {
@@ -140,8 +141,8 @@ impl<L: Lanes> Producer<L> {
             self.parked_count += taken.len();
             let parked = self.parked.entry(partition).or_default();
             parked.put_back(taken);
-            // Earlier ticks may be unsettled in this lane. Until then, no other owner gets the
-            // later ones.
+            // Earlier ticks of the partition may be unsettled in this lane. Until they are settled,
+            // no other owner may get the postponed ticks.
             let end = parked.waits_for.filter(|it| it.lane == lane).map_or(0, |it| it.end);
             parked.waits_for = Some(LanePosition { lane, end: end.max(first) });
             parked.sending_lane = None;

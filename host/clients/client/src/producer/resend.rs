@@ -121,8 +121,9 @@ impl<L: Lanes> Producer<L> {
         sent
     }
 
-    /// Lets partitions that have begun again since an earlier view go on under a new id. Their
-    /// owners would refuse new ticks whose numbers follow lost ones.
+    /// Switches to a new producer id for each partition that was emptied or shortened since the
+    /// view `before`. Under the old id, its owner would see a gap in the sequence and refuse new
+    /// ticks.
     pub(super) fn leave_lost_numbers(&mut self, before: &View) {
         if self.feed.is_some() || self.sends_whole_input {
             // The sender of a whole input has to fail, and to send it again.
@@ -175,8 +176,9 @@ impl<L: Lanes> Producer<L> {
         parked.rewind = None;
         parked.cause = None;
         self.streams[index].sequence = rewind;
-        // Numbers count by partition, so all partitions go through the same ids. A lane introduces
-        // all of them, which limits how often a partition can change its id.
+        // Sequence numbers are per partition, so all partitions can share one list of producer ids.
+        // Every lane must register the whole list, which limits how often a partition can change
+        // its id.
         let producer = self.streams[index].producer + 1;
         if core::mem::take(&mut parked.new_id) && producer < PRODUCERS_PER_LANE_MAX {
             if producer as usize == self.ids.len() {

@@ -152,8 +152,8 @@ struct Progress {
 pub struct Sending<'a> {
     /// The producer.
     pub producer: TickProducer,
-    /// The position at which the input continues, also that of the producer. The cluster then keeps
-    /// later positions, too.
+    /// The feed position at which the input and the producer resume. Progress is saved in the
+    /// cluster only if this is set.
     from: Option<FeedPosition>,
     gauges: &'a Gauges,
     row: u64,
@@ -211,7 +211,7 @@ impl<'a> Sending<'a> {
         self.row
     }
 
-    /// Sends the next row, or passes it if the cluster has it.
+    /// Sends the next row, or only counts it if an earlier feed has stored it.
     ///
     /// # Errors
     /// The row was not taken.
@@ -284,7 +284,8 @@ impl<'a> Sending<'a> {
         passed
     }
 
-    /// Offers a row again while its error may pass, and otherwise explains the error.
+    /// Retries a row while its error is transient, and otherwise converts the error to a
+    /// [`SendError`].
     #[cold]
     fn retry_take(&mut self, tick: &Tick, mut error: IngestError) -> Result<(), SendError> {
         self.restart_stall_timer();
@@ -369,9 +370,9 @@ impl<'a> Sending<'a> {
         }
     }
 
-    /// Waits until all rows are acknowledged and synced, so that a position can be kept. A member
-    /// syncs by itself before it keeps one, but has little time for it. So a failed sync does not
-    /// end the sending.
+    /// Waits until all rows are acknowledged and synced, so that a position can be saved. A node
+    /// also syncs before it saves a position, but with a short timeout. This sync only does that
+    /// work in advance, so its failure is not fatal.
     ///
     /// # Errors
     /// As for [`Self::settle`].
@@ -451,7 +452,8 @@ impl<'a> Sending<'a> {
         self.producer.wait_unless(task, || self.gauges.is_stopped())
     }
 
-    /// As [`Self::ask`], with the error that a failure means unless the sender was stopped.
+    /// As [`Self::ask`], but maps an error with `failed`, or to `Stopped` if the sender was
+    /// stopped.
     fn ask_or<T: Send + 'static, F>(
         &mut self,
         failed: fn(ClientError) -> SendError,
@@ -473,9 +475,8 @@ impl<'a> Sending<'a> {
             && self.kept_at.is_none_or(|kept| now.since(kept) > KEEP_EVERY)
     }
 
-    /// Has the cluster keep how far the input got, if all rows before are acknowledged. A failure
-    /// does not end the sending: a later sender of the same input then starts at an earlier
-    /// position.
+    /// Saves the feed position in the cluster, if all rows so far are acknowledged. A failure is
+    /// not fatal: a later sender of the same input then resumes from an earlier position.
     pub fn keep_position(&mut self, bytes: u64, checksum: u64) {
         let position = self.from.and_then(|_| self.producer.feed_position(bytes, checksum));
         let Some(position) = position else { return };

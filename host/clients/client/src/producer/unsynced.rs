@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use zepto_cluster::topology::Placement;
 use zepto_core::lock::Lock;
 
-/// In the place of an index: no tick waits for a sync.
+/// Sentinel for a view index: no tick waits for a sync.
 const NO_TICK: u64 = u64::MAX;
 
 /// What the producers of one client have had acknowledged since its last sync. All numbers are
@@ -19,7 +19,7 @@ const NO_TICK: u64 = u64::MAX;
 pub(crate) struct Unsynced {
     /// The view in which the oldest unsynced tick was acknowledged.
     oldest: AtomicU64,
-    /// The same for the level [`Durability::Memory`] alone.
+    /// Like `oldest`, but only for ticks sent with [`Durability::Memory`].
     oldest_in_memory: AtomicU64,
     /// The last view that lacked an owner of the view before it.
     owner_gone: AtomicU64,
@@ -45,7 +45,8 @@ impl Oldest {
     }
 }
 
-/// The ticks of one sync. Unless it gets to [`Self::check`], they are left for the next one.
+/// The ticks that a running sync covers. If this is dropped without [`Self::check`], the next sync
+/// covers them.
 pub(super) struct Syncing<'a> {
     unsynced: &'a Unsynced,
     taken: Oldest,
@@ -95,7 +96,8 @@ impl Unsynced {
     }
 }
 
-/// Reads first, so that producers on several cores share the cache line.
+/// Lowers `oldest` to `view_index`. It loads first to avoid needless writes, which would make
+/// producers on different cores contend for the cache line.
 #[inline]
 fn lower(oldest: &AtomicU64, view_index: u64) {
     if view_index < oldest.load(SeqCst) {

@@ -147,8 +147,8 @@ impl<T: Transport> Window<T> {
         self.sender.publish();
     }
 
-    /// Wakes a receiver that fell asleep over slots that were published automatically, or that
-    /// waits until refusals are read.
+    /// Wakes the receiver if it sleeps although slots were published automatically, or if it waits
+    /// for its refusals to be read.
     pub fn wake(&mut self) {
         self.sender.wake();
     }

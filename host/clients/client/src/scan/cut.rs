@@ -20,7 +20,7 @@ use zepto_store::reading::End;
 /// How far each partition was at one moment. All copies have the ticks below it, and every tick
 /// that was acknowledged before it was taken is among them.
 ///
-/// A cut holds nothing in the cluster. It can be stored, or sent to another process.
+/// A cut reserves no resources in the cluster. It can be stored, or sent to another process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cut {
     /// The cluster.
@@ -63,7 +63,8 @@ impl Client {
 }
 
 impl Scan {
-    /// What another cut, or else its own, has of the partitions that the scan reads; and its view.
+    /// Restricts the cut `other`, or by default the scan's own cut, to the partitions that the scan
+    /// reads. Also returns the scan's view.
     pub(crate) fn part_of(&self, other: Option<&Cut>) -> Result<(Cut, Arc<View>), ClientError> {
         let own = &*self.start.cut;
         let view = Arc::clone(&self.start.owners.view);
@@ -75,8 +76,8 @@ impl Scan {
 }
 
 impl Owners {
-    /// Takes a cut of some partitions. For a partial client, it lacks those whose owners have
-    /// failed, and these are named.
+    /// Takes a cut of the partitions in `left`. If the client accepts partial results, partitions
+    /// of failed owners are omitted, and these owners are returned as missing.
     pub async fn cut(&mut self, mut left: Partitions) -> Result<(Cut, Vec<Missing>), ClientError> {
         let until = Instant::now() + self.client.timeout;
         let mut ends = BTreeMap::new();

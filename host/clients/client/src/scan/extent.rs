@@ -63,8 +63,8 @@ impl Extent {
         Ok(first + second)
     }
 
-    /// The blocks of some times, unless they have more than so many ticks. Those of a symbol are in
-    /// order. It ends the piece that is being read.
+    /// Reads all blocks in `times`; `None` if they exceed `most` ticks. Each symbol's blocks are in
+    /// order. Cancels any read started with [`Self::begin`].
     pub async fn collect(
         &mut self,
         times: TimeRange,
@@ -105,7 +105,8 @@ impl Extent {
         self.spans.iter().filter(|it| it.overlaps(times)).map(|it| it.id).collect()
     }
 
-    /// Two readers of half the symbols each. An owner works for one while the other has its answer.
+    /// Two readers of half the symbols each, so that an owner can serve one reader while the client
+    /// processes the other's page.
     fn halves(&mut self, times: TimeRange, wanted: Wanted) -> [&mut Pages; 2] {
         let ids = self.ids(times);
         let question = self.question(times, wanted);

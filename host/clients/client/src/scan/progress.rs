@@ -7,7 +7,8 @@ use zepto_core::PartitionId;
 use zepto_core::limits::{BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 use zepto_store::reading::{Cursor, Page, Part, Question, Step, Wanted};
 
-/// Most parts of a step. A page of small partitions has more of them than most owners have.
+/// The most parts in one request. Few owners have this many partitions, so the limit rarely
+/// shortens a page.
 const PARTS_MAX: usize = 4096;
 
 /// The parts of a scan that are left.
@@ -21,7 +22,7 @@ pub struct Progress {
     index: u64,
     parts: VecDeque<Part>,
     cursor: Option<Cursor>,
-    /// The view in which the parts of each owner are together.
+    /// The index of the view by which `parts` was last grouped by owner.
     sorted_in: Option<u64>,
 }
 
@@ -70,7 +71,8 @@ impl Progress {
             symbols += part.symbols.as_ref().map_or(1, Vec::len);
             owner(part) == first && symbols <= SCAN_SYMBOLS_MAX
         };
-        // A long series fills page after page by itself.
+        // If the last page ended inside a series, that series is likely to fill the next page too,
+        // so request only its part.
         let is_within = self.cursor.is_some_and(|cursor| cursor.within.is_some());
         let most = if is_within { 1 } else { PARTS_MAX };
         let parts = self.parts.iter().take(most).take_while(fits).cloned().collect();

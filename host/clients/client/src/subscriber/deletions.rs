@@ -1,4 +1,5 @@
-//! Tells a subscriber of deletions. Each makes a new view, after which a task asks for it.
+//! Notifies a subscriber of deletions. Every deletion produces a new view, so a background task
+//! fetches new deletions whenever the view changes.
 
 use super::Event;
 use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
@@ -21,7 +22,7 @@ use zepto_core::{Tick, text};
 use zepto_store::query::KIND_NAMES;
 use zepto_transport::waiting::Poller;
 
-/// Names that the text of a deletion has.
+/// The most symbol names that the description of a deletion lists.
 const NAMES_SHOWN: usize = 5;
 
 /// A deletion that may concern the ticks of a subscriber.

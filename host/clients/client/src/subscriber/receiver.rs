@@ -184,14 +184,14 @@ impl<L: Lanes> Receiver<L> {
             if let Event::Gap(Gap { reason: GapReason::Lost, partition, .. }) = event
                 && let Ok(at) = find(&all, *partition)
             {
-                // Any earlier base epoch makes the next subscriber tell the loss.
+                // An outdated base epoch makes a subscriber that resumes here report the loss.
                 all[at].life = Epoch(0);
             }
         }
         all
     }
 
-    /// Queues the gaps of a partition that has begun again, ahead of all other events.
+    /// Queues gap events for a partition that was emptied or shortened, ahead of all other events.
     pub(super) fn tell_loss(&mut self, partition: PartitionId) {
         let Delivery { interest, cursors, events, .. } = &mut self.delivery;
         if let Some(Some(served)) = cursors.get(partition.0 as usize) {
@@ -251,8 +251,8 @@ impl<L: Lanes> Receiver<L> {
         lanes.for_each(|lane| lane.set_parked(is_parked));
     }
 
-    /// Names some more symbols, and wants all others only from a higher id on. Lanes that open
-    /// later have these terms.
+    /// Subscribes to `symbols` explicitly, and to unlisted symbols only if their id is at least
+    /// `symbols_from`. This affects only lanes that open later.
     pub fn narrow(&mut self, view: &View, symbols: &[u32], symbols_from: u32) {
         for &symbol in symbols {
             let partition = view.partition(self.delivery.interest.table, symbol);
@@ -376,7 +376,7 @@ impl<T: Transport> Route<T> {
             let name = view.placement().member(from.node).map(|member| member.name.as_str());
             format!("the lane from node {:?} has ended: {why}", name.unwrap_or_default())
         };
-        // All that a sender has published can be read once it is known to be gone.
+        // If the sender is gone, poll once more: it may have published slots just before it left.
         let polled = match lane.poll() {
             Ok(0) if !lane.is_left() => return false,
             Ok(0) => lane.poll(),
@@ -395,7 +395,8 @@ impl<T: Transport> Route<T> {
             }
             Ok(())
         });
-        // Over TCP, each report is a system call on both sides.
+        // Report progress only every quarter of the lane's capacity, because over TCP each report
+        // costs a system call on both sides.
         if lane.consumed() - lane.settled() >= lane.capacity().div_ceil(4) {
             let consumed = lane.consumed();
             lane.settle(consumed);

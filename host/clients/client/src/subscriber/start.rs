@@ -21,7 +21,7 @@ use zepto_transport::waiting::Poller;
 /// Slots of a lane for one symbol. A program may have hundreds of such subscribers.
 const ONE_SYMBOL_SLOTS: u32 = 2048;
 const TICKS_MAX_DEFAULT: usize = 1024;
-/// Cuts that are taken to reach a position, in about a second.
+/// The most attempts to get a cut that reaches a saved position. They take about a second in all.
 const CUTS_MAX: u32 = 9;
 
 /// What a [`Subscriber`] delivers.
@@ -165,7 +165,8 @@ impl Client {
         Ok(subscriber)
     }
 
-    /// The cluster's ids of the symbols, and the id from which on all symbols may be among them.
+    /// The cluster's ids of the selected symbols. For a prefix or all symbols, also a threshold:
+    /// any id at or above it may be selected too.
     async fn subscribed_ids(
         &self,
         symbols: &Symbols,
@@ -190,8 +191,8 @@ impl Client {
     }
 }
 
-/// Takes a cut that has all ticks before a position. A shard may send a tick a moment before a cut
-/// has it.
+/// Takes a cut that includes all ticks before the position `saved`. It retries, because a shard may
+/// deliver a tick shortly before cuts include that tick.
 async fn cut_after(
     owners: &mut Owners,
     partitions: &Partitions,

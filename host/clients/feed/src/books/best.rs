@@ -28,7 +28,8 @@ struct Side {
 
 impl Best {
     /// Appends the ticks of a quote, which precedes a trade in the same record. Returns false if
-    /// it is so late that a later one may lack its tick.
+    /// the quote is so far out of order that the unchanged quotes after it, which now need ticks,
+    /// may have been dropped from `withheld`.
     #[inline(always)]
     pub(super) fn change(
         &mut self,
@@ -59,7 +60,8 @@ impl Best {
             if is_needed {
                 out.push(tick);
             }
-            // A tick that is repeated must not hide a later one of the same time.
+            // If a withheld tick of this timestamp is emitted later, it would override this newer
+            // tick. So remember this tick too, to emit it again afterwards.
             if !is_needed || side.withheld.is_at(time_ns) {
                 withheld.push(&mut side.withheld, time_ns, tick);
             }

@@ -30,7 +30,8 @@ pub(crate) struct Entry {
     /// The times and the symbol, and the trade, order or level if there is one.
     pub(crate) row: Row,
     pub(crate) has_event: bool,
-    /// Whether the level is one of a snapshot. If that is of one side, `sides` has it as empty.
+    /// Whether the level belongs to a book snapshot. For a one-sided snapshot, that side is
+    /// `Some(None)` in `sides`.
     pub(crate) is_snapshot: bool,
     /// A bid and an ask; `None` if the record says nothing about a side.
     pub(crate) sides: [Option<Level>; 2],
@@ -74,8 +75,8 @@ struct Book {
 }
 
 impl Book {
-    /// A level that was received after a snapshot must not precede it, though another clock may
-    /// have given its time.
+    /// Moves a level's event time up to the last snapshot's if the level was received after that
+    /// snapshot. Its time may come from another clock, and the snapshot's clear would erase it.
     #[inline(always)]
     fn after_clear(&self, row: Row, notes: &mut Notes) -> Row {
         let Times { event_time_ns, received_ns } = self.cleared;
@@ -113,7 +114,8 @@ impl Books {
         self.all.iter().map(|book| book.last_ns).max()
     }
 
-    /// Whether a level outside a snapshot is its own tick, and changes nothing here.
+    /// Whether a non-snapshot level can bypass [`Self::emit`]: it needs no time adjustment, and
+    /// changes no state of its book.
     #[inline]
     pub(crate) fn is_past_snapshot(&self, row: &Row) -> bool {
         let is_past = |book: &Book| {
@@ -191,7 +193,8 @@ impl Books {
     }
 }
 
-/// Appends a mark for each side of an entry that has made none of the rows from `first` on.
+/// Appends a placeholder row for each unchanged side of `entry`, that is, each side without a row
+/// in `out[first..]`.
 #[cold]
 fn mark_repeats(entry: &Entry, first: usize, out: &mut Vec<Row>) {
     for (side, kind) in entry.sides.iter().zip([Kind::BID, Kind::ASK]) {
@@ -202,7 +205,8 @@ fn mark_repeats(entry: &Entry, first: usize, out: &mut Vec<Row>) {
 }
 
 impl Row {
-    /// The kind of the quote that it marks; see [`Options::marks_repeats`].
+    /// If this row is the placeholder of an unchanged quote, the kind of that quote; see
+    /// [`Options::marks_repeats`].
     pub fn repeated_kind(&self) -> Option<u8> {
         (self.kind == Kind::CONTROL).then_some(self.word as u8)
     }

@@ -1,5 +1,9 @@
 //! Records that have all levels of a book, its *picture*. The first one becomes a clear and its
 //! levels, and each later one the levels that differ.
+//!
+//! A record that is out of order becomes a clear and its levels, too. That invalidates the
+//! differences of the records with later times, so their full pictures are remembered (*withheld*),
+//! and emitted in that case.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -10,7 +14,7 @@ use super::withheld::{Link, Withheld};
 use super::{Entry, clear, quote};
 use crate::Row;
 
-/// Pairs of levels that are remembered for rows that come late.
+/// How many entries, each a bid and an ask, are remembered for records that come late.
 const WITHHELD_PARTS: usize = 1 << 19;
 
 /// One level of a picture.
@@ -33,6 +37,7 @@ pub(super) struct Shown {
     /// The latest picture, and its time.
     latest: Option<(Arc<[Offer]>, u64)>,
     first_ns: u64,
+    /// Leads to the remembered pictures of this book.
     withheld: Link,
 }
 
@@ -41,13 +46,15 @@ pub(super) struct Shown {
 pub(super) struct Pictures {
     offers: Vec<Offer>,
     parts: u16,
+    /// The trade or other event that the record has beside its levels.
     event: Option<Row>,
     withheld: Option<Withheld<(Row, Arc<[Offer]>)>>,
 }
 
 impl Pictures {
-    /// With the last entry of a record, appends its ticks. Returns false if it is so late that a
-    /// later one may lack its ticks.
+    /// Collects an entry, and appends the record's ticks after its last entry. Returns false if the
+    /// record is so far out of order that the later pictures, which must be emitted again, are no
+    /// longer all remembered.
     #[inline(never)]
     pub(super) fn add(&mut self, entry: &Entry, shown: &mut Shown, out: &mut Vec<Row>) -> bool {
         for (side, level) in entry.sides.into_iter().enumerate() {

@@ -1,7 +1,7 @@
 //! The last quotes that gave no tick, because they changed nothing.
 //!
-//! Ticks are read by time. So when a late row comes between two earlier ones, the second of these
-//! is a change after all, and needs its tick.
+//! Readers see ticks in time order. If a late row falls between two equal quotes, the second quote
+//! becomes a change after all, and its tick must be emitted.
 
 /// The latest item of a series.
 #[derive(Clone, Copy, Default)]

@@ -11,7 +11,7 @@ use crate::table::{Header, Layout};
 
 /// The line with which Excel announces a separator.
 const SEPARATOR_LINE: &[u8] = b"sep=";
-/// A line with so many known names is the header, even if it does not say enough.
+/// A line with this many known column names is the header, even if required columns are missing.
 const NAMES_OF_HEADER: usize = 3;
 
 /// What the beginning says about the rest.
@@ -41,7 +41,7 @@ struct Candidate {
 /// a title.
 ///
 /// # Errors
-/// Why the line that is most like a header is none, and errors of reading.
+/// Reading fails, or no line is a valid header. The error describes the most header-like line.
 pub(super) fn find(
     records: &mut Records,
     source: &mut Source,
@@ -134,7 +134,7 @@ fn fill(records: &mut Records, source: &mut Source) -> Result<(), FeedError> {
     filled.map_err(|error| source.error(Place::Line(0), error))
 }
 
-/// The most frequent separator. Of equal counts, the first: a line without any has one column.
+/// The most frequent separator in `line`. On a tie, or if none occurs, the first in `SEPARATORS`.
 fn separator_of(line: &[u8]) -> u8 {
     let count = |separator| line.iter().filter(|byte| **byte == separator).count();
     let counts = SEPARATORS.map(|(separator, _)| (count(separator), separator));

@@ -78,7 +78,8 @@ pub(super) fn start(
     Ok(FileFeed::new(source, Table::new(json, rows?)))
 }
 
-/// The names in `--columns` that a key has only in another spelling, each with that key's column.
+/// The names in `--columns` that match a key only when case and punctuation are ignored, each with
+/// that key's column.
 fn guessed(header: &Header, keys: &Keys, options: &Options) -> Vec<(String, usize)> {
     let guess = |column: &Column| match (column, &*header.find(column)) {
         (Column::Named(name), &[at]) if !is_named(&keys.paths[at], name) => {
@@ -316,7 +317,7 @@ impl Json {
     }
 }
 
-/// A part, and all that it is in.
+/// `part`, followed by the parts of the JSON line that enclose it, innermost first.
 fn ancestors(parents: &[usize], part: usize) -> impl Iterator<Item = usize> {
     core::iter::successors(Some(part), |part| (*part > 0).then(|| parents[*part]))
 }

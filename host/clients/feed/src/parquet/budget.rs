@@ -1,7 +1,8 @@
 //! Limits the memory for the pages of all columns together.
 //!
-//! The library unpacks a page at once, into as many bytes as its header claims, and aborts the
-//! process if it gets none. It shows no header, so the sizes are read here before it sees them.
+//! The Parquet library decompresses a whole page into a buffer of the size that the page header
+//! claims, and aborts the process if the allocation fails. It does not expose the headers, so this
+//! module parses the sizes before the library reads them.
 
 use std::io::{BufRead, BufReader};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -18,7 +19,8 @@ use super::pages::Stored;
 /// Half of a container's memory, because a column keeps its page while it unpacks the next one.
 static BYTES_MAX: LazyLock<u64> =
     LazyLock::new(|| (zepto_cgroup::memory_bytes().unwrap_or(u64::MAX) / 2).min(8 << 30));
-/// Beside pages of this size or more in all, as much must stay free for the rest of the feed.
+/// Once the pages total this many bytes, each new page is checked by a trial allocation, which must
+/// leave this many bytes free for the rest of the feed.
 const LARGE_BYTES: u64 = 16 << 20;
 /// In Thrift's compact protocol: the next field follows, and is a number of 32 bits.
 const NEXT_NUMBER: u8 = 0x15;
@@ -107,7 +109,7 @@ impl Metered {
         self.claimed.store(header.unpacked_bytes, Relaxed);
         let mut bytes = header.unpacked_bytes;
         if header.kind == DICTIONARY_PAGE {
-            // It stays to the end of the row group.
+            // A dictionary stays in memory until the row group ends, so its charge is not released.
             bytes *= DECODED_DICTIONARY;
         } else {
             self.budget.0.fetch_sub(self.held.swap(bytes, Relaxed), Relaxed);

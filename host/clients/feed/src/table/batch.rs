@@ -1,8 +1,9 @@
 //! Rows of typed columns, and the fast path for the usual ones among them.
 //!
-//! Symbol, kind and side come from a few texts that repeat. So the first record with some texts
-//! takes the ordinary path, and the result is remembered. Later ones only add their times and
-//! amounts, which were converted a column at a time. Every other record takes the ordinary path.
+//! Symbol, kind and side come from columns with few distinct values. The first record with a given
+//! combination of these values is parsed in full, and the result is cached. Later records with that
+//! combination only add their times, prices and sizes, which were converted a column at a time.
+//! Records with unusual values are always parsed in full.
 
 use zepto_abi::Kind;
 use zepto_store::query::NO_PRICE;
@@ -23,7 +24,7 @@ const NO_KEY: u64 = u64::MAX;
 /// A column of integers can be part of a key if its value is below this.
 const CODES: u64 = 256;
 
-/// What the texts of a record mean.
+/// A cache entry: the parsed result for one combination of symbol, kind, side and similar values.
 #[derive(Clone, Copy, Default)]
 struct Known {
     key: u64,
@@ -39,11 +40,12 @@ struct Known {
 #[derive(Default)]
 pub(crate) struct Batch {
     pub(crate) columns: Vec<Column>,
-    /// The next row, the number of all, and the rows of the file before them.
+    /// `row` is the index of the next row, `rows` the size of the batch, and `before` the number of
+    /// rows in earlier batches.
     row: usize,
     rows: usize,
     before: u64,
-    /// For each row: its texts as one number. Empty if there is no fast path.
+    /// The cache key of each row. Empty if the batch cannot use the fast path.
     keys: Vec<u64>,
     /// For each row: its time, and that of its receipt if there is one.
     times: [Vec<u64>; 2],
@@ -70,7 +72,7 @@ impl Batch {
         self.row == self.rows
     }
 
-    /// Begins with the first of so many new rows in the columns.
+    /// Starts a batch, after `count` new rows were loaded into `columns`.
     pub(crate) fn begin(&mut self, count: usize, rows: &Rows) {
         self.before = self.taken();
         self.row = 0;
@@ -143,7 +145,7 @@ impl Batch {
         }
     }
 
-    /// Makes up to `room` rows on the fast path. It ends before a record that needs the other one.
+    /// Produces up to `room` rows on the fast path. Stops at a record that needs [`Self::step`].
     #[inline(never)]
     pub(crate) fn run(&mut self, rows: &mut Rows, out: &mut Vec<Row>, room: usize) {
         if self.keys.is_empty() || rows.numbers.scale != Scale::Plain {

@@ -1,7 +1,7 @@
-//! Some rows of a column that has a type, and records that are made of such columns.
+//! Batches of typed columns, as in Parquet files and data frames, and access to their rows.
 //!
-//! The usual values become numbers a column at a time. Text is made only when a record asks for it,
-//! and is what a CSV file would have: so both are read by the same rules.
+//! Common values are converted to numbers a column at a time. A value is formatted as text only on
+//! demand, and exactly as in a CSV file, so that typed and CSV input follow the same parsing rules.
 
 use std::cell::OnceCell;
 use std::fmt::{Display, Write as _};
@@ -14,14 +14,15 @@ use super::Record;
 use crate::decimal;
 use crate::error::Place;
 
-/// Stands for a number that only its text can tell.
+/// Sentinel for a value that the fast conversion cannot handle. Its text is parsed instead.
 pub(crate) const UNKNOWN: i64 = i64::MIN;
 /// Stands for a decimal beyond 128 bits, whose bytes are in [`Column::texts`].
 pub(crate) const WIDER: i128 = i128::MIN;
 /// A longer decimal is far beyond any price, and its digits would take long to find.
 const DECIMAL_BITS_MAX: u64 = 512;
 const UNITS: f64 = 1e9;
-/// A sum with this has no bits for a fraction, and ends with the bits of the whole number.
+/// Adding this to a float below 2^51 in magnitude rounds it to an integer, which ends up in the low
+/// bits of the sum's mantissa.
 const SHIFT: f64 = (3u64 << 51) as f64;
 const DECIMALS: u32 = 9;
 const DAY_S: i64 = 86_400;
@@ -36,17 +37,17 @@ pub(crate) enum Meaning {
     Text,
     /// Whole numbers with a sign.
     Signed,
-    /// Whole numbers without one, in the same bits.
+    /// Unsigned integers, bit-cast to `i64`.
     Unsigned,
     /// True is 1.
     Truth,
     /// Whole numbers with so many implied decimals.
     Decimal(u32),
-    /// The same in [`Column::wide`].
+    /// Like `Decimal`, but stored as 128-bit integers in [`Column::wide`].
     WideDecimal(u32),
     /// Floating point; see [`Column::floats`].
     Double,
-    /// The same, widened from 32 bits.
+    /// Like `Double`, but widened from 32-bit floats.
     Single,
     /// Time since 1970 in a unit of so many nanoseconds, in UTC or on a local clock.
     Timestamp { unit_ns: i64, is_utc: bool },
@@ -81,7 +82,7 @@ impl Texts {
         (self.bounds.len() - 2) as i32
     }
 
-    /// Keeps so many texts behind the empty one.
+    /// Keeps the empty text at index zero and the `count` texts after it.
     pub(crate) fn truncate(&mut self, count: usize) {
         self.revision += u64::from(self.len() > count + 1);
         self.bounds.truncate(count + 2);
@@ -102,8 +103,8 @@ impl Texts {
     }
 }
 
-/// Some rows of a column. The vector that belongs to its meaning has a value for each row, which is
-/// zero if it is missing.
+/// A batch of values of one column. `meaning` determines which vector stores them. That vector has
+/// an entry for each row, with zero for a missing value.
 #[derive(Debug, Default)]
 pub(crate) struct Column {
     pub(crate) meaning: Meaning,
@@ -118,7 +119,7 @@ pub(crate) struct Column {
     pub(crate) is_null: Vec<bool>,
     /// Prices and sizes in units of 1e-9.
     units: Vec<i64>,
-    /// The text of each row, if the meaning is another one.
+    /// For a column that is not text: each value formatted as text, computed on first use.
     shown: OnceCell<Texts>,
 }
 
@@ -221,7 +222,7 @@ impl Column {
             }
             // Data frames have NaN for a missing number.
             Meaning::Double | Meaning::Single if float.is_nan() => Ok(()),
-            // The exponent tells that the last digits are lost.
+            // Exponent notation signals to the parser that the last digits are not exact.
             Meaning::Double if float.abs() >= 2f64.powi(53) => write!(text, "{float:e}"),
             Meaning::Double => write!(text, "{float}"),
             Meaning::Single if float.abs() >= 2f64.powi(24) => write!(text, "{:e}", float as f32),
@@ -284,8 +285,9 @@ fn nearest(value: f64) -> f64 {
     (value + SHIFT) - SHIFT
 }
 
-/// A float stands for the shortest decimal that reads back as the same float. Below two million,
-/// floats are closer than 1e-9, so at most one number of units does that.
+/// Converts a float to units of 1e-9, or to [`UNKNOWN`]. A float means the shortest decimal that
+/// round-trips. Below two million, adjacent floats are less than 1e-9 apart, so at most one number
+/// of units round-trips.
 #[inline]
 fn units_of_double(value: f64) -> i64 {
     // Without branches, so that several values are converted at once.
@@ -300,7 +302,7 @@ fn units_of_single(value: f64) -> i64 {
         let product = value * power;
         let number = nearest(value * power);
         if (number / power) as f32 == value as f32 {
-            // Halfway between two decimals, the text decides.
+            // On a tie between two decimals, fall back to parsing the formatted value.
             return if (product - number).abs() < 0.5 {
                 scaled(number as i64, scale)
             } else {

@@ -20,14 +20,14 @@ pub(super) const IDS: &str = "tradeid aggtradeid id";
 /// The names of a column that is true for a sale.
 const BUYER_IS_MAKER: &str = "isbuyermaker buyermaker m";
 
-/// How a column tells the side of a trade's taker.
+/// How a column encodes the side of a trade's taker (aggressor).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Taker {
     /// As buy or sell.
     Named,
-    /// It has the side of the order that waited in the book.
+    /// The column gives the side of the resting order, so the taker is on the other side.
     Opposite,
-    /// As true for a sale.
+    /// A boolean that is true if the buyer was the maker, so the taker sold.
     BuyerIsMaker,
 }
 
@@ -48,10 +48,11 @@ pub(super) struct Details {
     /// The column with the id of a trade, or with Databento of an order.
     pub(super) id: Option<usize>,
     pub(super) snapshot: Option<usize>,
-    /// Whether its snapshots are of one side, so that another feed may have the other one.
+    /// Whether the file's snapshots cover only one side of the book. Another feed may supply the
+    /// other side.
     is_one_sided: bool,
     pub(super) databento: Option<Databento>,
-    /// What the bids and asks of events are; zero if that is unknown.
+    /// The mark byte of bid and ask events: book level or best price; zero if unknown.
     pub(super) mark: u8,
 }
 
@@ -179,7 +180,7 @@ impl Details {
         Ok(())
     }
 
-    /// The word of an event with the id of a record, instead of any that it has.
+    /// Returns the user word `word` with its id bits replaced by the trade or order id of `record`.
     #[inline]
     pub(super) fn with_id(
         &self,
@@ -258,7 +259,7 @@ fn truth(text: &[u8]) -> Option<bool> {
     }
 }
 
-/// The side of a book that the name of a price tells, if any.
+/// The book side implied by the name of a price column, such as `bids.0.price`, if any.
 pub(super) fn side_in_path(path: &str) -> Option<PathSide> {
     let path = path.to_ascii_lowercase();
     let keys = Vec::from_iter(path.split(['.', '_', '[', ']']).filter(|key| !key.is_empty()));

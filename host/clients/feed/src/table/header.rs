@@ -5,7 +5,7 @@
 use crate::error::clip;
 use crate::options::{Column, Role};
 
-/// The usual names of a value, and those that count only if no column has a usual one.
+/// For each role: its common column names, and fallback names used only if no common name occurs.
 const NAMES: &[(Role, &str, &str)] = &[
     (
         Role::Time,
@@ -52,8 +52,8 @@ const NAMES: &[(Role, &str, &str)] = &[
     ),
 ];
 
-/// Columns that change what a row means, and that zepto cannot use by itself, with what they may
-/// be.
+/// Names of columns that may change what a row means, but that zepto cannot interpret. Each entry
+/// has a phrase for the error message.
 const UNSAFE: &[(&str, &str)] = &[
     ("updatetype updateaction", "say whether a row is a level of a book, or a change of one"),
     (
@@ -79,7 +79,7 @@ pub(crate) struct Header {
     plain: Vec<String>,
 }
 
-/// A name as it is compared.
+/// Normalises a name for comparison: lower case, letters and digits only.
 pub(super) fn plain(name: &str) -> String {
     name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
@@ -100,7 +100,7 @@ pub(super) fn danger_of(name: &str) -> Option<&'static str> {
     UNSAFE.iter().find(|(names, _)| is_among(name, names)).map(|(_, danger)| *danger)
 }
 
-/// What the name of a time has beside the word for time: `utc` of `Time (UTC)`.
+/// The rest of a normalised column name without its word for time: `utc` for `Time (UTC)`.
 fn zone_in(name: &str) -> Option<&str> {
     TIME_WORDS.iter().find_map(|word| name.strip_prefix(word).or_else(|| name.strip_suffix(word)))
 }
@@ -196,7 +196,8 @@ impl Header {
         if exact.is_empty() { others } else { exact }
     }
 
-    /// Whether the names are exactly those of a line with commas, and then some of a second one.
+    /// Whether the header begins with exactly the names in `line`, and all further names occur in
+    /// `more`. Both lists are comma-separated.
     pub(crate) fn is(&self, line: &str, more: &str) -> bool {
         let (first, rest) = self.fields.split_at(self.len().min(line.split(',').count()));
         first.iter().eq(line.split(',')) && rest.iter().all(|it| more.split(',').any(|n| n == it))
@@ -231,7 +232,7 @@ impl Header {
         }
     }
 
-    /// Whether a column would have been looked at, had the header had it.
+    /// Whether zepto recognises the column's name, either for a role or as unsafe to ignore.
     pub(crate) fn matters(&self, column: usize) -> bool {
         let name = self.plain(column);
         NAMES.iter().any(|(_, usual, rare)| is_among(name, usual) || is_among(name, rare))

@@ -7,7 +7,7 @@ use zepto_store::query::KIND_NAMES;
 use super::{Bad, Record};
 use crate::error::Fault;
 
-/// Other names of a trade: types of orders, which exports of trades have.
+/// Further values of a kind column that mean a trade. Some trade exports put the order type there.
 const TRADES: [&str; 4] = ["match", "last_match", "limit", "market"];
 /// MetaTrader's flags for a new last price or volume, for a buy, and for a sell.
 const TRADED: u64 = 8 | 16;
@@ -21,7 +21,7 @@ pub(super) enum Kinds {
     Column(usize),
     /// In a column of sides, in which `b` is a bid.
     Levels(usize),
-    /// All rows have the same.
+    /// All rows have this kind.
     Constant(u8),
     /// By the side: buy and sell are trades, bid and ask are quotes.
     Side(usize),
@@ -33,7 +33,7 @@ pub(super) enum Kinds {
     Flags(Option<usize>),
 }
 
-/// The word of a trade with the side of its taker.
+/// The second user word of a trade whose taker (aggressor) is on `side`.
 pub(super) const fn trade(side: u8) -> u64 {
     word::of(mark::TRADE, side, 0)
 }
@@ -115,7 +115,7 @@ impl Kinds {
         !matches!(self, Self::Constant(kind) if kind != Kind::TRADE)
     }
 
-    /// The column that decides beside that of the side.
+    /// The column that determines the kind, not counting a separate side column.
     pub(super) fn column(self) -> Option<usize> {
         match self {
             Self::Column(column) | Self::Levels(column) | Self::Action(column) => Some(column),

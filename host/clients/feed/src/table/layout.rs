@@ -1,4 +1,5 @@
-//! Which column has which value, and how it is read: from the header, the vendor, and the user.
+//! Decides which column of a file supplies which field of a tick, and how its values are parsed.
+//! The decision uses the header, the vendor's conventions and the user's options.
 
 use jiff::tz::TimeZone;
 use zepto_abi::Kind;
@@ -14,16 +15,16 @@ use crate::error::{HeaderError, clip};
 use crate::flag::Flag;
 use crate::options::{Clock, EmptySide, Options, Role, Unit, Vendor};
 
-/// The only name that promises a unit.
+/// The only name of a time column that implies a unit: `ts_ns`, in normalised form.
 const NANOSECONDS: &str = "tsns";
 /// The columns that only exports and snapshots have together.
 const EXPORTED: [&str; 3] = ["flags", "user0", "user1"];
 /// Columns that say how far local time is from UTC, but not whether the times are local.
 const OFFSETS: &str = "utcoffset gmtoffset tzoffset";
-/// Columns that tell contracts apart, so that a symbol has one value in each.
+/// Columns that identify a contract. Their values must be equal in all rows of a symbol.
 const CONTRACT: &str = "strike strikeprice expiry expiration maturity right putcall callput cpflag \
                         optiontype currency";
-/// Parts of the names of sizes.
+/// Substrings that suggest that a column contains sizes.
 const SIZE_WORDS: [&str; 6] = ["siz", "sz", "vol", "qty", "quant", "amount"];
 
 /// The columns of a price and its size.
@@ -73,8 +74,9 @@ pub(crate) struct Layout {
     /// The further levels that are kept.
     pub(super) deeper: Vec<[Pair; 2]>,
     pub(super) details: Details,
-    /// Whether there are any `details`, or the name of the price tells a side. Then rows may differ
-    /// from those of the legacy rules.
+    /// Whether `details` differs from its default, or the name of the price column implies a book
+    /// side, as a JSON path through `bids` does. If so, the rows may differ from the rows that the
+    /// legacy rules (the parsing of earlier releases) produce.
     pub(super) has_details: bool,
     pub(super) empty_side: EmptySide,
     /// The flags and user words of a tick that zepto has written.
@@ -82,7 +84,9 @@ pub(crate) struct Layout {
     pub(super) unit: Unit,
     pub(super) zone: Zone,
     pub(super) scale: Scale,
-    /// Whether missing parts of quotes, and times that no data frame should have, are malformed.
+    /// Whether the stricter checks for data frames apply. A row is then malformed if a time exceeds
+    /// `i64::MAX` nanoseconds, if a quote lacks a size, or if it lacks a price and the option
+    /// `empty_side` is not set.
     pub(super) is_strict: bool,
     /// The columns that are used, each with its use.
     pub(super) used: Vec<(String, usize)>,
@@ -198,8 +202,8 @@ impl Layout {
         })
     }
 
-    /// The same without the defaults that would be guesses about a data frame. What the user or a
-    /// vendor says still holds.
+    /// Adapts the layout to a data frame: turns off the defaults that guess the time zone, the time
+    /// unit and the meaning of missing values. Options and vendor conventions still apply.
     pub(crate) fn strict(mut self, options: &Options) -> Self {
         if self.zone == Zone::Unsaid {
             self.zone = Zone::Unknown("the lack of a zone".into());
@@ -212,7 +216,9 @@ impl Layout {
         self
     }
 
-    /// Whether no typed row is refused because of an earlier one.
+    /// Whether each row of a data frame can be validated without the rows before it, so that
+    /// threads can check parts of the frame. That is not so if an exchange, table or contract
+    /// column must agree between rows, or if the price scale is inferred from the data.
     pub(crate) fn has_independent_rows(&self) -> bool {
         let Self { exchange, table, contract, scale, .. } = self;
         exchange.or(*table).is_none() && contract.is_empty() && *scale != Scale::Undecided
@@ -234,7 +240,7 @@ impl Layout {
         }
     }
 
-    /// Whether the name of the time is that of a date.
+    /// Whether the time column is named like a date, so that its values may lack a time of day.
     pub(crate) fn may_lack_clock(&self) -> bool {
         let name = self.header.plain(self.time.time);
         !name.contains("time") && (name.contains("date") || name.contains("day"))
@@ -338,7 +344,7 @@ fn time(
     Ok(TimeColumns { time, date, nanos: search.find(Role::Nanos)?, zone })
 }
 
-/// The zone of times that have none.
+/// The time zone to assume for timestamps that do not state one.
 fn zone(search: &Search<'_>, options: &Options, time: usize) -> Result<Zone, HeaderError> {
     let header = search.header;
     let is_local = header::has_other_zone(header.plain(time)) || header.plain(time) == "localtime";
@@ -378,12 +384,13 @@ fn quote(search: &mut Search<'_>) -> Result<Option<[Pair; 2]>, HeaderError> {
 fn event(search: &mut Search<'_>, has_quote: bool) -> Result<Option<Pair>, HeaderError> {
     let price = search.find(Role::Price)?;
     let size = search.find(Role::Size)?;
-    // An index has no sizes. Any other column could be one with an unusual name.
+    // A market index has prices but no sizes. Assume such a file only if the user says so or no
+    // column is unused, because an unused column could be the size under an unusual name.
     let has_no_size = search.is_denied(Role::Size) || search.left().next().is_none();
     match (price, size) {
         (Some(price), Some(_)) => Ok(Some(Pair { price, size })),
         (Some(price), None) if !has_quote && has_no_size => Ok(Some(Pair { price, size })),
-        // A price beside a quote is the last one, or the middle.
+        // Next to a quote, a price without a size is the last trade or the mid price, not an event.
         _ if has_quote && !search.is_said(Role::Price) => {
             search.release(Role::Price);
             search.release(Role::Size);

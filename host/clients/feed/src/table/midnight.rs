@@ -15,7 +15,8 @@ use crate::flag::Flag;
 const EVENING: Time = time(18, 0, 0, 0);
 const MORNING: Time = time(6, 0, 0, 0);
 const DAY: SignedDuration = SignedDuration::from_hours(24);
-/// Rows may be so late in a file that ascends. It covers clocks that are put back.
+/// The largest backward step that still counts as a late row in an ascending file. It also covers
+/// the end of daylight saving time.
 const LATE: SignedDuration = SignedDuration::from_hours(2);
 
 /// Follows the times of day in one column.
@@ -23,7 +24,8 @@ const LATE: SignedDuration = SignedDuration::from_hours(2);
 pub(super) struct Midnight {
     /// When the day starts, if the user or the vendor says it.
     start: Option<Time>,
-    /// The first time, and the last one. After midnight, the last one of the next day.
+    /// The first and the most recent time of day. After midnight, late rows of the evening do not
+    /// update it.
     span: Option<(Time, Time)>,
     /// How much more often the times have risen than fallen.
     rises: i64,
@@ -32,7 +34,8 @@ pub(super) struct Midnight {
     is_passed: bool,
     /// Whether the times have begun again, as they do in a file that is sorted by symbol.
     has_restarted: bool,
-    /// Checksums of the symbols, and of the last one, until one returns after another.
+    /// Hashes of the symbols seen so far; `symbol` is the most recent. Tracking stops when a symbol
+    /// reappears after another, which shows that the file is not sorted by symbol.
     symbols: BTreeSet<u64>,
     symbol: u64,
     has_mixed_symbols: bool,

@@ -4,8 +4,8 @@
 //! record its meaning is here, once for all formats: which column has which value (`layout`), how
 //! a record becomes rows (`rows`), and in which order they leave (`order`).
 //!
-//! Invariant: a column or a property of the file that changes what a row means is used, or the feed
-//! ends with the flag that decides.
+//! Invariant: a column or file property that changes what a row means is never silently ignored. It
+//! is used, or the feed fails with an error that names the flag to resolve it.
 
 use std::io;
 
@@ -149,7 +149,7 @@ pub(crate) trait Reader: Send {
 pub(crate) struct Table<R> {
     reader: R,
     rows: Rows,
-    /// The error that follows the rows that are held.
+    /// A read error that is deferred until the buffered rows have been emitted.
     error: Option<FeedError>,
 }
 
@@ -175,7 +175,7 @@ impl<R: Reader> Table<R> {
             Ok(Step::Taken) => order.decide_if_sampled().map(|()| true),
             Ok(Step::More) => Ok(order.pause()),
             Ok(Step::End) => order.end(true),
-            // The rows before it would be misread, too.
+            // The ambiguity affects the buffered rows too, so they are not emitted.
             Err(FeedError::Unclear { .. }) => Ok(false),
             Err(_) => order.end(false),
         };

@@ -9,7 +9,8 @@ pub(super) const UNDEFINED: &[u8] = b"9223372036854775807";
 pub(super) const UNDEFINED_SIZE: &[u8] = b"4294967295";
 /// Databento's whole numbers are prices in units of 1e-9.
 const DATABENTO_DECIMALS: u32 = 9;
-/// No price on Databento's markets has so many digits before its point.
+/// An integer price with at least this many digits is taken for fixed-point: no real price on
+/// Databento's markets is that large.
 const DATABENTO_DIGITS: usize = 8;
 
 /// How prices without a decimal point are read.
@@ -19,10 +20,11 @@ pub(super) enum Scale {
     Plain,
     /// With implied decimals, as the user said. Prices with a point are read as they are.
     Asked(u32),
-    /// Databento writes either kind. The first price decides for the file.
+    /// Not known yet: Databento writes either decimals or fixed-point integers. The first nonzero
+    /// or decimal price decides for the file.
     Undecided,
-    /// As they are, if a price with a point follows: a program that saves Databento's decimals
-    /// again drops their zeros, so that 3703.00 is 3703.
+    /// Provisionally unscaled, until a price with a decimal point confirms it. A program that
+    /// re-saves Databento's decimals may drop trailing zeros, so that 3703.00 becomes 3703.
     Unproven,
     /// With Databento's implied decimals. No price may have a point.
     Databento,
@@ -36,7 +38,7 @@ pub(super) struct Numbers {
     may_have_commas: bool,
     /// The first decimal mark decides for the file, because 1.234 and 1,234 may be the same number.
     mark: Option<u8>,
-    /// Whether the times are dates. Databento usually writes decimals beside them.
+    /// Whether times are written as dates. Databento then usually writes prices as decimals.
     pub(super) has_dates: bool,
 }
 

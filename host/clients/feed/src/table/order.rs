@@ -19,9 +19,9 @@ use crate::options::Direction;
 
 /// The minimum of backward steps in a file that runs backward. Fewer are late rows.
 const BACKWARD_STEPS_MIN: u32 = 64;
-/// The same for a file that is shorter than a sample.
+/// Replaces `BACKWARD_STEPS_MIN` for a file that ends before the sample is complete.
 const STEPS_OF_SHORT_FILE: u32 = 3;
-/// A file runs backward if its times fall more than so many times as often as they rise.
+/// A file runs backward only if it has more than this many backward steps per forward step.
 const FALLS_PER_RISE: u32 = 4;
 
 /// How the times of each symbol have changed from entry to entry.
@@ -62,18 +62,18 @@ impl Steps {
 }
 
 enum State {
-    /// Entries are held.
+    /// Entries are buffered until the direction is known.
     Sampling,
-    /// The held entries leave, and then new ones pass. They are still counted: a pipe has paused
-    /// before the sample was complete.
+    /// A pipe paused before the sample was complete, so entries are emitted in file order. Their
+    /// steps are still counted, to detect that this guess was wrong.
     Watching,
-    /// The held entries leave.
+    /// The file runs forward, and the buffered entries are being emitted.
     Releasing,
-    /// Entries pass.
+    /// The buffer is empty, and entries are emitted directly.
     Passing,
     /// The file runs backward, so all its entries are collected before any leaves.
     Collecting(Spill),
-    /// So many entries leave in reverse.
+    /// The collected entries are emitted in reverse. The number is their total.
     Reversing(Spill, u64),
 }
 
@@ -90,7 +90,7 @@ pub(super) enum Release {
 /// Puts entries in order.
 pub(crate) struct Order {
     state: State,
-    /// What the user says.
+    /// The direction that the user has specified, if any.
     wanted: Option<Direction>,
     is_pipe: bool,
     held: VecDeque<Entry>,
@@ -127,7 +127,7 @@ impl Order {
         matches!(self.state, State::Watching) && self.wanted.is_none() && self.steps.fall_clearly()
     }
 
-    /// Entries that have left in reverse, and all of them.
+    /// Progress while reversing: how many entries were emitted, out of how many.
     pub(super) fn share(&self) -> Option<Share> {
         let State::Reversing(spill, all) = &self.state else { return None };
         Some(Share { done: all - spill.len(), all: *all })
@@ -155,7 +155,8 @@ impl Order {
         }
     }
 
-    /// The feed would wait for input. Returns whether entries leave first.
+    /// Called when the feed is about to block on input. Returns whether buffered entries are to be
+    /// emitted first.
     pub(super) fn pause(&mut self) -> bool {
         let may_fall = self.wanted.map_or(self.steps.fall(), |to| to == Direction::Backward);
         let leaves = self.is_pipe && self.is_sampling() && !self.held.is_empty() && !may_fall;
@@ -165,8 +166,8 @@ impl Order {
         leaves
     }
 
-    /// No entry will come any more. Returns whether any are still to leave. A file that runs
-    /// backward gives none unless it `is_complete`, because its oldest ones are missing.
+    /// Called when the input ends. Returns whether entries remain to be emitted. A backward file
+    /// emits nothing unless `is_complete`, because its oldest entries would be missing.
     pub(super) fn end(&mut self, is_complete: bool) -> io::Result<bool> {
         if self.is_sampling() {
             let Steps { falls, matters, .. } = self.steps;

@@ -1,5 +1,6 @@
-//! Finds the column of each value: the one that the user names, the vendor's, or one with a usual
-//! name. Whatever has two meanings is refused with the flag that decides.
+//! Finds the column for each role, such as time or price. The user's choice comes first, then the
+//! vendor's column name, then common names. Ambiguity is an error that names the flag to resolve
+//! it.
 
 use super::header::{self, Header, is_among};
 use super::vendors;
@@ -13,7 +14,8 @@ const NONE: &str = "none";
 pub(super) struct Search<'a> {
     pub(super) header: &'a Header,
     pub(super) vendor: Option<Vendor>,
-    /// What the user says, then the vendor's columns of a file without a header.
+    /// Explicit assignments of columns to roles: the user's, then the vendor's for a file without a
+    /// header. `None` means that the file has no such column.
     said: Vec<(Role, Option<usize>)>,
     /// The columns that the user wants ignored.
     ignored: Vec<usize>,
@@ -26,7 +28,8 @@ impl<'a> Search<'a> {
         let vendor = vendors::of(header, options.vendor)?;
         let mut search =
             Self { header, vendor, said: Vec::new(), ignored: Vec::new(), used: Vec::new() };
-        // One command may have files with different columns.
+        // An ignored column need not exist, because one command may feed files with different
+        // columns.
         search.ignored = options.ignored.iter().flat_map(|one| header.find(one)).collect();
         for (role, column) in &options.columns {
             search.note(*role, column)?;
@@ -118,7 +121,8 @@ impl<'a> Search<'a> {
         Some(column)
     }
 
-    /// A column without a use so far: by the first of some names that fits, or else a given one.
+    /// Assigns an unused column to `role`: the first that matches the space-separated `names`, or
+    /// else the column `or`.
     pub(super) fn unused(&mut self, role: Role, names: &str, or: Option<usize>) -> Option<usize> {
         let is_left = |column: &usize| self.left().any(|left| left == *column);
         let named = names.split(' ').filter_map(|name| self.header.position(name));
@@ -127,7 +131,7 @@ impl<'a> Search<'a> {
         Some(column)
     }
 
-    /// Decides the column of a value, as the user does.
+    /// Assigns `column` to `role`, as if the user had specified it.
     pub(super) fn say(&mut self, role: Role, column: usize) {
         self.said.push((role, Some(column)));
     }
@@ -165,7 +169,7 @@ impl<'a> Search<'a> {
         if let Some(column) = self.only(role, |name| is_among(name, usual))? {
             return Ok(Some(column));
         }
-        // The files of vendors have columns with rare names and other meanings.
+        // Skip the rare names for a known vendor, whose files may use them with other meanings.
         let rare = if self.vendor.is_none() { rare } else { "" };
         match self.only(role, |name| is_among(name, rare))? {
             None if role == Role::Time => self.only(role, header::is_zoned_time),

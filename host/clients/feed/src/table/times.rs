@@ -1,8 +1,8 @@
 //! The times of a file in nanoseconds since 1970.
 //!
-//! Whole numbers reveal their unit by their size, so a file may change it in between, as Binance's
-//! did with 2025. Where a unit was promised, a number of another size is refused: a time that is
-//! wrong by a factor of a thousand never passes.
+//! The unit of an integer time is inferred from its magnitude, so it may change within a file, as
+//! Binance's did in 2025. If the unit is specified, a number of another magnitude is refused, so a
+//! time that is wrong by a factor of a thousand is never accepted.
 
 use jiff::SignedDuration;
 use jiff::civil::Time;
@@ -24,7 +24,7 @@ const LATEST_NS: u64 = 7_258_118_400_000_000_000;
 /// 1980-01-01. A time of day without colons, such as 235959999, would be before it.
 const CLOCKS_END_NS: u64 = 315_532_800_000_000_000;
 
-/// Stands for a time that only its record can tell.
+/// Sentinel for a time that the column-wise conversion cannot handle. The record is parsed instead.
 pub(super) const UNKNOWN_NS: u64 = u64::MAX;
 
 /// Reads one time of each record.
@@ -36,18 +36,19 @@ pub(super) struct Times {
     /// The date on which the records begin.
     date: Option<String>,
     pub(super) midnight: Midnight,
-    /// The columns that make the symbol, if there is such a date.
+    /// The columns that form the symbol, for detecting midnight. Empty unless `date` is set.
     symbol: Vec<usize>,
     pub(super) zone: Zone,
     /// The text of the last record's zone.
     zone_text: Vec<u8>,
     /// Whether a number is a time of day without colons, as in TAQ.
     has_compact_clock: bool,
-    /// Whether zepto has written the times, so that any of them is right.
+    /// Whether zepto exported the file, so that its timestamps need no plausibility check.
     is_exported: bool,
     /// As [`Input::has_late_times`].
     has_late_times: bool,
-    /// From which time on a whole number in the column is all there is to a time.
+    /// An integer that converts to at least this time is a complete timestamp. Smaller values take
+    /// the slow path, because they may be times of day or need other columns.
     plain_from_ns: u64,
     /// Whether a timestamp without a zone is in UTC.
     is_utc: bool,
@@ -97,7 +98,8 @@ impl Times {
         }
     }
 
-    /// Whether the last time occurs twice in its zone.
+    /// Returns and clears whether the last time was ambiguous, because the zone's clocks were put
+    /// back.
     #[inline]
     pub(super) fn take_twice(&mut self) -> bool {
         self.instants.was_twice && core::mem::take(&mut self.instants.was_twice)
@@ -113,8 +115,8 @@ impl Times {
         plain.map_or_else(|| self.read_parts(record), Ok)
     }
 
-    /// The time of each row, as far as its own column tells it: otherwise [`UNKNOWN_NS`], and zero
-    /// if it is missing.
+    /// Converts the time column of a batch. Yields zero for a missing time, and [`UNKNOWN_NS`] for
+    /// a time that needs [`Self::read`].
     pub(super) fn read_all(&self, columns: &[Column], times: &mut Vec<u64>) {
         let column = &columns[self.columns.time];
         let numbers = column.numbers.iter();
@@ -158,7 +160,8 @@ impl Times {
             return Err(Bad::Value(Fault::TimestampEarly, time));
         }
         if let (Some((time_ns, false)), None) = (record.timestamp(time), zone.or(nanos)) {
-            // Its text would say the same, and take several times as long.
+            // Shortcut: formatting and parsing the timestamp gives the same result several times
+            // slower.
             let found = self.instants.of(&Written::local(time_ns), &self.zone);
             return found.map_err(|fault| Bad::Value(fault, time));
         }
@@ -228,7 +231,7 @@ impl Times {
                 };
             }
         };
-        // A column with zones may leave them out where the time has one.
+        // The zone column may be empty only if the timestamp states its own zone.
         if self.columns.zone.is_some() && self.zone_text.is_empty() && !written.has_zone() {
             return Err(Fault::ZoneUnknown);
         }
@@ -239,7 +242,8 @@ impl Times {
     }
 }
 
-/// The zeros that a time of day without colons has lost as a number; `None` if that is unclear.
+/// The leading zeros that a time such as 093000 lost when it was stored as a number; `None` if
+/// their count is ambiguous.
 fn missing_zeros(form: &str, text: &str) -> Option<&'static str> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
@@ -253,7 +257,7 @@ fn missing_zeros(form: &str, text: &str) -> Option<&'static str> {
     "000000000000000".get(..width.checked_sub(digits)?)
 }
 
-/// A number in a promised unit that is less than a day.
+/// Parses `text` as an offset from midnight. Requires an explicit unit and a value below one day.
 fn since_midnight(text: &str, unit: Unit) -> Option<Time> {
     let unit_ns = match unit {
         Unit::Nanoseconds => 1,

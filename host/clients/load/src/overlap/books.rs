@@ -1,7 +1,8 @@
 //! What a comparison must know about books.
 //!
-//! A file begins with its whole book, where an overlapping one has only a change. The missing ticks
-//! would be stored behind the others of their time, and could undo these.
+//! A file begins with a full order book, whereas an overlapping file has only an update at that
+//! time. The ticks that seem missing would be appended after the stored ticks of the same
+//! timestamp, and could overwrite their newer state.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -10,7 +11,7 @@ use zepto_client::query::price_of;
 use zepto_core::hash::mix;
 use zepto_core::{Kind, Tick};
 
-/// Rows within which a later tick of the same time is found.
+/// How many rows to look ahead for a superseding tick with the same timestamp.
 const WINDOW_TICKS: usize = 1 << 16;
 
 /// The kinds of book that some ticks change.
@@ -31,7 +32,7 @@ impl BookKinds {
         self.0 & 1 << kind as u8 != 0
     }
 
-    /// Whether they change only other books than one of this kind.
+    /// Whether the set is not empty and lacks `kind`.
     pub fn excludes(self, kind: BookKind) -> bool {
         self.0 != 0 && !self.has(kind)
     }
@@ -47,7 +48,7 @@ pub(super) fn order_digest(tick: &Tick) -> u64 {
     }
 }
 
-/// The place in a book that a tick sets, and when.
+/// The book entry that a tick sets, and the tick's event time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct PriceKey {
     time_ns: u64,
@@ -58,7 +59,7 @@ struct PriceKey {
     price: Option<i64>,
 }
 
-/// The numbers of the last rows that concern one place.
+/// The numbers of the last missing row and the last stored row with the same [`PriceKey`].
 #[derive(Clone, Copy, Default)]
 struct LastRows {
     missing: u64,
@@ -77,8 +78,8 @@ fn place(tick: &Tick) -> Option<PriceKey> {
     })
 }
 
-/// Delays the ticks of an input, each with whether it is stored. A missing one comes out as stored
-/// if it would undo a later one of its time that is.
+/// A look-ahead queue of input ticks, each with whether it is stored. A missing tick is reported as
+/// stored, and so not sent, if it would undo a later, stored row with the same timestamp.
 #[derive(Default)]
 pub(super) struct Superseding {
     window: VecDeque<(Tick, bool)>,

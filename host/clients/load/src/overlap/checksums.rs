@@ -1,4 +1,5 @@
-//! Shows without temporary files that the cluster has some ticks, or where it may not.
+//! Compares an input with the stored ticks by checksums, which needs no temporary files. The result
+//! is the buckets of symbol and time in which they differ.
 
 use super::compare::market_digest;
 use super::extent::Extent;

@@ -1,5 +1,5 @@
-//! Finds which ticks of an input the cluster has. Equal ticks are legitimate, so each stored tick
-//! stands for one of the input. Both sides are sorted in temporary files.
+//! Finds which ticks of an input are already stored. Equal ticks are legitimate, so each stored
+//! tick matches at most one input tick. Both sides are sorted in temporary files.
 
 use super::books::{BookKinds, Superseding, order_digest};
 use super::checksums::Checksums;
@@ -21,7 +21,8 @@ use zepto_core::slot::{slot_of, tick_of};
 pub(crate) enum Equality {
     /// All fields but the sequence are equal.
     Exact,
-    /// The same but for flags and the second user word, which differ with the legacy rules.
+    /// Like `Exact`, but ignores the flags and the second user word, which earlier releases filled
+    /// differently.
     Numbered,
     /// Symbol, time, kind, price and size are equal, and what happens to an order: two downloads
     /// may differ in all else. Equal ticks are paired first, and then those that differ only in the
@@ -29,8 +30,8 @@ pub(crate) enum Equality {
     Market,
 }
 
-/// The time, a digest of what [`Equality::Market`] compares, one of the rest, the first user word,
-/// and the row.
+/// The sort key of a tick: event time, digest of the fields that [`Equality::Market`] compares,
+/// digest of the other fields, first user word, and row number.
 type Key = [u64; 5];
 
 fn digest(words: &[u64]) -> u64 {
@@ -115,7 +116,8 @@ pub(crate) struct Comparison<'a> {
     equality: Equality,
     /// If set, only stored ticks in buckets with differing checksums are compared.
     pub within: Option<&'a Checksums>,
-    /// By table and name: the first and the last stored time, before any tick of it was sent.
+    /// By table and symbol index: the first and last stored event time, fetched before the input
+    /// sent any tick of that symbol.
     bounds: Vec<Vec<Option<(u64, u64)>>>,
     passed_ns: Passed,
     /// The ticks that wait for the result, as slots, which sort by row.
@@ -140,7 +142,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Whether the time of a tick is among those that the cluster has of its series.
+    /// Whether the event time of `tick` lies within the stored time range of its series.
     #[inline]
     pub fn may_have(&mut self, names: Names<'_>, tick: &Tick) -> Result<bool, ClientError> {
         let bounds = grown(&mut self.bounds, tick.table.into());
@@ -158,7 +160,8 @@ impl<'a> Comparison<'a> {
         bounds.is_some_and(|(first_ns, _)| tick.event_time_ns < first_ns)
     }
 
-    /// Holds a tick back if the cluster may have it. Otherwise it is missing, and may be sent now.
+    /// Returns true and buffers `tick` until [`Self::finish`] if it may be stored already. False
+    /// means that the tick is certainly missing, and may be sent now.
     #[inline]
     pub fn holds(&mut self, names: Names<'_>, tick: &Tick) -> Result<bool, OverlapError> {
         if !self.may_have(names, tick)? {
@@ -176,8 +179,9 @@ impl<'a> Comparison<'a> {
         self.passed_ns.add(tick);
     }
 
-    /// Gives the held ticks in the order of their rows, each with whether the cluster has it.
-    /// Returns how many other ticks it had in their times, later than those that were passed.
+    /// Calls `give` for each buffered tick in row order, with whether it is stored. Returns the
+    /// number of unmatched stored ticks in the compared time range, counting only ticks later than
+    /// those given to [`Self::pass`].
     pub fn finish(
         self,
         names: Names<'_>,

@@ -52,7 +52,7 @@ impl Extent {
         *times = Some((first_ns.min(time_ns), last_ns.max(time_ns)));
     }
 
-    /// Selections that have each series once. Each fits one deletion.
+    /// Selections that together contain each series once. Each is small enough for one deletion.
     pub fn selections(&self, names: &[String]) -> Vec<Selection> {
         let mut groups = BTreeMap::<_, Vec<String>>::new();
         for (table, Table { times, kinds }) in (0..).zip(&self.0) {
@@ -83,7 +83,8 @@ impl Extent {
     ) -> Result<(), OverlapError> {
         for mut selection in self.selections(names) {
             if !is_nanoseconds(selection.times.from_ns) {
-                // Owners would take the times of a simulation for a wrong unit.
+                // Owners may refuse a start time this small as being in the wrong unit, but
+                // simulated data has such times. Scan all times instead.
                 selection.times = TimeRange::ALL;
             }
             let mut scan =

@@ -28,8 +28,8 @@ use zepto_feed::Position;
 /// Time for the cut before an input. Only a warning depends on it.
 const CUT_WITHIN: Duration = Duration::from_secs(2);
 
-/// The rows at the beginning of an input that an earlier feed has stored. Of those that are gone,
-/// only the lost ones are sent again.
+/// The leading rows of an input that an earlier feed has stored. Such a row is sent again only if a
+/// data loss removed it, not if a deletion or retention did.
 pub(crate) struct FedBefore {
     pub position: FeedPosition,
     /// The number of the first row after them.
@@ -46,14 +46,15 @@ enum Mode<'a> {
     /// All but the [`StoredRows`].
     #[default]
     Append,
-    /// Those that the cluster lacks, whichever input has stored the others.
+    /// Sends the ticks that are not stored yet, by this input or any other.
     SkipStored {
         /// With retention limits: the missing ticks that might push out newer ones.
         room: Option<Room<'a>>,
     },
-    /// Those that an earlier feed of the same input has not stored.
+    /// Sends the ticks that no earlier feed of the same input has stored.
     SkipOwn,
-    /// All within the deletions of a replacement, and elsewhere those that the cluster lacks.
+    /// Sends every tick within the ranges that the replacement deletes. Outside these ranges, sends
+    /// only the ticks that are not stored yet.
     Replace { deleted: Arc<Coverage> },
 }
 
@@ -93,7 +94,8 @@ pub struct Gate<'a> {
     suspected: Deleted,
     /// The position to keep at the end, if the sender keeps none.
     record: Option<FeedPosition>,
-    /// Whether the cluster knew no feed of the input, so that another one must not begin beside it.
+    /// Whether the cluster had no position for the input. The feed must then check that no
+    /// concurrent command has begun to feed the same input.
     is_first_feed: bool,
     /// The view in which the stored rows were examined. A later loss makes the findings void.
     view: Option<Arc<View>>,
@@ -120,8 +122,8 @@ impl<'a> Gate<'a> {
         self.mode = Mode::SkipStored { room };
     }
 
-    /// Leaves out the ticks that the same input has stored: they have the numbers of their rows,
-    /// too. An equal trade of another input is another trade.
+    /// Skips the ticks that an earlier feed of this input has stored. Row numbers must match too,
+    /// so an equal trade from another input counts as a distinct trade.
     pub(crate) fn skip_own(&mut self, cluster: Blocking<'a>) {
         self.comparison = Some(Comparison::new(cluster, Equality::Numbered));
         self.mode = Mode::SkipOwn;
@@ -135,26 +137,26 @@ impl<'a> Gate<'a> {
         self.counts = fresh.counts;
     }
 
-    /// Sends the rows whose stored versions a replacement deletes, and of the stray ones those that
-    /// the cluster lacks.
+    /// Sends all rows within the ranges that `replacement` deletes. A row outside them (a *stray*
+    /// row) is sent only if it is not stored yet.
     pub fn replace(&mut self, cluster: Blocking<'a>, replacement: &Replacement) {
         self.mode = Mode::Replace { deleted: Arc::clone(&replacement.deleted) };
         self.comparison = Some(Comparison::new(cluster, Equality::Market));
     }
 
-    /// Passes the rows below a number, without counting them as stored before.
+    /// Skips the rows numbered below `end`, without counting them as stored before.
     pub(crate) fn pass_rows_below(&mut self, end: u64) {
         self.stored.end = end;
     }
 
-    /// Passes the rows before a position. They count as stored before, unless a survey has found
-    /// them absent.
+    /// Skips the rows before the position `from`. They count as stored before, unless a survey has
+    /// found them absent.
     pub(crate) fn continue_at(&mut self, from: &FeedPosition, first_row: u64) {
         self.pass_rows_below(first_row + from.rows);
         self.counts.stored_before = from.rows.saturating_sub(self.counts.left_out());
     }
 
-    /// Also passes, for each partition, this many rows after the position.
+    /// Also skips, for each partition, this many rows after the position.
     pub(crate) fn pass_further_rows(&mut self, by_partition: Vec<u64>) {
         self.stored.further = by_partition;
     }
@@ -250,7 +252,8 @@ impl<'a> Gate<'a> {
         }
     }
 
-    /// Notes the time of a quote, which may have needed no tick.
+    /// Extends the input's time range to the time of a quote. An unchanged quote produces no tick,
+    /// so the gate would not see its time otherwise.
     pub(crate) fn include(&mut self, table: u16, time_ns: u64) {
         self.footprint.extent.include(table, time_ns);
     }
@@ -437,8 +440,8 @@ impl<'a> Gate<'a> {
         replacement.finish(cluster, &mut self.counts)
     }
 
-    /// Completes the counts of an input that a malformed row has ended: a later feed passes the
-    /// rows before that one. Call it only when all ticks are acknowledged.
+    /// Completes the counts of an input that ended at a malformed row. This cannot be left to a
+    /// later feed, which skips the rows sent so far. Call it only when all ticks are acknowledged.
     pub fn abandon(&mut self, cluster: Blocking<'_>, names: &[String]) {
         let selections = self.footprint.extent.selections(names);
         let reviewed = cluster.wait(self.review(cluster, names, &selections, None));

@@ -1,7 +1,8 @@
 //! Checks the books in which the ticks of an input lie among those of another source.
 //!
-//! Only the user can repair a mixed book. The old ticks may be changes of their own book, or of the
-//! very one that the input has, as when it fills a gap in a recording.
+//! A book is *mixed* if its stored ticks yield neither the input's book nor the old book. Only the
+//! user can repair that. Interleaving alone is no proof: both sources may describe the same book,
+//! as when the input fills a gap in a recording.
 
 use super::sorter::{Sorted, Sorter};
 use super::{Mixed, OverlapError, grown};
@@ -61,7 +62,7 @@ pub(super) struct Quoted {
     compared: Sorter<7>,
 }
 
-/// The book of a tick among those of its table: each name has one of each kind.
+/// The index of a tick's book within its table. Each symbol has one book per entry of `KINDS`.
 #[inline]
 fn index_of(tick: &Tick) -> Option<usize> {
     let kind = BookKind::of(tick)?;
@@ -212,7 +213,8 @@ impl InputBook<'_> {
         ))
     }
 
-    /// Whether another source has ticks in its times, or may go on after them without a new book.
+    /// Whether another source has ticks within the input's time range, or may continue after it
+    /// with updates instead of a full book.
     async fn meets_old_ticks(&self) -> Result<bool, OverlapError> {
         let selection = Selection {
             table: self.series.table,
@@ -258,7 +260,8 @@ impl InputBook<'_> {
                 books.add(Source::New, &own)?;
                 compared_ns = Some(own.event_time_ns);
             }
-            // What others have sent meanwhile for other times is as good as old.
+            // Ticks that other producers have added outside the input's time range count as old
+            // ticks.
             let is_sent = !is_old && (span.first_ns..=span.last_ns).contains(&time_ns);
             if !is_sent {
                 books.add(Source::Old, tick)?;
@@ -272,8 +275,9 @@ impl InputBook<'_> {
         Ok(found.await?.or_else(|| books.is_mixed().then_some(now_ns)))
     }
 
-    /// Gives the ticks of the book, each with whether it is old, until `find` returns something. It
-    /// ends with the first time after the input, from which on a book stays right or mixed.
+    /// Calls `find` for each tick of the book, with whether it predates the input, until `find`
+    /// returns a value. Stops after the first timestamp beyond the input, because later ticks do
+    /// not change whether the book is mixed.
     async fn read<T>(
         &self,
         mut scan: Scan,

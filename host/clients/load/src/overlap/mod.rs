@@ -86,7 +86,7 @@ pub struct Counts {
     pub narrowed: Vec<Narrowed>,
 }
 
-/// A book that is neither that of an input, nor the one that was stored.
+/// An order book whose stored ticks yield neither the input's book nor the previously stored book.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mixed {
     /// Its symbol.
@@ -135,21 +135,21 @@ pub enum OverlapError {
         depth = Flag::On("depth")
     )]
     ReplacesLevels(String),
-    /// The inputs of a replacement lack ticks of this symbol among which the orders of a snapshot
-    /// lie, or the reverse.
+    /// The replacement would delete another day's ticks of this symbol. The orders of a book
+    /// snapshot keep their original event times, so the time ranges of different days overlap.
     #[error(
         "the replacement would also delete ticks of `{0}` from another day, because the orders of \
          a snapshot have old times; name the files of all these days, or delete them first"
     )]
     ReplacesOtherDay(String),
-    /// The named times are probably a slip.
+    /// No row lies in the time range that the user gave, so the range is probably a mistake.
     #[error(
         "no row lies between {} and {}, so nothing was changed; correct them, or use `delete`",
         Flag::Named("replace-from"),
         Flag::Named("replace-to")
     )]
     NoRowInTimes,
-    /// Times are named, and this input may not have all their rows yet.
+    /// The user gave a time range, but this input is still being written and may lack rows of it.
     #[error(
         "{0} is still being written, so it may lack rows of the named times; nothing was changed; \
          feed it when it is complete, or add {flag} if it is",
@@ -180,7 +180,8 @@ pub(crate) struct Names<'a> {
 }
 
 impl Names<'_> {
-    /// A tick as it is sent.
+    /// Returns `tick` ready to send: with the symbol id instead of the name index, and sequence
+    /// zero.
     #[inline]
     pub fn resolve(&self, tick: &Tick) -> Tick {
         let symbol = self.ids.get(tick.symbol as usize).copied().unwrap_or(u32::MAX);

@@ -1,7 +1,7 @@
 //! The positions of inputs that were compared, or have replaced other ticks.
 //!
-//! Their ticks are sent without the numbers of a feed, so nothing can continue them half-way. The
-//! cluster keeps a mark while they run, and their position when they are complete.
+//! Such inputs are sent without deduplication by row number, so they cannot be resumed half-way.
+//! The cluster keeps an in-progress marker while they run, and their final position afterwards.
 
 use zepto_client::blocking::Blocking;
 use zepto_client::sending::STALLED_AFTER;
@@ -27,8 +27,8 @@ impl Mark {
     }
 }
 
-/// A position whose id no producer uses, so that it may be written over. The id shows that: its low
-/// half is that of the first row.
+/// Creates a *record*: a position whose id no producer uses, so that it may be overwritten. To make
+/// records recognisable, the low 32 bits of the id equal those of the checksum `first_row`.
 pub(crate) fn new(client: &Client, table: u16, first_row: u64) -> FeedPosition {
     let position = client.new_feed(table, first_row);
     let feed = ProducerId(position.feed.0 << 32 | u64::from(first_row as u32));
@@ -45,7 +45,7 @@ pub(crate) fn keep(cluster: Blocking<'_>, position: &FeedPosition) -> Result<(),
         cluster.persist(|| cluster.client.keep_feed_position(it, STALLED_AFTER))
     };
     match keep(position) {
-        // The record is that of another identity, and stays beside this one.
+        // Another identity owns the record, so it cannot be overwritten. Save under a new id.
         Err(ClientError::Denied(_)) if is_record(position) => keep(&FeedPosition {
             feed: new(cluster.client, 0, position.first_row).feed,
             ..*position

@@ -14,9 +14,9 @@ struct Tally {
     pending: u64,
 }
 
-/// The selected ticks after a cut whose times are from the first to the last old tick of their
-/// symbol and kind. Ticks that are being `replaced` are not old ones, nor those up to the time at
-/// which a file continues.
+/// Counts the selected ticks stored after `cut` whose event times lie between the first and last
+/// old tick of their symbol and kind. A tick is old if it is below `cut`, not below `replaced`, and
+/// later than its symbol's entry in `passed_ns`, the time at which the file resumes.
 pub(super) async fn overlapping(
     client: &Client,
     selection: &Selection,

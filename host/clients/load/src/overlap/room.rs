@@ -1,8 +1,8 @@
 //! Keeps old ticks from pushing out newer ones.
 //!
 //! Retention drops the ticks of a series in the order in which they were stored. So missing ticks
-//! wait until the end of their input. Of those from before the stored ones, the newest then get
-//! the room that the limits leave.
+//! are buffered until the input ends. Ticks older than the stored data are then admitted, newest
+//! first, only while the retention limits leave room.
 
 use super::compare::summaries_of;
 use super::sorter::{Sorted, Sorter};
@@ -21,7 +21,7 @@ use zepto_core::{NodeId, Tick};
 /// One part in this many of a byte limit stays unused, because memory comes and goes in entire
 /// segments.
 const SPARE_PART: u64 = 16;
-/// The first stored ticks of a series, of whose times the median counts.
+/// How many of the first stored ticks of a series [`front_of`] samples.
 const FRONT_TICKS: u32 = 9;
 
 /// What the cluster has of one series.
@@ -136,8 +136,8 @@ impl<'a> Room<'a> {
     }
 }
 
-/// The usual time of the ticks that retention drops next from the series of a tick. Its earliest
-/// time may be that of a late tick.
+/// The median event time of the ticks that retention drops next from the series of `tick`. The
+/// earliest time of the series would mislead, because it may belong to a tick that arrived late.
 fn front_of(cluster: Blocking<'_>, names: Names<'_>, tick: &Tick) -> Result<u64, ClientError> {
     let series =
         || Series { table: tick.table, ..Series::from(&*names.texts[tick.symbol as usize]) };

@@ -15,7 +15,8 @@ use zepto_snapshot::read::Selection;
 
 /// An attempt to restore some ticks of a snapshot.
 pub(super) struct Attempt {
-    /// One for each named snapshot. They do not depend on the sources.
+    /// The feed ids under which the attempt is saved, one per named snapshot. They do not depend on
+    /// the sources, so a later attempt finds them.
     ids: Vec<u64>,
     /// Identifies the sources, in their order.
     sources: u64,
@@ -47,7 +48,8 @@ impl Attempt {
         })
     }
 
-    /// Has the cluster keep this attempt in place of the last one. Call it before the first tick.
+    /// Saves this attempt in the cluster, replacing the previous attempt. Call it before the first
+    /// tick.
     pub(super) async fn keep(&self, client: &Client, within: Duration) -> Result<(), ClientError> {
         for id in &self.ids {
             let feed = ProducerId(*id);

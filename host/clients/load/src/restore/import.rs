@@ -59,10 +59,11 @@ pub struct Begin {
     view: Arc<View>,
 }
 
-/// What may keep a restore from going on at its position. Only the files can tell.
+/// A reason why a restore may be unable to resume at its saved position. Deciding requires reading
+/// the snapshot's files.
 #[derive(Clone, Copy, Debug)]
 enum Risk {
-    /// Others may have stored some of its further ticks.
+    /// Other producers may have stored some of the ticks after the position.
     Overtaken,
     /// The user has asked to append, and the cluster has deletions. If the earlier restore was
     /// complete, this one compares, to bring back the ticks that were deleted since.
@@ -242,8 +243,8 @@ impl Import {
         Ok(())
     }
 
-    /// Sets the gate up for the chosen overlap. Returns the position at which an appending restore
-    /// continues. For any other, the cluster keeps a mark.
+    /// Configures the gate for the overlap mode. An appending restore returns the position at which
+    /// it resumes. The other modes save a marker in the cluster instead, and return `None`.
     fn prepare_gate<'a>(
         &self,
         cluster: Blocking<'a>,
@@ -301,7 +302,8 @@ impl Import {
         }
         let mut symbols = Vec::new();
         for (table, mut totals) in by_table {
-            // Their stored ticks may all lie before and after the restored ones.
+            // Overlapping time ranges are no proof: the stored ticks may all lie before and after
+            // the restored range. So look within that range.
             let times = || totals.iter().map(|total| self.restore.selected_times(total));
             let first_ns = times().map(|times| *times.start()).min().unwrap_or_default();
             let last_ns = times().map(|times| *times.end()).max().unwrap_or_default();

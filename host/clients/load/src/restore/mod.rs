@@ -46,7 +46,7 @@ pub struct Restore {
     /// A digest of the sources, the selection and the deletions. Positions of this restore have it
     /// as their first row and checksum.
     id: u64,
-    /// How far feeds were, if everything is restored.
+    /// The feed positions saved in the snapshot. Empty unless the whole snapshot is restored.
     feeds: Vec<FeedPosition>,
 }
 
@@ -111,7 +111,8 @@ impl Restore {
             manifest.index,
             parts.collect::<Vec<_>>().join(";")
         );
-        // The restores of another cluster say nothing about this one.
+        // Keep only the positions of file feeds. Positions of restores into the snapshot's source
+        // cluster do not apply to the target cluster.
         let is_of_file =
             |it: &&FeedPosition| it.checksum != it.first_row && !Attempt::is_attempt(it);
         let feeds = manifest.feeds.iter().filter(|_| selection.is_all());
@@ -119,8 +120,8 @@ impl Restore {
         Self { sources, selection, deleted: Vec::new(), id: mix(digest(text.as_bytes())), feeds }
     }
 
-    /// The same without the ticks that these selectors have. They are not sent and get no row
-    /// number, so a restore with other selectors does not continue this one.
+    /// Excludes the ticks that `deleted` selects. They are not sent and get no row number, so a
+    /// restore with other selectors cannot resume this restore.
     #[must_use]
     pub fn without(mut self, deleted: Vec<Selector>) -> Self {
         for Selector { table, symbols, first_ns, last_ns, .. } in &deleted {
@@ -140,7 +141,8 @@ impl Restore {
         let known = client.feed_positions(within).await?;
         let view = client.view();
         for feed in &self.feeds {
-            // A feed that has gone on since has sent the lost rows again.
+            // Do not overwrite a position saved after the data loss: its feed has resent the lost
+            // rows.
             if !known.iter().any(|kept| kept.feed == feed.feed && kept.is_whole(view.placement())) {
                 let FeedPosition { since, .. } = client.new_feed(0, 0);
                 client.keep_feed_position(&FeedPosition { since, ..*feed }, within).await?;
@@ -172,8 +174,8 @@ impl Restore {
         FeedPosition { checksum: self.id, ..client.new_feed(0, self.id) }
     }
 
-    /// As [`Self::run`], under a producer id that no other ticks have. It sends all ticks and keeps
-    /// no position: owners recognise those that they have.
+    /// As [`Self::run`], under a producer id reserved for these ticks. It sends all ticks and saves
+    /// no position, and relies on owners to discard duplicates.
     pub fn run_as(&self, client: &Client, producer: ProducerId, gauges: &Gauges) -> Restored {
         let feed = FeedPosition { feed: producer, ..client.new_feed(0, 0) };
         self.send_all(Blocking { client, gauges }, None, Some(feed), None, &mut Gate::default())

@@ -1,8 +1,9 @@
 //! Whether the position of an earlier restore still tells which ticks the cluster has.
 //!
-//! Any producer may have stored some of the further ticks since. A comparison would find them, but
-//! needs temporary files as large as the rest of the snapshot. Sums need none: the restore can go
-//! on if the stored ticks of each series are its first ones in the snapshot.
+//! Any producer may have stored ticks that follow the position. A full comparison would find them,
+//! but needs temporary files as large as the rest of the snapshot. Checksums need no files: the
+//! restore can resume if the stored ticks of each series are a prefix of that series in the
+//! snapshot.
 
 use super::{INTERN_WITHIN, Import, ImportError};
 use crate::overlap::checksums::DigestSum;

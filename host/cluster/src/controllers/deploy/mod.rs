@@ -35,7 +35,7 @@ pub enum Action {
 pub enum Trouble {
     /// No node has sent the module.
     Missing(String),
-    /// The member cannot keep or run it.
+    /// The member cannot keep or run the module.
     Refused(String),
 }
 
@@ -99,7 +99,7 @@ impl Follower {
         self.runs
     }
 
-    /// Its probation, until that is over.
+    /// The probation of the version in service; `None` once it is over.
     pub fn probation(&self) -> Option<Probation> {
         self.probation
     }
@@ -166,12 +166,13 @@ impl Follower {
         self.probation = None;
     }
 
-    /// That version is also noted on the disk, for the next start.
+    /// Call this once the version in service is saved on disk for the next start.
     pub fn kept(&mut self) {
         self.failure = None;
     }
 
-    /// The version that [`Self::next`] has named for this deploy is not in service, or not noted.
+    /// The version that [`Self::next`] has named for this deploy is not in service, or not saved on
+    /// disk.
     pub fn failed(&mut self, deploy: Option<&Deploy>, trouble: Trouble, now: Nanos) {
         let attempt = self.attempt(deploy);
         let earlier = self.failure.as_ref().filter(|failure| failure.attempt == attempt);

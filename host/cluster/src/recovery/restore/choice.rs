@@ -1,4 +1,4 @@
-//! Chooses the file from which the ticks of one partition return.
+//! Chooses the file from which the ticks of one partition are restored.
 
 use super::{Inputs, RestorePolicy};
 use crate::recovery::files::{Saved, Writer};
@@ -10,11 +10,11 @@ use zepto_core::limits::LOSS_REPORTED_MS;
 
 /// What happens with a partition.
 pub(super) enum Choice<'a> {
-    /// Its ticks return.
+    /// The partition is restored from this file.
     Take(Take<'a>),
-    /// It waits for this.
+    /// The partition waits, for the reason in the text.
     Wait(String),
-    /// No file has its ticks.
+    /// No file has the partition's ticks.
     Nothing,
 }
 
@@ -124,7 +124,8 @@ impl<'a> Search<'a, '_> {
         }
     }
 
-    /// A node that may be about to start. An earlier file may be in the folder of any node.
+    /// The reason to wait for a missing node that may be about to start, if any. An earlier
+    /// snapshot may be in the folder of any node.
     fn starting(&self) -> Option<String> {
         let input = self.input;
         let may_be_earlier = input.which == RestorePolicy::Latest || self.awaited.is_interrupted;
@@ -133,7 +134,8 @@ impl<'a> Search<'a, '_> {
         missing.filter(|_| input.is_patient && may_be_earlier).map(|node| input.for_node(node))
     }
 
-    /// What to wait for, because a node that may have saved the partition has not told.
+    /// What to wait for, because a node that may have saved the partition has not reported its
+    /// folder.
     fn unknown(&self, is_enough: bool) -> Option<String> {
         let input = self.input;
         let may_return = input.which == RestorePolicy::Latest
@@ -143,7 +145,7 @@ impl<'a> Search<'a, '_> {
         }
         let is_inherited = self.awaited.inherited.is_some();
         if !may_return {
-            // The nodes that save may be just those that have not answered.
+            // The nodes that have not answered may be the only ones that save at a stop.
             let owner = input.placement.assignment(self.partition)?.owner()?;
             return input.is_missing(owner).then(|| input.for_node(owner));
         }
@@ -154,7 +156,7 @@ impl<'a> Search<'a, '_> {
         });
         holders.find_map(|node| match input.folders.get(&node) {
             Some(folder) => folder.error.as_ref().map(|why| input.for_folder(node, why)),
-            // Such a log does not tell whether the node had a copy at all.
+            // The log of an older cluster version does not tell whether the node had a copy at all.
             None if is_inherited && !input.is_patient => None,
             None => Some(input.for_node(node)),
         })
@@ -223,7 +225,7 @@ impl<'a> Search<'a, '_> {
             && self.usable().any(|saved| saved.ticks > 0)
     }
 
-    /// Whether the last node stopped with nothing but ticks that had returned.
+    /// Whether the last node stopped with nothing but ticks that were restored from files.
     fn is_unchanged(&self) -> bool {
         let mut unsaved = self.input.folders.values().flat_map(|folder| &folder.unsaved);
         unsaved.any(|one| {
@@ -239,7 +241,7 @@ impl<'a> Search<'a, '_> {
         history.returned.filter(|_| self.is_unchanged())
     }
 
-    /// That file, or another one with all its ticks.
+    /// The file of the last automatic restore, or another one with all its ticks.
     fn of_last_return(&self) -> Option<Take<'a>> {
         let returned = self.unchanged()?;
         let file = self.files.iter().find(|saved| returned.is(&saved.offer.snapshot))?;
@@ -256,7 +258,8 @@ impl<'a> Search<'a, '_> {
     /// The best file if no stop has saved all ticks.
     fn of_earlier_time(&self) -> Option<Take<'a>> {
         let Self { input, partition, awaited, .. } = *self;
-        // Without `RestorePolicy::Latest`, nothing returns after a crash. These are no crashes.
+        // Without `RestorePolicy::Latest`, nothing is restored after a crash. The following cases
+        // do not count as crashes.
         let may_return_again = self.is_unchanged()
             || awaited.is_interrupted
             || self.files.iter().any(|saved| self.is_last_stop(saved));

@@ -1,4 +1,5 @@
-//! Leads a [return](crate::topology::auto_restores) to its end. Runs at the leader of the log.
+//! Leads an [automatic restore](crate::topology::auto_restores) to its end. Runs at the leader of
+//! the log.
 //!
 //! It remembers nothing: what to do next follows from the log and from what the nodes tell about
 //! their folders. So any leader goes on where the last one was. It gives ticks up only when every
@@ -25,16 +26,16 @@ use zepto_core::partitions::Partitions;
 /// without. Nodes that are switched on together do not start at the same moment.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Which snapshots return by themselves.
+/// Which snapshots are restored by themselves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RestorePolicy {
-    /// None.
+    /// No snapshot is restored automatically.
     Never,
-    /// Those of an orderly stop.
+    /// Only the snapshots written at an orderly stop.
     #[default]
     Stopped,
-    /// The newest one, also after a crash, and into a new cluster.
+    /// The newest snapshot, also after a crash, and into a new cluster.
     Latest,
 }
 
@@ -45,9 +46,9 @@ pub struct Inputs<'a> {
     pub placement: &'a Placement,
     /// What members have told just now.
     pub folders: &'a BTreeMap<NodeId, Folder>,
-    /// Which snapshots return.
+    /// Which snapshots are restored.
     pub which: RestorePolicy,
-    /// Whether this node has founded the cluster, and nothing has returned since.
+    /// Whether this node has founded the cluster, and nothing was restored since.
     pub is_new: bool,
     /// Whether members have changed less than [`PATIENCE`] ago.
     pub is_patient: bool,
@@ -102,7 +103,8 @@ fn resumable(input: &Inputs<'_>) -> Partitions {
         };
         let own = Awaited::of(assignment.base_epoch.0, u64::MAX, history.served);
         let awaited = history.awaited.unwrap_or(own);
-        // A node that has stopped alone left its ticks because they did not fit elsewhere.
+        // Only the files of other nodes count: an owner that stopped alone has kept its ticks
+        // because they did not fit elsewhere.
         let is_copy = |saved: &Saved| {
             saved.writer.is_some_and(|writer| Some(writer.node) != assignment.owner())
                 && saved.offer.index >= awaited.from
@@ -124,7 +126,8 @@ fn choose_own<'a>(input: &Inputs<'a>, chosen: &mut Chosen<'a>) -> Option<String>
     for (partition, awaited) in auto_restores.awaited() {
         let part = auto_restores.parts_of(partition).find(|part| !part.has_failed());
         let obstacle = part.and_then(|part| input.obstacle(part));
-        // It has ticks of its own, so it cannot begin again with another file.
+        // A partition that has also taken new ticks cannot be emptied to begin again with another
+        // file.
         let is_bound = awaited.is_mixed && auto_restores.has_begun(partition);
         let is_removed =
             part.is_some_and(|part| part.is_open() && input.member(part.source.node).is_none());

@@ -1,14 +1,14 @@
 //! Which snapshots of stops a node with a journal deletes.
 //!
-//! Such a node starts from its journal, so no return ever shows that a later stop has the ticks of
-//! an earlier one ([`super::files::replaced`]). The log shows it instead: a partition that has lost
-//! nothing since a stop still has its ticks.
+//! Such a node starts from its journal, so no automatic restore ever shows that a later stop has
+//! the ticks of an earlier one ([`super::files::replaced`]). The log shows it instead: a partition
+//! that has lost nothing since a stop still has its ticks.
 
 use super::files::Saved;
 use crate::topology::{Member, Placement};
 use zepto_abi::{Incarnation, NodeId, PartitionId};
 
-/// The stops that one node has written.
+/// The snapshots that one node has written when it stopped, called *stops* here.
 #[derive(Clone, Debug)]
 pub struct Stops {
     node: NodeId,
@@ -77,9 +77,10 @@ impl Stops {
             }
             match newest.end(partition) {
                 Some(end) if began <= old.offer.index => old.end(partition) <= Some(end),
-                // Its ticks have returned in between, under other sequences.
+                // The partition was restored between the two stops, so sequences are not
+                // comparable.
                 Some(_) => !is_archive,
-                // It had moved to other nodes.
+                // The partition had moved to other nodes before the newest stop.
                 None => !is_archive && has_resumed(placement, partition, newest.offer.index),
             }
         })

@@ -3,7 +3,7 @@
 //!
 //! A partition that begins empty again *awaits* its ticks. Until the automatic restore ends, it
 //! takes only the ticks of its [`Part`], so it never holds anything that is not in a file. That is
-//! what makes a return safe to interrupt: a stop has nothing to save, and after a kill the same
+//! what makes the restore safe to interrupt: a stop has nothing to save, and after a kill the same
 //! part is sent again. A part always has the same producer id, so owners store each of its ticks
 //! once.
 //!
@@ -43,9 +43,11 @@ pub struct AutoRestores {
     pub parts: Vec<Part>,
     /// How far feeds were according to all parts that were sent.
     feeds: Option<Vec<FeedPosition>>,
-    /// The numbers that came back with earlier returns, each with the index at which it ended.
+    /// The row numbers of feeds from earlier automatic restores, each with the log index at which
+    /// its restore ended.
     numbers: Vec<(u64, FeedNumbers)>,
-    /// The last parts whose ticks partitions took, also of earlier returns; the oldest first.
+    /// The last parts whose ticks partitions took, also of earlier automatic restores; the oldest
+    /// first.
     checked: Vec<ProducerId>,
 }
 
@@ -54,20 +56,20 @@ pub struct AutoRestores {
 pub struct History {
     /// The partition has all ticks of the files from this index on. Older files may have others.
     pub origin: u64,
-    /// If its ticks have returned: they came from a file with this index or a later one.
+    /// If the partition was restored: its ticks came from a file with this index or a later one.
     pub source: Option<u64>,
-    /// Which file that was.
+    /// The file from which the partition was restored.
     pub returned: Option<Returned>,
-    /// When it was last known to take ticks.
+    /// When the partition was last known to take ticks.
     pub served: Served,
-    /// The ticks that it waits for.
+    /// The ticks that the partition waits for.
     pub awaited: Option<Awaited>,
 }
 
-/// The file from which the ticks of a partition have returned.
+/// The file from which the ticks of a partition were restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Returned {
-    /// The node that has sent them.
+    /// The node that has sent the ticks.
     pub node: NodeId,
     /// A digest of the name of the snapshot.
     name: u64,
@@ -102,23 +104,24 @@ pub struct Served {
 /// The ticks that a partition had before it began empty again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Awaited {
-    /// The first index of a file that may have them.
+    /// The first index of a file that may have the ticks.
     pub from: u64,
-    /// The index at which they left the memory. Later files do not have them.
+    /// The index at which the ticks left the memory. Later files do not have them.
     pub to: u64,
     /// See [`History::served`].
     pub served: Served,
-    /// Whether they left the memory while the ticks of other partitions were still returning.
+    /// Whether the ticks left the memory while the ticks of other partitions were still being
+    /// restored.
     pub is_interrupted: bool,
     /// Whether the partition has taken other ticks meanwhile, and so must not be emptied. It goes
     /// on taking them until a part is assigned to it.
     pub is_mixed: bool,
-    /// If the ticks are from before the cluster version with returns: the index from which on files
-    /// may have only some of them.
+    /// If the ticks are from before the cluster version with automatic restores: the index from
+    /// which on files may have only some of them.
     pub inherited: Option<u64>,
 }
 
-/// A snapshot in the folder of a node, and the partitions that return from it.
+/// A snapshot in the folder of a node, and the partitions that are restored from it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Source {
     /// The node.
@@ -127,13 +130,13 @@ pub struct Source {
     pub snapshot: String,
     /// Index of the log entry of its cut.
     pub index: u64,
-    /// When that was: milliseconds since 1970, UTC.
+    /// The time of the cut: milliseconds since 1970, UTC.
     pub cut_ms: u64,
     /// The partitions.
     pub partitions: Partitions,
-    /// Whether another cluster made it. Then these are the partitions of that cluster.
+    /// Whether another cluster made the snapshot. Then these are the partitions of that cluster.
     pub is_foreign: bool,
-    /// Whether it has all ticks that were acknowledged.
+    /// Whether the snapshot has all ticks that were acknowledged.
     pub is_whole: bool,
     /// Whether no other file has later ticks.
     pub is_newest: bool,
@@ -148,7 +151,7 @@ pub struct Part {
     pub source: Source,
     /// Whether its files were found to be intact. From then on, partitions take its ticks.
     pub is_checked: bool,
-    /// How far it is.
+    /// How far the part is.
     pub stage: PartStage,
 }
 
@@ -159,12 +162,12 @@ pub enum PartStage {
     Open(String),
     /// All its ticks are acknowledged.
     Sent {
-        /// Their number.
+        /// The number of ticks.
         ticks: u64,
-        /// The rows of feeds among them.
+        /// The rows of feeds among the sent ticks.
         numbers: Vec<FeedNumbers>,
     },
-    /// It cannot be sent, for this reason.
+    /// The part cannot be sent, for this reason.
     Failed(String),
 }
 
@@ -176,12 +179,12 @@ impl Awaited {
 }
 
 impl Part {
-    /// Whether it has ticks of a partition of this cluster, or may have.
+    /// Whether the part may have ticks of a partition of this cluster.
     pub fn feeds(&self, partition: PartitionId) -> bool {
         self.source.is_foreign || self.source.partitions.contains(partition)
     }
 
-    /// What the log remembers of it after the end.
+    /// What the log keeps about the part after the automatic restore has ended.
     pub fn record(&self) -> RestorePart {
         let end = match &self.stage {
             PartStage::Open(_) => None,
@@ -191,12 +194,12 @@ impl Part {
         RestorePart { end, ..RestorePart::of(&self.source) }
     }
 
-    /// Whether its node has to send it.
+    /// Whether its node has to send the part.
     pub fn is_open(&self) -> bool {
         matches!(self.stage, PartStage::Open(_))
     }
 
-    /// Whether it cannot be sent.
+    /// Whether the part cannot be sent.
     pub fn has_failed(&self) -> bool {
         matches!(self.stage, PartStage::Failed(_))
     }
@@ -238,13 +241,13 @@ impl AutoRestores {
         self.parts.iter().find(|part| part.producer == producer)
     }
 
-    /// Whether a partition takes only ticks that return.
+    /// Whether a partition takes only the ticks of the automatic restore.
     pub fn is_closed(&self, partition: PartitionId) -> bool {
         let has_part = || self.parts_of(partition).next().is_some();
         self.awaits(partition).is_some_and(|awaited| !awaited.is_mixed || has_part())
     }
 
-    /// The partitions that take only ticks that return.
+    /// The partitions that take only the ticks of the automatic restore.
     pub fn closed(&self) -> impl Iterator<Item = PartitionId> + '_ {
         self.awaited().map(|(partition, _)| partition).filter(|p| self.is_closed(*p))
     }
@@ -379,7 +382,8 @@ impl Placement {
                 Awaited { is_interrupted, ..Awaited::of(base_epoch.0, epoch.0, history.served) };
             history.awaited = Some(match history.awaited {
                 _ if Defect::AutoRestoreForgotten.planted() => new,
-                // Its own ticks may have been saved, so the choice of a file begins again.
+                // The partition's new ticks may have been saved, so the choice of a file begins
+                // again.
                 Some(old) if old.is_mixed && !is_foreign => {
                     began_again.push(*partition);
                     Awaited { to: new.to, is_mixed: false, ..old }
@@ -400,8 +404,8 @@ impl Placement {
         auto_restores.changed = epoch.0;
     }
 
-    /// Notes that a partition may have lost some of its ticks: earlier files may have more, and a
-    /// return has to send its parts again.
+    /// Notes that a partition may have lost some of its ticks: earlier files may have more, and an
+    /// automatic restore has to send its parts again.
     pub(crate) fn note_shortened(&mut self, epoch: Epoch, partition: PartitionId) {
         let auto_restores = Arc::make_mut(&mut self.auto_restores);
         let Some(history) = auto_restores.histories.get_mut(partition.0 as usize) else { return };

@@ -23,7 +23,7 @@ const CHECKED_MAX: usize = 256;
 pub enum AutoRestoreStep {
     /// Tells nodes what to send. Partitions that have ticks of another part begin empty.
     Assign {
-        /// See above.
+        /// [`AutoRestores::changed`] as the leader knew it.
         seen: u64,
         /// The time of the proposal: milliseconds since 1970, UTC.
         at_ms: u64,
@@ -43,7 +43,7 @@ pub enum AutoRestoreStep {
     },
     /// Ends the automatic restore. Partitions whose parts were not sent have lost their ticks.
     End {
-        /// See above.
+        /// [`AutoRestores::changed`] as the leader knew it.
         seen: u64,
         /// The time of the proposal.
         at_ms: u64,
@@ -68,7 +68,7 @@ pub enum Outcome {
     Waits(String),
     /// All its ticks are acknowledged.
     Sent {
-        /// Their number.
+        /// The number of ticks.
         ticks: u64,
         /// How far feeds were when the snapshot was made.
         feeds: Vec<FeedPosition>,
@@ -313,7 +313,7 @@ impl Placement {
         Ok(events)
     }
 
-    /// Whether the partitions of a part still have what they took from an index of the log on.
+    /// Whether no partition of a part was emptied or shortened after the log index `begun`.
     pub fn keeps_sent(&self, part: &Part, begun: u64) -> bool {
         let mut all = (0..).map(PartitionId).zip(&self.assignments);
         all.all(|(partition, one)| one.base_epoch.0 <= begun || !part.feeds(partition))

@@ -101,12 +101,12 @@ impl PlannedMove {
         Self { partition, from, to, role, priority: 0, group: 0, not_before_ms: 0 }
     }
 
-    /// Whether it only says that the partition stays where it is.
+    /// Whether the move only says that the partition stays where it is.
     pub fn stays(&self) -> bool {
         self.from == self.to
     }
 
-    /// The change that begins it, if it can begin.
+    /// The change that begins the move, if it can begin.
     pub(crate) fn begin(&self, placement: &Placement) -> Option<AssignmentChange> {
         let Self { partition, to, role, .. } = *self;
         let assignment = placement.assignment(partition)?;
@@ -150,7 +150,7 @@ pub struct Move {
     pub session: Epoch,
     /// Attempts that have failed.
     pub failures: u8,
-    /// Why the last of them failed.
+    /// Why the last attempt failed.
     pub obstacle: Option<Obstacle>,
 }
 
@@ -192,9 +192,9 @@ pub struct Job {
     pub id: JobId,
     /// What it is for.
     pub purpose: Purpose,
-    /// Index of the last change of the shares that it takes into account.
+    /// Index of the last change of the shares that the job takes into account.
     pub changed: u64,
-    /// What that change was.
+    /// The cause of the change at `changed`.
     pub trigger: Trigger,
     /// Who asked for it.
     pub asked_by: Requester,
@@ -222,7 +222,7 @@ pub struct Job {
 /// How far a job is, in moves or partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// All.
+    /// The size of the whole job.
     pub total: usize,
     /// Done.
     pub done: usize,
@@ -314,7 +314,7 @@ pub struct Jobs {
     pub bytes_per_s: u64,
     /// Index of the last entry that changed the members' shares.
     pub changed: u64,
-    /// What it was.
+    /// The cause of the change at `changed`.
     pub trigger: Trigger,
     /// The value of `changed` for which the members have their shares, or an operator's plan holds.
     pub balanced: u64,
@@ -484,7 +484,7 @@ impl Move {
         self.session != Epoch(0)
     }
 
-    /// Whether its time has not come yet.
+    /// Whether the move's `not_before_ms` is still in the future.
     pub fn waits(&self, now_ms: u64) -> bool {
         !self.has_begun() && self.planned.not_before_ms > now_ms
     }

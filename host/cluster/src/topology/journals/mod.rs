@@ -23,7 +23,7 @@ use zepto_core::version::Version;
 /// The journals of a cluster. Empty while it has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Journals {
-    /// Index of the entry that switched them on, or zero.
+    /// Index of the entry that switched the journals on, or zero.
     pub since: u64,
     /// The holders that are not in sync any more, and lack no acknowledged tick. No list is empty.
     pub(crate) eligible: BTreeMap<PartitionId, Vec<(NodeId, Incarnation)>>,
@@ -90,7 +90,7 @@ pub enum JournalStep {
         node: NodeId,
         /// Its incarnation.
         incarnation: Incarnation,
-        /// What it has.
+        /// What the member's journal has.
         offer: Offer,
     },
     /// An offer of a journal that has holes.
@@ -99,9 +99,9 @@ pub enum JournalStep {
         node: NodeId,
         /// Its incarnation.
         incarnation: Incarnation,
-        /// What it has.
+        /// What the member's journal has.
         offer: Offer,
-        /// Those of its copies that have holes.
+        /// The offered copies that have holes.
         holed: Vec<HoledCopy>,
     },
     /// A node has repaired copies as far as it could.
@@ -155,7 +155,7 @@ impl Offer {
         Self { incarnations, copies }
     }
 
-    /// How much the journal has of an incarnation, if that has written it.
+    /// How much the journal has of an incarnation, if that incarnation has written to the journal.
     pub(crate) fn condition(&self, incarnation: Incarnation) -> Option<Condition> {
         Some(self.incarnations.iter().find(|record| record.incarnation == incarnation)?.condition)
     }
@@ -380,7 +380,8 @@ impl Placement {
             // An eligible holder may lack ticks that the offer calls settled.
             self.release(partition);
         } else if self.journals.offered(node, partition).is_none() {
-            // A fill has read all that this copy has.
+            // No offer is needed: all ticks of this copy came from a fill, so the owner could read
+            // them.
             return;
         }
         let copies = &mut Arc::make_mut(&mut self.journals).offers.entry(node).or_default().copies;
@@ -422,7 +423,8 @@ impl Placement {
             }
             offer.copies.retain(|copy| {
                 let assignment = &self.assignments[copy.partition.0 as usize];
-                // The owner may yet turn out to be dead, and to have holes.
+                // Keep the copy as a source for repairs: the owner may yet turn out to be dead, and
+                // its journal to have holes.
                 let may_repair = version.has_chunks()
                     && !assignment.holds(*node)
                     && assignment.in_sync().count() < self.copies.into();

@@ -2,7 +2,8 @@
 //!
 //! One of their threads, the *watcher*, reads the socket, and fills all rings. It is chosen at
 //! random, so that the connections of a node spread over its shards. Each thread sends its own
-//! credit. No round waits for another thread: if that has the socket, the next round tries again.
+//! credit. A thread never blocks on the socket's lock: if another thread holds it, the next pass of
+//! the polling loop tries again.
 
 use super::sink::{Reader, Ring, refusal, sink};
 use crate::real::random_128;
@@ -24,7 +25,7 @@ use zepto_transport::waiting::{Carries, Poller, Watched};
 pub type TakeLane = Box<dyn Fn(u16, LaneReceiver<Shm>) + Send + Sync>;
 
 /// Accepts the first lane of a connection. `None` if it had to be refused. Further lanes may join
-/// if somebody takes them.
+/// if `take` is given.
 pub fn accept_lane(
     offered: OfferedLane,
     slots: u32,
@@ -205,6 +206,7 @@ impl Link for FromSocket {
     }
 
     fn published(&mut self, _: bool) {
+        // The receiver has advanced its cursors, so the sender is owed credit.
         self.has_credit = true;
         self.exchange(false);
     }

@@ -1,8 +1,9 @@
 //! Lanes between processes: how they are opened, and the two ends of a lane over TCP.
 //!
-//! Each of these ends is a ring in the memory of its process, whose link copies between the ring
-//! and the socket, on a thread that owns a lane. So a producer and a shard use the same mailbox,
-//! with the same rules, wherever its other end is. A producer's lanes to one node share a socket.
+//! Over TCP, each end has a ring in the memory of its own process. A `Link` copies between the ring
+//! and the socket; the threads that use the lanes call it. So a producer and a shard use the same
+//! mailbox, with the same rules, wherever its other end is. A producer's lanes to one node share a
+//! socket.
 
 mod from_socket;
 mod open;
@@ -25,9 +26,10 @@ use zepto_core::limits::RPC_LANE_SLOTS;
 use zepto_rpc::LaneEnd;
 use zepto_transport::{LaneError, LaneSpec, Receiver, Sender, Shm, SparseShm, mailbox};
 
-/// What opens a connection for direct queries. The client sends one
-/// [`QueryKind`](crate::message::QueryKind) at a time as a note. The answer is an optional
-/// [`PartialResult`](crate::message::PartialResult); without one, the client sends a request.
+/// Sent in place of a lane request, this opens a connection for direct queries: a shortcut for the
+/// last tick, which a dedicated thread of the node answers. The client sends one
+/// [`QueryKind`](crate::message::QueryKind) at a time. The answer is an optional
+/// [`PartialResult`](crate::message::PartialResult); without one, the client asks again by RPC.
 pub const DIRECT_QUERIES: &[u8] = b"direct";
 
 fn failed(error: impl ToString) -> LaneEnd {

@@ -12,7 +12,7 @@ use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link};
 use zepto_transport::waiting::Poller;
 use zepto_transport::{LaneError, Line, Receiver, Shm};
 
-/// What a connection fills, and what a shard reads.
+/// The two ends of a ring: the sink that a connection fills, and the receiver that a shard reads.
 type SharedEnds = (Box<dyn LaneSink>, LaneReceiver<Shm>);
 
 /// The end of a ring from which a thread reads.
@@ -21,7 +21,7 @@ pub(super) struct Ring {
     pub reader: Arc<Reader>,
 }
 
-/// What a socket fills, and the ring in which that arrives.
+/// Creates a ring. Returns the sink that a socket fills, and the reading end.
 pub(super) fn sink(slots: u32) -> Result<(Box<dyn LaneSink>, Ring), LaneError> {
     let (sender, receiver) = super::ring(slots)?;
     let reader = Arc::<Reader>::default();
@@ -83,7 +83,7 @@ impl Reader {
         may_rest
     }
 
-    /// Makes the thread look at the lane, also if that rests.
+    /// Makes the thread look at the lane, even if the lane is resting.
     pub fn signal(&self) {
         self.wake_lane();
         self.wake_thread();

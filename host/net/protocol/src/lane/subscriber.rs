@@ -15,8 +15,8 @@ use zepto_transport::mailbox::{LaneReceiver, LaneSender};
 use zepto_transport::waiting::{Poller, Wakeup};
 use zepto_transport::{ConnectError, LaneSpec, Listener, Shm};
 
-/// What the request for such a lane over TCP begins with. Other requests cannot be mistaken for it,
-/// since an encoded message begins with its version.
+/// What the request for a subscriber's lane over TCP begins with. Other requests cannot be mistaken
+/// for it, since an encoded message begins with its version.
 const MARK: &[u8] = b"subscriber";
 
 fn socket(nonce: u128) -> String {
@@ -101,7 +101,8 @@ async fn open_shared(
     Ok(accepted.await.map_err(unknown)?.map_err(unknown)?.into())
 }
 
-/// The node's end of a lane to a subscriber that listens. It blocks until that has answered.
+/// The node's end of a lane to a subscriber that listens. It blocks until the subscriber has
+/// answered.
 ///
 /// # Errors
 /// The subscriber does not listen, or memory cannot be shared with it.

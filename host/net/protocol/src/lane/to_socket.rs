@@ -78,7 +78,8 @@ struct Socket {
 }
 
 impl Socket {
-    /// Sends what the ring of a lane has. Without a lane, reads the socket, and does that for all.
+    /// Sends the slots in the ring of `lane`. With `None`, reads the socket first, and sends for
+    /// all lanes.
     fn exchange(&mut self, lane: Option<u64>) -> Result<(), LaneEnd> {
         let Self { connection, rings, .. } = self;
         let received = if lane.is_none() { connection.receive() } else { Ok(()) };
@@ -118,7 +119,8 @@ impl Socket {
     }
 }
 
-/// Passes refusals to the ring as far as it has room, and then the positions beyond them.
+/// Passes the peer's refusals to the ring as far as it has room. The consumed and settled positions
+/// follow only after all refusals, or refused slots would look acknowledged.
 fn forward(sending: &mut Sending, ring: &mut Receiver<Shm>) {
     let refusals = &mut sending.refusals;
     while refusals.pop_front_if(|it| ring.refuse(it.first, it.count, it.reason).is_ok()).is_some() {
@@ -133,7 +135,7 @@ fn forward(sending: &mut Sending, ring: &mut Receiver<Shm>) {
 struct ToSocket {
     socket: Arc<Mutex<Socket>>,
     lane: u64,
-    /// Its shard, unless it is the first lane.
+    /// The lane's shard; `None` for the first lane of the connection.
     joined_for: Option<u16>,
     is_left: bool,
 }

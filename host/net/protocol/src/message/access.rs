@@ -45,7 +45,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// The series that an identity has. The default has all.
+/// The series that an identity may access. The default allows all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restriction {
     /// Names, and prefixes that end with `*`; `None` for all.
@@ -55,12 +55,12 @@ pub struct Restriction {
 }
 
 impl Restriction {
-    /// Whether it leaves out no series.
+    /// Whether all series are allowed.
     pub fn is_none(&self) -> bool {
         self.symbols.is_none() && self.tables.is_none()
     }
 
-    /// Whether it has a symbol.
+    /// Whether a symbol is allowed.
     pub fn has_symbol(&self, name: &str) -> bool {
         let fits = |word: &String| match word.strip_suffix('*') {
             Some(prefix) => name.starts_with(prefix),
@@ -69,9 +69,9 @@ impl Restriction {
         self.symbols.as_ref().is_none_or(|words| words.iter().any(fits))
     }
 
-    /// Whether it has all series of another one.
+    /// Whether this restriction allows every series that `other` allows.
     pub fn includes(&self, other: &Self) -> bool {
-        // Only a prefix fits a word that ends with `*`.
+        // A pattern of `other` that ends with `*` matches only a prefix pattern here, never a name.
         let has_symbols = match &other.symbols {
             Some(words) => words.iter().all(|word| self.has_symbol(word)),
             None => self.has_symbol("*"),
@@ -83,7 +83,7 @@ impl Restriction {
         has_symbols && has_tables
     }
 
-    /// Whether it has a table.
+    /// Whether a table is allowed.
     pub fn has_table(&self, table: u16) -> bool {
         self.tables.as_ref().is_none_or(|tables| tables.contains(&table))
     }
@@ -98,7 +98,7 @@ pub struct Whoami {
     pub role: Role,
     /// The series.
     pub restriction: Restriction,
-    /// When it expires, in RFC 3339.
+    /// When the identity expires, in RFC 3339.
     pub expires: Option<String>,
     /// A digest of the identities that the node has, if it checks roles.
     pub digest: Option<String>,
@@ -159,7 +159,7 @@ impl Request {
             | Self::Outlook
             | Self::Plugins
             | Self::Loads { .. } => Role::Monitor,
-            // The other node would take the lane for one of this node.
+            // The target node would attribute the lane to the forwarding node, not to the client.
             Self::ReadAt(_, ReadRequest::Subscribe(_)) => Role::Node,
             Self::Deletions
             | Self::DeletionsAfter { .. }
@@ -167,7 +167,7 @@ impl Request {
             | Self::Read(_)
             | Self::ReadAt(..)
             | Self::Gaps { .. }
-            // For a reader it only looks names up.
+            // For a reader, `Intern` only looks names up, and issues no ids.
             | Self::Intern { .. } => Role::Reader,
             Self::Writer(_, WriterStep::Take { scope: Scope::Lease(None), .. }) => Role::Operator,
             Self::FeedPositions

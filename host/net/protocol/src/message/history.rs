@@ -25,7 +25,7 @@ pub enum HistoryRequest {
     Tables(u64),
     /// Gives up the damaged ticks of the node that no other one has.
     Discard {
-        /// Whether they are only named.
+        /// Whether the damaged ticks are only listed, and nothing changes.
         is_dry: bool,
     },
 }
@@ -39,7 +39,7 @@ pub enum HistoryAnswer {
     Keep(Vec<OldTicks>),
     /// The tables.
     Tables(Vec<u16>),
-    /// The number of the ticks at most, and the first of them.
+    /// An upper bound of the number of damaged ticks, and the first entries of their list.
     Discard(u64, Vec<MissingTicks>),
 }
 
@@ -50,7 +50,7 @@ pub struct OldTicks {
     pub table: u16,
     /// The first event time that stays.
     pub before_ns: u64,
-    /// Their number.
+    /// The number of ticks.
     pub ticks: u64,
 }
 
@@ -59,7 +59,7 @@ pub struct OldTicks {
 pub struct HistoryStatus {
     /// Whether the cluster keeps history.
     pub is_on: bool,
-    /// Whether the journal of the node has begun it.
+    /// Whether the journal of the node has begun to keep history.
     pub has_begun: bool,
     /// How long the cluster keeps ticks.
     pub keep: Keep,
@@ -77,15 +77,16 @@ pub struct HistoryStatus {
     pub disk_ticks: u64,
     /// The bytes of its journal, which also has the ticks in memory.
     pub disk_bytes: u64,
-    /// The bytes by which that may grow.
+    /// The bytes by which the journal may grow.
     pub free_bytes: u64,
     /// The ticks that are damaged on its disk, at most.
     pub damaged_ticks: u64,
-    /// Seconds since it has read all its files, if it has since its start.
+    /// Seconds since the node last verified all its files; `None` if it has not since its start.
     pub verified_s: Option<u64>,
-    /// The earliest event time, if it has ticks and was asked for times.
+    /// The earliest event time, if the node has ticks and was asked for times.
     pub oldest_ns: Option<u64>,
-    /// Likewise, the bytes for a day of event time, in the last week that has ticks.
+    /// The bytes for a day of event time, in the last week that has ticks. Only if times were asked
+    /// for.
     pub bytes_per_day: Option<u64>,
     /// The days until its disk is full at that rate, unless old ticks go before.
     pub days_until_full: Option<u64>,

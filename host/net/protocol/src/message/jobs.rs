@@ -73,9 +73,9 @@ pub struct JobReport {
     pub state: String,
     /// Moves, or partitions to take care of.
     pub total: u64,
-    /// Those that are done.
+    /// The moves or partitions that are done.
     pub done: u64,
-    /// Those that have failed for good.
+    /// The moves or partitions that have failed for good.
     pub failed: u64,
     /// The last reason why a move failed, or empty.
     pub error: String,
@@ -113,7 +113,7 @@ pub struct MoveReport {
     pub of: u64,
     /// Attempts that have failed.
     pub failures: u8,
-    /// Why the last of them failed, or empty.
+    /// Why the last attempt failed, or empty.
     pub error: String,
 }
 
@@ -173,7 +173,8 @@ pub struct Outlook {
     pub waiting: Vec<Waiting>,
     /// Why the strategy is not asked and what to do, or empty.
     pub suspended: String,
-    /// That the strategy has not decided about the last change and where to look, or empty.
+    /// A message that the strategy has not decided about the last change and where to look, or
+    /// empty.
     pub undecided: String,
 }
 
@@ -182,7 +183,7 @@ pub struct Outlook {
 pub struct Waiting {
     /// The job.
     pub job: u64,
-    /// How many.
+    /// The number of waiting moves.
     pub moves: u64,
     /// When the first of them may begin: milliseconds since 1970, UTC.
     pub until_ms: u64,

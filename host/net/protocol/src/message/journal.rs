@@ -50,51 +50,51 @@ pub struct PartitionCut {
     pub partition: PartitionId,
     /// All copies have the ticks below this sequence.
     pub end: u64,
-    /// The selected ones among them.
+    /// What the selector matches below `end`.
     pub selected: Deleted,
 }
 
 /// The journal of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalStatus {
-    /// What it does.
+    /// What the journal does.
     pub state: JournalState,
     /// Its folder.
     pub dir: String,
-    /// Why it takes no ticks, and what to do; `None` if it does.
+    /// Why the journal takes no ticks, and what to do; `None` if it does.
     pub problem: Option<String>,
     /// The damage that the node found when it started, one text for each file.
     pub damage: Vec<String>,
     /// Those of the node's [losses](super::Gaps::lost) in which partitions went on from a journal
     /// that was not whole: they kept their ticks, and may lack the last ones.
     pub shortened: Vec<Emptied>,
-    /// Its numbers.
+    /// The journal's counters.
     pub counters: JournalCounters,
 }
 
 /// What a node has found by reading the files of its journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verification {
-    /// Whether it still reads files, or writes damaged ones again.
+    /// Whether the node still reads files, or writes damaged ones again.
     pub is_running: bool,
-    /// The bytes that it has read.
+    /// The bytes that the node has read.
     pub done_bytes: u64,
     /// The bytes of its files; zero if it has not begun since its start.
     pub bytes: u64,
     /// The first files that were damaged, and that it writes again.
     pub repaired: Vec<String>,
-    /// Why it could not check or replace files.
+    /// Why the node could not check or replace files.
     pub errors: Vec<String>,
     /// The ticks of damaged chunks that no other copy has given it.
     pub missing_ticks: u64,
-    /// The first of them.
+    /// Details of the first missing ticks.
     pub missing: Vec<MissingTicks>,
 }
 
 /// The ticks of damaged chunks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MissingTicks {
-    /// Their number at most: some may have been deleted or dropped.
+    /// An upper bound of the number of ticks: some may have been deleted or dropped.
     pub ticks: u64,
     /// The first tables and symbols that may have them.
     pub symbols: Vec<(u16, String)>,
@@ -115,9 +115,9 @@ pub enum JournalState {
     /// The cluster has no journals.
     #[default]
     Off,
-    /// It was switched on or has lost files, and writes the ticks that are in memory.
+    /// The journal was switched on or has lost files, and writes the ticks that are in memory.
     Starting,
-    /// It has all ticks of the node.
+    /// The journal has all ticks of the node.
     On,
     /// Its disk is full, so ticks are refused.
     Full,
@@ -126,7 +126,7 @@ pub enum JournalState {
 }
 
 impl JournalState {
-    /// The word for it in text, JSON and metrics.
+    /// The word for the state in text, JSON and metrics.
     pub fn name(self) -> &'static str {
         match self {
             Self::Off => "off",

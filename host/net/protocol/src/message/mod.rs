@@ -188,7 +188,7 @@ pub enum Request {
     Deploy(DeployRequest),
     /// A request of a reader to this node.
     Read(ReadRequest),
-    /// The same, which this node passes on to another one.
+    /// A request of a reader, which this node passes on to another one.
     ReadAt(NodeId, ReadRequest),
     /// The commit that the node's program was built from. Programs of release 0.1.0 refuse it as
     /// malformed, even those that know the version of [`Request::since`].
@@ -207,18 +207,18 @@ pub enum Request {
     DeleteBelow(Box<Deletion>),
     /// The deletions after an index, once the node has applied the log up to another one.
     DeletionsAfter {
-        /// The first index.
+        /// Only deletions after this log index are returned.
         after: u64,
-        /// The second one.
+        /// The log index that the node must have applied before it answers.
         applied: u64,
     },
-    /// The named producers, and the holders of turns.
+    /// The named producers, and the holders of leases.
     Writers,
     /// A step of the writer with these random bits.
     Writer(u64, WriterStep),
     /// How far the node has read the files of its journal.
     Verify {
-        /// Whether it begins to do so, from the first file.
+        /// Whether to start a verification, from the first file.
         begins: bool,
     },
     /// Ticks for another copy of a partition.

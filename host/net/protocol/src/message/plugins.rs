@@ -97,7 +97,7 @@ pub struct DeployReport {
     pub index: u64,
     /// The new version; `None` for the file in the configuration of each node.
     pub module: Option<Module>,
-    /// The version before it, in the same way.
+    /// The version before the deploy; `None` for the configured file.
     pub previous: Option<Module>,
     /// The operator who began it.
     pub asked_by: String,

@@ -112,7 +112,7 @@ pub enum SubQuery {
     /// As [`Self::Summary`], for a partial answer: the log may confirm the owner for a silent
     /// replica.
     PartialSummary {
-        /// As there.
+        /// See the field of the same name in [`Self::Summary`].
         ownership: u64,
     },
 }

@@ -54,7 +54,7 @@ pub enum ReadAnswer {
     Ends {
         /// The index of the owner's view.
         index: u64,
-        /// All copies have the ticks below these.
+        /// All copies have the ticks below these sequences.
         ends: Vec<End>,
     },
     /// To [`ReadRequest::Step`].

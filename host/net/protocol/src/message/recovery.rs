@@ -10,11 +10,11 @@ use zepto_cluster::topology::deletions::Selector;
 /// What a member knows about losses and disks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryReport {
-    /// The index of the log that it has applied.
+    /// The index of the log that the member has applied.
     pub index: u64,
     /// The cluster has 2^bits partitions.
     pub bits: u8,
-    /// The losses that it reports, the newest first.
+    /// The losses that the member reports, the newest first.
     pub losses: Vec<Loss>,
     /// The disks that need an operator, with the names of their nodes.
     pub disks: Vec<(String, DiskReport)>,
@@ -29,7 +29,7 @@ pub struct RecoveryReport {
 pub struct KnownDeletions {
     /// Each with the index of its entry.
     pub list: Vec<(u64, Selector)>,
-    /// Index of the last deletion that it has forgotten, or zero.
+    /// Index of the last deletion that the log has forgotten, or zero.
     pub forgotten: u64,
 }
 
@@ -38,9 +38,9 @@ pub struct KnownDeletions {
 pub struct NewsRequest {
     /// The index of its view.
     pub after: u64,
-    /// How long the node may wait for a later one.
+    /// How long the node may wait for a later view.
     pub wait_ms: u32,
-    /// The number of forks.
+    /// The number of forks that the client knows.
     pub forks: u32,
 }
 

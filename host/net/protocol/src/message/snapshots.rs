@@ -52,9 +52,9 @@ pub enum SnapshotRequest {
     },
     /// The complete snapshots in the folder of the node.
     Stored,
-    /// The snapshots in the folder of the node from which ticks may return.
+    /// The snapshots in the folder of the node from which ticks may be restored.
     Offers,
-    /// Whether the node's snapshot hook lets the ticks of a snapshot return.
+    /// Whether the node's snapshot hook lets the ticks of a snapshot be restored.
     MayRestore {
         /// The snapshot.
         name: String,
@@ -72,7 +72,7 @@ pub enum SnapshotRequest {
     },
     /// What the node has in its folder, and should have. Replaces [`Self::Offers`].
     Folder,
-    /// Gives up the ticks that have not returned yet.
+    /// Cancels the automatic restore, and gives up the ticks that are not restored yet.
     CancelReturn {
         /// The operator.
         asked_by: String,
@@ -114,7 +114,7 @@ pub enum SnapshotAnswer {
     Ends {
         /// The first sequence of each partition that is not readable yet.
         ends: Vec<(PartitionId, u64)>,
-        /// Whether a price or a size below has more than 18 digits.
+        /// Whether a price or a size below `ends` has more than 18 digits.
         is_long: bool,
     },
     /// To [`SnapshotRequest::Files`].
@@ -157,7 +157,7 @@ pub struct SnapshotParts {
 pub struct SnapshotList {
     /// The snapshots.
     pub snapshots: Vec<SnapshotReport>,
-    /// What has returned from them by itself.
+    /// The record of automatic restores.
     pub restores: Vec<RestoreReport>,
 }
 
@@ -183,40 +183,40 @@ pub struct StoredSnapshot {
     pub bytes: u64,
     /// Its directory on the node.
     pub path: String,
-    /// Whether the node wrote it when it stopped.
+    /// Whether the node wrote the snapshot when it stopped.
     pub is_stop: bool,
 }
 
-/// Ticks that a node brought back by itself.
+/// One node's part of an automatic restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreReport {
     /// The node; empty for the partitions that have none yet.
     pub node: String,
-    /// The snapshot, or empty likewise.
+    /// The snapshot; empty for the partitions that have none yet.
     pub snapshot: String,
-    /// When it was cut: milliseconds since 1970, UTC.
+    /// When the snapshot was cut: milliseconds since 1970, UTC.
     pub cut_ms: u64,
-    /// Whether it is from an orderly stop, so that nothing is missing.
+    /// Whether the snapshot is from an orderly stop, so that nothing is missing.
     pub is_whole: bool,
-    /// When the ticks began to return.
+    /// When the automatic restore began.
     pub begun_ms: u64,
     /// Number of partitions.
     pub partitions: u32,
     /// `RUNNING`, `COMPLETE` or `FAILED`.
     pub state: String,
-    /// Ticks that have returned, once it is complete.
+    /// The number of restored ticks, once the restore is complete.
     pub ticks: u64,
-    /// Why ticks are missing, what a running one waits for, or empty.
+    /// Why ticks are missing, what a running restore waits for, or empty.
     pub error: String,
 }
 
 impl RestoreReport {
-    /// Whether ticks are still returning.
+    /// Whether the restore is still running.
     pub fn is_running(&self) -> bool {
         self.state == "RUNNING"
     }
 
-    /// Whether the ticks have not returned, and will not.
+    /// Whether the restore has failed for good.
     pub fn has_failed(&self) -> bool {
         self.state == "FAILED"
     }
@@ -252,12 +252,12 @@ pub struct SnapshotReport {
 }
 
 impl SnapshotReport {
-    /// Whether it has all ticks of the cluster. What one node wrote at its stop has not.
+    /// Whether the snapshot has all ticks of the cluster. What one node wrote at its stop has not.
     pub fn is_complete(&self) -> bool {
         self.state == "COMPLETE"
     }
 
-    /// Whether it was completed, and no node that answers has it any more.
+    /// Whether the snapshot was completed, and no node that answers has it any more.
     pub fn is_deleted(&self) -> bool {
         self.is_complete() && self.stored.is_empty()
     }
@@ -272,12 +272,13 @@ impl SnapshotReport {
         }
     }
 
-    /// Whether it was completed, and the nodes that answer still have files of all partitions.
+    /// Whether the snapshot was completed, and the nodes that answer still have files of all
+    /// partitions.
     pub fn has_all_parts(&self) -> bool {
         self.is_complete() && !self.is_deleted() && self.error.is_empty()
     }
 
-    /// Whether it was given up.
+    /// Whether the snapshot was given up.
     pub fn is_aborted(&self) -> bool {
         self.state == "ABORTED"
     }

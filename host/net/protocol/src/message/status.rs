@@ -58,9 +58,9 @@ pub struct Status {
     pub heartbeats: HeartbeatCounters,
     /// The control log.
     pub log: LogCounters,
-    /// Nodes that it sends requests to, by address.
+    /// Nodes that the node sends requests to, by address.
     pub peers: Vec<PeerCounters>,
-    /// Requests that it receives, in total.
+    /// Requests that the node receives, in total.
     pub server: ServerCounters,
     /// Why the node is not ready; `None` if it is ready.
     pub not_ready: Option<String>,
@@ -213,7 +213,7 @@ counters! {
 pub struct Activity {
     /// Its counters, the oldest first. The last sample is of now.
     pub samples: Vec<ActivitySample>,
-    /// By reason: the ticks that it has refused since the first sample.
+    /// By reason: the ticks that the node has refused since the first sample.
     pub refusals: BTreeMap<String, u64>,
     /// By plugin: its grants.
     pub grants: BTreeMap<String, Vec<String>>,
@@ -231,11 +231,11 @@ impl Activity {
 /// The counters of a node at one time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActivitySample {
-    /// How long ago that was.
+    /// The age of the sample, in milliseconds.
     pub age_ms: u32,
-    /// Ticks that it has appended as owner.
+    /// Ticks that the node has appended as owner.
     pub appended: u64,
-    /// Ticks that it has refused, also those that their producer sends again.
+    /// Ticks that the node has refused, also those that their producer sends again.
     pub refused: u64,
 }
 
@@ -255,10 +255,10 @@ pub struct Emptied {
 /// Acknowledged ticks that answers may lack, although all owners answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gaps {
-    /// The losses whose ticks do not all return by themselves, the newest first, until an operator
-    /// clears them. Without a journal, only those of the last day.
+    /// The losses whose ticks are not all restored automatically, the newest first, until an
+    /// operator clears them. Without a journal, only those of the last day.
     pub lost: Vec<Emptied>,
-    /// Number of partitions whose ticks are still returning from snapshots.
+    /// Number of partitions whose ticks are still being restored from snapshots.
     pub returning: u32,
     /// Changes whenever a partition begins empty again; zero for an unknown symbol. If it changes
     /// during a query, the answer may lack ticks, even if all have returned since.
@@ -284,9 +284,9 @@ pub struct SecondCluster {
     pub node: String,
     /// Its address.
     pub address: String,
-    /// The cluster that misses it.
+    /// The cluster that misses the member.
     pub first: u128,
-    /// The cluster that it runs in.
+    /// The cluster that the member runs in.
     pub second: u128,
     /// The address of a running member of the first cluster.
     pub seed: String,

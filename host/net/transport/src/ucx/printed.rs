@@ -56,12 +56,13 @@ pub fn transports(endpoint: &str) -> BTreeSet<String> {
     connections(endpoint).map(|(transport, _)| transport.into()).collect()
 }
 
-/// Whether an endpoint still connects over RDMA, with the help of a second transport.
+/// Whether an endpoint is still setting up its RDMA connection, with the help of a second
+/// transport.
 pub fn is_connecting(endpoint: &str) -> bool {
     endpoint.contains("wireup{")
 }
 
-/// Whether a device does the puts of an endpoint, in order with each other and with its messages.
+/// Whether hardware does the puts of an endpoint, in order with each other and with its messages.
 /// That needs a single reliable connection for all of them.
 pub fn has_ordered_puts(endpoint: &str) -> bool {
     let is_put = |usage: &&str| ["rma", "rma_bw"].contains(usage);

@@ -12,13 +12,13 @@ pub enum Op {
     Reply(Vec<u8>),
     /// Notifies the writer that the reader is gone.
     Gone,
-    /// Sends staged lines.
+    /// Sends cache lines from the local send buffer.
     Put(Range<usize>),
     /// Stores one word, after all earlier operations.
     Store(Word),
-    /// Stores one word before all that waits.
+    /// Stores one word ahead of all queued operations.
     StoreFirst(Word),
-    /// Sends a message whatever the way of the channel, which wakes the peer.
+    /// Wakes the peer with a message, even on a channel that otherwise uses puts.
     Tell(Option<Word>),
 }
 
@@ -56,7 +56,7 @@ impl Queue {
     }
 
     /// Drops the last store if `next` replaces it. No reader can miss the old value, because no
-    /// other store came in between, and no wakeup for it.
+    /// other store and no [`Op::Tell`] was queued after it.
     fn drop_superseded(&mut self, next: &Word) {
         let stored = self.0.iter().rposition(|op| matches!(op, Op::Store(_) | Op::Tell(_)));
         let is_same =

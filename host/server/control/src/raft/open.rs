@@ -1,4 +1,4 @@
-//! Opens, starts and stops the log.
+//! Opens, starts and stops this node's copy of the control log, which openraft replicates.
 
 use super::disk::{Disk, Notes};
 use super::flights::Flights;
@@ -215,7 +215,7 @@ impl Unstarted {
             has_forked: false.into(),
             leader_heard_at: Mutex::default(),
         });
-        // It ends with consensus.
+        // This task times heartbeats and elections. It ends by itself when consensus stops.
         drop(tokio::spawn(super::pace::run(&raft)));
         Ok(raft)
     }

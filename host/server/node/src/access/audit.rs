@@ -31,19 +31,19 @@ const WAITING_LINES: usize = 1024;
 const SYNC_WITHIN: Duration = Duration::from_secs(4);
 /// Denials of one identity that get a line in a minute. Further ones are counted.
 const DENIALS_PER_MINUTE: u64 = 100;
-/// Minutes in which a login is noted once, and how many are remembered.
+/// A repeated login is logged once in this many minutes. `LOGINS_REMEMBERED` bounds the memory.
 const LOGIN_MINUTES: u64 = 10;
 const LOGINS_REMEMBERED: usize = 1 << 14;
 /// Bytes of the arguments of a command. The names of one deletion fit.
 const ARGUMENT_BYTES: usize = 1 << 20;
 
-/// A line, and who waits until it is synced.
+/// A line to write, with a channel if the sender waits for the sync.
 struct Line {
     text: String,
     synced: Option<oneshot::Sender<()>>,
 }
 
-/// An event, an identity, and its machine.
+/// The key by which repeated events are recognised and logged only once.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Visit {
     pub event: &'static str,
@@ -148,7 +148,7 @@ impl Audit {
         self.send(event, line, None);
     }
 
-    /// The same, unless an identity has had too many such lines in this minute.
+    /// Adds a line without waiting, unless an identity has had too many such lines in this minute.
     pub(super) fn note_limited(&self, identity: &str, event: &str, line: Value) {
         let count =
             *self.denials.locked().entry(identity.into()).and_modify(|it| *it += 1).or_insert(1);
@@ -185,7 +185,7 @@ fn append(path: &Path, text: &str, syncs: bool) -> io::Result<()> {
     }
 }
 
-/// No character of a user's text can then end a line, or change how a terminal shows it.
+/// Escapes all but printable ASCII, so that a user's text cannot end a line or control a terminal.
 fn in_ascii(line: &Value) -> String {
     let mut text = String::new();
     for unit in line.to_string().encode_utf16() {
@@ -197,7 +197,7 @@ fn in_ascii(line: &Value) -> String {
     text
 }
 
-/// A command whose end is still to be noted.
+/// A command whose start is in the audit log, and whose outcome is not yet.
 pub(super) struct Begun<'a> {
     audit: &'a Audit,
     /// The fields of the line about the outcome; `None` once that line is sent.
@@ -220,7 +220,7 @@ impl Begun<'_> {
     }
 }
 
-/// The caller has gone, or its time is over.
+/// Logs the outcome as unknown if the request is dropped by a disconnect or a timeout.
 impl Drop for Begun<'_> {
     fn drop(&mut self) {
         if let Some(mut line) = self.line.take() {
@@ -231,8 +231,8 @@ impl Drop for Begun<'_> {
 }
 
 impl Caller {
-    /// Notes a request that changes something. Without that line, only an admin or a recovery goes
-    /// on: a full disk must not keep anybody from making room on it.
+    /// Logs a request that changes something. If the line cannot be written, only an admin's
+    /// request or a recovery proceeds: a full disk must not keep anybody from making room on it.
     pub(super) async fn note_command(
         &self,
         request: &Request,
@@ -273,7 +273,7 @@ impl Caller {
                 return Some(("snapshot-restore".into(), json!({ "name": name, "path": path })));
             }
             _ if !request.is_command() => return None,
-            // Only the deploy that follows changes a plugin.
+            // An upload is not logged: only the deploy that follows changes a plugin.
             Request::Deploy(DeployRequest::Upload { .. }) => return None,
             Request::DeleteBelow(deletion) => {
                 let of = &deletion.selector;
@@ -297,7 +297,7 @@ impl Caller {
     }
 }
 
-/// What is inside the variants that a value is wrapped in.
+/// Strips the enum variants around a serialized request, which leaves its fields.
 fn fields(mut value: Value) -> Value {
     match value.as_object_mut().map(|all| all.iter_mut().next()) {
         Some(Some((variant, inner))) if variant.starts_with(char::is_uppercase) => {

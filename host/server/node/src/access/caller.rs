@@ -1,4 +1,4 @@
-//! A peer with an identity: how it comes in, and how it is told of a denial.
+//! An authenticated peer: its admission, and the denials that it gets.
 
 use super::audit::Visit;
 use super::error::LoginError;
@@ -21,16 +21,18 @@ pub(crate) struct Caller {
     pub(super) access: Arc<Access>,
     pub(super) login: Arc<Login>,
     address: SocketAddr,
-    /// The reason of a denial. Earlier programs know no better final one than *malformed*.
+    /// The refusal code for denials. Programs that know no roles get `Malformed`, which is final,
+    /// too.
     denial: Refusal,
 }
 
 impl Access {
-    /// Who a peer is now.
+    /// Looks up the current login of a peer.
     pub fn caller(self: &Arc<Self>, peer: &PeerInfo) -> Result<Caller, Rejection> {
         let denial =
             if peer.hello.version().knows_roles() { Refusal::Denied } else { Refusal::Malformed };
-        // Its connection is about to end, and the next one may have another key.
+        // A temporary refusal: the connection is about to end, and the peer may reconnect with
+        // another key.
         let login = self
             .login(&peer.authentication)
             .map_err(|why| Rejection::new(Refusal::NotReady, why.to_string()))?;
@@ -97,7 +99,7 @@ impl Caller {
         self.identity().role
     }
 
-    /// Its series, unless it has all.
+    /// The symbols and tables to which the caller is limited; `None` if it may use all.
     pub fn restriction(&self) -> Option<&Restriction> {
         Some(&self.identity().restriction).filter(|it| !it.is_none())
     }
@@ -129,7 +131,7 @@ impl Caller {
         }
     }
 
-    /// Notes that it lacks a right; returns the refusal.
+    /// Audits that the caller lacks a right; returns the refusal.
     pub fn deny(&self, request: &str, right: &str) -> Rejection {
         let name = &self.identity().name;
         let why = format!("denied: the identity {name:?} lacks {right}");
@@ -150,7 +152,7 @@ impl Caller {
         }
     }
 
-    /// A line of the audit log with its name and address.
+    /// Adds the caller's name and address to a line of the audit log.
     pub(super) fn line(&self, mut line: Value) -> Value {
         line["identity"] = json!(self.identity().name);
         line["address"] = json!(self.address);

@@ -52,7 +52,7 @@ impl Caller {
         if hides { self.hide(&answer?) } else { answer }
     }
 
-    /// Denies a series that the caller does not have, for a request that is no message.
+    /// Denies a series that the caller may not read. For requests outside RPC, such as HTTP.
     pub fn check_series(&self, request: &str, table: u16, symbol: &str) -> Result<(), Rejection> {
         let lacks = |own| lacking_table(own, table).or_else(|| lacking_symbol(own, symbol));
         self.restriction().and_then(lacks).map_or(Ok(()), |right| Err(self.deny(request, &right)))
@@ -71,7 +71,7 @@ impl Caller {
         self.need(role, || "open-lane".into())
     }
 
-    /// Puts its name where a sender says who it is.
+    /// Writes the caller's authenticated name into the `asked_by` field of a request.
     fn sign(&self, request: &mut Request) {
         let asked_by = match request {
             Request::Operate(
@@ -126,7 +126,7 @@ fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> 
                 let has_lost = ids.any(|id| lacks(of, *id));
                 table(of).or_else(|| has_lost.then(|| "the right to a subscribed symbol".into()))
             }
-            // Clients first try whether a prefix is a name.
+            // A prefix pattern is not denied, because clients first look it up as a plain name.
             ReadRequest::Find(names) => {
                 names.iter().filter(|it| !it.ends_with('*')).find_map(symbol)
             }

@@ -1,4 +1,4 @@
-//! Keeps an identity from the feeds, named producers and turns of others.
+//! Keeps an identity from using the feeds, named producers and leases of others.
 //!
 //! The control log gives each id to the first identity that uses it. Holders of the cluster secret
 //! claim nothing, so a program goes on where it was when it gets a key. Operators may use all ids.
@@ -16,11 +16,11 @@ use zepto_core::{Epoch, ProducerId, Refusal};
 use zepto_protocol::message::{Request, Role};
 use zepto_rpc::HandlerError;
 
-/// Time for the holder of a turn to renew it, before another identity gets it.
+/// Time for the holder of a lease to renew it, before another identity gets it.
 const RENEW_WITHIN: Duration = Duration::from_secs(3);
 
 impl Caller {
-    /// The identity that keeps the caller from an id.
+    /// The other identity that has claimed an id, if any. Claims do not bind operators.
     pub(super) fn rival(&self, id: ProducerId) -> Option<String> {
         let state = self.state().filter(|_| self.role() < Role::Operator)?;
         let holder = state.with_topology(|all| all.claims.identity(id).map(str::to_owned));
@@ -56,7 +56,7 @@ impl Caller {
             }
         }
         if let Request::Writer(_, WriterStep::Take { scope, seen }) = request {
-            // The log then spares a holder that has come, or shown that it runs, since this check.
+            // Capping `seen` makes the log spare a holder that arrives or renews after this check.
             *seen = Epoch(index).min(*seen);
             let holders: Vec<_> = state.with_topology(|all| {
                 all.writers
@@ -77,7 +77,7 @@ impl Caller {
 /// The ids that a request changes.
 fn ids(request: &Request, Topology { feeds, writers, .. }: &Topology) -> Vec<ProducerId> {
     match request {
-        // A feed of a file that is stored only repeats its position.
+        // A feed whose file is stored already only repeats its position, which needs no claim.
         Request::KeepFeedPosition(position) if !feeds.iter().any(|kept| kept == position) => {
             vec![position.feed]
         }

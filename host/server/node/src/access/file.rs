@@ -23,7 +23,8 @@ pub(super) const FORMAT: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessFile {
-    /// It is required, so that a file which is empty while it is copied revokes nothing.
+    /// The format version. It is required, so that a file which is empty while it is copied revokes
+    /// nothing.
     format: u32,
     /// The identities by name.
     #[serde(default)]
@@ -34,13 +35,13 @@ pub struct AccessFile {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Entry {
-    /// What it may do.
+    /// What the identity may do.
     pub role: Role,
     /// As [`Restriction::symbols`].
     pub symbols: Option<Vec<String>>,
     /// As [`Restriction::tables`].
     pub tables: Option<Vec<u16>>,
-    /// When it ends, in RFC 3339.
+    /// When the identity expires, in RFC 3339.
     #[serde(default, deserialize_with = "time")]
     pub expires: Option<String>,
     /// The users whose producers get shared memory, beside that of the node.
@@ -80,7 +81,7 @@ impl AccessFile {
     pub fn parse(text: &str) -> Result<Self, AccessFileError> {
         let file: Self = toml::from_str(text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            // A long word may be a key.
+            // Hide long words of the message, because they may be keys.
             let words = error.message().split(' ').map(|it| if it.len() < 32 { it } else { "..." });
             AccessFileError::Syntax {
                 line: 1 + before.matches('\n').count(),
@@ -148,7 +149,7 @@ impl Entry {
         Restriction { symbols: self.symbols.clone(), tables: self.tables.clone() }
     }
 
-    /// Whether it has expired by a time.
+    /// Whether the identity has expired. An unreadable expiry time counts as expired.
     pub fn has_expired(&self, now: Timestamp) -> bool {
         self.expires.as_ref().is_some_and(|end| !end.parse().is_ok_and(|end: Timestamp| now < end))
     }

@@ -1,4 +1,4 @@
-//! Removes the symbols that a caller does not have from an answer.
+//! Removes the symbols that a caller may not see from an answer.
 //!
 //! Plugins know all names, and may repeat them. So a restricted caller gets none of their texts.
 
@@ -16,7 +16,8 @@ impl Caller {
     pub(super) fn hides(&self, request: &Request) -> bool {
         match request {
             Request::Loads { .. } => true,
-            // These are large. They have no symbols, or only those that were checked.
+            // The answers to these requests are large. They have no symbols, or only those that
+            // were checked.
             Request::Placement { .. }
             | Request::PlacementNews { .. }
             | Request::News(_)

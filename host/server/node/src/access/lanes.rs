@@ -19,14 +19,14 @@ use zepto_store::reading::Wanted;
 use zepto_transport::AnyTransport;
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Supervisor};
 
-/// What an identity holds.
+/// A kind of resource of which an identity may hold only a limited number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Use {
     Connection,
     DirectQueries,
     /// A lane to this shard.
     Producer(u16),
-    /// A lane from it.
+    /// A lane from this shard.
     Subscriber(u16),
 }
 
@@ -106,7 +106,7 @@ impl Caller {
         self.identity().name == other.identity().name
     }
 
-    /// What the shard needs for a lane that has opened; `None` if that must close.
+    /// Takes the permit and makes the guard for an opened lane; `None` if the lane must close.
     fn bind(&self, lane: Use) -> Option<(Box<Permit>, Option<Guard>)> {
         let permit = self.take(lane).ok().filter(|permit| !permit.has_ended())?;
         let guard = (self.role() < Role::Operator).then(|| Guard {
@@ -119,7 +119,7 @@ impl Caller {
     }
 }
 
-/// A lane to a shard as its caller may have it.
+/// Binds a lane to a shard to its caller's login and rights; `None` if the lane must close.
 pub(crate) fn guard_receiver(
     caller: Option<&Caller>,
     shard: u16,
@@ -133,7 +133,7 @@ pub(crate) fn guard_receiver(
     Some((lane.supervised_by(permit), guard))
 }
 
-/// The same for a lane from a shard.
+/// Binds a lane from a shard to its caller's login and rights; `None` if the lane must close.
 pub(crate) fn guard_sender(
     caller: Option<&Caller>,
     shard: u16,
@@ -143,7 +143,7 @@ pub(crate) fn guard_sender(
     caller.bind(Use::Subscriber(shard)).map(|(permit, guard)| (lane.supervised_by(permit), guard))
 }
 
-/// Whether an identity has half of so many permits for lanes that have not connected yet.
+/// Whether an identity has half of the `permits` for lanes that have not connected yet.
 pub(crate) fn is_crowding<'a>(
     caller: Option<&Caller>,
     waiting: impl Iterator<Item = &'a Option<Caller>>,
@@ -156,7 +156,7 @@ pub(crate) fn is_crowding<'a>(
 
 struct LaneRights {
     caller: Caller,
-    /// A lane gets one line in the audit log.
+    /// The first denial, kept so that a lane gets only one line in the audit log.
     denial: Option<Refusal>,
 }
 

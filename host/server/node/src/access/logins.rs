@@ -1,4 +1,5 @@
-//! Finds the identity of a key or a certificate, and ends the logins that have lost theirs.
+//! Finds the identity of a key or a certificate, and ends the logins whose identity is gone or
+//! changed.
 
 use super::Access;
 use super::error::{AccessFileError, LoginError};
@@ -16,12 +17,12 @@ use zepto_rpc::secure::{Chain, Key};
 use zepto_rpc::{Authentication, KeyId};
 use zepto_shard::Verdicts;
 
-/// An access file, and the names of its identities by what they prove.
+/// An access file, with its identities indexed by key and by certificate name.
 #[derive(Default)]
 pub(super) struct Directory {
     pub text: Option<String>,
     pub file: AccessFile,
-    /// It tells operators whether nodes have the same identities.
+    /// A digest that tells operators whether nodes have the same identities.
     pub digest: String,
     keys: BTreeMap<KeyId, (Arc<Key>, String)>,
     certificates: BTreeMap<String, String>,
@@ -46,7 +47,7 @@ impl Directory {
     }
 }
 
-/// What a login is good for. It ends when any of this changes.
+/// The name and rights of a login. The login ends when any of them changes.
 #[derive(PartialEq)]
 pub(super) struct Identity {
     pub name: String,
@@ -58,7 +59,7 @@ pub(super) struct Identity {
 /// An identity under one of its keys or certificates.
 pub(super) struct Login {
     pub identity: Identity,
-    /// What the identity holds of the node. All its logins count against the same limits.
+    /// The identity's permits at this node. All its logins count against the same limits.
     pub shares: Arc<Shares>,
     pub verdicts: OnceLock<Verdicts>,
     pub ended: SetOnce<()>,
@@ -132,7 +133,8 @@ impl Access {
         Ok(Identity { name: name.clone(), role: entry.role, restriction, unix_users })
     }
 
-    /// The identity of the first name of a certificate that has one.
+    /// Finds the first name in a certificate that belongs to an identity, and returns that
+    /// identity.
     fn name_in<'a>(
         &self,
         chain: &Chain,

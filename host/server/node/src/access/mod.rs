@@ -1,8 +1,9 @@
 //! Who may do what at this node.
 //!
-//! A peer proves a key or a certificate, and the [`AccessFile`] gives that an identity. The two
-//! make a *login*, which all its connections and lanes hold. Every second the node reads its files
-//! again, and ends the logins that they no longer give. `check` decides about requests and lanes.
+//! A peer proves a key or a certificate, and the [`AccessFile`] maps the proof to an identity. The
+//! two make a *login*, which all its connections and lanes hold. Every second the node reads its
+//! files again, and ends the logins that the files no longer allow. `check` decides about requests
+//! and lanes.
 //!
 //! A node without an access file and without a certificate has none of this.
 
@@ -49,13 +50,13 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Least time between two reads because of unknown keys.
 const READ_PAUSE: Duration = Duration::from_millis(100);
 
-/// The identities of a node, and what they hold.
+/// The access control of a node: identities, logins and the audit log.
 pub(crate) struct Access {
     secret: ClusterSecret,
     pub certificates: Option<Certificates>,
     path: Option<PathBuf>,
     directory: ArcSwap<Directory>,
-    /// When the last read of the files began. It is locked during one.
+    /// When the last read of the files began. Locked during a read.
     read_at: tokio::sync::Mutex<Instant>,
     /// Why the last read of "identities" or "certificates" failed.
     problems: Mutex<BTreeMap<&'static str, String>>,
@@ -105,7 +106,7 @@ pub(crate) fn open(
     Ok((Some(secret), Some(Arc::new(access))))
 }
 
-/// The identities of a file, unless they are the known ones.
+/// Reads the access file; `None` if its text is unchanged from `known`.
 fn read(path: &Path, known: &Directory) -> Result<Option<Directory>, AccessError> {
     let text = AccessFile::read(path).map_err(AccessFileError::from);
     let changed = |text| (known.text.as_ref() != Some(&text)).then(|| Directory::parse(text));
@@ -113,7 +114,7 @@ fn read(path: &Path, known: &Directory) -> Result<Option<Directory>, AccessError
         .map_err(|source| AccessError::File { path: path.into(), source })
 }
 
-/// What every client is at a node that checks no roles.
+/// The identity of every client at a node that checks no roles.
 pub(crate) fn unchecked() -> Whoami {
     Whoami {
         name: file::NODE.into(),
@@ -135,7 +136,7 @@ impl Access {
                 self.reload().await;
             }
         };
-        // A disk that hangs keeps no key from expiring.
+        // A separate loop, so that keys expire even while a read of the files hangs.
         let checking = async {
             let mut is_due = false;
             loop {
@@ -169,7 +170,7 @@ impl Access {
         self.directory.load().file.identities.values().any(|it| it.unix_users.contains(&user))
     }
 
-    /// Notes a peer that has no identity.
+    /// Writes a failed login to the audit log.
     pub fn note_stranger(&self, address: SocketAddr, why: &str) {
         let line = json!({ "identity": null, "address": address, "request": "login", "why": why });
         self.audit.note_limited("", "denied", line);

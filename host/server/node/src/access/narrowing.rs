@@ -15,7 +15,7 @@ use zepto_protocol::message::{ReadRequest, Request};
 pub(super) struct Narrowings(Mutex<BTreeMap<String, Narrowing>>);
 
 struct Narrowing {
-    /// The index of the node's view.
+    /// The index of the node's view when the identity lost series.
     index: u64,
     has_new_cut: bool,
 }

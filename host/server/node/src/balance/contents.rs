@@ -63,8 +63,8 @@ pub(crate) async fn compare(
     if !differs || !log.state().version().can_delete() {
         return compared;
     }
-    // One of the two may have been ahead with a deletion. If they cannot agree on that, they
-    // differ.
+    // The owner or the next owner may have been ahead with a deletion, so both catch up. If that
+    // fails, the copies count as different.
     let is_current = log.read_barrier(READ_WITHIN).await.is_ok();
     let view = log.state().view();
     let request = Request::SyncNode { index: view.index() };

@@ -22,7 +22,7 @@ const RETURN_WITHIN: Duration = Duration::from_secs(3);
 /// The calls of a native strategy at this node.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
-    /// Held during a call, from before its note until after that is removed.
+    /// Held from before a call is noted in the control log until the note is removed.
     running: Mutex<()>,
     have_ended: AtomicBool,
 }
@@ -136,7 +136,8 @@ impl Balancer {
         }
     }
 
-    /// The rule for a log that cannot have notes: a missing member may be the strategy's work.
+    /// Fallback for a cluster version that cannot note calls: withholds the strategy while a member
+    /// is missing, because the strategy may have crashed that member.
     async fn check_all_are_there(&self) -> Result<(), Withheld> {
         let loads = self.all_loads(0, 0).await;
         let view = self.log.state().view();
@@ -147,7 +148,8 @@ impl Balancer {
         missing.map_or(Ok(()), |member| Err(Withheld::Missing(member.name.clone())))
     }
 
-    /// A cluster of new programs can have notes in a moment, also one that was just founded.
+    /// Postpones the call if the cluster is about to reach a version that can note calls, as a
+    /// newly founded cluster is.
     async fn check_no_upgrade_is_due(&self) -> Result<(), Withheld> {
         let view = self.log.state().view();
         for member in view.placement().members.iter().filter(|member| member.id != self.node) {

@@ -101,7 +101,7 @@ impl Known {
     }
 }
 
-/// What the leader remembers. A new leader begins without it.
+/// The leader's planning state. It is not replicated, so a new leader starts empty.
 struct Leader<'a> {
     balancer: &'a Balancer,
     planner: Planner,

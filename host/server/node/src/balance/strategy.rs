@@ -75,7 +75,7 @@ impl Strategy {
         Plugin { now, revision, restarts: report.restarts }
     }
 
-    /// Whether it wants nothing to move if it fails.
+    /// Whether the plugin has asked that nothing moves while it fails.
     pub fn stays_on_failure(&self) -> bool {
         self.handle.report.borrow().flags & FLAG_STAY_ON_FAILURE != 0
     }
@@ -108,7 +108,7 @@ impl Strategy {
         balancer.guarded(asking).await?
     }
 
-    /// The question, with its details if the plugin takes that much.
+    /// Encodes the request for a plan, with `details` if they fit the plugin's message limit.
     fn message(
         &self,
         request: &abi::PlanRequest<'_>,

@@ -15,7 +15,8 @@ pub struct HistoryConfig {
     pub max_bytes: Option<Size>,
     /// Bytes that the node fetches from others in a second, and reads to check its files.
     pub bytes_per_s: Option<Size>,
-    /// How long it waits for a member that was stopped, before that one's ticks are copied.
+    /// How long the node waits for a stopped member to restart, before the member's ticks are
+    /// copied.
     pub restart_ms: u64,
 }
 

@@ -5,16 +5,17 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use zepto_transport::waiting::IdlePolicy;
 
-/// What a round without work counts as, in the keys that count rounds.
+/// The duration of an idle round, for converting `spins` and `yields` into times.
 const ROUND: Duration = Duration::from_nanos(250);
 
 /// What the thread of an idle shard does, in this order.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct IdleConfig {
-    /// Microseconds for which it keeps its core.
+    /// Microseconds for which the thread keeps its core.
     pub spin_us: u64,
-    /// Microseconds for which it then yields its core to other threads, while that is cheap.
+    /// Microseconds for which the thread then yields its core to other threads, while that is
+    /// cheap.
     pub yield_us: u64,
     /// Longest sleep without a wakeup, in microseconds.
     pub park_us: u64,
@@ -33,13 +34,14 @@ impl Default for IdleConfig {
 }
 
 impl IdleConfig {
-    /// Shards that have a core each never give it up.
+    /// The settings for pinned shards, which never give up their cores.
     pub fn only_spinning() -> Self {
         Self { spin_us: u64::MAX, ..Self::default() }
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
-        // A printed configuration has the default times beside the rounds.
+        // A default time may accompany a number of rounds, because a printed configuration has
+        // both.
         let default = Self::default();
         let one_spin = self.spins.is_none() || self.spin_us == default.spin_us;
         value("idle.spins", one_spin, || "`spin_us` is set, too; remove `spins`".into())?;

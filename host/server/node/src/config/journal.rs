@@ -11,7 +11,7 @@ use zepto_core::size::Size;
 #[serde(deny_unknown_fields, default)]
 pub struct JournalConfig {
     /// Whether a cluster that this node founds keeps journals. By default it does, unless the node
-    /// is embedded or no snapshots are to return.
+    /// is embedded or automatic restore is off.
     pub enabled: Option<bool>,
     /// The folder, which no other node may use. If it is missing, `journal` in the data directory.
     pub dir: Option<PathBuf>,

@@ -54,7 +54,7 @@ pub struct Config {
     pub ucx_clients: bool,
     /// Memory for ticks.
     pub memory: Size,
-    /// Whether the node touches all of it at its start.
+    /// Whether the node touches all of `memory` at its start.
     pub prefault: bool,
     /// Directory for the node's identity, its incarnation and its control log.
     pub data_dir: PathBuf,
@@ -107,8 +107,8 @@ pub struct Config {
     /// Whether the node is part of another program, whose signal handlers must not change.
     #[serde(skip)]
     pub embedded: bool,
-    /// Whether that program runs the shards, with [`crate::Node::take_rounds`]. If it stops doing
-    /// so, the node sends no heartbeats and is declared dead.
+    /// Whether the embedding program runs the shards, with [`crate::Node::take_rounds`]. If it
+    /// stops doing so, the node sends no heartbeats and is declared dead.
     #[serde(skip)]
     pub polled: bool,
     /// The commit that the program was built from, if it is known. The node only reports it.
@@ -173,13 +173,13 @@ pub struct SnapshotsConfig {
     pub allowed_dirs: Option<Vec<PathBuf>>,
     /// Minutes between two snapshots that the cluster makes by itself.
     pub every_minutes: Option<u32>,
-    /// Number of these snapshots that are kept.
+    /// Number of scheduled snapshots that are kept.
     pub keep: Option<u32>,
     /// Bytes that each node writes per second at most.
     pub bytes_per_s: Option<Size>,
-    /// What returns by itself after the cluster has lost ticks. `stopped`: what the nodes wrote
-    /// when they were stopped. `latest`: also the newest other snapshot, and into a new cluster.
-    /// `never`: nothing.
+    /// What is restored automatically after the cluster has lost ticks. `stopped`: what the nodes
+    /// wrote when they were stopped. `latest`: also the newest other snapshot, and into a new
+    /// cluster. `never`: nothing.
     pub restore: RestorePolicy,
 }
 

@@ -15,11 +15,12 @@ const PARTITIONS_EACH: u64 = 64;
 
 impl Config {
     /// The number of shards: as configured, one for each of `cores`, or what suits this process.
-    /// That follows its affinity and its quota, so a node asks once and sets `shards`.
+    /// The last depends on CPU affinity and quota, which may change, so a node asks once and sets
+    /// `shards`.
     pub fn shard_count(&self) -> u16 {
         self.shards.unwrap_or_else(|| match &self.cores {
             Some(cores) => cores.numbers().len() as u16,
-            // The cores belong to the program.
+            // The cores belong to the program that embeds the node.
             None if !self.chooses_shards() => 1,
             None => self.shards_for(std::thread::available_parallelism().map_or(1, usize::from)),
         })

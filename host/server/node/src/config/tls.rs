@@ -12,11 +12,11 @@ pub use zepto_rpc::secure::TlsMode;
 pub struct TlsConfig {
     /// The certificate of the node, and then those of intermediate authorities.
     pub cert: Option<PathBuf>,
-    /// Its private key.
+    /// The private key of `cert`.
     pub key: Option<PathBuf>,
     /// The authorities of clients and nodes. Without them, only the admin server has TLS.
     pub ca: Option<PathBuf>,
-    /// How far requests and lanes use it.
+    /// How far requests and lanes use TLS.
     pub mode: Option<TlsMode>,
 }
 

@@ -28,7 +28,7 @@ pub(super) fn cores(config: &Config) -> Finding {
     let shards = usize::from(config.shard_count());
     let (needed, usable) = match config.cores.as_ref().map(CoreSet::beside) {
         Some(Err(error)) => return Level::Error.of("cores", error),
-        // Such shards never sleep.
+        // Pinned shards never sleep, so the other threads need one more core.
         Some(Ok(others)) => (shards + 1, shards + others.count()),
         None => (shards, thread::available_parallelism().map_or(1, usize::from)),
     };

@@ -98,7 +98,8 @@ pub fn check_ucx(config: &Config) -> Vec<Finding> {
     report::lines(&transports).into_iter().filter_map(judge).collect()
 }
 
-/// The address that a node would listen on. It is tried with another port.
+/// The address that a node would listen on. The test binds a free port, because a running node may
+/// have the configured one.
 fn own_address(address: &str) -> Result<SocketAddr, StartError> {
     let invalid = |text| BindError::Address { address: address.into(), text };
     Ok(try_addresses(address, invalid, |wanted| {

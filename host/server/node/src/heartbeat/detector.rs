@@ -151,7 +151,7 @@ impl FailureDetector {
             _ => now.after(RETRY_AFTER),
         };
         let due = self.detector.next_change().map_or(heartbeat, |change| change.min(heartbeat));
-        // The detector takes more than an interval between two rounds for a pause of this node.
+        // Wake early: the detector treats a gap of over one interval as a pause of this node.
         due.since(now).min(interval / 2)
     }
 

@@ -19,7 +19,7 @@ impl Opinions {
         self.0.load().get(&node).filter(|seen| seen.incarnation == incarnation).copied()
     }
 
-    /// The time since it was last heard; `None` if it never was.
+    /// The time since a member was last heard; `None` if it never was.
     pub fn silence(&self, node: NodeId, incarnation: Incarnation, now: Nanos) -> Option<Duration> {
         Some(now.since(self.of(node, incarnation)?.heard?))
     }

@@ -1,7 +1,7 @@
-//! Tells recorded heartbeats from those of a member whose clock is wrong.
+//! Tells replayed heartbeats from those of a member whose clock is wrong.
 //!
-//! A node that has not seen a signed heartbeat cannot know it by its number. Its time is old,
-//! though. Such heartbeats count only while their sender also answers pings.
+//! A node that has missed the original cannot detect a replay by its sequence number, only by its
+//! old timestamp. So heartbeats with a wrong time count only while their sender also answers pings.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -16,9 +16,9 @@ use zepto_protocol::ask;
 use zepto_protocol::message::{Request, Response};
 use zepto_rpc::Peers;
 
-/// A heartbeat whose time is nearer to this node's clock needs no ping.
+/// A heartbeat whose timestamp is within this time of this node's clock needs no ping.
 const TIMELY_WITHIN: Duration = Duration::from_secs(5);
-/// How long other heartbeats count without an answer.
+/// How long untimely heartbeats count without an answered ping.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 const PING_EVERY: Duration = Duration::from_secs(1);
 
@@ -33,7 +33,7 @@ pub struct Recordings {
 struct Untimely {
     incarnation: Incarnation,
     asked: Option<Nanos>,
-    /// When that began, or when it was last asked with success.
+    /// When the heartbeats became untimely, or when the last answered ping was sent.
     trusted: Arc<Mutex<Nanos>>,
 }
 

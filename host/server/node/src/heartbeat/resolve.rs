@@ -25,7 +25,8 @@ pub async fn resolve(
 ) {
     let state = Arc::clone(log.state());
     loop {
-        // Not the view's index, which symbols do not change. Read first, so that no view is missed.
+        // The log's index, because new symbols do not advance the view's. Read before the view, so
+        // that no change is missed.
         let index = state.index();
         let view = state.view();
         if let Err(error) = detector.wake() {

@@ -32,8 +32,8 @@ use zepto_store::{Extent, ReadError};
 
 /// Time for which a deletion waits for a partition to become ready, as after a failover.
 const HINDERED_MAX: Duration = Duration::from_secs(3);
-/// Time for which it waits until another copy has repaired one more partition that it cannot count.
-const MENDED_WITHIN: Duration = Duration::from_secs(20);
+/// Time that a deletion waits for the repair of the next partition that is too damaged to count.
+const REPAIRED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Counts the selected ticks, and deletes them unless the request is dry.
 pub(crate) async fn delete(
@@ -62,7 +62,7 @@ fn plain_entry(deletion: Deletion) -> Command {
     Command::Delete(Box::new(deletion))
 }
 
-/// Counts the selected ticks, and deletes them if it `should_delete` with their number.
+/// Counts the selected ticks, and deletes them if `should_delete` accepts their number.
 pub(crate) async fn selected(
     joined: &Joined,
     peers: &Peers,
@@ -83,7 +83,7 @@ pub(crate) async fn selected(
         let cut = cuts.iter().filter(|cut| cut.end > 1);
         let cut = cut.map(|cut| (cut.partition, cut.end)).collect();
         let deletion = Deletion { selector: selector.clone(), cut, seen, ticks };
-        // Otherwise a node has failed meanwhile.
+        // If the cut no longer holds, a node has failed meanwhile: try again.
         if decide(joined, peers, deletion, entry, until).await?.is_ok() {
             return Ok(deleted);
         }
@@ -116,7 +116,8 @@ pub(crate) async fn below(
     Err(refused(Refusal::Offline, &format!("no ticks are deleted: {why}")))
 }
 
-/// Steps 2 to 4. The inner error is a partition whose cut no longer holds.
+/// Syncs the journals, proposes the deletion, and waits for all members. The inner error is a
+/// partition whose cut no longer holds.
 async fn decide(
     joined: &Joined,
     peers: &Peers,
@@ -143,7 +144,7 @@ async fn decide(
     }
 }
 
-/// The deletions after an index, once this node has applied the log up to another one.
+/// The deletions after `index`, once this node has applied the log up to `applied`.
 pub(crate) async fn after(
     log: &Log,
     index: u64,
@@ -218,7 +219,7 @@ async fn collect_cuts(
             answer.map_err(|error| (of_member(&owner.name, &error), error))
         };
         let owners = owners.iter().filter_map(|owner| placement.member(*owner));
-        let patience = if placement.copies > 1 { MENDED_WITHIN } else { HINDERED_MAX };
+        let patience = if placement.copies > 1 { REPAIRED_WITHIN } else { HINDERED_MAX };
         for answer in join_all(owners.map(ask)).await {
             match answer {
                 Ok(Response::Cut(told)) if !told.is_empty() => {
@@ -265,7 +266,7 @@ pub(crate) async fn cut(
             named.entry(view.partition(selector.table, symbol)).or_default().push((symbol, symbol));
         }
         let cuts = ends.into_iter().filter_map(|(partition, end)| {
-            // Otherwise it has moved away.
+            // A partition that cannot be read up to `end` has moved away.
             let reader = port_of(&shards, partition).reader();
             let copy = reader
                 .extent(partition, end)

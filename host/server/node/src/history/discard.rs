@@ -2,7 +2,7 @@
 
 use super::History;
 use crate::journal::sync::{self, AGAIN_AFTER, STUCK_MAX, left};
-use crate::journal::verify::{missing, unmended};
+use crate::journal::verify::{missing, unrepaired};
 use crate::service::refusal::{catch_up, refused};
 use tokio::time::{Instant, sleep};
 use zepto_cluster::topology::Member;
@@ -15,7 +15,8 @@ use zepto_rpc::HandlerError;
 use zepto_shard::ShardCommand;
 
 impl History {
-    /// All shards know of the loss before the journal forgets it: owners tell their subscribers.
+    /// Gives up the damaged ticks. All shards know of the loss before the journal forgets it:
+    /// owners tell their subscribers.
     pub(super) async fn discard(
         &self,
         is_dry: bool,
@@ -38,7 +39,7 @@ impl History {
                     &format!("node {name} may have the damaged ticks; start it, or remove it"),
                 ));
             }
-            if !is_searching && unmended(joined, &all).await {
+            if !is_searching && unrepaired(joined, &all).await {
                 break all;
             }
             if is_searching {
@@ -74,7 +75,7 @@ impl History {
         Ok(HistoryAnswer::Discard(ticks, first))
     }
 
-    /// Fails if a checkpoint that is awaited since some time still finds no room.
+    /// Fails if the disk still has no room for a checkpoint `STUCK_MAX` after `since`.
     fn check_room(&self, since: Instant, purpose: &str) -> Result<(), HandlerError> {
         if since.elapsed() > STUCK_MAX && self.journal.get().and_then(Journal::blocked).is_some() {
             let why = format!(

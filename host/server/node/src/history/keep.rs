@@ -127,7 +127,7 @@ impl History {
             tables.into_iter().filter_map(|it| Some((it, last_ns(keep.of(it))?)))
         {
             let selector = Selector::new(table, None, 0..=last_ns);
-            // Any deletion interrupts scans.
+            // Skip a deletion of no ticks, because every deletion interrupts scans.
             let should_delete = |ticks| !is_dry && ticks > 0;
             let deleted =
                 delete::selected(&self.joined, peers, &selector, should_delete, &entry, until);
@@ -160,7 +160,7 @@ impl History {
             .ok_or_else(|| refused(Refusal::NotReady, "no node is active yet"))
     }
 
-    /// The answers of the running members, if these have all partitions.
+    /// Asks all running members. Fails if an offline partition prevents a deletion.
     async fn ask_all(&self, request: HistoryRequest, until: Instant) -> Result<Vec<HistoryAnswer>> {
         let view = self.joined.log.state().view();
         let request = Request::History(request);

@@ -38,7 +38,7 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Starts its tasks.
+    /// Creates the history of a member, and starts its background tasks.
     pub fn start(
         config: &Config,
         local: &Arc<Local>,

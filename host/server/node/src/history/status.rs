@@ -43,7 +43,8 @@ impl History {
         status
     }
 
-    /// The growth comes from event times, so restarts and loads of old days do not change it.
+    /// The status with event times and growth. The growth comes from event times, so restarts and
+    /// loads of old days do not change it.
     pub(super) async fn status_with_times(&self) -> Result<HistoryStatus, HandlerError> {
         let mut status = self.status();
         let (oldest, newest) = self

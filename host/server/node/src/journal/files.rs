@@ -16,12 +16,12 @@ const CHECK_WITHIN: Duration = Duration::from_secs(10);
 const REWRITE_WITHIN: Duration = Duration::from_mins(10);
 /// Time for the last checkpoint. Without it, the log has the ticks.
 const CHECKPOINT_WITHIN: Duration = Duration::from_secs(3);
-/// Time between two questions whether they are written.
+/// Poll interval while a stopping node waits for its files to be written.
 const POLL_EVERY: Duration = Duration::from_millis(20);
 
 impl NodeJournal {
-    /// Has lost files written again, and saves the names of new symbols. Returns whether all files
-    /// were checked. Blocks on the disk.
+    /// Triggers a rewrite of lost files, and saves the names of new symbols. Returns whether all
+    /// files were checked. Blocks on the disk.
     pub(super) fn check_files(&self, symbols: u32) -> bool {
         let Some(journal) = self.journal.get() else { return false };
         let mut lost = Vec::new();

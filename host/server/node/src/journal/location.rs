@@ -35,7 +35,8 @@ pub(super) fn noted(data_dir: &Path) -> Option<PathBuf> {
     fs::read_to_string(data_dir.join(NOTE)).ok().filter(|dir| !dir.is_empty()).map(PathBuf::from)
 }
 
-/// When a file of a journal was last written, in nanoseconds since 1970. Its replay reports errors.
+/// When a file of a journal was last written, in nanoseconds since 1970. Errors are ignored here,
+/// because the replay reports them.
 pub(crate) fn last_written_ns(dir: &Path) -> Option<u64> {
     let times =
         fs::read_dir(dir).ok()?.filter_map(|file| file.ok()?.metadata().ok()?.modified().ok());
@@ -68,7 +69,7 @@ impl Location {
         OpenError::Replay { dir: self.dir.clone(), source }
     }
 
-    /// Any other error of the journal.
+    /// Wraps a journal error from outside the replay with the folder's path.
     pub fn failed(&self, source: JournalError) -> OpenError {
         OpenError::Journal { dir: self.dir.clone(), source }
     }

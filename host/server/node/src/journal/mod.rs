@@ -104,7 +104,7 @@ impl NodeJournal {
         self.journal.get()
     }
 
-    /// Once the start has locked the folder, it stays locked as long as this lives.
+    /// Once the start has locked the folder, it stays locked as long as the returned guard lives.
     pub fn guard(&self) -> FolderGuard {
         self.location.guard()
     }

@@ -47,7 +47,9 @@ impl NodeJournal {
         failure: &NodeFailure,
     ) -> Result<(), StartError> {
         let state = Arc::clone(log.state());
-        // The log that is gone may have been on the other side of a fork.
+        // At a fork, a survivor went on without the majority, and the two sides may have named
+        // later ids differently. A lost control log may have been on either side, so only names
+        // from before the first fork are certain.
         let fork = state.view().placement().recovery.forks.first().copied();
         let sure =
             fork.filter(|_| replayed.has_new_log).map_or(state.symbols_len(), |it| it.symbols);
@@ -69,8 +71,8 @@ impl NodeJournal {
     }
 
     /// Gives a control log that went backward the names that only the journal has. Otherwise new
-    /// symbols would get their ids, and their ticks. Returns whether there were any: then another
-    /// call has to show that no producer was faster.
+    /// symbols would get their ids, and their ticks. Returns whether there were any. If so, call it
+    /// again: that fails if a producer's new symbol has taken one of the ids meanwhile.
     async fn restore_symbols(
         self: &Arc<Self>,
         found: &Arc<Found>,
@@ -104,8 +106,8 @@ impl NodeJournal {
         Ok(true)
     }
 
-    /// Saves the first `count` names of a control log that its operator will have to move away.
-    /// Without them, their ticks would get placeholders.
+    /// Saves the log's first `count` names in the journal when a fork keeps the node from joining.
+    /// The operator will have to move the log away, and ticks without names would get placeholders.
     pub async fn save_names(
         self: &Arc<Self>,
         log: &Log,

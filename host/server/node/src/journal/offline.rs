@@ -24,7 +24,7 @@ const STORE_BYTES: u64 = 1 << 50;
 
 /// The journal of a node that does not run.
 pub struct OfflineJournal {
-    /// Its folder.
+    /// The folder of the journal.
     pub dir: PathBuf,
     pub(super) folder: Arc<Folder>,
     pub(super) salvage: Salvage,
@@ -149,7 +149,7 @@ impl OfflineJournal {
                 take(block)
             })?;
         }
-        // Indexes count damaged ticks, too.
+        // Replace the count from the indexes, which includes damaged ticks, by the number read.
         report.tables.entry(table).and_modify(|counted| *counted = ticks);
         Ok(report)
     }

@@ -12,7 +12,7 @@ use zepto_cluster::recovery::disks::{DiskReport, DiskState};
 use zepto_control::{Command, ControlLog};
 use zepto_journal::Journal;
 
-/// Proposes what the log does not have yet.
+/// Proposes the state of this node's disk, if the control log does not have it yet.
 pub(super) async fn update(own: &NodeJournal, joined: &Joined, full: &mut FullDisk) {
     let log = &joined.log;
     let view = joined.log.state().view();

@@ -96,7 +96,7 @@ impl Starting {
         Replayed { found: Arc::clone(&self.found), last_symbol, has_new_log: self.has_new_log }
     }
 
-    /// Checks that the journal is not that of another cluster than this one.
+    /// Checks that the journal does not belong to a cluster other than `cluster`.
     pub fn check_cluster(&self, journal: &NodeJournal, cluster: u128) -> Result<(), StartError> {
         let checked = self.found.check_cluster(cluster);
         checked.map_err(|error| StartError::Journal(journal.location.failed(error)))
@@ -135,7 +135,8 @@ impl NodeJournal {
                 .writer
                 .set_clock_jump(|age| local.started.margin_ns(local.env.now(), wall_ns, age));
             if log.state().view().placement().journals.has_history {
-                // The manifest may be from before, and retention must not run in the replay.
+                // The manifest may predate the switch to history, and retention must not run in the
+                // replay.
                 store.writer.keep_history();
             }
             on_own_thread(failure, move || {
@@ -259,7 +260,7 @@ impl NodeJournal {
                 .iter()
                 .flat_map(|OpenedShard { parts, .. }| parts.recorder.holed(&parts.producers)),
         );
-        // As in the join, the others may need this node for a majority.
+        // Only an embedded node gives up: the others may need this node for a majority.
         let until = config.embedded.then(|| Instant::now() + OFFER_WITHIN);
         let replayed = starting.replayed();
         let proposing = async {

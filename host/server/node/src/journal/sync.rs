@@ -18,7 +18,7 @@ use zepto_shard::ShardCommand;
 
 /// Pause before members are asked again.
 pub(crate) const AGAIN_AFTER: Duration = Duration::from_millis(50);
-/// Time for a disk without any room. A node whose copies others can take ends sooner.
+/// Longest wait for a completely full disk. A node whose copies others can take ends sooner.
 pub(crate) const STUCK_MAX: Duration = Duration::from_secs(8);
 
 /// The time in which an answer still reaches the caller before its deadline.
@@ -33,7 +33,8 @@ pub(crate) async fn shards(shards: &[ShardPort], index: u64, within: Duration) -
     matches!(timeout(within, try_join_all(asked)).await, Ok(Ok(_)))
 }
 
-/// The same for this node and an index of the log. Returns whether the cluster keeps journals.
+/// Waits until this node has applied the log up to `index` and synced its ticks. Returns whether
+/// the cluster keeps journals.
 pub(crate) async fn node(
     joined: &Joined,
     journal: &NodeJournal,
@@ -59,7 +60,7 @@ pub(crate) async fn node(
     }
 }
 
-/// Ends once the journal cannot write, and the node has not ended for that.
+/// Completes once a full disk blocks the journal's log. Checks every `STUCK_MAX`.
 async fn stays_stuck(journal: &NodeJournal) {
     loop {
         sleep(STUCK_MAX).await;
@@ -69,7 +70,7 @@ async fn stays_stuck(journal: &NodeJournal) {
     }
 }
 
-/// The same for all members that take part.
+/// Waits until all members that take part have applied the log up to `index` and synced.
 pub(crate) async fn members(
     joined: &Joined,
     peers: &Peers,
@@ -92,8 +93,8 @@ pub(crate) async fn members(
             }
             Some((name, error)) => of_member(&name, &error),
             None => {
-                // A member may have come that has ticks by now, or another incarnation has
-                // answered.
+                // Check the members again: a new one may have ticks by now, or one may have
+                // restarted.
                 catch_up(&joined.log, left(until)).await?;
                 if incarnations(state.view().placement()) == incarnations(view.placement()) {
                     return Ok(());

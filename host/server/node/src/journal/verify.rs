@@ -1,4 +1,4 @@
-//! Has the files of the journal read, regularly and on request, and tells what is damaged.
+//! Scrubs the files of the journal, regularly and on request, and reports damage.
 
 use super::NodeJournal;
 use crate::context::Joined;
@@ -16,7 +16,7 @@ use zepto_rpc::HandlerError;
 use zepto_shard::ShardCommand;
 use zepto_store::cold::Bounds;
 
-/// Seconds until the first reading, and between two. A start does not read every byte.
+/// Seconds until the first scrub, and between two scrubs. A start does not read every byte.
 const FIRST_AFTER_S: u64 = 600;
 const EVERY_S: u64 = 24 * 3_600;
 const WITH_HISTORY_EVERY_S: u64 = 7 * EVERY_S;
@@ -25,7 +25,7 @@ const CHECKPOINT_EVERY_S: u64 = 600;
 /// Groups of missing ticks in an answer, and symbols of each.
 const GROUPS_MAX: usize = 100;
 const SYMBOLS_MAX: usize = 16;
-const UNMENDED: &str = "damaged times cannot be read until another copy has \
+const UNREPAIRED: &str = "damaged times cannot be read until another copy has \
     mended them; if none has them, first run `zepto-host history discard`";
 
 type Holes = Vec<(PartitionId, Bounds)>;
@@ -38,7 +38,8 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// Call it every second. With fewer copies, a file may have become the only one with its ticks.
+    /// Starts the scrubs and checkpoints that are due; called every second. With fewer copies, a
+    /// file may have become the only one with its ticks.
     pub fn step(&mut self, own: &NodeJournal, journal: &Journal, second: u64, copies: u8) {
         let is_reading = journal.findings().pace.is_some();
         if core::mem::replace(&mut self.was_reading, is_reading) && !is_reading {
@@ -77,7 +78,7 @@ impl NodeJournal {
         if begins {
             journal.scrub(Pace::Fast);
         }
-        // In this order, because damage shows in one after the other.
+        // Read in the order in which damage passes through these states, so that none is missed.
         let pace = journal.findings().pace;
         let is_rewriting = journal.is_rewriting();
         let has_room = journal.blocked().is_none();
@@ -91,20 +92,21 @@ impl NodeJournal {
             mut given_up,
             ..
         } = journal.findings();
-        let is_repairing = is_rewriting || !unmended(joined, &cold_holes).await;
+        let is_repairing = is_rewriting || !unrepaired(joined, &cold_holes).await;
         if pace.is_none() && bytes > 0 {
             *self.verified.locked() = Some(Instant::now());
         }
         if !cold_holes.is_empty() {
             errors.extend(damaged.drain(..).map(|name| format!("{name} is damaged")));
-            errors.push(UNMENDED.into());
+            errors.push(UNREPAIRED.into());
         }
         if is_rewriting && !has_room {
             errors.extend(damaged.drain(..).map(|name| format!("{name} is damaged")));
             let why = "its disk has no room to write damaged files again; free space there";
             errors.push(self.location.describe(&why));
         }
-        // An operator clears the record once the ticks are back.
+        // Report discarded ticks only while their loss is on record. An operator clears the record
+        // once the ticks are back.
         let view = joined.log.state().view();
         let losses = || view.placement().recovery.losses.iter();
         given_up.retain(|(id, _)| losses().any(|loss| loss.partitions.contains(*id)));
@@ -123,18 +125,18 @@ impl NodeJournal {
     }
 }
 
-/// Whether the shards have asked all running copies for some cold holes, in vain.
-pub(crate) async fn unmended(joined: &Joined, holes: &Holes) -> bool {
+/// Whether repair has failed: the shards have asked all running copies for the `holes`.
+pub(crate) async fn unrepaired(joined: &Joined, holes: &Holes) -> bool {
     let asked = joined
         .shards
         .iter()
         .filter(|_| !holes.is_empty())
-        .map(|port| port.ask(ShardCommand::Unmended));
+        .map(|port| port.ask(ShardCommand::Unrepaired));
     let in_vain = Vec::from_iter(join_all(asked).await.into_iter().flatten().flatten());
     holes.iter().all(|hole| in_vain.contains(hole))
 }
 
-/// The number of the ticks in holes that are lost or not, and the first of them.
+/// Counts the ticks in holes, and describes the first groups. The flag marks holes as lost.
 pub(crate) fn missing(
     joined: &Joined,
     all: impl IntoIterator<Item = (bool, Holes)>,

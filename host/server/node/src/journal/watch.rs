@@ -21,11 +21,11 @@ use zepto_shard::ShardCommand;
 
 /// Longest time between two checks whether journals were switched on.
 const CHECK_EVERY: Duration = Duration::from_secs(60);
-/// Time between two looks at the disk.
+/// Time between two polls of the disk, which this file calls looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Looks between two checks of the files.
 const LOOKS_PER_CHECK: u64 = 2;
-/// Looks after which a node ends that other nodes wait for, and that cannot write at all.
+/// A node that cannot write at all ends after this many looks, if other nodes wait for it.
 const STUCK_LOOKS_MAX: u32 = 3;
 /// Time for one write or sync. A disk that takes longer has failed.
 const HUNG_AFTER: Duration = Duration::from_secs(30);
@@ -125,7 +125,7 @@ impl DiskWatch {
             journal.fail("its disk has no room even to hand the partitions over");
         }
         self.schedule.step(own, &journal, look, state.view().placement().copies);
-        // A disk that hangs gets one question at a time.
+        // Only one check runs at a time, so that a hung disk does not pile up blocked threads.
         self.looking.try_join_next();
         if self.looking.is_empty() {
             let is_due = look >= self.next_check;
@@ -141,7 +141,8 @@ impl DiskWatch {
     }
 }
 
-/// A new cluster does so within moments, and should not write its first ticks twice.
+/// Waits until the cluster version allows journal format 2. A new cluster gets there within
+/// moments, and should not write its first ticks twice.
 async fn allows_format_2(joined: &Joined) {
     let state = joined.log.state();
     while let (index, Format::One) = (state.index(), Format::of(state.version())) {

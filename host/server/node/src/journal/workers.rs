@@ -16,14 +16,14 @@ use zepto_journal::{Checkpointer, Journal, Syncer, Worker, Writer};
 /// cannot starve: the writer waits for one that is far behind.
 const NICER: i32 = 10;
 
-/// Those who work for one shard.
+/// The three journal workers of one shard.
 pub(super) struct Workers {
     pub writer: Writer,
     pub syncer: Syncer,
     pub checkpointer: Checkpointer,
 }
 
-/// Dropping it tells the threads to end.
+/// The journal's threads. Dropping this value tells them to end.
 #[derive(Default)]
 pub(super) struct WorkerThreads {
     stop: Arc<AtomicBool>,

@@ -36,7 +36,7 @@ pub(crate) async fn propose_with_retry<E>(
     }
 }
 
-/// The same for a command that does not depend on the placement.
+/// Like [`propose_with_retry`], for a command that does not depend on the placement.
 pub(crate) async fn propose_fixed(
     log: &impl ControlLog,
     within: Duration,

@@ -112,7 +112,8 @@ fn check_name(
         return Ok(());
     }
     let text = format!("another node has just joined as {:?}; try again", request.name);
-    // It may be an earlier process of the same node. The next attempt asks whether that still runs.
+    // The name's new holder may be an earlier process of the same node. The next attempt checks
+    // whether that process still runs.
     Err(refused(Refusal::NotReady, &text))
 }
 
@@ -141,7 +142,8 @@ async fn reason_in_use(
         Err(_) => {
             let seen = me?.1.of(member.id, member.incarnation);
             let heard = seen.is_some_and(|seen| seen.opinion == Opinion::Alive);
-            // The node itself may have been too slow to answer at its old address. It asks again.
+            // The joining node may itself be at the old address and slow to answer, so let it
+            // retry.
             heard.then(|| {
                 Rejection::new(
                     Refusal::NotReady,

@@ -48,7 +48,7 @@ async fn differs(log: &Log, local: &Local, voter: &str) -> Option<bool> {
         let answer = ask(Request::HashAt(own.index)).await;
         return Some(matches!(answer, Some(Response::Hash(Some(hash))) if hash != own.hash));
     }
-    // A member has applied its own join, so any log that is as long must have that, too.
+    // A member has applied its own join, so a log that is as long and lacks the join has forked.
     let member = view.placement().member(other.node);
     let lacks_join = member.is_some_and(|it| it.incarnation < other.incarnation);
     Some(state.hash_at(other.topology_index).map_or(lacks_join, |it| it != other.topology_hash))
@@ -59,8 +59,8 @@ pub(super) fn has_caused(error: &StartError, log: &Log) -> bool {
     log.has_forked() || matches!(error, StartError::Forked | StartError::CatchUp(_))
 }
 
-/// Has the `status` of the other nodes tell of the fork: their answers may lack the ticks of this
-/// one.
+/// Reports the fork to the other voters for their `status`: their answers may lack this node's
+/// ticks.
 pub(super) async fn report(log: &Log, local: &Local, data_dir: &Path) {
     let dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.into());
     let node = local.name.clone();

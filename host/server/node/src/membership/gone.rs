@@ -16,7 +16,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(60);
 pub(crate) async fn forget(log: Log, peers: Peers, consensus: Peers) {
     let state = Arc::clone(log.state());
     loop {
-        // Read first, so that no view is missed.
+        // Read the index before the view, so that no change is missed.
         let mut index = state.index();
         let view = state.view();
         let members: BTreeSet<&str> =

@@ -115,7 +115,7 @@ struct Round<'a> {
     settings: &'a OwnSettings,
     /// The nodes to ask: seeds, peers of the log, and nodes that these name.
     nodes: Vec<String>,
-    /// How many of them were called.
+    /// How many of `nodes` were called.
     asked: usize,
 }
 
@@ -136,7 +136,7 @@ impl<'a> Round<'a> {
     }
 
     fn add(&mut self, address: String) {
-        // This node may have the former address of another one.
+        // Skip this node's own address, which may be listed as the former address of another node.
         let is_new = address != self.request.address && !self.nodes.contains(&address);
         if is_new && self.nodes.len() < PEERS_MAX {
             self.nodes.push(address);
@@ -227,7 +227,7 @@ impl<'a> Round<'a> {
         }
     }
 
-    /// What the log of this node has about it.
+    /// This node's weight and zone according to its local control log.
     fn logged_settings(&self) -> Option<MemberSettings> {
         let view = self.log.state().view();
         settings_of(view.placement(), |member| member.name == self.request.name)

@@ -46,13 +46,13 @@ pub struct Abandoned {
     pub partitions: Vec<PartitionId>,
     /// Why the node did not wait longer.
     pub why: Cause,
-    /// Their ticks, if the node has written them.
+    /// The snapshot of the partitions' ticks, if the node has written one.
     pub saved: Option<Saved>,
-    /// Whether the node has tried to write them, and could not.
+    /// Whether the node has tried to write a snapshot, and could not.
     pub is_refused: bool,
-    /// Whether the journal of the node has them.
+    /// Whether the journal of the node has all ticks of the partitions.
     pub is_journaled: bool,
-    /// Whether it has at least those that it could write.
+    /// Whether the journal has at least the ticks that it could write.
     pub has_journal: bool,
 }
 

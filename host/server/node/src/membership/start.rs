@@ -37,7 +37,7 @@ const PROPOSE_WITHIN: Duration = Duration::from_millis(PROPOSE_MS);
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(30);
 /// Time for nodes with older programs to join a cluster that this node has founded.
 const OLDER_JOIN_WITHIN: Duration = Duration::from_secs(10);
-/// Time between two checks whether they have.
+/// Poll interval while the founder waits for nodes with older programs to join.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 
 /// What other nodes may ask for before this one is a member.
@@ -136,7 +136,7 @@ async fn enter_with(
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
     let Entrant { config, local, joining, observer, journal } = entrant;
     let known = data_dir.cluster();
-    // Before it talks to other voters, which might elect it.
+    // Check for a fork before consensus talks to other voters, which might elect this node.
     fork::check(&log, local).await?;
     joining.log.get_or_init(|| log.clone());
     joining.checked.set(()).map_err(|_| StartError::Log("it was opened twice".into()))?;
@@ -242,7 +242,7 @@ pub(crate) async fn activate_first(
         return Ok(());
     }
     match propose_fixed(log, PROPOSE_WITHIN, Command::Activate { node, incarnation }).await {
-        // Another starting node has heard this one, and proposed the same.
+        // Another starting node has heard this one, and proposed its activation first.
         Outcome::Refused { why: Reason::Topology(_), .. } => Ok(()),
         // The leader has just failed. This node may be needed to elect the next one.
         Outcome::Refused { why: Reason::NoLeader(_), .. } | Outcome::Unknown(_) => Ok(()),
@@ -281,7 +281,7 @@ fn request(config: &Config, local: &Local, cluster: Option<u128>, voter: u64) ->
         incarnation: local.incarnation,
         address: local.address.clone(),
         shards: config.shard_count(),
-        // Set for each attempt.
+        // Weight and zone are filled in for each attempt to join.
         weight: 0,
         zone: String::new(),
         cluster,

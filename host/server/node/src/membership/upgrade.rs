@@ -41,8 +41,8 @@ async fn raise(me: NodeId, log: &Log, peers: &Peers, logged: &mut Vec<NodeId>) -
         }
     }
     let known = |member: &Member| known.get(&member.id).copied();
-    // Only a partition that has begun empty again inherits an unfinished restore. An offline one
-    // does so in a moment, since all nodes answer.
+    // Only a partition that has begun empty again inherits an unfinished restore. So the upgrade
+    // waits for offline partitions, which begin empty soon, since all nodes answer.
     let restores = &log.state().snapshots().unwrap_or_default().restores;
     let is_early = view.placement().offline().any(|partition| restores.is_unfinished(partition));
     match upgrade(log.state().version(), Version::NEWEST, view.placement(), known) {

@@ -52,7 +52,8 @@ pub(crate) fn start(
 async fn watch_self(log: Log, me: NodeId, incarnation: Incarnation, failure: NodeFailure) {
     let state = log.state();
     loop {
-        // Not the view's index, which symbols do not change. Read first, so that no view is missed.
+        // The log's index, because new symbols do not advance the view's. Read before the view, so
+        // that no change is missed.
         let index = state.index();
         let is_over = state.view().placement().member(me).is_some_and(|member| {
             member.incarnation > incarnation
@@ -181,7 +182,7 @@ impl Membership {
         let Some(member) = joining((node, incarnation)) else { return false };
         let answer = ask(&self.peers, &member.address, &Request::Ping, PROPOSE_WITHIN).await;
         let (may_run, is_early) = match answer {
-            // A node tells its number only once it is about to send heartbeats.
+            // A node answers with the id 0 until it is about to send heartbeats.
             Ok(Response::Pong { node, incarnation: own }) => {
                 (own == incarnation, node == NodeId(0))
             }
@@ -197,7 +198,7 @@ impl Membership {
                 slow.last_seen = now;
             }
         }
-        // Its first heartbeat may be on its way.
+        // Allow a grace period: the member's first heartbeat may be on its way.
         self.starting.get(&(node, incarnation)).is_some_and(|slow| {
             slow.first_seen.elapsed() < START_WITHIN
                 && slow.last_seen.elapsed() < Profile::DEFAULT.dead_after
@@ -225,7 +226,7 @@ impl Membership {
     async fn propose(&self, command: Command) {
         match self.log.propose(command, PROPOSE_WITHIN).await {
             Outcome::Committed { .. } => {}
-            // Another node has proposed the same.
+            // Another node has proposed the same change.
             Outcome::Refused { why: Reason::InFlight(_) | Reason::Topology(_), .. } => {}
             Outcome::Refused { why, .. } => {
                 tracing::warn!(%why, "a proposal about a member was refused")

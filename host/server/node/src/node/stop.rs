@@ -29,7 +29,7 @@ const SETTLE_WITHIN: Duration = Duration::from_millis(200);
 /// that it has begun.
 const BROKEN_WAIT: Duration = Duration::from_millis(500);
 
-/// Time for the threads and tasks to end. What they have promised is already done.
+/// Time for the threads and tasks to end. Ticks and requests are dealt with in earlier phases.
 const END_WITHIN: Duration = Duration::from_secs(10);
 
 /// How a node stopped.
@@ -191,11 +191,13 @@ async fn save(
     abandoned: &mut Abandoned,
     interrupt: impl Future<Output = ()>,
 ) {
-    // The caller does not wait any longer, or the journal has the ticks.
+    // No snapshot if the stop was interrupted, or if the journal has the ticks and no snapshot
+    // folder is configured.
     if abandoned.why == Cause::Interrupted || (abandoned.is_journaled && !snapshots.is_configured) {
         return;
     }
-    // The cluster goes on and relies on these ticks, so the default folder takes them.
+    // If the other nodes have no room, the cluster goes on and relies on these ticks. They are then
+    // saved even without a configured folder.
     if !snapshots.is_configured && abandoned.why != Cause::NoRoom {
         tracing::info!("to keep ticks while all nodes are off, set `dir` under [snapshots]");
         return;

@@ -9,7 +9,7 @@ use zepto_core::lock::Lock;
 use zepto_core::refusals::Refusals;
 use zepto_protocol::message::{Activity, ActivitySample};
 
-/// The oldest first.
+/// Recent samples of the shards' counters, the oldest first.
 #[derive(Default)]
 pub(super) struct Samples(Mutex<VecDeque<Sample>>);
 
@@ -32,7 +32,7 @@ impl Sample {
 }
 
 impl Samples {
-    /// Never returns.
+    /// Takes samples at a fixed interval. Never returns.
     pub async fn run(self: Arc<Self>, joined: Joined) {
         loop {
             self.push(Sample::take(&joined));

@@ -26,7 +26,7 @@ pub(crate) fn run_worker(
 ) -> Result<(), StartError> {
     let failure = tasks.failure();
     let directory = data_dir.path().to_owned();
-    // The worker runs as long as the log has an owner, and the observer is one.
+    // A weak reference: the worker runs until the log is dropped, and the observer holds the log.
     let observer = Arc::downgrade(observer);
     tasks.thread("zepto-log", move |_| {
         if let (Err(error), Some(observer)) = (worker.run(), observer.upgrade()) {
@@ -58,7 +58,8 @@ async fn watch_log(log: Log, observer: Arc<Observer>, directory: PathBuf, failur
     lose_log(&observer, &failure, why);
 }
 
-/// Ends the node, which would miss all later decisions, unless it is the only one and has ticks.
+/// Handles a failed control log. Ends the node, which would miss all later decisions, unless it is
+/// the only node and has ticks.
 fn lose_log(observer: &Observer, failure: &NodeFailure, why: String) {
     let Some(Membership { joined, snapshots }) = observer.member.get() else {
         return failure.end_node(why);

@@ -49,13 +49,13 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
                 | Event::AutoRestoreWaits(_)
                 | Event::Deploy(_, _, Stage::RolledBack { .. } | Stage::Unwanted)
                 | Event::AutoRestoreCancelled(_) => tracing::warn!(index, "{text}"),
-                // There are many of these; `log_balance` reports the result.
+                // These events are frequent; `log_balance` reports the result.
                 Event::Moved { .. }
                 | Event::Filling { .. }
                 | Event::Filled { .. }
                 | Event::Dropped { .. }
                 | Event::Interned { .. } => tracing::debug!(index, "{text}"),
-                // `losses::log` reports the ticks that do not return.
+                // `losses::log` reports the ticks that are not restored.
                 Event::DataLost { .. }
                 | Event::AutoRestoreEnded
                 | Event::JournalOn
@@ -91,7 +91,8 @@ pub(crate) async fn log_balance(log: Log) {
     let state = log.state();
     let mut progress = Progress::default();
     loop {
-        // Not the view's index, which symbols do not change. Read first, so that no view is missed.
+        // The log's index, because new symbols do not advance the view's. Read before the view, so
+        // that no change is missed.
         let index = state.index();
         let (view, (balancing, jobs)) = state.view_with_jobs();
         let placement = view.placement();

@@ -12,7 +12,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Refused requests that need no line: a change of voters refuses a few, and they are repeated.
 const REQUESTS_ORDINARY: u64 = 10;
 
-/// Never returns.
+/// Logs new refusals at a fixed interval. Never returns.
 pub(super) async fn log_refusals(server: Arc<ServerTally>, shards: Vec<ShardPort>) {
     let mut before = refused(&server, &shards);
     loop {

@@ -141,7 +141,8 @@ impl Observer {
     }
 }
 
-/// Counts the ticks of all partitions again and again, so that a loss has a number. Never returns.
+/// Counts the ticks of all partitions again and again, so that a loss can be reported with its
+/// size. Never returns.
 async fn count_ticks(balancer: Arc<Balancer>, emptied: Arc<EmptiedPartitions>) {
     let mut counts = tokio::time::interval(COUNT_EVERY);
     counts.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -26,8 +26,8 @@ impl Observer {
         Some(format!("{name} has made no progress for {} ms", time.as_millis()))
     }
 
-    /// Why only a restart helps, unless that may cost ticks. A node whose ticks others have ends by
-    /// itself.
+    /// Why the node needs a restart; `None` also if a restart may lose ticks. A node whose ticks
+    /// have other copies ends by itself.
     pub(crate) fn needs_restart(&self) -> Option<String> {
         let joined = self.joined()?;
         let is_safe = self.storage.journal.is_sound() || store_counters(&joined.shards).rows == 0;

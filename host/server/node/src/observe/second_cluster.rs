@@ -39,13 +39,13 @@ impl Sighting {
     }
 }
 
-/// Never returns.
+/// Regularly checks whether a missing member runs in another cluster. Never returns.
 pub(super) async fn search(sighting: Arc<Sighting>, joined: Joined, secret: Option<ClusterSecret>) {
     loop {
         sleep(SEARCH_EVERY).await;
         let view = joined.log.state().view();
         let Some(own) = view.placement().member(joined.node) else { continue };
-        // Without a majority, no member is declared dead.
+        // Suspects count, too: without a majority, no member is declared dead.
         let is_missing =
             |it: &&Member| it.state == MemberState::Dead || joined.opinions.suspects(it);
         let missing = view.placement().members.iter().filter(is_missing);
@@ -64,7 +64,7 @@ async fn visit(
     secret: Option<&ClusterSecret>,
 ) -> Option<SecondCluster> {
     let found = identify(address, secret, ANSWER_WITHIN).await?;
-    // A node with another id has only been given a free address.
+    // A node with another id is unrelated: it only reuses the address.
     let second = found.cluster.filter(|it| *it != first && found.name.as_ref() == Some(name))?;
     let node = name.clone();
     let seed = own.address.clone();

@@ -6,7 +6,7 @@
 //! The ids that count are those that the nodes tell, not those of discovery. Earlier releases
 //! compare their own id with those of discovery. Where these differ, such a node may ask for
 //! promises although its id is not the lowest, or not ask although it is. So a node gives way to
-//! one that has a promise, and takes the turn of one that does not ask.
+//! one that has a promise, and founds in place of one that does not ask.
 
 use super::Seeds;
 use super::identify::{Who, name_of};
@@ -71,7 +71,7 @@ pub(crate) async fn may_found(
     let mut logged: Option<Instant> = None;
     let mut seen: Option<(Vec<_>, Instant)> = None;
     loop {
-        // In this order, since the list is published before the report is.
+        // Read the report first: the list is published before it, and so is at least as new.
         let report = local.plugins.get().and_then(|all| report_of(all));
         let has_answer = report.as_ref().is_some_and(|report| report.answered.is_some());
         let listed = seeds.listed();

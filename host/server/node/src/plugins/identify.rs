@@ -1,5 +1,5 @@
-//! Tells which node is behind an entry of discovery. Its id may be any text, and one node may have
-//! several addresses, so only the handshake with the address says who is there.
+//! Tells which node is behind an entry of discovery. The entry's id may be any text, and one node
+//! may have several addresses, so only the handshake with the address says who is there.
 
 use crate::context::Local;
 use core::time::Duration;

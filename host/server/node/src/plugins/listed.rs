@@ -22,7 +22,7 @@ const RESOLVE_WITHIN: Duration = Duration::from_secs(2);
 /// Consecutive checks that must find a member dead and not listed before it is removed.
 const CHECKS: u32 = 3;
 
-/// Removes such members while this node leads the log.
+/// Removes dead members that discovery does not list, while this node leads the log.
 pub(crate) async fn forget_unlisted(log: Log, mut nodes: Listed) {
     let mut pending = Vec::new();
     while pause(&mut nodes).await {
@@ -48,7 +48,8 @@ async fn pause(nodes: &mut Listed) -> bool {
     }
 }
 
-/// Removes members that were found often enough. Returns the others, with their number of checks.
+/// Removes members that were found dead and unlisted `CHECKS` times. Returns the others, with their
+/// number of checks.
 async fn check(log: &Log, listed: &[Discovered], before: &[(String, u32)]) -> Vec<(String, u32)> {
     let members = log.state().view().placement().members.to_vec();
     let is_missing = |member: &&Member| {

@@ -53,7 +53,8 @@ impl FoundZone {
             return own.zone();
         }
         let zoned = entries.iter().filter(|entry| entry.zone().is_some());
-        // The pool of the node is for members, and discovery may list others.
+        // A separate connection pool: the node's pool is for members, and discovery may list
+        // others.
         let hello = || Hello::new(Identity::client("zepto"));
         let peers = Peers::new(zepto_protocol::config(self.secret.clone()), random(), hello);
         let named = zoned.clone().find(|entry| entry.id == this.name);

@@ -135,7 +135,8 @@ impl<L: ControlLog> Coordinator<L> {
                     (owner, Err(failure)) => drop(failed.insert(owner, failure)),
                 }
             }
-            // The view may have changed meanwhile. Complete in the earlier view is enough.
+            // The view may have changed meanwhile. Answers that are complete in the earlier view
+            // suffice.
             if gathered.missing(&view).is_empty() {
                 return Ok(self.with_names(gathered.rows(&view), Vec::new()));
             }

@@ -28,7 +28,7 @@ use zepto_shard::ShardCommand;
 use zepto_transport::mailbox::Supervisor;
 use zepto_transport::waiting::{Agent, Carries, IdlePolicy, Poller, Waiter, Watched};
 
-/// Time without a query after which a connection makes room for others.
+/// Time without a query after which a connection is closed, to make room for others.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// Gives the thread its connections.
@@ -43,7 +43,7 @@ struct Connection {
     query: Option<Begun>,
     used: Option<Nanos>,
     _place: OwnedSemaphorePermit,
-    /// The place among those of its identity.
+    /// The permit that counts this connection against its identity's limit.
     own: Option<Permit>,
 }
 
@@ -82,7 +82,7 @@ impl DirectQueries {
             new,
             connections: Vec::new(),
         };
-        // It has no core of its own, so it never spins for longer than by default.
+        // The thread has no core of its own, so it never spins for longer than by default.
         let most = IdlePolicy::default();
         let idle = IdlePolicy {
             spin: idle.spin.min(most.spin),

@@ -86,7 +86,7 @@ impl Scan {
         is_right.then(|| read_unchanged(&reader, self.partition, self.held, || Ok(part)))
     }
 
-    /// The same read, which gives up cold ticks at a deadline.
+    /// Makes this scan stop reading cold ticks at a deadline.
     pub fn until(self, deadline: Instant) -> Self {
         Self { reader: until(&self.reader, deadline), ..self }
     }
@@ -143,7 +143,8 @@ impl Owner {
         Ok(scan)
     }
 
-    /// The same without the replicas. It also returns whether they have to confirm the read.
+    /// Like [`Self::series`], but does not ask the replicas. Also returns whether they have to
+    /// confirm the read.
     pub(super) fn check(
         &self,
         table: u16,

@@ -1,7 +1,8 @@
 //! An owner's part of a partial answer.
 //!
 //! Replicas confirm that an owner has not been replaced. One silent node has replicas of nearly
-//! every owner, and would silence them all. So here the control log may confirm it instead.
+//! every owner, and would block all their answers. So here the control log may confirm the
+//! ownership instead.
 
 use super::owner::Owner;
 use crate::log::Log;
@@ -50,7 +51,8 @@ impl Owner {
         Ok(view)
     }
 
-    /// The ends of those of some partitions that this node owns in such a view.
+    /// The ends of the `asked` partitions that this node owns in a view from
+    /// [`Self::confirmed_view`].
     pub fn ends_in(&self, view: &View, asked: &Partitions) -> ReadAnswer {
         let ends = cut::ends(view, self.me, asked, |id| port_of(&self.shards, id).reader());
         ReadAnswer::Ends { index: view.index(), ends: cut::with_base_epochs(view, &ends) }

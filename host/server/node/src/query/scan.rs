@@ -56,7 +56,7 @@ impl Owner {
         Ok(encoded)
     }
 
-    /// Leaves out the names that this node has not applied yet.
+    /// Fills in the symbol names of a page, except those that this node has not applied yet.
     fn name(&self, Page { block, summaries, .. }: &mut Page) {
         let of_block = block.series.iter_mut().map(|series| (series.symbol, &mut series.name));
         let of_summaries = summaries.iter_mut().map(|(_, symbol, name, _)| (*symbol, name));

@@ -13,7 +13,7 @@ use zepto_protocol::message::Emptied;
 /// Losses that a status shows.
 const KEPT: usize = 16;
 
-/// What this node has seen since its start.
+/// The losses that this node has seen since its start.
 #[derive(Debug, Default)]
 pub struct EmptiedPartitions(Mutex<Seen>);
 
@@ -23,7 +23,7 @@ struct Seen {
     from: u64,
     partitions: u64,
     ticks: u64,
-    /// The last ones, the newest first.
+    /// The last losses, the newest first.
     last: VecDeque<Arc<Loss>>,
     /// By index: when this node first found a loss on record that had no time yet.
     noticed_ms: BTreeMap<u64, u64>,
@@ -87,7 +87,7 @@ impl EmptiedPartitions {
         self.all().iter().map(|loss| report(loss)).collect()
     }
 
-    /// Those of them, and of the record, that have kept ticks.
+    /// The losses that only shortened partitions, whether seen by this node or recorded in the log.
     pub(crate) fn shortened(&self, placement: &Placement) -> Vec<Emptied> {
         let mut all = self.recorded(placement);
         let seen = self.all().into_iter().filter(|one| !all.contains(one));

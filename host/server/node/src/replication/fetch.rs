@@ -32,7 +32,7 @@ struct Limit {
 }
 
 impl Limit {
-    /// Waits for the time that a page has taken up. Its copy asks for the next one only then.
+    /// Sleeps for the time that a page costs at the rate limit, which delays the next fetch.
     async fn wait(&self, page: &Page) {
         if let Some(Size(bytes_per_s)) = self.bytes_per_s {
             let _turn = self.turn.lock().await;
@@ -111,7 +111,7 @@ async fn request(
                 return Err(NoPage::Later);
             }
         };
-    // Any longer, and the shard would ask for the same page again.
+    // Throttle for at most `FETCH_MS`: after that, the shard would ask for the page again.
     if tokio::time::timeout(Duration::from_millis(FETCH_MS), limit.wait(&page)).await.is_err() {
         tracing::debug!("a page exceeds the limit of bytes in a second");
     }

@@ -46,7 +46,7 @@ const DROP_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// Pause before the same lane is opened again.
 const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
-/// Whether a cluster version has something, and the command that lets a shard use it.
+/// Whether a cluster version has a feature, and the command that lets a shard use it.
 #[derive(Clone, Copy)]
 struct Feature {
     is_known: fn(Version) -> bool,
@@ -73,7 +73,7 @@ pub struct Replication {
     log: Log,
     /// This node's shards.
     shards: Vec<ShardPort>,
-    /// What opens the lanes of each.
+    /// For each shard, what opens its lanes to replicas.
     lanes: Vec<OutgoingLanes>,
     /// Connections to other nodes.
     peers: Peers,
@@ -341,7 +341,8 @@ impl Replication {
                 Decision::NotTaken
             }
             Outcome::Refused { why, .. } => {
-                // A node that has left may run for minutes, while its hooks upload.
+                // `Outdated` is not logged: a node that has left may run for minutes while its
+                // hooks upload.
                 if !matches!(
                     why,
                     Reason::Topology(zepto_cluster::topology::Refused::Outdated { .. })

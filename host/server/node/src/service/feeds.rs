@@ -30,9 +30,10 @@ pub(crate) async fn keep(
     position: FeedPosition,
     until: Instant,
 ) -> Result<Response, HandlerError> {
-    if position.rows > 0
-        && sync::cluster(joined, peers, until).await?
-        && joined.log.state().with_topology(|topology| is_overtaken(topology, &position))
+    // Nothing is synced in a cluster without journals.
+    let is_synced = position.rows > 0 && sync::cluster(joined, peers, until).await?;
+    if is_synced
+        && joined.log.state().with_topology(|topology| is_less_reliable(topology, &position))
     {
         let why = "partitions have lost ticks since the feed began, so its earlier position stays";
         return Err(refused(Refusal::Malformed, why));
@@ -49,10 +50,10 @@ pub(crate) async fn keep(
     Ok(Response::FeedPositionKept)
 }
 
-/// Whether the sync came after a loss of power that has spared the rows of the kept position. The
-/// next feed continues exactly from that one. From this one, it would have to guess which of the
-/// absent rows were deleted.
-fn is_overtaken(Topology { placement, feeds, .. }: &Topology, position: &FeedPosition) -> bool {
+/// Whether a power loss may have taken rows of the new `position`, but has spared those of the
+/// stored position. The next feed can continue exactly from the stored position. From the new one,
+/// it would have to guess which absent rows were deleted.
+fn is_less_reliable(Topology { placement, feeds, .. }: &Topology, position: &FeedPosition) -> bool {
     !position.is_whole(placement)
         && feeds.iter().any(|kept| kept.feed == position.feed && kept.is_whole(placement))
 }
@@ -64,7 +65,9 @@ pub(crate) async fn writers(log: &Log, within: Duration) -> Result<Response, Han
     Ok(older.unwrap_or_else(|| Response::Writers(all())))
 }
 
-/// Carries out the step of a writer.
+/// Commits the step by which a client takes, renews or gives up a producer name or the lease on a
+/// table, or saves its position. Answers with what `holder` holds afterwards; after a `Take` also
+/// with its last sequence number in each partition.
 pub(crate) async fn step(
     joined: &Joined,
     peers: &Peers,
@@ -94,7 +97,8 @@ pub(crate) async fn step(
         Some((writer.clone(), if takes { numbers.clone() } else { Numbers::new() }))
     });
     if takes && held.as_ref().is_some_and(|(writer, _)| matches!(writer.scope, Scope::Lease(_))) {
-        // The comparison must see all ticks that earlier holders will ever store.
+        // The new holder compares its rows with the stored ticks. So every owner must have fenced
+        // the earlier holders first, or their last ticks could arrive after that.
         sync::members(joined, peers, index, until).await?;
     }
     Ok(Response::Writer(held))

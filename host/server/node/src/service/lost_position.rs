@@ -20,7 +20,7 @@ use zepto_rpc::{HandlerError, Peers};
 use zepto_shard::ShardCommand;
 
 /// Refuses a name if a loss on record has taken ticks from before its position. Losses from before
-/// its last holder were checked when that one came.
+/// its last holder were checked when that holder took the name.
 pub(super) async fn check(
     joined: &Joined,
     peers: &Peers,
@@ -42,8 +42,8 @@ pub(super) async fn check(
     if at_risk.is_empty() || !state.version().checks_named_producers() {
         return Ok(());
     }
-    // A power cut is a loss, too, but spares the ticks before a position. The log knows only of the
-    // last loss of a partition whether it was one.
+    // A power cut is a loss, too, but spares the ticks before a position. The log knows the cause
+    // only for a partition's last loss, so ask the owners.
     let stored = ask_owners(placement, peers, writer.producer, until).await?;
     if let Some(partition) = at_risk.keys().find(|partition| !stored.contains_key(partition)) {
         return Err(refused(Refusal::NotReady, &format!("no node serves partition {partition}")));

@@ -108,7 +108,7 @@ impl Service {
         self.local.access.as_ref().map(|access| access.caller(peer)).transpose()
     }
 
-    /// The same for a peer that may open a lane.
+    /// Identifies a peer like [`Self::caller`], and checks that it may open the lane.
     fn opener(&self, peer: &PeerInfo, lane: &LaneKind) -> Result<Option<Caller>, Rejection> {
         self.caller(peer)?.map(|caller| caller.check_lane(lane).map(|()| caller)).transpose()
     }
@@ -127,7 +127,7 @@ impl Service {
         let peers = &local.peers;
         let left = deadline.saturating_duration_since(Instant::now());
         let response = match request {
-            // Read.
+            // Requests that read.
             Request::Ping => Response::Pong {
                 node: member.map_or(NodeId(0), |joined| joined.node),
                 incarnation: local.incarnation,
@@ -202,7 +202,7 @@ impl Service {
                 Response::Loads(Box::new(self.parts()?.balancer.load(window_ms, symbols).await))
             }
 
-            // Write.
+            // Requests that write.
             Request::Intern { names } => {
                 let ids = match caller.filter(|it| it.role() < Role::Producer) {
                     Some(reader) => existing(log()?, &names, reader, left).await?,
@@ -220,7 +220,7 @@ impl Service {
                 Response::Synced { has_journal: sync::cluster(joined()?, peers, deadline).await? }
             }
 
-            // Operate.
+            // Requests of operators.
             Request::Operate(what) => {
                 operate::check_survivors(log()?, peers, &what, deadline).await?;
                 let left = deadline.saturating_duration_since(Instant::now());
@@ -235,7 +235,7 @@ impl Service {
                 Response::Plugin(plugins::answer(local.plugins.get(), request).await?)
             }
 
-            // Peer.
+            // Requests of other nodes.
             Request::Bootstrap { name, claims } => {
                 Response::FoundingState(self.joining.founding.answer(&name, claims))
             }
@@ -243,7 +243,7 @@ impl Service {
                 let me = member.map(|joined| (joined.node, &joined.opinions));
                 admit::handle_join(self.open_log()?, me, peers, request).await?
             }
-            // No limit of other requests may delay it.
+            // No limit of other requests may delay consensus.
             Request::Consensus(message) => {
                 let answer = self.open_log()?.handle(message).await;
                 Response::Consensus(
@@ -292,7 +292,7 @@ impl Service {
                 Response::Contents(contents::read(&joined()?.shards, &of).await)
             }
 
-            // The group depends on what is inside.
+            // Requests whose group (read, write, operate or peer) depends on their content.
             Request::DeleteBelow(deletion) => {
                 delete::below(joined()?, peers, *deletion, deadline).await?
             }

@@ -187,7 +187,8 @@ fn command_of(
     })
 }
 
-/// A member without weight gets no copy back after a restart, and ticks wait for all their copies.
+/// Refuses weight 0 if too few members would be left for the copies. A member without weight gets
+/// no copy back after a restart, and ticks wait for all their copies.
 fn check_weight(placement: &Placement, member: &Member, weight: u16) -> Result<(), HandlerError> {
     let others = placement.members.iter().filter(|other| other.id != member.id);
     let rest = others.filter(|other| other.can_hold()).count();

@@ -68,7 +68,8 @@ pub(crate) async fn forward(
         Err(AskError::Unsupported(_)) => {
             Ok(Response::Version { cluster: state.version(), program: Version::NEWEST }.encode())
         }
-        // The reader would take these for the answer of this node, and ask other nodes to forward.
+        // Report `Offline`: the reader would blame these refusals on this node, and ask other nodes
+        // to forward.
         Err(AskError::Refused { reason: Refusal::NotReady | Refusal::Draining, text }) => {
             Err(refused(Refusal::Offline, &text))
         }

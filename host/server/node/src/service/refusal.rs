@@ -42,7 +42,7 @@ pub(crate) fn unread(error: ReadError) -> Rejection {
     Rejection::new(Refusal::Offline, error.to_string())
 }
 
-/// The error of a member for the text of another refusal, which adds a reason of its own.
+/// Formats a member's error without its refusal code, for use inside another refusal.
 pub(crate) fn of_member(name: &str, error: &AskError) -> String {
     match error {
         AskError::Refused { text, .. } => format!("node {name}: {text}"),

@@ -11,7 +11,7 @@ use zepto_core::symbols::SymbolError;
 use zepto_protocol::message::{ReadAnswer, Restriction};
 use zepto_rpc::HandlerError;
 
-/// Names that a page of a list looks at. The log waits meanwhile.
+/// Most names examined for one page of a list, because the topology is locked meanwhile.
 const LOOKED_AT_MAX: u32 = 1 << 17;
 
 /// The ids of names, in their order. Only new names need an entry in the log.

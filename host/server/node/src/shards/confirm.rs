@@ -67,10 +67,10 @@ pub async fn confirm(
     ask_shards(shards, by_shard(replicated, shards.len())).await
 }
 
-/// As [`confirm`], for all these partitions.
+/// Like [`confirm`], but also asks about partitions without another copy.
 ///
 /// # Errors
-/// The same.
+/// `NotReady` if a replica does not confirm the ownership.
 pub async fn ask_shards(
     shards: &[ShardPort],
     by_shard: Vec<Vec<PartitionId>>,

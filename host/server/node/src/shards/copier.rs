@@ -9,16 +9,16 @@ use tokio::sync::{mpsc, oneshot};
 
 /// How much nicer than the shard the thread is.
 const NICER: i32 = 10;
-/// Jobs in its queue. Further callers wait.
+/// Jobs in the thread's queue. Further callers wait.
 const JOBS_MAX: usize = 64;
 
-/// The interface of one such thread.
+/// The handle of a shard's copier thread.
 pub struct Copier {
     jobs: mpsc::Sender<Box<dyn FnOnce() + Send>>,
     thread: Thread,
     /// Bytes of the chunks that were sent to other nodes.
     pub sent_bytes: AtomicU64,
-    /// Bytes of those that came from them.
+    /// Bytes of the chunks that were received from other nodes.
     pub received_bytes: AtomicU64,
 }
 

@@ -59,7 +59,7 @@ impl ShardPort {
         self.view_index.load(Ordering::Relaxed)
     }
 
-    /// How often the shard found work after a sleep that nobody had ended.
+    /// How often the shard found work after a sleep that ended without a wakeup.
     pub fn missed_wakeups(&self) -> u64 {
         self.missed_wakeups.load(Ordering::Relaxed)
     }

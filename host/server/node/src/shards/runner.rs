@@ -180,7 +180,8 @@ impl waiting::Agent for Runner {
         self.agent.sleep_max().min(count)
     }
 
-    /// Counts work that was handed over without a wakeup. One that is only late does not count.
+    /// Counts work that was handed over without a wakeup. A wakeup that is only late does not
+    /// count.
     fn overslept(&mut self) -> usize {
         let before = self.agent.handed_over();
         let is_polling = self.agent.needs_polling();

@@ -63,8 +63,8 @@ fn resolve(path: &Path) -> io::Result<PathBuf> {
 }
 
 impl Snapshots {
-    /// The configured base directory, and those in which the nodes have completed a snapshot. To
-    /// name a directory that they refuse gives a client no access to it.
+    /// The configured base directory, and those in which the nodes have completed a snapshot. A
+    /// client thus gains no access to a directory by naming it in a snapshot that is refused.
     pub(super) fn accepted_bases(&self) -> BTreeSet<PathBuf> {
         let known = self.known();
         let complete = known.iter().filter(|one| matches!(one.stage, Stage::Complete { .. }));

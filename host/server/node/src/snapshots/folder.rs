@@ -15,7 +15,7 @@ use zepto_snapshot::SnapshotError;
 use zepto_snapshot::directory::{self, Survey};
 use zepto_snapshot::manifest::Manifest;
 
-/// The file in the data directory.
+/// The file in the data directory that stores [`Kept`].
 const FILE: &str = "snapshots.json";
 
 /// What a node keeps in its data directory about its snapshots.
@@ -24,7 +24,7 @@ const FILE: &str = "snapshots.json";
 pub(super) struct Kept {
     /// When it first ran with scheduled snapshots: milliseconds since 1970, UTC.
     pub scheduled_since_ms: Option<u64>,
-    /// Index of the first stop that a program has written which rotates them.
+    /// Log index of the first stop snapshot written by a release that rotates stop snapshots.
     pub rotating_since: Option<u64>,
     pub receipts: Receipts,
 }
@@ -150,7 +150,7 @@ impl Snapshots {
             saved
         };
         let absence = |name: &str| match unreadable.iter().find(|(other, _)| other == name) {
-            // It is there, and the attempt to send it names the damage.
+            // A damaged snapshot counts as present: the attempt to send it reports the damage.
             Some((_, error)) if !is_refused(error) => None,
             _ => error.clone().or_else(|| Some(self.not_there(name))),
         };

@@ -45,8 +45,8 @@ pub(super) async fn run(snapshots: Arc<Snapshots>) {
     }
 }
 
-/// Ends what earlier incarnations of this node have left; the first time also what the log does not
-/// know any more. Returns false if it has to try again.
+/// Publishes or removes the hidden snapshots that earlier incarnations have left; with `is_first`,
+/// also those that the log has forgotten. Returns false if a retry is needed.
 async fn clean_up(snapshots: &Snapshots, known: &Known, is_first: bool) -> bool {
     let mut left = Vec::new();
     let mut is_done = true;
@@ -54,7 +54,7 @@ async fn clean_up(snapshots: &Snapshots, known: &Known, is_first: bool) -> bool 
         let from = base.clone();
         match blocking(move || directory::unfinished(&from)).await {
             Ok(names) => left.extend(names.into_iter().map(|name| (base.clone(), name))),
-            // Another one may have been named by mistake.
+            // Retry only for the configured directory: another may have been named by mistake.
             Err(_) => is_done &= base != snapshots.base,
         }
     }

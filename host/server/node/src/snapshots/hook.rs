@@ -1,5 +1,5 @@
-//! Asks the plugins with snapshot hooks whether a snapshot may begin or return, and tells them
-//! which files this node has written, and the end.
+//! Asks the plugins with snapshot hooks whether a snapshot may begin or be restored, and tells them
+//! which files this node has written, and how the snapshot has ended.
 
 use super::kept::Kept;
 use super::part::Work;
@@ -151,7 +151,7 @@ impl Hook {
     }
 }
 
-/// All such plugins of the node.
+/// All plugins of the node that have snapshot hooks.
 pub(super) struct Hooks {
     pub all: Vec<Arc<Hook>>,
     has_told_stop: AtomicBool,
@@ -166,7 +166,7 @@ impl Hooks {
         Self { all: all.collect(), has_told_stop: AtomicBool::new(false) }
     }
 
-    /// The complete snapshots in the folders have changed.
+    /// Makes all hooks list the folders again, because the complete snapshots have changed.
     pub(super) fn look_again(&self) {
         self.all.iter().for_each(|hook| hook.kept.look_again());
     }
@@ -178,7 +178,7 @@ impl Hooks {
         self.veto(EV_SNAP_BEGIN, snap.write_with(&details)).await
     }
 
-    /// Asks whether the ticks of a snapshot may return.
+    /// Asks whether the ticks of a snapshot may be restored.
     ///
     /// # Errors
     /// The veto.
@@ -210,14 +210,14 @@ impl Hooks {
         join_all(asked).await.into_iter().flatten().next()
     }
 
-    /// Tells that this node has written its part, which is still hidden.
+    /// Tells the hooks that this node has written its part, which is still hidden.
     pub(super) async fn tell_prepared(&self, snapshot: &Snapshot, work: &Work, node: &str) {
         let hidden = directory::partial(&work.base, &work.name);
         let snap = with_files(snapshot, &work.base, &hidden, &work.part(node).files);
         self.tell(EV_SNAP_PREPARED, PluginStatus::Ok, snap).await;
     }
 
-    /// Tells how a snapshot has ended.
+    /// Tells the hooks how a snapshot has ended.
     pub(super) async fn tell_end(&self, snapshot: &Snapshot, work: &Work, node: &str) {
         let (event, status, files) = match &snapshot.stage {
             Stage::Complete { .. } => (EV_SNAP_COMMIT, PluginStatus::Ok, work.part(node).files),
@@ -227,7 +227,8 @@ impl Hooks {
         self.tell(event, status, with_files(snapshot, &work.base, &visible, &files)).await;
     }
 
-    /// Tells that this node has written the snapshot of its stop, and whether it is visible.
+    /// Tells the hooks that this node has written the snapshot of its stop, and whether it is
+    /// visible.
     pub(super) async fn tell_stop(&self, manifest: &Manifest, base: &Path, is_visible: bool) {
         let (event, directory) = if is_visible {
             (EV_SNAP_COMMIT, base.join(&manifest.name))

@@ -19,7 +19,7 @@ use zepto_plugin::manager::{NoReply, State};
 use zepto_plugin::runner::{Delivery, since};
 use zepto_snapshot::directory;
 
-/// Time between two rounds of questions, and the same while the node stops.
+/// Time between two rounds of questions, while the node runs and while it stops.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 const ASK_AT_STOP_EVERY: Duration = Duration::from_millis(100);
 /// Time after which the folders are listed again: one may have been mounted meanwhile.
@@ -30,17 +30,20 @@ const SINCE_MINOR: u16 = since(EV_SNAP_KEPT);
 /// Which snapshots a hook needs.
 #[derive(Default)]
 pub(super) struct Kept {
-    /// The directories that it does not need any more.
+    /// The directories that the hook does not need any more.
     released: Mutex<BTreeSet<PathBuf>>,
-    /// The others, the newest first, each with its question. Locked for a round.
+    /// The directories not yet released, the newest first, each with its question. Locked for a
+    /// round.
     waiting: tokio::sync::Mutex<VecDeque<(PathBuf, Vec<u8>)>>,
     /// The directories of `waiting`, each with its last failure. Reports do not wait for a round.
     shown: Mutex<BTreeMap<PathBuf, Option<String>>>,
-    /// The directories about which it cannot be asked, and why.
+    /// The directories about which the hook cannot be asked, and why.
     unreadable: Mutex<BTreeMap<PathBuf, String>>,
-    /// Whether it has ever needed a snapshot. A hook that only forbids some misses none.
+    /// Whether the hook has ever needed a snapshot. If not, it only vetoes, and unreadable
+    /// snapshots are not part of its backlog.
     has_needed: AtomicBool,
-    /// Its number of errors when the last snapshot at which it had failed was released or deleted.
+    /// The hook's error count when the last snapshot at which it had failed was released or
+    /// deleted.
     errors_overcome: Mutex<Option<u64>>,
     /// Whether `waiting` has every snapshot in the folders that is not released.
     is_listed: AtomicBool,
@@ -51,11 +54,11 @@ pub(super) struct Kept {
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
     pub waiting: u64,
-    /// Those of them at which it has failed.
+    /// The number of waiting snapshots at which the hook has failed.
     pub failing: u64,
-    /// One of these failures.
+    /// The error of one failing snapshot.
     pub why: Option<String>,
-    /// Whether its last error is that of a failure which is over.
+    /// Whether the hook's last error belongs to a failure that is over.
     pub has_recovered: bool,
 }
 
@@ -64,14 +67,14 @@ pub(crate) struct Backlog {
 enum Round {
     /// The hook needs nothing.
     Done,
-    /// It works on a snapshot, or waits for a failure to pass.
+    /// The hook works on a snapshot, or waits for a failure to pass.
     Busy,
-    /// It fails for now, whether or not it works on an older snapshot.
+    /// The hook fails for now, whether or not it works on an older snapshot.
     Failing,
 }
 
 impl Kept {
-    /// The complete snapshots in the folders have changed.
+    /// Requests a new listing, because the complete snapshots in the folders have changed.
     pub fn look_again(&self) {
         self.is_listed.store(false, Ordering::Release);
         self.changed.notify_one();
@@ -79,7 +82,7 @@ impl Kept {
 }
 
 impl Hook {
-    /// Whether it may still need the files in a directory.
+    /// Whether the hook may still need the files in a directory.
     pub fn may_need(&self, directory: &Path) -> bool {
         let report = self.handle.report.borrow();
         let is_heard = matches!(report.state, State::Running | State::Probation)
@@ -87,7 +90,7 @@ impl Hook {
         report.minor >= SINCE_MINOR && is_heard && !self.kept.released.locked().contains(directory)
     }
 
-    /// The directories that it has not released, each with its last failure.
+    /// The directories that the hook has not released, each with its last failure.
     fn unfinished(&self) -> BTreeMap<PathBuf, Option<String>> {
         let mut all = self.kept.shown.locked().clone();
         if self.kept.has_needed.load(Ordering::Relaxed) {
@@ -134,7 +137,7 @@ pub(super) async fn run(snapshots: Arc<Snapshots>, hook: Arc<Hook>) {
                 other.map(|report| report.sha256.clone())
             }
         };
-        // Another version may need what this one did not.
+        // A new version of the plugin may need snapshots that the old version has released.
         let Ok(other) = other else { return };
         version = other;
         kept.released.locked().clear();

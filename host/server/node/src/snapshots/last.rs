@@ -1,7 +1,7 @@
-//! What a node writes when it is stopped as one of the last, so that its ticks return.
+//! What a node writes when it is stopped as one of the last, so that its ticks can be restored.
 //!
-//! [`zepto_cluster::controllers::stop`] decides what. When the nodes start again, each partition
-//! returns from where it has the most ticks ([`zepto_cluster::recovery::restore`]).
+//! [`zepto_cluster::controllers::stop`] decides what. When the nodes start again, each partition is
+//! restored from the snapshot with most of its ticks ([`zepto_cluster::recovery::restore`]).
 
 use super::Snapshots;
 use super::error::{Stop, WorkError};
@@ -35,11 +35,11 @@ const LOG_EVERY: Duration = Duration::from_secs(5);
 /// The snapshot that a node has written at its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Saved {
-    /// Its ticks.
+    /// The number of ticks in the snapshot.
     pub ticks: u64,
-    /// Its directory.
+    /// The directory of the snapshot.
     pub path: PathBuf,
-    /// Partitions that are not in it, because their ticks were still returning from other files.
+    /// Partitions left out, because they were still being restored from other files.
     pub returning: usize,
 }
 
@@ -102,7 +102,7 @@ impl Snapshots {
         let path = base.join(&manifest.name);
         self.hooks.tell_stop(&manifest, &self.base, false).await;
         let name = manifest.name.clone();
-        // It is complete. If it stays hidden, the next start makes it visible.
+        // The snapshot is complete. If it stays hidden, the next start makes it visible.
         match blocking(move || directory::publish(&base, &name)).await {
             Ok(true) => {
                 self.hooks.tell_stop(&manifest, &self.base, true).await;

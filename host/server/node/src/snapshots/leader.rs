@@ -25,12 +25,12 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 const WORK_WITHIN: Duration = Duration::from_secs(60);
 /// Shortest pause between two checks of a running snapshot.
 const POLL_EVERY: Duration = Duration::from_millis(50);
-/// Longest time between two checks whether one is due.
+/// Longest time between two checks whether a snapshot is due.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Pause after a snapshot of the cluster was given up. It doubles with each further one, so that a
 /// plugin that allows none for hours is not asked all the time.
 const AGAIN_AFTER_MS: u64 = 60_000;
-/// Shortest pause after a veto with a time.
+/// Shortest pause after a veto that names a time to try again.
 const VETO_MS_MIN: u64 = 10_000;
 /// Time after the start of a node in which other nodes may be starting, too.
 const SETTLED_MS: u64 = 30_000;
@@ -86,8 +86,8 @@ fn is_due(due_ms: u64, every_ms: u64, now_ms: u64) -> bool {
     due_ms <= now_ms || due_ms - now_ms > every_ms.saturating_add(CLOCKS_DIFFER_MS)
 }
 
-/// Whether ticks are returning, or may be about to. Just after a start, the log still counts on
-/// nodes that have stopped.
+/// Whether an automatic restore runs, or may be about to begin. Just after a start, the log still
+/// counts on nodes that have stopped.
 fn is_early(snapshots: &Snapshots) -> bool {
     let view = snapshots.log.state().view();
     let is_heard = |member: &Member| {

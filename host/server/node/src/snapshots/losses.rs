@@ -1,4 +1,4 @@
-//! Tells the ticks of emptied partitions apart: they are returning, back, or lost.
+//! Classifies the ticks of emptied partitions: being restored, restored, or lost.
 
 use super::Snapshots;
 use crate::log::{propose_note, wait};
@@ -20,24 +20,24 @@ use zepto_protocol::message::{Gaps, RecoveryReport};
 
 /// Longest time between two checks for losses.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// Time in which the leader begins a restore, in a cluster of a version without returns. The log of
-/// such a cluster does not tell that nothing returns.
+/// Time in which the leader begins a restore, in a cluster below `Version::RETURNS`. The log of
+/// such a cluster does not tell that nothing will be restored.
 const BEGINS_WITHIN: Duration = PATIENCE.saturating_mul(2);
 
-/// What a node knows at one moment.
+/// What a node knows about losses and restores at one moment.
 struct Sight {
     view: Arc<View>,
     known: Arc<Known>,
-    /// The newest first.
+    /// The losses that this node has seen, the newest first.
     emptied: Vec<Arc<Loss>>,
-    /// Those of the log, the newest first.
+    /// The losses recorded in the control log, the newest first.
     recorded: Vec<Loss>,
-    /// What this node expected to return while the cluster had an older version.
+    /// Partitions that this node expected to be restored while the cluster had an older version.
     expected: Partitions,
     has_returns: bool,
-    /// Whether this node is set up to bring ticks back. If not, they are lost until a part says
-    /// otherwise.
-    may_return: bool,
+    /// Whether this node is set up for automatic restore. If not, ticks count as lost until a part
+    /// of a restore covers them.
+    may_auto_restore: bool,
     now_ms: u64,
 }
 
@@ -57,7 +57,7 @@ impl Sight {
             emptied,
             expected: snapshots.expected.locked().clone(),
             has_returns,
-            may_return: snapshots.may_return() && state.version().keeps_snapshots(),
+            may_auto_restore: snapshots.may_auto_restore() && state.version().keeps_snapshots(),
             now_ms: snapshots.env.wall_ms(),
         }
     }
@@ -76,7 +76,8 @@ impl Sight {
         if self.has_returns {
             return auto_restores.awaits(partition).is_some_and(|awaited| {
                 auto_restores.parts_of(partition).next().is_some()
-                    || (self.may_return && (!awaited.is_mixed || is_expected || emptying.is_some()))
+                    || (self.may_auto_restore
+                        && (!awaited.is_mixed || is_expected || emptying.is_some()))
             });
         }
         let base_epoch = placement.assignment(partition).map_or(0, |one| one.base_epoch.0);
@@ -84,12 +85,12 @@ impl Sight {
             Duration::from_millis(self.now_ms.saturating_sub(one.at_ms)) < BEGINS_WITHIN
         };
         restores.is_returning(partition, base_epoch)
-            || (self.may_return
+            || (self.may_auto_restore
                 && !restores.has_begun(partition, base_epoch)
                 && (is_expected || emptying.is_some_and(is_recent)))
     }
 
-    /// The partitions whose ticks have not all returned since an entry emptied them.
+    /// The partitions whose ticks have not all been restored since an entry emptied them.
     fn lost<'a>(&'a self, one: &'a Loss) -> impl Iterator<Item = PartitionId> + 'a {
         one.partitions.iter().filter(move |partition| {
             self.last_emptying(*partition).is_some_and(|last| last.index == one.index)
@@ -156,7 +157,7 @@ impl Snapshots {
         }
     }
 
-    /// When partitions last lost ticks that do not return: milliseconds since 1970, UTC. Zero if
+    /// When partitions last lost ticks that are not restored: milliseconds since 1970, UTC. Zero if
     /// this node has seen no such loss.
     pub(crate) fn lost_ms(&self) -> u64 {
         Sight::of(self).losses(None, u64::MAX).first().map_or(0, |one| one.at_ms)

@@ -9,11 +9,11 @@
 //! * [`folder`]: what is in this node's folder, and what should be.
 //! * [`tidy`]: deletes snapshots whose ticks are in newer ones.
 //! * [`hook`]: asks the plugins with snapshot hooks.
-//! * [`kept`]: which snapshots they still need.
-//! * [`veto`]: their veto as a text, with the time to begin again.
+//! * [`kept`]: which snapshots the hooks still need.
+//! * [`veto`]: a hook's veto as a text, with the time to begin again.
 //! * [`last`]: what a node writes when it is stopped as one of the last.
-//! * [`auto_restore`]: brings that back when the nodes start again.
-//! * [`losses`]: which ticks of emptied partitions are returning, and which are lost.
+//! * [`auto_restore`]: restores ticks from snapshots when the nodes start again.
+//! * [`losses`]: which ticks of emptied partitions are being restored, and which are lost.
 //! * [`report`]: the snapshots of the cluster, for operators.
 
 mod allowed;
@@ -93,17 +93,17 @@ pub(crate) struct Snapshots {
     hooks: Hooks,
     /// The base directory, unless a snapshot names another one.
     base: PathBuf,
-    /// The other ones that a snapshot may name.
+    /// The other base directories that a snapshot may name.
     allowed: allowed::Allowed,
     /// Time between two snapshots that the cluster makes by itself.
     pub every: Option<Duration>,
-    /// Number of these that are kept.
+    /// Number of scheduled snapshots that are kept.
     keep: Option<usize>,
     /// Bytes that this node writes per second at most.
     bytes_per_s: Option<u64>,
     /// Whether the base directory was configured. Only then does a node write ticks when it stops.
     pub(crate) is_configured: bool,
-    /// Which snapshots return by themselves.
+    /// Which snapshots are restored automatically.
     which: RestorePolicy,
     /// Whether this node has just founded the cluster.
     is_new: bool,
@@ -111,9 +111,9 @@ pub(crate) struct Snapshots {
     secret: Option<ClusterSecret>,
     parts: Parts,
     notes: Arc<Notes>,
-    /// The progress of the ticks that this node brings back.
+    /// The progress of the ticks that this node sends for an automatic restore.
     sending: Mutex<Option<Arc<Gauges>>>,
-    /// In a cluster of an older version: the partitions whose ticks will return.
+    /// In a cluster of an older version: the partitions whose ticks will be restored.
     expected: Mutex<Partitions>,
     is_stopping: AtomicBool,
 }
@@ -179,8 +179,8 @@ impl Snapshots {
         tasks.spawn(auto_restore::send::run(Arc::clone(self)));
     }
 
-    /// Whether ticks that leave the memory may return by themselves.
-    fn may_return(&self) -> bool {
+    /// Whether ticks that leave the memory may be restored automatically.
+    fn may_auto_restore(&self) -> bool {
         match self.which {
             RestorePolicy::Never => false,
             RestorePolicy::Stopped => self.saves(),
@@ -217,7 +217,7 @@ impl Snapshots {
         named.chain([self.base.clone()]).collect()
     }
 
-    /// Stops writing and bringing back, and waits until both have ended.
+    /// Stops writing and restoring, and waits until both have ended.
     pub(crate) async fn stop(&self) {
         self.is_stopping.store(true, Ordering::Release);
         let until = Instant::now() + STOP_WITHIN;
@@ -300,7 +300,7 @@ impl Snapshots {
         })
     }
 
-    /// Sends a request about snapshots to those of some members that take part.
+    /// Sends a request about snapshots to the `members` that take part.
     async fn ask_all<'a>(
         &self,
         members: impl IntoIterator<Item = &'a Member>,

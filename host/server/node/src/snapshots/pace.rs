@@ -71,7 +71,7 @@ impl Pace {
         !left.is_zero()
     }
 
-    /// The time that bytes have to take.
+    /// The least time that writing `bytes` must take under the rate limit.
     fn due(self, bytes: u64) -> Duration {
         match self {
             Self::Background { bytes_per_s: Some(limit), .. } => {

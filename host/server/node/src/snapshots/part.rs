@@ -40,13 +40,13 @@ use zepto_store::{HeldPartition, HeldSeries, StoreReader};
 const APPLY_WITHIN: Duration = Duration::from_secs(5);
 /// Time for a copy to receive the last ticks below the cut.
 const RAISE_WITHIN: Duration = Duration::from_secs(5);
-/// Poll interval meanwhile.
+/// Poll interval while a copy waits for the last ticks below the cut.
 const RAISE_AGAIN_AFTER: Duration = Duration::from_millis(10);
 /// Time for a shard to answer.
 pub(super) const SHARD_WITHIN: Duration = Duration::from_secs(5);
 /// Time after the deadline of a snapshot after which a node gives up by itself.
 const GRACE_MS: u64 = 2_000;
-/// While less than this part of the memory is free, retention gets it back from the snapshot.
+/// While less than 1/`ROOM` of the memory is free, retention has priority over the snapshot.
 const ROOM: u64 = 16;
 
 /// The part that this node has in the running snapshot.
@@ -63,12 +63,12 @@ impl Parts {
         self.current.locked().clone().filter(|work| work.id == id)
     }
 
-    /// The work for any snapshot.
+    /// The current work, whichever snapshot it is for.
     pub fn any(&self) -> Option<Arc<Work>> {
         self.current.locked().clone()
     }
 
-    /// The work for any snapshot, which is forgotten.
+    /// Removes and returns the current work, whichever snapshot it is for.
     pub fn take(&self) -> Option<Arc<Work>> {
         self.current.locked().take()
     }
@@ -147,7 +147,7 @@ impl Work {
         }
     }
 
-    /// The same for the leader.
+    /// This node's part of the manifest, encoded as an answer to the leader.
     pub fn files(&self, node: &str) -> Result<SnapshotAnswer, HandlerError> {
         let part = self.part(node);
         let done = self.done.locked();
@@ -190,7 +190,7 @@ impl Work {
     pub fn begin(self: &Arc<Self>, partitions: Partitions, of: u64, job: WriteJob) {
         let number = {
             let mut done = self.done.locked();
-            // With history, the writer counts them, and the leader sees that as progress.
+            // With history, the writer counts the ticks, and the leader sees that as progress.
             done.part.begin(&partitions, if job.has_history { 0 } else { of });
             done.before =
                 Counts { ticks: done.part.ticks, bytes: done.part.bytes, of: done.part.of };
@@ -242,7 +242,7 @@ impl Work {
         let expired_before = expired(&shards);
         let mut step = |progress: Progress| {
             self.done.locked().progress(progress);
-            // The time for counting and checking does not allow faster writing afterwards.
+            // Restart the rate limit, so that time spent counting and checking earns no burst.
             if (progress.counted, progress.reused_bytes) != (before.counted, before.reused_bytes) {
                 begun = env.now();
                 paced_bytes = before.bytes;
@@ -422,8 +422,8 @@ impl Snapshots {
     }
 }
 
-/// Makes the ticks below an end readable in the copies of this node, or all. Returns the partitions
-/// of which it has all of them, and the ends.
+/// Makes the ticks of this node's copies readable up to `end_of`, or all if that gives `None`.
+/// Returns the partitions that have all these ticks, and their ends.
 pub(super) async fn raise_watermarks(
     state: &State,
     shards: &[ShardPort],

@@ -30,7 +30,8 @@ async fn listed(base: &Path) -> Vec<SnapshotParts> {
     let list =
         move || Ok(directory::list(&from)?.into_iter().map(|it| parts_of(&from, it)).collect());
     blocking(list).await.unwrap_or_else(|error| {
-        tracing::warn!(error = error.to_string(), folder = %base.display(), "a folder of snapshots cannot be read");
+        let error = error.to_string();
+        tracing::warn!(error, folder = %base.display(), "a folder of snapshots cannot be read");
         Vec::new()
     })
 }
@@ -52,7 +53,7 @@ fn parts_of(base: &Path, manifest: Manifest) -> SnapshotParts {
 impl Snapshots {
     /// The complete snapshots in this node's folders.
     pub(super) async fn stored(&self) -> Vec<SnapshotParts> {
-        // The asking node may know already that this part is complete.
+        // Wait until a sealed part is visible: the asking node may already know it as complete.
         let until = Instant::now() + PUBLISHED_WITHIN;
         while let Some(work) = self.parts.any()
             && matches!(work.report().stage, WorkStage::Sealed(_))
@@ -73,7 +74,7 @@ impl Snapshots {
         let known = self.known();
         let mut reports: BTreeMap<String, SnapshotReport> =
             known.iter().map(|snapshot| (snapshot.name.clone(), describe(snapshot))).collect();
-        // Operators need the list most when a node is silent.
+        // Skip suspects instead of waiting: operators need the list most when a node is silent.
         let heard = || view.placement().members.iter().filter(|it| !self.opinions.suspects(it));
         let stored = if self.log.state().version().tells_snapshot_parts() {
             SnapshotRequest::Parts
@@ -124,7 +125,7 @@ impl Snapshots {
         reports
     }
 
-    /// What has returned by itself, or does so now.
+    /// The automatic restores, finished and running.
     pub(crate) fn list_restores(&self) -> Vec<RestoreReport> {
         let view = self.log.state().view();
         let known = self.known();
@@ -171,7 +172,9 @@ impl Snapshots {
         // An automatic restore is complete only when it has ended.
         let is_ending =
             !auto_restores.parts.is_empty() && !auto_restores.parts.iter().any(Part::is_open);
-        if is_ending || !auto_restores.waits_for.is_empty() || (partitions > 0 && self.may_return())
+        if is_ending
+            || !auto_restores.waits_for.is_empty()
+            || (partitions > 0 && self.may_auto_restore())
         {
             let state = "RUNNING".to_owned();
             let error = waits(&auto_restores.waits_for);
@@ -182,7 +185,8 @@ impl Snapshots {
     }
 }
 
-/// Before all nodes are upgraded, none tells what it lacks.
+/// The snapshots in a node's answer. Until all nodes are upgraded, answers name no lacking
+/// partitions, so each snapshot counts as whole.
 fn parts_in(answer: SnapshotAnswer) -> Vec<SnapshotParts> {
     let whole = |snapshot| SnapshotParts { snapshot, lacking: Partitions::default() };
     match answer {

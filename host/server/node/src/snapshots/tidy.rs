@@ -63,7 +63,7 @@ pub(super) async fn delete(
     Ok(SnapshotAnswer::Deleted(is_removed))
 }
 
-/// Removes the snapshots of earlier stops whose ticks have returned from later ones.
+/// Removes the snapshots of earlier stops whose ticks have been restored from later ones.
 pub(super) async fn after_auto_restore(snapshots: &Snapshots) {
     let mut saved = snapshots.folder(false).await.saved;
     let view = snapshots.log.state().view();
@@ -161,7 +161,7 @@ async fn veto(snapshots: &Snapshots, name: &str) -> Option<String> {
     let from = directory.clone();
     let manifest = match blocking(move || Ok(Manifest::read(&from))).await {
         Ok(Ok(manifest)) => manifest,
-        // It is gone, or of no use to a hook.
+        // The snapshot is gone, or damaged and so of no use to a hook.
         Ok(Err(SnapshotError::NoSnapshot { .. } | SnapshotError::Damaged { .. })) => return None,
         Ok(Err(error)) => return Some(error.to_string()),
         Err(error) => return Some(error.to_string()),

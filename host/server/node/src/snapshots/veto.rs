@@ -12,7 +12,7 @@ const UNTIL: &str = " forbids it until ";
 /// The veto of a plugin, with the time from which on the snapshot may begin (nanoseconds since
 /// 1970, 0 if it is not known).
 pub(super) fn text(plugin: &str, again_ns: u64, why: &str) -> String {
-    // A moment later rather than earlier, since the plugin would forbid the snapshot again.
+    // Round up: a moment too early, the plugin would forbid the snapshot again.
     let again_s = again_ns.div_ceil(1_000_000_000);
     match Timestamp::from_second(again_s as i64) {
         Ok(again) if again_ns != 0 => format!("plugin {plugin}{UNTIL}{again}: {why}"),

@@ -1,5 +1,6 @@
-//! Lanes over UCX with nodes of earlier releases. They have no side channel, and so no puts, no
-//! wakeups and no heartbeats: the ends exchange their addresses in one request.
+//! Lanes over UCX with nodes of earlier releases. They have no side channel (a TCP connection
+//! beside the lane), and so no one-sided RDMA writes, no wakeups and no heartbeats: the ends
+//! exchange their addresses in one request.
 
 use super::give_lane;
 use crate::access::Caller;

@@ -47,11 +47,11 @@ pub(crate) struct IncomingLanes {
 pub(crate) enum LaneKind {
     /// Direct queries.
     Queries,
-    /// It is the side channel of a lane over UCX.
+    /// The side channel of a lane over UCX.
     Ucx(Wanted),
     /// The ticks that a subscriber has asked for with this nonce.
     Subscriber(u128),
-    /// To send ticks.
+    /// A lane on which the peer sends ticks.
     Ticks(LaneRequest),
 }
 
@@ -237,7 +237,7 @@ impl IncomingLanes {
         });
     }
 
-    /// `LimitReached` tells the peer to do without UCX.
+    /// Checks a request for a lane over UCX. `LimitReached` tells the peer to do without UCX.
     fn admit(
         &self,
         wanted: Wanted,
@@ -303,7 +303,7 @@ impl IncomingLanes {
         Ok(port)
     }
 
-    /// A shard, if it is one of this incarnation.
+    /// The port of a shard, if the request is meant for this node and incarnation.
     fn shard(
         &self,
         wanted_node: NodeId,

@@ -71,7 +71,7 @@ pub(crate) struct OutgoingLanes {
 impl OutgoingLanes {
     pub fn new(local: &Arc<Local>, port: &ShardPort) -> Self {
         let ucx = port.poller().ucx().cloned();
-        // The detour of a lane over UCX is always TCP.
+        // A lane over UCX always falls back to TCP, never to shared memory.
         let (host, options) = match ucx {
             Some(_) => (Vec::new(), UcxOptions::in_use()),
             None => (local.host.clone(), None),
@@ -95,7 +95,8 @@ impl OutgoingLanes {
     }
 }
 
-/// Gives a shard a lane to it; returns whether it has taken it. If not, the peer sees it close.
+/// Hands an incoming lane to a shard; returns whether the shard took it. If not, the peer sees the
+/// lane close.
 fn give_lane(
     port: &ShardPort,
     request: &LaneRequest,

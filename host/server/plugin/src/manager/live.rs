@@ -268,7 +268,9 @@ impl Live {
                 () = tokio::time::sleep(pause) => {}
                 () = self.wake.notified() => return Delivery::wake(),
                 // `self` has a sender for each queue, so no queue ends.
-                Some((token, part)) = self.parts.receiver.recv() => return Delivery::http(token, &part),
+                Some((token, part)) = self.parts.receiver.recv() => {
+                    return Delivery::http(token, &part);
+                }
                 Some(answer) = self.answers.receiver.recv() => return answer,
                 Some(Datagram { token, from, bytes }) = self.datagrams.receiver.recv() => {
                     return Delivery::datagram(token, &from.to_string(), &bytes);

@@ -70,7 +70,7 @@ pub enum Command {
     Reload(Box<PluginFile>, oneshot::Sender<Result<String, CommandError>>),
     /// Return to an earlier version, for good.
     GoBack(Box<PluginFile>, oneshot::Sender<Result<String, CommandError>>),
-    /// Apply the held answer, which an operator has confirmed.
+    /// Apply the list of nodes that is in quarantine, because an operator has confirmed it.
     Confirm(oneshot::Sender<Option<String>>),
     /// Use another configuration, JSON.
     Configure(String, oneshot::Sender<Result<(), CommandError>>),
@@ -118,6 +118,7 @@ pub struct Manager {
     restart_at: Option<Nanos>,
     resync_at: Option<Nanos>,
     tally_at: Nanos,
+    /// Holds back an answer of discovery that removes too many nodes.
     quarantine: Quarantine,
     commands: mpsc::Receiver<Command>,
     report: watch::Sender<Report>,

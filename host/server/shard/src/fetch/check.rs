@@ -1,5 +1,6 @@
-//! A fill cuts back the copy that its node has offered. If the owner has those ticks only on its
-//! disk, they may be damaged there. So it reads them first, and repairs its holes from that copy.
+//! Verifies the owner's cold ticks before a fill. A fill truncates the copy that a returning node
+//! has offered. If the owner stores the truncated range only on disk, its own ticks may be damaged
+//! unnoticed. So the owner reads the range first, and repairs any holes from the offered copy.
 
 use super::patch::Patcher;
 use super::{AGAIN_AFTER, ColdAnswer, ColdRead, Errand, Errands, TRANSFERS_MAX};
@@ -27,16 +28,16 @@ pub(super) struct Checks {
 }
 
 struct RunningRead {
-    /// The sequence after the ticks that it reads.
+    /// The exclusive end of the sequences being read.
     end: u64,
-    /// The holes that it finds.
+    /// Receives the holes that the read finds.
     result: ColdAnswer<Vec<Bounds>>,
 }
 
 struct Check {
     /// The sequences that fills will cut off.
     cut: Range<u64>,
-    /// The first of them that is not known to be readable.
+    /// The first sequence in `cut` that is not known to be readable.
     next: u64,
     /// The earliest time for the next read.
     due: Nanos,

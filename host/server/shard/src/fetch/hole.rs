@@ -12,7 +12,7 @@ use zepto_core::fetch::{Fetch, Page, Purpose};
 use zepto_core::{PartitionId, Tick, slot};
 use zepto_store::cold::Bounds;
 
-/// Asks a source for the next page of a hole. Its last page has ended at `reached`, if any.
+/// Asks a source for the next page of a hole. The previous page has ended at `reached`, if any.
 pub(super) fn request(
     partition: PartitionId,
     hole: &Bounds,
@@ -24,8 +24,9 @@ pub(super) fn request(
     Request { node, fetch: Fetch { partition, from: reached.max(hole.sequences.0), purpose } }
 }
 
-/// Tells the ticks that a source still has only because it has carried out no deletion after the
-/// index `deleted`. They must not come back.
+/// Returns a predicate for ticks that were deleted after the control log index `deleted`. A source
+/// that has applied deletions only up to that index still sends such ticks, and a repair must not
+/// restore them.
 pub(super) fn deleted_since(
     deletions: &Deletions,
     partition: PartitionId,
@@ -54,7 +55,8 @@ pub(super) fn complete_from(page: &Page, Bounds { series: (low, high), .. }: &Bo
     }
 }
 
-/// The page for a hole of another copy, if the journal still has the copy that it has offered.
+/// Prepares a page for the repair of another node's hole. `None` unless the local journal still
+/// contains a copy with the requested base epoch.
 pub(super) fn draft(ledger: &Ledger, fetch: Fetch, size: PageSize) -> Option<Draft> {
     let Fetch { partition, from, purpose: Purpose::Repair { base_epoch, to, series } } = fetch
     else {

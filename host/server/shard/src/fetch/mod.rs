@@ -44,14 +44,14 @@ const TRANSFERS_MAX: usize = 4;
 /// Most steps, of half a chunk each, that go into one block of the journal. New ticks in that block
 /// wait until all of it is written.
 const STEPS_PER_BLOCK: u32 = 16;
-/// Pause after a request without a page.
+/// Pause before a request is repeated that was answered without a page.
 const AGAIN_AFTER: Duration = Duration::from_millis(10);
 /// Time after which a request counts as lost in a full queue.
 const LOST_AFTER: Duration = Duration::from_millis(2 * FETCH_MS);
 /// Time between two reports of repaired copies.
 const REPORT_EVERY: Duration = Duration::from_millis(200);
 
-/// What a shard has its node do. If that is lost, the shard asks again.
+/// Work that a shard delegates to its node. If an errand is lost, the shard sends it again.
 pub enum Errand {
     /// Asks a member, and answers with [`ShardCommand::Fetched`](crate::ShardCommand::Fetched).
     Fetch(NodeId, Fetch),
@@ -61,7 +61,7 @@ pub enum Errand {
     Read(ColdRead),
 }
 
-/// Takes errands on the thread of the shard, so it must not wait.
+/// A callback that passes errands to the node. It runs on the shard's thread, so it must not block.
 pub type Errands = Box<dyn FnMut(Errand) + Send>;
 
 /// A request for a page, and the node that is asked.
@@ -75,7 +75,7 @@ pub(crate) struct Request {
 #[derive(Clone, Copy)]
 struct Asked {
     request: Request,
-    /// When it counts as lost, and is sent again.
+    /// When the request counts as lost, and is sent again.
     lost_at: Nanos,
 }
 
@@ -120,8 +120,8 @@ enum Transfer {
     Ready,
     Asked(Asked),
     Answered(Request, Result<Fetched, NoPage>),
-    /// The source had no page yet. The copy keeps its place among the transfers until this time,
-    /// which bounds the rate of requests.
+    /// The source had no page yet. The copy counts against [`TRANSFERS_MAX`] until this time, which
+    /// bounds the rate of requests.
     Paused(Nanos),
 }
 
@@ -217,7 +217,8 @@ impl Fetcher {
         work
     }
 
-    /// Returns whether the transfer got further; `None` if it has ended, and frees its place.
+    /// Returns whether the transfer got further; `None` if it has ended, so that a queued transfer
+    /// can start.
     fn step(
         &mut self,
         partition: PartitionId,

@@ -15,9 +15,9 @@ use zepto_store::{ColdImage, PartitionImage, ReadError, SeriesRows};
 /// The most ticks of a chunk and of a page. Only tests want small ones.
 #[derive(Clone, Copy, Debug)]
 pub struct PageSize {
-    /// Of a chunk.
+    /// Maximum number of ticks in a chunk.
     pub chunk: usize,
-    /// Of a page.
+    /// Maximum number of ticks in a page.
     pub ticks: u64,
 }
 
@@ -33,13 +33,13 @@ pub struct Draft {
     pub(crate) fetch: Fetch,
     pub(crate) image: PartitionImage,
     pub(crate) size: PageSize,
-    /// Without ticks. It may have to end earlier.
+    /// The page, still without ticks. Encoding lowers its end if the range contains too many ticks.
     pub(crate) page: Page,
     /// Whether the copy only balances the nodes, so that the page can wait.
     pub is_optional: bool,
 }
 
-/// A page that fits its request.
+/// A decoded page that was validated against its request.
 #[derive(Debug)]
 pub struct Fetched {
     /// In order of table, symbol and sequence.
@@ -163,7 +163,7 @@ impl Fetched {
             return Err(ChunkError::Malformed);
         }
         if !expired.is_empty() {
-            // Retention was dropping them while the page was made.
+            // Discard the ticks that the source's retention was dropping while the page was made.
             let firsts =
                 BTreeMap::from_iter(expired.iter().map(|it| ((it.table, it.symbol), it.below)));
             ticks.retain(|it| firsts.get(&(it.table, it.symbol)) <= Some(&it.sequence));

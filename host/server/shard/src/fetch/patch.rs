@@ -1,11 +1,14 @@
-//! Repairs the cold holes of a copy that is in use, from all other copies.
+//! Repairs the cold holes of a copy that is in use. A *cold hole* is a range of ticks that were
+//! evicted from memory and are damaged on disk.
 //!
-//! A *round* asks them for one hole after another. The journal takes their ticks as patches, and
-//! its next checkpoint closes the holes. If some are left, a later round asks again.
+//! A *round* asks the partition's other copies, the *sources*, for the ticks of each hole in turn.
+//! The journal receives these ticks as patches, and its next checkpoint closes the holes. If holes
+//! remain, a later round asks again.
 //!
-//! The ticks of a copy that may have another history count only if they have the digest of the
-//! hole. If nothing else repairs it, they are set aside, because a fill is about to replace their
-//! copy.
+//! A source may have diverged from this copy, and store different ticks under the same sequences.
+//! Such ticks are used only if they match the count and digest that the journal recorded for the
+//! hole. If no source can repair the hole, the unverified ticks are saved in a separate file (set
+//! aside), because a fill is about to overwrite them at the source.
 
 use super::hole::{complete_from, deleted_since, has_digest, request};
 use super::page::order;
@@ -24,7 +27,8 @@ use zepto_journal::Patch;
 use zepto_store::cold::Bounds;
 use zepto_transport::Transport;
 
-/// The pause after the first round, and the longest one. It doubles while the holes stay the same.
+/// The first and the longest pause between rounds. The pause doubles while the holes and the
+/// sources stay the same.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
@@ -35,13 +39,16 @@ struct Patching {
     holes: Vec<Bounds>,
     sources: Vec<Source>,
     base_epoch: Epoch,
-    /// The places of the current hole and source, and the end of its last page.
+    /// The current indices into `holes` and `sources`, and the sequence at which the last page from
+    /// that source ended.
     hole: usize,
     source: usize,
     reached: u64,
-    /// Whether that source has lacked some of the hole.
+    /// Whether the current source failed to supply part of the hole, so that the next source must
+    /// be asked.
     has_lacked: bool,
-    /// What it has sent of the hole, in case that only the digest can tell whether it is right.
+    /// The ticks received so far from a source that may have diverged. They are compared with the
+    /// hole's digest after the last page.
     sent: Vec<Tick>,
     /// The request without an answer, and when it counts as lost.
     asked: Option<Asked>,
@@ -50,7 +57,8 @@ struct Patching {
     may_succeed: bool,
     /// The rounds in a row before this one in which all sources answered, and no hole changed.
     futile_rounds: u8,
-    /// The checkpoint with the last patch, and the block with the last ticks that were set aside.
+    /// The numbers of the checkpoint with the last patch, and of the journal block with the last
+    /// ticks that were set aside. The next round waits until both are written.
     checkpoint: u64,
     block: u64,
     pause: Duration,
@@ -197,12 +205,13 @@ impl Patching {
     }
 }
 
-/// The sequence below which the ticks of a page are certain to be of the history of this copy.
+/// The sequence below which the source of `page` is known not to have diverged from the local copy.
 fn sure_below(ledger: &Ledger, partition: PartitionId, source: &Source, page: &Page) -> u64 {
     let was_in_sync =
         ledger.view().is_some_and(|it| it.placement().was_in_sync(partition, source.node));
     let settled = if was_in_sync { ledger.recorded_settled(partition) } else { 0 };
-    // Nothing tells any more which ticks of a copy that was away for so long are deleted.
+    // If the source has missed deletions that the control log no longer lists, any of its ticks may
+    // be a deleted tick. Sequences start at 1, so a limit of 1 trusts none of them.
     let forgotten = ledger.view().map_or(0, |it| it.placement().deletions.forgotten);
     let same_below = if page.deleted < forgotten { 1 } else { source.same_below };
     page.settled.max(settled).min(same_below)
@@ -240,7 +249,7 @@ fn sources(placement: &Placement, me: NodeId, partition: PartitionId, own: Epoch
 #[derive(Default)]
 pub(super) struct Patcher {
     copies: BTreeMap<PartitionId, Patching>,
-    /// When it looks at them again, unless an answer comes.
+    /// When [`Self::advance`] next visits the copies. An answer makes the visit due at once.
     due: Nanos,
 }
 
@@ -252,9 +261,9 @@ impl Patcher {
             .is_some_and(|it| it.is_beyond_repair() && it.holes.contains(hole))
     }
 
-    /// Forgets the futile rounds if a new view may bring other sources. Other views do not count: a
-    /// named producer that fails at a hole makes one each time that it opens, and the hole could
-    /// never be given up.
+    /// Resets the count of futile rounds if the new placement may offer other sources. Unrelated
+    /// changes must not reset it: a named producer that fails at a hole causes a new view each time
+    /// that it reopens, so the hole would never be declared beyond repair.
     pub fn follow(&mut self, before: &Placement, now: &Placement) {
         if self.is_idle() {
             return;
@@ -309,7 +318,7 @@ impl Patcher {
         });
     }
 
-    /// Whether it waits for the answer to a request.
+    /// Whether a repair is waiting for the answer to `request`.
     pub fn awaits(&self, request: Request) -> bool {
         self.copies
             .get(&request.fetch.partition)
@@ -317,7 +326,7 @@ impl Patcher {
             .is_some_and(|it| it.request == request)
     }
 
-    /// Takes that answer.
+    /// Handles the answer to a request for which [`Self::awaits`] is true.
     pub fn take(
         &mut self,
         partition: PartitionId,
@@ -333,7 +342,7 @@ impl Patcher {
 
 impl<T: Transport> Shard<T> {
     /// The cold holes whose ticks no running copy has.
-    pub fn unmended(&self) -> Vec<(PartitionId, Bounds)> {
+    pub fn unrepaired(&self) -> Vec<(PartitionId, Bounds)> {
         let copies = self.fetcher.patcher.copies.iter().filter(|(_, copy)| copy.is_beyond_repair());
         copies.flat_map(|(id, copy)| copy.holes.iter().map(|hole| (*id, *hole))).collect()
     }

@@ -7,7 +7,8 @@ use zepto_store::ReadError;
 /// Where the result of a read arrives, or `None` if it fails.
 pub(crate) type ColdAnswer<T> = Receiver<Option<T>>;
 
-/// One such read. If it has no result, the shard asks again once it is dropped.
+/// A read of cold ticks for another thread to run. If it is dropped without a result, the shard
+/// requests the read again.
 pub struct ColdRead {
     /// The partition of the ticks.
     pub partition: PartitionId,
@@ -36,7 +37,7 @@ impl ColdRead {
     /// Reads the ticks, and leaves the result for the shard.
     ///
     /// # Errors
-    /// They are damaged, or cannot be read.
+    /// The ticks are damaged, or cannot be read.
     pub fn run(&self) -> Result<(), ReadError> {
         (self.job)()
     }

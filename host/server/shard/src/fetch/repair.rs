@@ -1,7 +1,8 @@
 //! Repairs the holes of one copy, one after another, from the copies that other nodes have offered.
 //!
-//! A hole is closed once its ticks have the count and the digest that the journal knows. After a
-//! deletion they never do. Then it takes a copy with the same history that lacks nothing there.
+//! A hole is closed once the fetched ticks match the count and digest that the journal recorded. If
+//! some ticks of the hole were deleted since, they can never match. Closing the hole then requires
+//! a source that has not diverged from this copy and lacks no tick in that range.
 
 use super::Request;
 use super::hole::{complete_from, deleted_since, has_digest, request};
@@ -35,7 +36,7 @@ pub(super) struct HoleRepair {
 /// The search for the ticks of one hole.
 #[derive(Default)]
 struct Search {
-    /// The place of the source that is asked, and the end of its last page.
+    /// The index of the current source in `sources`, and the sequence at which its last page ended.
     source: usize,
     reached: u64,
     /// Below this sequence, that source may lack ticks of the hole.
@@ -52,7 +53,7 @@ struct Found {
     is_deleted: bool,
 }
 
-/// What a copy has of the series of a hole.
+/// The local copy's rows of the series that a hole affects.
 struct LocalRows {
     all: Vec<SeriesRows>,
     hole: Range<u64>,
@@ -99,7 +100,8 @@ impl HoleRepair {
     ) -> Self {
         let mut open = ledger.journal().map_or(&[][..], |it| it.holes(partition)).to_vec();
         open.sort_unstable_by_key(|hole| core::cmp::Reverse(hole.sequences));
-        // A copy that lacks forgotten deletions is gone by now.
+        // The copy was already dropped if it missed deletions that the control log no longer lists.
+        // All its sequences are then reported as missing.
         let left = (!ledger.store().is_open(partition)).then_some((1, u64::MAX));
         let report = Repaired { partition, since, left };
         Self {
@@ -163,7 +165,8 @@ impl HoleRepair {
             return 0;
         };
         search.found.retain(|found| !own.has(found.tick));
-        // Of ticks that are not sure, those of the last source count.
+        // Among ticks with the same series and sequence, prefer a tick with `is_sure`, and
+        // otherwise the tick from the source that was asked last.
         search.found.reverse();
         search.found.sort_by_key(|found| (order(&found.tick), !found.is_sure));
         search.found.dedup_by_key(|found| order(&found.tick));

@@ -27,16 +27,16 @@ pub(crate) struct Supply {
     /// As of the last request: the end of the copy, and the ticks that it has stored.
     pub reached: u64,
     stored: u64,
-    /// The fewest sequences that it has ever lacked.
+    /// The smallest lag of the copy so far, in sequences.
     behind_min: u64,
     /// Whether the last page reaches the frontier, which then stays if it can.
     is_near: bool,
     pub is_too_slow: bool,
-    /// Whether it needs no further page.
+    /// Whether the copy needs no further page.
     pub is_over: bool,
 }
 
-/// The records that have told a copy its frontier.
+/// The control records that have announced the frontier to a copy.
 #[derive(Clone, Copy, Debug)]
 struct Told {
     /// The epoch of the last record.
@@ -61,7 +61,8 @@ impl Supply {
         }
     }
 
-    /// Whether the copy has taken all that came before the first record.
+    /// Whether the replica has acknowledged the first frontier record, and thus all slots before
+    /// it.
     pub fn is_confirmed(&self, acknowledged: u64) -> bool {
         self.told.is_some_and(|told| told.first_end <= acknowledged)
     }
@@ -101,7 +102,8 @@ impl Supply {
         Control::Fetch { partition, below, attempt: self.attempt }
     }
 
-    /// Answers a request. Only an optional copy has a pace.
+    /// Answers a request for a page. `pace` is the rate limit, which applies only to copies made
+    /// for balancing.
     pub fn draft(
         &mut self,
         ledger: &mut Ledger,

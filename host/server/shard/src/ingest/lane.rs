@@ -32,8 +32,8 @@ pub(crate) struct IngestLane<X: Transport> {
     lane: LaneReceiver<X>,
     terms: IngestLaneTerms,
     guard: Option<Guard>,
-    /// Why its ticks are refused, once it has named the producer of another identity, or has
-    /// replayed ticks that were not found.
+    /// Why all further ticks of the lane are refused. Set once the client has used a producer id
+    /// that it has no right to, or has resent ticks that were not found in the store.
     denial: Option<Refusal>,
     /// The bound producers, by the index that their ticks carry in this lane.
     bound: Vec<Option<Bound>>,
@@ -113,7 +113,7 @@ impl<X: Transport> IngestLane<X> {
         }
     }
 
-    /// Refuses all further ticks if a view lacks the token of the lane.
+    /// Refuses all further ticks if the view no longer lists the lane's fencing token.
     pub fn install(&mut self, view: &View) {
         if self.token.is_some_and(|token| !view.placement().tokens.contains_key(&token)) {
             self.fence();
@@ -158,7 +158,8 @@ impl<X: Transport> IngestLane<X> {
 
     /// Whether the lane may have work that nobody wakes the shard for.
     pub fn needs_polling(&self) -> bool {
-        // The node drops an errand for which it has no room.
+        // A pending comparison needs polling, because the node drops errands when its queue is
+        // full.
         let compares = self.replay.as_ref().is_some_and(|replay| replay.is_comparing())
             && self.lane.consumed() < self.lane.tail();
         self.lane.needs_polling() || self.recheck.is_some() || compares
@@ -302,7 +303,8 @@ impl<X: Transport> IngestLane<X> {
         let slot = &tick.slots[0];
         let place = &mut tick.places[0];
         (place.series, place.partition) = match ledger.find(slot) {
-            // The tick may be stored all the same, and its series evicted.
+            // There is no memory to create the series. The tick may still be a duplicate of a
+            // stored tick whose series was evicted, so it is not refused yet.
             Err(Refusal::Overloaded) => (None, ledger.partition_of(slot)),
             found => found.map(|(series, partition)| (Some(series), partition))?,
         };
@@ -592,7 +594,8 @@ fn confirm_stored<T: Transport>(
     }
 }
 
-/// Whether the view still gives a partition to this shard. Another owner shows all that it has.
+/// Whether the view still gives a partition to this shard. If not, hidden ticks need no
+/// confirmation here: a new owner makes all its ticks readable.
 fn may_stay_owner(partition: PartitionId, ledger: &Ledger) -> bool {
     ledger.owns(partition) || ledger.role(partition) == PartitionRole::Fenced
 }

@@ -1,7 +1,7 @@
 //! The lanes from all producers of a shard.
 //!
-//! A round visits every lane that is awake. Where these are many, quiet ones rest until their
-//! producers signal, which costs such a producer one system call.
+//! A round visits every lane that is awake. If there are many lanes, idle lanes *rest*: they are
+//! not polled until their producers signal, which costs such a producer one system call.
 
 pub(crate) mod lane;
 mod replay;
@@ -81,7 +81,8 @@ impl<T: Transport> IngestLanes<T> {
             let Some(mut lane) = self.resting.remove(&number) else { continue };
             lane.set_parked(false);
             self.awake.push(lane);
-            // The shard may have parked its lanes without this one, and must not sleep now.
+            // Count this as work, so that the shard does not sleep: it may have announced its sleep
+            // only on the lanes that were awake before.
             work += 1;
         }
         self.awake.retain_mut(|lane| match lane.drain(buffer, ledger, send_lanes, now) {
@@ -110,8 +111,8 @@ impl<T: Transport> IngestLanes<T> {
         }
     }
 
-    /// Lets lanes rest that have had no slot since the last call.
-    /// The round before a sleep never calls it: that has the same time as the round before.
+    /// Lets lanes rest that have had no slot since the last call. The last round before a sleep
+    /// never calls this function, because that round reuses the timestamp of the previous round.
     pub fn rest_quiet(&mut self) {
         if self.may_rest && self.count() > AWAKE_MIN {
             let rouse = |lane| Arc::new(Rouser { lane, rouse: self.rouse.clone() }).into();

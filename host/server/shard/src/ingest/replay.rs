@@ -23,7 +23,7 @@ use zepto_store::{ReadAhead, ReadError, Search};
 
 /// Slots of one comparison. The shard copies them in one round.
 const SLOTS_MAX: usize = 4096;
-/// Sequences among which the place of a lost tick is looked for.
+/// How many sequences are searched for the gap that a lost tick has left.
 const SEQUENCES_MAX: u64 = 1 << 16;
 /// Failed reads in a row after which no other copy seems to repair the damage. The node pauses for
 /// a second after each.
@@ -31,9 +31,9 @@ const FAILURES_MAX: u32 = 20;
 
 /// The comparisons of one lane.
 pub(super) struct Replay {
-    /// The id under which all holders of the name send.
+    /// The producer id that all runs of the named producer share.
     producer: ProducerId,
-    /// The next comparison, until the node has it.
+    /// The next comparison, until it is handed to the node as an errand.
     pub errand: Option<ColdRead>,
     /// Set while a comparison runs.
     answer: Option<ColdAnswer<Findings>>,
@@ -225,8 +225,9 @@ impl Part {
         Ok(())
     }
 
-    /// Whether damage or a forgotten deletion may have taken ticks, of which only their unused
-    /// sequences tell. An operator accepts such a loss before the name opens again.
+    /// Whether ticks may have been removed by damage, or by a deletion that the control log no
+    /// longer lists. Gaps in the sequences are the only trace of such ticks. An operator accepts
+    /// such a loss before the named producer can open again.
     fn may_lack_any_tick(&self, placement: &Placement) -> bool {
         let losses = &placement.recovery.losses;
         !placement.deletions.has_all_after(placement.unkept.since(self.producer).0)
@@ -234,8 +235,9 @@ impl Part {
             || losses.iter().any(|loss| loss.partitions.contains(self.partition))
     }
 
-    /// Whether a deletion or retention may have taken a tick whose sequence was `lowest` or more.
-    /// It must neither come back, nor end its producer.
+    /// Whether a deletion or retention may have removed a tick whose sequence was `lowest` or more.
+    /// A resent tick of this kind must neither be stored again, nor fail its producer as a
+    /// mismatch.
     fn may_be_removed(&self, tick: &Tick, lowest: u64, placement: &Placement) -> bool {
         let takes = |deletion: &Deletion| {
             deletion.selector.covers(tick)

@@ -17,7 +17,8 @@ pub(crate) struct Binding {
 }
 
 impl Binding {
-    /// Whether the fence still accepts it: the view may have changed since the bind.
+    /// Checks the binding's epoch against `held`, the partition's current epoch: the view may have
+    /// changed since the bind.
     #[inline(always)]
     pub fn check(&self, held: Epoch) -> Result<(), Refusal> {
         if Defect::LateRowsTaken.planted() { Ok(()) } else { fence::check(held, self.epoch) }

@@ -13,7 +13,8 @@ use zepto_journal::Record;
 
 impl Ledger {
     /// Follows a view: opens, closes and promotes partitions until all roles are those of the view.
-    /// No tick is taken meanwhile, so it passes over steady partitions without `changes`.
+    /// Ingestion waits meanwhile, so steady partitions that are not flagged in `changes` are
+    /// skipped.
     pub fn install(&mut self, me: Identity, view: &View, changes: &[bool]) {
         if self.partitions.count() != view.partitions() {
             self.partitions = Partitions::new(view.partitions());
@@ -74,7 +75,7 @@ impl Ledger {
             return;
         }
         if old_base != base_epoch {
-            // The partition started again. The ticks here may not be part of it.
+            // The partition has a new base epoch, so the local ticks may no longer belong to it.
             self.change_role(partition, PartitionRole::Outside, Epoch(0));
         }
         self.change_role(partition, next, epoch);
@@ -99,7 +100,8 @@ impl Ledger {
             (Filling, SoleOwner | Owner) if self.holds_empty(partition) => {
                 self.open(partition, epoch)
             }
-            // The log has made it a copy without a backfill.
+            // The cluster has no ticks yet, so the control log has assigned the role without a
+            // backfill.
             (Filling, _) if self.is_blank() && !self.store.is_open(partition) => {
                 self.open(partition, epoch)
             }
@@ -208,7 +210,8 @@ impl Ledger {
         }
     }
 
-    /// Stops an owned partition after a replica refused it: another epoch holds it by now.
+    /// Stops taking ticks for an owned partition, because a replica knows a newer epoch. Returns
+    /// whether the role changed.
     pub fn fence(&mut self, partition: PartitionId) -> bool {
         let fenced = matches!(self.role(partition), PartitionRole::Owner | PartitionRole::Frozen);
         if fenced {

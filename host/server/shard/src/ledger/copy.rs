@@ -32,8 +32,8 @@ impl Ledger {
         if outdated { Err(Refusal::StaleEpoch) } else { Ok(()) }
     }
 
-    /// The copy has the ticks of this owner. A received commit watermark applies until the owner
-    /// sends another one.
+    /// Records that the copy's ticks come from the owner at the other end of `lane`. A received
+    /// commit watermark applies until the owner sends another one.
     pub fn note_owner(&mut self, partition: PartitionId, lane: &LaneOrigin) {
         self.partitions[partition].origin = Some(*lane);
     }

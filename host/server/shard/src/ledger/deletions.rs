@@ -1,7 +1,8 @@
 //! Carries out the deletions of the log, one partition between two batches.
 //!
-//! A copy that is being filled or repaired does so at the end: the owner may have sent rows that it
-//! had not deleted yet. It had deleted all up to the epoch of the fill.
+//! A copy that is being filled or repaired applies deletions once it is complete: the owner may
+//! have sent rows that it had not deleted yet. The owner had applied all deletions up to the epoch
+//! of the fill.
 
 use super::Ledger;
 use std::sync::Arc;
@@ -38,7 +39,7 @@ impl Ledger {
         let Some(partition) = self.undeleted.first().copied() else { return false };
         self.apply_deletions(partition);
         if let Some(journal) = self.journal.as_mut().filter(|_| self.undeleted.is_empty()) {
-            // The ticks are still on the disk.
+            // The deleted ticks stay on the disk until a checkpoint rewrites their files.
             journal.want_checkpoint();
         }
         !self.has_undeleted(partition)

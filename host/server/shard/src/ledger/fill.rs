@@ -201,7 +201,7 @@ impl CopyWriter<'_> {
         Ok(())
     }
 
-    /// Lets a tick of a copy that is being filled wait for the earlier ones.
+    /// Buffers a new tick of a copy that is being filled, until the earlier ticks have arrived.
     pub fn hold(&mut self, slot: &Slot, producer: u32) -> Result<(), Refusal> {
         let partition = self.partition;
         let mut row = *slot;
@@ -256,7 +256,7 @@ impl CopyWriter<'_> {
         self.backfill(&row, is_new)
     }
 
-    /// Stores an earlier tick. A new copy may be of any size, so a full store takes none of it.
+    /// Stores an earlier tick. A new copy may be of any size, so a full store refuses its rows.
     pub(super) fn backfill(&mut self, row: &Slot, is_new_copy: bool) -> Result<(), Refusal> {
         if is_new_copy && self.ledger.disk_refuses() {
             return Err(Refusal::Overloaded);
@@ -362,8 +362,9 @@ impl CopyWriter<'_> {
         }
     }
 
-    /// Cleans up after a failed fill. A new copy is dropped to free its memory. An offered one
-    /// stays, because its older ticks may be damaged everywhere else.
+    /// Cleans up after a failed fill. A new copy is dropped to free its memory. A copy that this
+    /// node has offered from its journal stays, because its older ticks may be damaged everywhere
+    /// else.
     pub(super) fn abandon(&mut self, fill: &IncomingCopy) {
         if fill.is_offered { self.drop_loose_rows(fill) } else { self.drop_copy() }
     }
@@ -387,7 +388,7 @@ impl CopyWriter<'_> {
         }
     }
 
-    /// Ends a backfill or repair by a lane, and drops the copy if it is incomplete. One that was
+    /// Ends a backfill or repair by a lane, and drops the copy if it is incomplete. A copy that was
     /// catching up or fetching stays, so that the next attempt goes on with it.
     pub fn cancel_fill(&mut self, lane: u32) {
         let partition = self.partition;

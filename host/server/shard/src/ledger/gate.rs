@@ -1,7 +1,9 @@
 //! Whose ticks an owned partition takes: see [`Gate`].
 //!
-//! After a crash, the journal of another node may still take the place of the owner's copy. A tick
-//! that the owner took meanwhile would be lost then. So it first has the log *release* that node.
+//! After a crash, the copy in another node's journal may still replace the owner's copy, which
+//! would lose any tick that the owner accepted meanwhile. So before it accepts ticks, the owner
+//! asks the control log to *release* that node, which rules out the replacement. Until then, the
+//! partition is *unreleased*.
 
 use super::partitions::Gate;
 use super::{Bound, Ledger};
@@ -15,8 +17,8 @@ impl Ledger {
         self.partitions[partition].gate == Gate::Open || self.is_sender(partition, bound)
     }
 
-    /// Whether a producer is one of those that restore the partition. At an unreleased partition
-    /// none is, and its tick demands the release.
+    /// Whether a producer is restoring the partition from snapshots. For an unreleased partition,
+    /// returns false and requests the release.
     #[cold]
     fn is_sender(&mut self, partition: PartitionId, bound: Bound) -> bool {
         let one = &self.partitions[partition];

@@ -1,8 +1,8 @@
 //! What becomes of the copies that the journal had at the start, or that the log has rewound.
 //!
-//! Such a copy is *kept*: it is in the store, but has no role. It leads if the log chooses it, is
-//! cut back to its settled ticks if it is to catch up, and is dropped once the log has no use for
-//! it. [`fate`] decides that, and [`zepto_cluster::recovery`] has an example.
+//! Such a copy is *kept*: it is in the store, but has no role. It becomes the owner's copy if the
+//! log chooses it, is cut back to its settled ticks if it is to catch up, and is dropped once the
+//! log has no use for it. [`fate`] decides that, and [`zepto_cluster::recovery`] has an example.
 
 use super::Ledger;
 use super::role::PartitionRole;
@@ -36,8 +36,8 @@ impl Ledger {
         }
     }
 
-    /// Decides about a kept copy. Returns whether that has given it its next role; otherwise it is
-    /// gone.
+    /// Decides what becomes of a kept copy in a new view. Returns true if the copy's next role was
+    /// set here, and false if the copy was dropped.
     pub(super) fn follow_kept(
         &mut self,
         me: Identity,
@@ -84,7 +84,7 @@ impl Ledger {
         self.partitions.set_kept(partition, false);
         let end = self.store.next_sequence(partition).unwrap_or(1);
         if copy.is_filling {
-            // It had begun to catch up with an owner that is gone.
+            // The copy had begun to catch up with an owner that is gone.
             if let Err(reason) = self.cut_back(partition, end) {
                 tracing::error!(%partition, %reason, "cannot cut off the rows of a fill");
             }
@@ -99,7 +99,8 @@ impl Ledger {
         self.set_epoch(partition, epoch);
     }
 
-    /// Saves the ticks of a kept copy that its owner may lack. Call it just before they go.
+    /// Saves the ticks of a kept copy that its owner may lack. Call it just before these ticks are
+    /// dropped.
     pub(super) fn set_aside(&mut self, partition: PartitionId) {
         if let (Some(aside), Some(journal)) =
             (self.partitions[partition].aside.take(), &mut self.journal)

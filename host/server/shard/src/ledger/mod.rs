@@ -60,7 +60,8 @@ use zepto_store::{Store, StoreError};
 pub(super) struct Bound {
     /// The shard's index of the producer.
     pub index: u32,
-    /// The lane that bound it. It does not count once the producer has opened a newer one.
+    /// The number of the lane that bound the producer. The binding is void once the producer has
+    /// opened a newer lane.
     pub lane: u32,
 }
 
@@ -98,8 +99,9 @@ pub(super) struct Ledger {
     draining: bool,
 }
 
-/// The sequences of a producer, unless it has replaced this lane: it may already have learned
-/// through the new lane that a tick of this one is refused.
+/// The deduplication state of a producer; `None` if the producer has opened a newer lane. The old
+/// lane must store nothing more, because the producer may already have learned through the new lane
+/// that a tick is refused.
 #[inline(always)]
 fn current(producers: &mut Producers, bound: Bound) -> Option<&mut Sequences> {
     producers.get_mut(bound.index).filter(|sequences| sequences.is_current_lane(bound.lane))

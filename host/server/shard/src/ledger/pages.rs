@@ -1,7 +1,9 @@
-//! New copies that fetch their earlier ticks.
+//! The receiving side of a fill in which a new copy fetches its earlier ticks from the owner, one
+//! *page* per request. Later ticks arrive over the owner's lane and wait until the fill ends.
 //!
-//! Pages come in order of sequence, so after each one the copy is a beginning of the owner's. It is
-//! kept like one from a journal, and the next fill goes on after its settled ticks.
+//! Pages come in order of sequence, so after each page the copy is a prefix of the owner's copy. If
+//! the fill is interrupted, the copy is kept as if it came from a journal, and the next fill goes
+//! on after its settled ticks.
 
 use super::{CopyWriter, Ledger, refusal};
 use crate::fetch::{Fetched, Request};
@@ -69,7 +71,7 @@ impl CopyWriter<'_> {
         self.fill_mut()?.pages.as_mut()
     }
 
-    /// The owner tells where the pages of a fill end.
+    /// Handles the owner's instruction to fetch the ticks with sequences below `below` as pages.
     pub fn fetch_below(&mut self, lane: u32, below: u64, attempt: u64) -> Result<(), Refusal> {
         let partition = self.partition;
         self.ledger.check_filled_by(partition, lane)?;
@@ -85,7 +87,7 @@ impl CopyWriter<'_> {
         Ok(())
     }
 
-    /// Stores up to so many further ticks of the answer to [`Ledger::next_page`]. Returns whether
+    /// Stores at most `ticks` more ticks of the answer to [`Ledger::next_page`]. Returns whether
     /// the page is over: stored completely, or failed.
     pub fn store_page(&mut self, fetched: &Fetched, ticks: usize) -> bool {
         let Some(from) = self.pages().map(|pages| pages.done) else { return true };
@@ -119,8 +121,11 @@ impl CopyWriter<'_> {
             return Ok(());
         }
         self.ledger.store.resume(partition, page.to).map_err(|error| refusal(&error))?;
+        // A replay counts rows only after `Filled`, so each page is a fill of its own in the
+        // journal.
         self.ledger.record(Record::Filled { partition, end: page.to });
         let end = page.settled.min(page.to);
+        // `fetched` is where an interrupted fill resumes. Zero means that it must not resume.
         if (1..end).contains(&self.state().fetched) {
             self.state().fetched = end;
             self.ledger.record(Record::Settled { partition, end });
@@ -129,7 +134,9 @@ impl CopyWriter<'_> {
         Ok(())
     }
 
-    /// Drops the series of which the owner may have dropped the next ticks.
+    /// Applies the owner's retention before a page is stored. If the owner has no tick of a series
+    /// before the page, it may have dropped later ones too. The copy then drops its earlier ticks
+    /// of that series, so that no gap arises.
     fn follow_retention(&mut self, retained: &Retained) -> Result<(), Refusal> {
         let partition = self.partition;
         let image = self.ledger.store.image(partition, false).ok_or(Refusal::NotOwner)?;
@@ -150,7 +157,8 @@ impl CopyWriter<'_> {
         Ok(())
     }
 
-    /// Fails unless a fill that ends has all its pages.
+    /// At the end of a fill: abandons it and fails if a page is missing or has failed, or if a
+    /// deletion that the copy still has to apply is no longer known.
     pub(super) fn check_pages(&mut self) -> Result<(), Refusal> {
         let partition = self.partition;
         let Some(IncomingCopy { pages: Some(pages), unsettled, .. }) = self.fill() else {

@@ -20,7 +20,7 @@ pub(super) struct Partition {
     copy: CopyState,
     pub lap_start: LapStart,
     pub base_epoch: Epoch,
-    /// The epoch at which it last began empty.
+    /// The epoch at which the partition last began empty.
     pub began: Epoch,
     /// The index of the log up to which the copy has carried out the deletions.
     pub deleted: u64,
@@ -31,7 +31,7 @@ pub(super) struct Partition {
     pub received_watermark: Option<u64>,
     /// Of a replica: the owner whose ticks it has, and the last lane that bound it.
     pub origin: Option<LaneOrigin>,
-    /// Of a kept copy: the ticks that must not be dropped with it.
+    /// Of a kept copy: the ticks that must be set aside in a file before the copy is dropped.
     pub aside: Option<Aside>,
     /// Of a new copy that fetches: its next fill may go on at this sequence. Zero for any other.
     pub fetched: u64,
@@ -49,16 +49,16 @@ pub(super) enum Gate {
     Open,
     /// Only the ticks of the producers that restore the partition from snapshots.
     Restoring,
-    /// No ticks: another copy may still take the place of this one.
+    /// No ticks: the copy in another node's journal may still replace the local copy.
     Unreleased,
     /// Unreleased, and a tick or a reader waits, so the shard proposes the release.
     Demanded,
 }
 
-/// How far the copy here is from what its role says.
+/// Whether the local copy is ready for its role.
 #[derive(Debug, Default)]
 enum CopyState {
-    /// It is complete, or there is none.
+    /// The copy is complete, or this shard stores no copy.
     #[default]
     Current,
     /// It has come from the journal or from an interrupted fill, and has no role yet.
@@ -93,8 +93,8 @@ impl Partition {
     }
 }
 
-/// All partitions of the cluster; none before the first view. Use [`Self::get`] for a number from
-/// outside.
+/// All partitions of the cluster; none before the first view. Use [`Self::get`] for a partition id
+/// from a peer, which may be out of range.
 #[derive(Debug, Default)]
 pub(super) struct Partitions {
     all: Vec<Partition>,

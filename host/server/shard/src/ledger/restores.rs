@@ -36,7 +36,8 @@ impl Ledger {
         known.into_iter().for_each(|known| known.begin_session(Epoch(u64::MAX), u32::MAX));
     }
 
-    /// Tells owned partitions which rows of a feed came back with their ticks.
+    /// Raises a feed's last tick number in each owned partition to the number restored from
+    /// snapshots, so that restored rows count as duplicates if the feed resends them.
     fn restore_feed_numbers(&mut self, feed: ProducerId, placement: &Placement) {
         let Some(index) = self.producers.index_of(feed) else { return };
         for (partition, last) in placement.returned_numbers(feed) {

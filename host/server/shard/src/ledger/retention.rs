@@ -29,8 +29,9 @@ pub(crate) struct Retention {
 }
 
 impl Retention {
-    /// Compares the next placement with the installed one. The copies of a member that dies without
-    /// leaving are worth more than old ticks: their partitions take no ticks without them.
+    /// Compares the next placement with the installed one. After a member has failed, retention may
+    /// drop old ticks to make room for replacement copies, because a partition with too few copies
+    /// takes no ticks.
     pub fn install(&mut self, next: &Placement, ledger: &Ledger) {
         let is_dead =
             |it: &Member| next.member(it.id).is_some_and(|it| it.state == MemberState::Dead);
@@ -78,7 +79,8 @@ impl Retention {
     /// call visits the next partitions.
     ///
     /// Commit watermarks do not count here: an owner does not raise them while all goes well, so
-    /// they would hold all later ticks. They still say what a promoted copy sends to other copies.
+    /// they would keep all later ticks from expiring. They still say what a promoted copy sends to
+    /// other copies.
     fn settle_copies(&mut self, ledger: &mut Ledger) {
         for _ in 0..ledger.partitions.count().min(SETTLE_COPIES_MAX) {
             let partition = PartitionId((self.next_copy % ledger.partitions.count()) as u32);

@@ -26,7 +26,8 @@ impl Ledger {
     }
 
     /// Whether producers and fetched pages have to wait, for the disk or for eviction. Lanes from
-    /// owners never wait for eviction: they tell which ticks are settled, and so can be evicted.
+    /// owners never wait for eviction: they report which ticks are settled, and only settled ticks
+    /// can be evicted.
     #[inline]
     pub fn holds_up_new_ticks(&self) -> bool {
         self.waits_for_disk() || self.store.awaits_room() && !self.disk_refuses()

@@ -11,8 +11,9 @@ use zepto_core::limits::FILL_RECENT_MAX;
 use zepto_core::{Epoch, PartitionId};
 
 impl Ledger {
-    /// The next batch settles a tick that an earlier batch has appended to this partition. Readers
-    /// must see the tick once it is settled.
+    /// Makes the next batch raise this partition's watermark even if the batch appends nothing to
+    /// it. The batch settles a tick that was appended earlier, and readers must see every settled
+    /// tick.
     pub fn mark(&mut self, partition: PartitionId) {
         if !self.marked.contains(&partition) {
             self.marked.push(partition);
@@ -52,8 +53,9 @@ impl Ledger {
         }
     }
 
-    /// Shows readers the ticks of an in-sync copy below a sequence, which are settled; without one,
-    /// all that there are. Returns the sequence, or `None` if this shard does not have all of them.
+    /// Makes the ticks of an in-sync copy readable below `end`, which the caller knows to be
+    /// settled; without `end`, all its ticks. Returns the resulting end, or `None` if this shard
+    /// lacks some of these ticks.
     pub fn raise_checked(
         &mut self,
         partition: PartitionId,
@@ -130,9 +132,9 @@ impl Ledger {
         !is_open
     }
 
-    /// The sequence below which every later owner has the ticks of this one; zero if unknown.
+    /// The sequence below which every later owner will have this owner's ticks; zero if unknown.
     pub fn lasting(&self, partition: PartitionId) -> u64 {
-        // A node that saves its ticks shows all of them.
+        // A draining node may make unsettled ticks readable, for the snapshot of its stop.
         let knows = self.owns(partition) && !self.is_unreleased(partition) && !self.draining;
         if knows { self.unsettled(partition) } else { 0 }
     }

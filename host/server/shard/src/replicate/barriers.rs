@@ -59,7 +59,7 @@ impl Barriers {
         format!("barriers {:?}", barriers.collect::<Vec<_>>())
     }
 
-    /// Whether no barrier waits. One that does needs further rounds, if only to fail in time.
+    /// Whether no barrier waits. A waiting barrier needs further rounds, if only to fail in time.
     pub fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
@@ -180,7 +180,8 @@ impl Pending {
         if is_waiting || !self.remaining.is_empty() {
             return Some(self);
         }
-        // The position also passes refused slots: then the copy is repaired first, and asked again.
+        // The acknowledged position also advances over refused slots, so it is no proof of consent.
+        // A copy that has refused is repaired first, and then asked again.
         let (Barrier::Freeze(partitions, _) | Barrier::Confirm(partitions, _)) = &self.barrier;
         let refused = partitions.iter().filter(|p| !send_lanes.is_confirmed(**p)).copied();
         self.remaining = refused.filter(|partition| ledger.owns(*partition)).collect();
@@ -188,7 +189,8 @@ impl Pending {
             return Some(self);
         }
         if let (Barrier::Freeze(partitions, _), false) = (&self.barrier, self.is_announced) {
-            // Otherwise the next owner would send its latest ticks to all copies again.
+            // Announce that all ticks are settled. Otherwise the next owner would send its latest
+            // ticks to all copies again.
             self.waits = send_lanes.announce_settled(partitions, ledger);
             self.is_announced = true;
             return Some(self);

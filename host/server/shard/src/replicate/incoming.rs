@@ -24,8 +24,8 @@ pub(crate) struct IncomingCopy {
     pub rows: u64,
     /// Ticks that wait; the first word is the sequence.
     pub waiting: Vec<Slot>,
-    /// Last sequences of producers, by the shard's index. They apply once the copy is complete: it
-    /// must not know ticks that it lacks.
+    /// Last sequences of producers, by the shard's index. They apply once the copy is complete:
+    /// before that, a resent tick that the copy lacks could pass for a duplicate.
     pub accepted: BTreeMap<u32, u64>,
     /// By table and symbol: the owner has dropped the ticks below this sequence, and some of them
     /// may wait here. This applies once the copy is complete, too.
@@ -43,7 +43,8 @@ pub(crate) struct IncomingCopy {
 /// The pages of a fill.
 #[derive(Debug, Default)]
 pub(crate) struct Pages {
-    /// The owner's number of the fill, once it has told it.
+    /// The number that the owner gave this attempt to fill the copy; `None` until the owner has
+    /// sent it.
     pub attempt: Option<u64>,
     /// The ticks of the complete pages; `None` before the first one.
     pub stored: Option<u64>,
@@ -144,7 +145,7 @@ impl LapStart {
         }
     }
 
-    /// Every tick below this sequence is settled, and there is no other.
+    /// Records that the copy ends at `end`, and that all its ticks are settled.
     pub fn settle(&mut self, end: u64) {
         self.current = end;
         self.previous = end;

@@ -2,9 +2,10 @@
 //!
 //! The replica derives the sequences of a partition from the order in the lane. The fence checks
 //! the epoch at every bind and again with every tick, so a new view takes effect at once. One
-//! cumulative position acknowledges everything below it; refused slots are listed before it passes
-//! them. With a journal, it waits until the slots are written, and a second position says how far
-//! they are synced. For an owner of an earlier release, the first one waits for the sync.
+//! cumulative position acknowledges everything below it; refused slots are listed before the
+//! position passes them. With a journal, the acknowledgement waits until the slots are written, and
+//! a second position says how far they are synced. For an owner of an earlier release, the
+//! acknowledgement itself waits for the sync.
 
 use crate::ledger::role::PartitionRole;
 use crate::ledger::{Appended, Binding, CopyWriter, Ledger};
@@ -43,7 +44,7 @@ struct AnnouncedRows {
 
 /// Slots that are taken, and wait for the journal.
 struct Unwritten {
-    /// The index after them.
+    /// The index after the last of these slots.
     end: u64,
     block: u64,
     /// Whether the block has to be synced.
@@ -82,8 +83,8 @@ pub(crate) struct ReceiveLane<X: Transport> {
     producers: Vec<u32>,
     rows: Option<AnnouncedRows>,
     lap: u32,
-    /// The owner asks for room, and stops when this shard is full: what it sends until then is
-    /// taken.
+    /// Whether the owner asks for room, and so stops sending when this shard is full. Ticks already
+    /// in flight are then accepted beyond the memory limit.
     asks_for_room: bool,
     /// The block of the journal that the owner has last asked about (see
     /// [`crate::replicate::send::saved`]).
@@ -286,7 +287,8 @@ impl<X: Transport> ReceiveLane<X> {
         }
         let (block, is_synced) =
             if asked.sync { (journal.want_sync(), true) } else { (journal.last(), false) };
-        // So the queue grows only with the blocks.
+        // Merge entries for the same journal block, so that the queue grows per block, not per
+        // batch.
         self.unwritten.pop_back_if(|last| (last.block, last.is_synced) == (block, is_synced));
         self.unwritten.push_back(Unwritten { end, block, is_synced });
         if !self.settle(ledger) {
@@ -373,7 +375,7 @@ impl<X: Transport> ReceiveLane<X> {
                 self.asked.sync = true;
                 Step::Done
             }
-            // Only producers send it.
+            // Only producers send these records.
             Control::Continue { .. } | Control::Token(_) => return Err(LaneEnd::BadControl),
         })
     }
@@ -442,7 +444,8 @@ impl<X: Transport> ReceiveLane<X> {
     }
 
     fn end_fill(&mut self, partition: PartitionId, rows: u64, ledger: &mut Ledger) -> Step {
-        // The copy may be in sync soon, and another one be dropped for it.
+        // Sync a new copy to disk before acknowledging it: once it counts as in sync, the copy that
+        // it replaces may be dropped.
         self.asked.sync |= ledger.is_new_copy(partition)
             && self.syncing.is_none()
             && ledger.journal().is_some_and(Recorder::is_complete)
@@ -470,8 +473,8 @@ impl<X: Transport> ReceiveLane<X> {
         }
     }
 
-    /// Tells the owner whether the earlier slots are synced. A new question begins a sync, and one
-    /// that comes `again` looks at the same sync.
+    /// Tells the owner whether the earlier slots are synced. A first request starts a sync; a
+    /// request with `again` polls that sync.
     fn answer_is_synced(&mut self, again: bool, ledger: &mut Ledger) -> Step {
         let block = self.syncing.get_or_insert(0);
         let is_synced = ledger.journal_mut().filter(|it| it.is_complete()).is_none_or(|journal| {
@@ -483,7 +486,7 @@ impl<X: Transport> ReceiveLane<X> {
         if is_synced { Step::Done } else { Step::Answer(Refusal::NotReady) }
     }
 
-    /// The shard's index of the producer with an index of the lane.
+    /// Translates the lane's index of a producer to the shard's index.
     fn producer(&self, index: u32) -> Option<u32> {
         self.producers.get(index as usize).copied().filter(|index| *index != UNBOUND)
     }

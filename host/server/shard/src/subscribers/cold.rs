@@ -7,8 +7,8 @@ use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::ReadError;
 use zepto_store::query::NewTicks;
 
-/// Pauses after a failed read of which a subscriber hears nothing: another copy usually repairs the
-/// damage.
+/// How many retry pauses pass before a subscriber learns of a failed read. Another copy usually
+/// repairs the damage in that time.
 const QUIET_PAUSES: u64 = 2;
 
 /// The state of a partition when a window was read. If it changes, the window is read again.
@@ -24,7 +24,7 @@ pub(super) struct Window {
     pub at: u32,
     pub validity: Validity,
     pub ticks: VecDeque<Tick>,
-    /// The cursor after them; `None` if they were not read.
+    /// The sequence at which the cursor continues after `ticks`; `None` if the ticks were not read.
     pub next: Option<u64>,
 }
 
@@ -32,19 +32,19 @@ pub(super) struct Window {
 #[derive(Default)]
 pub(super) struct Windows {
     pub current: Option<Window>,
-    /// Set while that is being read.
+    /// Set while `current` is being read.
     answer: Option<ColdAnswer<NewTicks>>,
-    /// The read, until the node has it.
+    /// The read, until it is handed to the node as an errand.
     pub errand: Option<ColdRead>,
     /// The cursors that wait for their turn.
     waiting: VecDeque<u32>,
-    /// Those of them whose last read has failed. They also wait for the end of the pause.
+    /// The waiting cursors whose last read has failed. They also wait for the end of the pause.
     retries: VecDeque<u32>,
     /// The answer of the last failed read, until the node drops that read after a pause.
     pause: Option<ColdAnswer<NewTicks>>,
     /// The pauses that have ended.
     pauses: u64,
-    /// By cursor whose last read has failed: their number at its first failure.
+    /// For each cursor whose last read has failed: the value of `pauses` at its first failure.
     failures: BTreeMap<u32, u64>,
 }
 

@@ -4,10 +4,12 @@ use super::Ends;
 use super::cold::{Validity, Window, Windows};
 use crate::guard::Guard;
 use crate::subscribers::recent::Recent;
+use core::ops::ControlFlow::{self, Break, Continue};
 use std::collections::{BTreeMap, VecDeque};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::{Epoch, PartitionId, Tick};
+use zepto_store::Store;
 use zepto_store::subscription::{ControlRecord, ShardRequest};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneSender;
@@ -27,9 +29,9 @@ pub(super) enum Wait {
 }
 
 /// Where a cursor is after its turn at the store.
-enum Turn {
+enum CursorState {
     Behind,
-    /// The store has no more for it now.
+    /// The store has no more ticks for the cursor now.
     Live,
     /// Its next ticks cannot be read now.
     Unreadable,
@@ -37,17 +39,31 @@ enum Turn {
     Asked,
 }
 
+/// The result of serving one cursor from the store.
+struct Step {
+    /// About the number of rows that were looked at.
+    work: usize,
+    state: CursorState,
+}
+
+impl Step {
+    fn new(work: usize, state: CursorState) -> Self {
+        Self { work, state }
+    }
+}
+
 pub(super) struct SubscriberLane<X: Transport> {
     sender: LaneSender<X>,
     request: ShardRequest,
     guard: Option<Guard>,
     pub cold: Windows,
-    /// The cursors in which the subscriber is behind, in turn, and by cursor whether it is.
+    /// The cursors that must catch up from the store, in the order of their turns, and a flag for
+    /// each cursor that says whether it is behind.
     behind: VecDeque<u32>,
     is_behind: Vec<bool>,
     /// By cursor and symbol: the last dropped tick that was noted, while the cursor is behind.
     noted: BTreeMap<usize, BTreeMap<Option<u32>, u64>>,
-    /// The head of the lane when the subscriber was last told.
+    /// The head of the lane when slots were last published to the subscriber.
     told: u64,
     is_parked: bool,
     is_broken: bool,
@@ -168,44 +184,40 @@ impl<X: Transport> SubscriberLane<X> {
             && self.sender.room() > 0
             && let Some(at) = self.behind.pop_front()
         {
-            let (done, turn) = self.catch_up(at as usize, ends, slots, held);
+            let Step { work: done, state } = self.catch_up(at as usize, ends, slots, held);
             work += done;
-            match turn {
-                Turn::Asked => {}
-                Turn::Live | Turn::Unreadable => {
+            match state {
+                CursorState::Asked => {}
+                CursorState::Live | CursorState::Unreadable => {
                     self.is_behind[at as usize] = false;
-                    if matches!(turn, Turn::Live) {
+                    if matches!(state, CursorState::Live) {
                         self.noted.remove(&(at as usize));
                     }
                     recent.watch(self.request.cursors[at as usize].partition, true);
                 }
-                Turn::Behind => self.behind.push_back(at),
+                CursorState::Behind => self.behind.push_back(at),
             }
         }
         if self.is_broken { Wait::Ended } else { Wait::Others }
     }
 
-    /// Advances a cursor; also returns the work.
+    /// Sends the next stored ticks of cursor `at`, after any record about a gap before them.
     fn catch_up<T: Transport>(
         &mut self,
         at: usize,
         ends: &Ends<'_, T>,
         slots: &mut Vec<Slot>,
         held: &mut Vec<PartitionId>,
-    ) -> (usize, Turn) {
-        let Self {
-            sender, request: ShardRequest { interest, cursors }, noted, cold, guard, ..
-        } = self;
-        let has =
-            |symbol| guard.as_ref().map_or(Some(true), |it| it.has_series(interest.table, symbol));
+    ) -> Step {
+        let Self { sender, request: ShardRequest { cursors, .. }, noted, cold, .. } = self;
         let window = cold.current.take_if(|window| window.at == at as u32);
         let cursor = &mut cursors[at];
         let partition = cursor.partition;
         let base_epoch = ends.ledger.base_epoch(cursor.partition);
-        // Otherwise the view of the shard or that of the subscriber is about to change.
+        // If the shard cannot serve the partition, its view or the subscriber's is about to change.
         let Some((end, watermark)) = ends.of(partition).filter(|_| base_epoch >= cursor.base_epoch)
         else {
-            return (1, Turn::Live);
+            return Step::new(1, CursorState::Live);
         };
         if base_epoch > cursor.base_epoch {
             if sender.push(&ControlRecord::Began(base_epoch).slot(partition)).is_ok() {
@@ -214,71 +226,114 @@ impl<X: Transport> SubscriberLane<X> {
                 cursor.past_end = None;
                 noted.remove(&at);
             }
-            return (1, Turn::Behind);
+            return Step::new(1, CursorState::Behind);
         }
         if let Some(sequence) = ends.discards.last_sequence(partition, base_epoch)
             && cursor.next <= sequence
         {
             let record = ControlRecord::Dropped { symbol: None, sequence }.slot(partition);
             if !send_records(sender, &[record], noted.entry(at).or_default()) {
-                return (1, Turn::Behind);
+                return Step::new(1, CursorState::Behind);
             }
         }
-        // All copies had the ticks of a cut.
+        // Ticks below the subscriber's cut are safe to send: all copies have confirmed them.
         let end = end.max(cursor.past_end.unwrap_or(0).min(watermark));
         let validity = Validity { base_epoch, deleted: ends.ledger.deleted(partition) };
-        let mut work = 1;
-        if let Some(mut window) = window.filter(|window| window.validity == validity) {
-            let Window { ticks, next: Some(next), .. } = &mut window else {
-                if cold.keeps_failing(window.at)
-                    && sender.push(&ControlRecord::Unreadable.slot(partition)).is_ok()
-                {
-                    // A record ends the wait, also if no wanted tick follows.
-                    cursor.past_end.get_or_insert(end);
-                }
-                held.push(partition);
-                return (work, Turn::Unreadable);
-            };
-            let mut passes = |tick: &mut Tick| {
-                has(tick.symbol)
-                    .is_some_and(|has| !has || sender.push(&slot::slot_of(tick)).is_ok())
-            };
-            while work < PAST_ROWS && ticks.pop_front_if(&mut passes).is_some() {
-                work += 1;
+        let sent = match window.filter(|window| window.validity == validity) {
+            Some(window) => self.send_cold(window, at, end, held),
+            None if cursor.next < end => {
+                self.send_hot(at, end, validity, ends.ledger.store(), slots, held)
             }
-            cursor.next = ticks.front().map_or(*next, |tick| tick.sequence);
-            cold.current = Some(window).filter(|window| !window.ticks.is_empty());
-        } else if cursor.next < end {
-            let room = sender.room() as usize;
-            let rows = PAST_ROWS.min(room);
-            let past = ends.ledger.store().read_past(interest, cursor, end, rows, room, slots);
-            if guard.is_some() && !keep_own(slots, has) {
-                held.push(partition);
-                return (past.work, Turn::Unreadable);
-            }
-            let (records, ticks) = slots.split_at(slots.partition_point(slot::is_control));
-            if !records.is_empty() && !send_records(sender, records, noted.entry(at).or_default()) {
-                return (past.work, Turn::Behind);
-            }
-            if let Some(read) = ends.ledger.store().cold_past(interest, cursor, end) {
-                let ticks_max = sender.capacity() as usize / 2;
-                cold.ask(at as u32, partition, validity, move || read.read(ticks_max));
-                return (past.work, Turn::Asked);
-            }
-            let left_over = ticks.iter().find(|slot| sender.push(slot).is_err());
-            cursor.next = left_over.map_or(past.next, |slot| slot[0]);
-            work = past.work;
-        }
+            None => Continue(1),
+        };
+        let work = match sent {
+            Continue(work) => work,
+            Break(stopped) => return stopped,
+        };
+        let cursor = &mut self.request.cursors[at];
         if cursor.past_end.is_some_and(|past_end| past_end <= cursor.next) {
-            if sender.push(&ControlRecord::Passed(cursor.next).slot(partition)).is_err() {
-                return (work, Turn::Behind);
+            if self.sender.push(&ControlRecord::Passed(cursor.next).slot(partition)).is_err() {
+                return Step::new(work, CursorState::Behind);
             }
             cursor.past_end = None;
         }
         if cursor.next >= end && cursor.next < watermark {
             held.push(partition);
         }
-        (work, if cursor.next >= end { Turn::Live } else { Turn::Behind })
+        Step::new(work, if cursor.next >= end { CursorState::Live } else { CursorState::Behind })
+    }
+
+    /// Sends ticks that were read from the disk for cursor `at`. Continues with the work done,
+    /// unless the read has failed.
+    fn send_cold(
+        &mut self,
+        mut window: Window,
+        at: usize,
+        end: u64,
+        held: &mut Vec<PartitionId>,
+    ) -> ControlFlow<Step, usize> {
+        let Self { sender, request: ShardRequest { interest, cursors }, cold, guard, .. } = self;
+        let has = |symbol| may_read(guard.as_ref(), interest.table, symbol);
+        let cursor = &mut cursors[at];
+        let partition = cursor.partition;
+        let mut work = 1;
+        let Window { ticks, next: Some(next), .. } = &mut window else {
+            if cold.keeps_failing(window.at)
+                && sender.push(&ControlRecord::Unreadable.slot(partition)).is_ok()
+            {
+                // A record ends the wait, also if no wanted tick follows.
+                cursor.past_end.get_or_insert(end);
+            }
+            held.push(partition);
+            return Break(Step::new(work, CursorState::Unreadable));
+        };
+        let mut passes = |tick: &mut Tick| {
+            has(tick.symbol).is_some_and(|has| !has || sender.push(&slot::slot_of(tick)).is_ok())
+        };
+        while work < PAST_ROWS && ticks.pop_front_if(&mut passes).is_some() {
+            work += 1;
+        }
+        cursor.next = ticks.front().map_or(*next, |tick| tick.sequence);
+        cold.current = Some(window).filter(|window| !window.ticks.is_empty());
+        Continue(work)
+    }
+
+    /// Sends ticks below `end` from memory, or asks for a read of the disk if they are evicted.
+    /// Continues with the work done, unless cursor `at` has to wait.
+    fn send_hot(
+        &mut self,
+        at: usize,
+        end: u64,
+        validity: Validity,
+        store: &Store,
+        slots: &mut Vec<Slot>,
+        held: &mut Vec<PartitionId>,
+    ) -> ControlFlow<Step, usize> {
+        let Self {
+            sender, request: ShardRequest { interest, cursors }, noted, cold, guard, ..
+        } = self;
+        let has = |symbol| may_read(guard.as_ref(), interest.table, symbol);
+        let cursor = &mut cursors[at];
+        let partition = cursor.partition;
+        let room = sender.room() as usize;
+        let rows = PAST_ROWS.min(room);
+        let past = store.read_past(interest, cursor, end, rows, room, slots);
+        if guard.is_some() && !keep_own(slots, has) {
+            held.push(partition);
+            return Break(Step::new(past.work, CursorState::Unreadable));
+        }
+        let (records, ticks) = slots.split_at(slots.partition_point(slot::is_control));
+        if !records.is_empty() && !send_records(sender, records, noted.entry(at).or_default()) {
+            return Break(Step::new(past.work, CursorState::Behind));
+        }
+        if let Some(read) = store.cold_past(interest, cursor, end) {
+            let ticks_max = sender.capacity() as usize / 2;
+            cold.ask(at as u32, partition, validity, move || read.read(ticks_max));
+            return Break(Step::new(past.work, CursorState::Asked));
+        }
+        let left_over = ticks.iter().find(|slot| sender.push(slot).is_err());
+        cursor.next = left_over.map_or(past.next, |slot| slot[0]);
+        Continue(past.work)
     }
 
     /// Tells the subscriber of new slots.
@@ -290,7 +345,8 @@ impl<X: Transport> SubscriberLane<X> {
         }
     }
 
-    /// Only a lane that waits for room needs to be woken for.
+    /// Asks the subscriber to wake the sleeping shard only if the lane is behind, and so waits for
+    /// room.
     pub fn set_parked(&mut self, is_parked: bool) {
         let is_parked = is_parked && !self.behind.is_empty();
         if core::mem::replace(&mut self.is_parked, is_parked) || is_parked {
@@ -299,8 +355,13 @@ impl<X: Transport> SubscriberLane<X> {
     }
 }
 
-/// Removes the ticks and records of the symbols that a subscriber does not have. Returns false if
-/// that is not known of one yet.
+/// Whether a subscriber may read a series; `None` until this node knows the symbol's name.
+fn may_read(guard: Option<&Guard>, table: u16, symbol: u32) -> Option<bool> {
+    guard.map_or(Some(true), |guard| guard.has_series(table, symbol))
+}
+
+/// Removes the ticks and records of the symbols that the subscriber may not access. Returns false
+/// if the rights for some symbol are not known yet.
 fn keep_own(slots: &mut Vec<Slot>, has: impl Fn(u32) -> Option<bool>) -> bool {
     let mut is_known = true;
     slots.retain(|slot| {

@@ -179,7 +179,8 @@ impl<X: Transport> Subscribers<X> {
                 _ => self.each_watcher(partition, SubscriberLane::fall_behind),
             };
             if !is_anyone_live {
-                // So subscribers that have stalled cost a tick nothing.
+                // Stop queuing the partition's ticks, so that stalled subscribers do not slow down
+                // ingestion.
                 recent.watch(partition, false);
             }
             recent.ticks.pop_front();
@@ -213,7 +214,8 @@ impl<X: Transport> Subscribers<X> {
         work + ended.len()
     }
 
-    /// Returns whether any of them is live afterwards.
+    /// Calls `act` for each subscriber of the partition. Returns whether any subscriber is live
+    /// afterwards.
     #[inline]
     fn each_watcher(
         &mut self,

@@ -40,8 +40,9 @@ impl Draft<'_> {
         if self.shared.is_stopping.load(Relaxed) { Err(JournalError::Stopped) } else { Ok(()) }
     }
 
-    /// Writes the next file. It leaves a part of the reserve to the logs and the control log: a
-    /// smaller one after a deletion, which frees no room before its checkpoint.
+    /// Writes the next file of ticks. Fails unless a part of the disk reserve stays free for the
+    /// write-ahead logs and the control log. That part is smaller after a deletion, which can free
+    /// disk space only by completing a checkpoint.
     pub fn write(&mut self, format: Format, bytes: &[u8], rows: u64) -> Result<SavedFile> {
         let Self { shared, log, next_file: number, .. } = *self;
         let kind = Kind::Rows(number, format);

@@ -15,13 +15,15 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::lock::Lock;
 
-/// Places that a check reads in what was written since the last one, and the bytes of each.
+/// The most samples that a check reads of the blocks written since the previous check, and the size
+/// of each sample.
 const SAMPLES: usize = 256;
 const SAMPLE_BYTES: usize = 96;
 /// Files with ticks that one check looks at. A longer history is checked in rotating groups.
 const CHECKED_MAX: usize = 512;
 
-/// The end of a block. Writes make a log that was cut long again, but leave other bytes there.
+/// The checksum of a block's last bytes. The file size alone does not reveal that a log was
+/// truncated: the next write extends the file again, but does not restore these bytes.
 #[derive(Clone, Copy)]
 struct Sample {
     file: Kind,
@@ -75,7 +77,8 @@ impl Inventory {
         self.files.locked().clone()
     }
 
-    /// A block was written at an offset of a log.
+    /// Samples a block that was written at `offset` of a log. Whenever the list is full, every
+    /// second sample is dropped and the distance between samples doubles.
     pub fn note_block(&self, file: Kind, offset: u64, block: &[u8]) {
         let Samples { all, blocks } = &mut *self.samples.locked();
         if !blocks.is_multiple_of((*blocks / SAMPLES + 1).next_power_of_two()) {
@@ -147,7 +150,7 @@ impl Inventory {
         Ok(missing)
     }
 
-    /// Nothing more is written to a log, so its size shows from now on whether it was cut.
+    /// Records the final size of a log file, so that a smaller size reveals a truncation.
     pub fn note_end(&self, kind: Kind, size: u64) {
         if let Some(Some(stamp)) = self.files.locked().get_mut(&kind) {
             stamp.size = stamp.size.max(size);

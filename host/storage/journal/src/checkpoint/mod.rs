@@ -54,7 +54,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// Time without a checkpoint after which its buffers and the spare log are freed, and work
 /// that has found no room is tried again.
 const IDLE_AFTER: Duration = Duration::from_secs(60);
-/// Spans of upkeep in one checkpoint, besides as many ticks as are new.
+/// How many spans (see `Grain::span`) of old ticks a checkpoint may rewrite for compaction, in
+/// addition to one old tick for each new tick.
 const UPKEEP_SPANS: u64 = 4;
 
 /// The state of a shard at a position of its log.
@@ -145,10 +146,11 @@ impl Checkpointer {
         })
     }
 
-    /// Asserts the invariants of the manifest, and that the other workers know the same one.
+    /// Asserts the invariants of the manifest, and that the other workers know the same manifest.
     ///
     /// # Panics
-    /// If an invariant is broken. It may seem so while another worker of the shard runs.
+    /// If an invariant is broken. The check can fail spuriously while another worker of the shard
+    /// runs.
     pub fn check(&self) {
         let log = &self.shared.logs[self.shard];
         self.manifest.check();
@@ -324,7 +326,8 @@ impl Checkpointer {
         )
     }
 
-    /// The upkeep of a checkpoint. It gives way if new ticks come faster than they are saved.
+    /// How much compaction a checkpoint may do. The budget shrinks if new ticks come faster than
+    /// they are saved.
     fn budget(&self, draft: &Draft<'_>, position: u64) -> Result<Budget> {
         let Shared { grain, interval, .. } = *self.shared;
         let new =
@@ -398,8 +401,8 @@ impl Checkpointer {
     }
 }
 
-/// The files of a shard in which a checkpoint has met damage. Those of an earlier generation are
-/// noted in the root.
+/// The files of a shard in which a checkpoint has met damage. Damaged files of an earlier
+/// generation are noted in the root.
 fn retire_damaged(shared: &Shared, log: &Log) -> Vec<u64> {
     let names = log.cold.get().map(|cold| cold.damaged.locked().clone());
     let mut own = Vec::new();

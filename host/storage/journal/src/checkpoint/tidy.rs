@@ -34,7 +34,7 @@ pub(crate) fn tidy(
     })
 }
 
-/// Removes the files that only readers of cold ticks have kept.
+/// Removes obsolete files of ticks that were kept only because readers were still using them.
 pub(crate) fn remove_released(shared: &Shared, log: &Log, manifest: &Manifest) -> Result<()> {
     let needed = manifest.files();
     remove(shared, log, manifest, &needed, |_, kind| {

@@ -7,7 +7,7 @@ use zepto_core::{PartitionId, Tick, slot};
 use zepto_store::cold::{Bounds, Saved};
 use zepto_store::{ColdImage, SeriesRows};
 
-/// What another copy has of a cold hole.
+/// Ticks fetched from another copy to repair a cold hole, a damaged range of evicted ticks.
 #[derive(Debug)]
 pub struct Patch {
     /// The hole. It may have shrunk meanwhile.
@@ -16,7 +16,7 @@ pub struct Patch {
     pub sequences: Range<u64>,
     /// In order of table, symbol and sequence. The copy may have some of them.
     pub ticks: Vec<Tick>,
-    /// Whether no further tick is to be expected there.
+    /// Whether the patch is complete: no further tick is expected within `sequences`.
     pub is_whole: bool,
 }
 
@@ -24,7 +24,7 @@ pub struct Patch {
 pub(crate) struct News {
     pub partition: PartitionId,
     pub saved: Saved,
-    /// By how much the image has counted too few cold ticks.
+    /// The correction to add to the store's count of cold ticks.
     pub miscount: i64,
 }
 

@@ -26,7 +26,8 @@ use zepto_store::Store;
 
 /// Copies that learn of a checkpoint in one round of the shard.
 const NEWS_PER_STEP: usize = 64;
-/// The part of the memory that new ticks fill between two checkpoints, and in a tight store.
+/// A checkpoint is due once new ticks fill 1/N of the memory. The second divisor applies when
+/// memory is short and nothing can be evicted.
 const UNSAVED_PART: u64 = 4;
 const TIGHT_UNSAVED_PART: u64 = 64;
 
@@ -55,7 +56,8 @@ impl Evictor {
         }
     }
 
-    /// Whether the store does not know the result of the last image yet. The next one has to wait.
+    /// Whether the store does not know the result of the last image yet. The next image has to
+    /// wait.
     pub fn is_busy(&self) -> bool {
         self.awaits_checkpoint || !self.news.is_empty()
     }

@@ -42,14 +42,16 @@ impl Weighter<[u64; 2], Opened> for ByBytes {
 /// The files with the saved ticks of one store.
 pub(crate) struct ColdFiles {
     disk: Arc<dyn Disk>,
-    /// Pages, and chunks of several series. The system caches the bytes of all others.
+    /// Index pages, and chunks that contain several series. Other chunks are left to the kernel's
+    /// page cache.
     cache: Mutex<Cached>,
     /// The files that the store or a reader may hold, by name.
     held: Mutex<BTreeMap<String, Weak<File>>>,
     /// The files in which a reader has found damage.
     pub damaged: Mutex<BTreeSet<String>>,
     has_released: AtomicBool,
-    /// See [`Found::salvaged`](crate::Found). Its readers pass over damage, which it has reported.
+    /// See [`Found::salvaged`](crate::Found). During a salvage, readers skip damaged chunks, which
+    /// the salvage has already reported.
     salvaged: Option<BTreeSet<String>>,
     /// Wakes the checkpointer.
     pub wake: OnceLock<Box<dyn Fn() + Send + Sync>>,
@@ -129,7 +131,7 @@ impl Drop for File {
 }
 
 impl File {
-    /// As much of a part as the file has.
+    /// Reads the bytes of `part` unchecked; fewer if the file is truncated.
     fn bytes(&self, slice: &Slice, part: Part) -> Result<Vec<u8>, ReadError> {
         let offset = slice.offset.saturating_add(part.offset.into());
         let mut bytes = Vec::new();

@@ -16,12 +16,13 @@ const IN_MEMORY: [u32; 2] = [0x0102_1994, 0x8584_58f6];
 /// File systems that have a directory in `/sys/fs` with the name of each mounted device.
 const LISTED_BY_DEVICE: [&str; 3] = ["ext4", "xfs", "f2fs"];
 
-/// A folder of the file system. One that does not exist has no files.
+/// A folder of the file system. A missing folder is treated as empty.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
     is_writable: bool,
-    /// The open folder, while it is locked. A lock file could be removed.
+    /// The open folder, while it is locked. The folder itself is locked, because another program
+    /// could remove a lock file.
     lock: Mutex<Option<File>>,
 }
 
@@ -31,7 +32,7 @@ impl Folder {
         Self { path: path.to_owned(), is_writable: true, lock: Mutex::default() }
     }
 
-    /// The same, whose files are opened only for reading.
+    /// Like [`Self::new`], but opens files only for reading.
     pub fn read_only(path: &Path) -> Self {
         Self { is_writable: false, ..Self::new(path) }
     }
@@ -39,7 +40,7 @@ impl Folder {
     /// Creates the folder if it does not exist.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The folder cannot be created, or a parent cannot be synced.
     pub fn make(&self) -> io::Result<()> {
         let path = std::path::absolute(&self.path)?;
         let new = path.ancestors().take_while(|folder| !folder.exists()).count();
@@ -50,7 +51,7 @@ impl Folder {
     /// Locks the folder, if it exists. Only readers can share it.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if another one has locked it, and those of the system.
+    /// [`io::ErrorKind::WouldBlock`] if the folder is locked elsewhere, or any other I/O error.
     pub fn lock(&self) -> io::Result<()> {
         let folder = match File::open(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -86,8 +87,9 @@ impl Folder {
         Ok(Arc::new(options.open(self.path.join(name))?))
     }
 
-    /// Makes a call that needs the folder, and creates that again if it was removed. Without its
-    /// parent, a whole volume or data directory is gone, and the operator may put it back.
+    /// Runs `call`, and retries it after recreating the folder if that was removed. A missing
+    /// parent is not recreated: then a whole volume or data directory is gone, and the operator may
+    /// put it back.
     fn within<T>(&self, call: impl Fn() -> io::Result<T>) -> io::Result<T> {
         let has_parent = || self.path.with_file_name(".").exists();
         match call() {
@@ -131,7 +133,7 @@ impl Disk for Folder {
     fn free(&self) -> io::Result<u64> {
         // With the dot, a file in place of the folder is an error.
         let disk = self.within(|| Ok(statvfs(self.path.join("."))?))?;
-        // Some file systems tell no size.
+        // Some file systems report no size. Treat them as unlimited.
         Ok(if disk.f_blocks == 0 { u64::MAX } else { disk.f_bavail.saturating_mul(disk.f_frsize) })
     }
 
@@ -144,7 +146,7 @@ impl Disk for Folder {
         let of_block = block.file_name().into_iter().flat_map(|name| {
             LISTED_BY_DEVICE.map(|system| format!("/sys/fs/{system}/{}", name.display()))
         });
-        // NFS and FUSE have this one.
+        // NFS and FUSE have no block device, but are listed in `/sys/class/bdi`.
         let mut all = of_block.chain([format!("/sys/class/bdi/{number}")]);
         all.find_map(|path| fs::metadata(path).ok()).as_ref().map_or(0, Metadata::ino)
     }
@@ -161,7 +163,8 @@ impl DiskFile for File {
         Ok(self.metadata()?.len())
     }
 
-    /// Inodes are used again, and not every file system knows when a file was created.
+    /// Combines the inode number and the creation time, because inode numbers are reused, and not
+    /// every file system records the creation time.
     fn identity(&self) -> io::Result<u64> {
         let file = self.metadata()?;
         let created = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());

@@ -15,11 +15,11 @@ const ATTEMPTS: usize = 3;
 pub trait Disk: Send + Sync {
     /// The names of all files.
     fn list(&self) -> io::Result<Vec<String>>;
-    /// Creates an empty file, in place of one with this name.
+    /// Creates an empty file, replacing any file with this name.
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
     /// Opens a file for reading and writing.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
-    /// Renames a file, in place of one with the new name.
+    /// Renames a file, replacing any file with the new name.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Removes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
@@ -49,11 +49,12 @@ pub trait DiskFile: Send + Sync {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
     /// Makes its bytes and its length durable.
     fn sync(&self) -> io::Result<()>;
-    /// Drops its cached bytes. After a failed sync, the cache may have what the disk has not.
+    /// Drops its cached bytes. After a failed sync, the cache may contain bytes that never reached
+    /// the disk.
     fn drop_cache(&self) -> io::Result<()>;
 }
 
-/// What tells a file from another one with its name, and from itself after it was cut.
+/// The identity and size of a file, to detect later that it was replaced or truncated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     pub identity: u64,
@@ -98,18 +99,20 @@ impl dyn Disk {
         }
     }
 
-    /// Keeps a file for the operator. `names` are those of the folder.
+    /// Renames a damaged file so that it is kept for the operator. `names` lists the files in the
+    /// folder.
     pub(crate) fn set_aside(&self, name: &str, names: &[String]) -> Result<()> {
         let aside = format!("{DAMAGED}{name}");
-        // Either of two such files may be the better one.
+        // Do not overwrite a file that was set aside under this name before: it may be less
+        // damaged.
         if names.contains(&aside) {
             return Ok(());
         }
         self.rename(name, &aside).map_err(JournalError::disk("rename", name))
     }
 
-    /// Whether a file passes a check when it comes from the disk, and not from its cache. One that
-    /// the device cannot read does not: it would keep the node from starting.
+    /// Runs `check` on a file as it is on disk, bypassing the page cache. A file that the device
+    /// cannot read fails the check, because it would keep the node from starting.
     pub(crate) fn passes(
         &self,
         name: &str,
@@ -203,7 +206,7 @@ pub(crate) fn unreadable(name: &str, source: io::Error) -> JournalError {
     }
 }
 
-/// Repeats a call that fails: an error of I/O may pass.
+/// Retries a failed call, because an I/O error may be transient.
 pub(crate) fn retry<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     (1..ATTEMPTS).find_map(|_| call().ok()).map_or_else(call, Ok)
 }

@@ -13,7 +13,8 @@ use zepto_core::slot::{SLOT_BYTES, Slot};
 
 /// The first word of a block in format 1.
 const MAGIC: u64 = u64::from_le_bytes(*b"zeptoblk");
-/// The bits of the first word in format 2 that have the length. The others are those of the seed.
+/// In format 2, the mask for the length in a block's first word. The other bits come from the
+/// checksum seed.
 const LENGTH: u64 = (1 << 40) - 1;
 /// Bytes that a reader asks for at a time: blocks of one tick are common.
 const READ_BYTES: u64 = 1 << 20;

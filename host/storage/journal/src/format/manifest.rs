@@ -16,8 +16,8 @@ use zepto_core::slot::Expired;
 use zepto_core::{PartitionId, ProducerId};
 use zepto_store::Left;
 
-/// Marks the table of one entry of [`Retained::firsts`]. No series has such a table, so earlier
-/// releases pass over it.
+/// Set in the table number of the entry of [`Retained::firsts`] that names the last series removed
+/// by retention. No real table has this bit, so earlier releases ignore the entry.
 const FORGOTTEN: u16 = 1 << 15;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -50,11 +50,12 @@ pub(crate) struct SavedCopy {
     pub state: CopyState,
     /// The next sequence of the partition.
     pub end: u64,
-    /// What retention has left; `None` if there is none, and nothing was dropped.
+    /// What retention has left; `None` if no retention is configured, and nothing was dropped.
     pub retained: Option<Retained>,
 }
 
-/// The files may have more ticks of a partition than this, which have left the memory since.
+/// Which ticks of a partition retention has kept. The files may still contain ticks that retention
+/// has dropped since they were written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Retained {
     /// No tick from this sequence on was dropped.

@@ -10,7 +10,7 @@ use zepto_core::version::Version;
 
 /// The file that says which generation is the current one.
 pub(crate) const ROOT: &str = "journal";
-/// With this begins the name of a file that is kept for the operator.
+/// The name prefix of a damaged file that is kept for the operator.
 pub(crate) const DAMAGED: &str = "damaged-";
 
 /// The format of a file. A journal that is being converted has files of both.
@@ -24,7 +24,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// The newest one that all programs of a cluster can read.
+    /// The newest format that all programs of a cluster can read.
     pub fn of(version: Version) -> Self {
         if version.has_chunks() { Self::Two } else { Self::One }
     }
@@ -101,13 +101,14 @@ impl Stream {
         self.name(Kind::Position)
     }
 
-    /// The seed of checksums, so that bytes of another stream or from another place fail.
+    /// The seed of checksums, so that bytes of another stream or from another position fail
+    /// verification.
     pub fn seed(self, place: u64) -> u64 {
         mix(mix(mix(self.generation) ^ u64::from(self.shard)) ^ place)
     }
 }
 
-/// The name that a file has in its folder, if these files are set aside.
+/// The name of a file on disk: with the prefix [`DAMAGED`] if `aside` lists the file.
 pub(crate) fn stored(aside: Option<&BTreeSet<String>>, name: String) -> String {
     if aside.is_some_and(|aside| aside.contains(&name)) { format!("{DAMAGED}{name}") } else { name }
 }

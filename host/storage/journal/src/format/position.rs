@@ -1,9 +1,9 @@
 //! The file that says how far the log of a shard was written, and how far it was synced.
 //!
-//! Without it, a log that has lost its end would look like one whose writer was killed. Each
-//! position has a sector of its own. After the second one come the identity of this file and that
-//! of its mount, which show that the journal was copied or mounted again. Earlier programs neither
-//! write nor read these two. Each number is followed by its checksum.
+//! Without this file, a log that has lost its end would look like one whose writer was killed. Each
+//! position has a sector of its own. After the synced position come the identity of this file and
+//! that of its mount, which show that the journal was copied or mounted again. Earlier programs
+//! neither write nor read the two identities. Each number is followed by its checksum.
 
 use crate::disk::{Disk, DiskFile, Stamp};
 use crate::error::{JournalError, Result};
@@ -19,7 +19,8 @@ const BYTES: usize = 560;
 /// One of the two positions, as its offset in the file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Mark {
-    /// This mark counts only as long as the system has kept its cache of the files.
+    /// The written position is valid only while the kernel's page cache survives, so not after a
+    /// reboot or remount.
     Written = 0,
     Synced = 512,
 }
@@ -37,7 +38,7 @@ struct Open {
 }
 
 impl Open {
-    /// Replaces the file by one that has the marks in `bytes`.
+    /// Replaces the position file by a new file with the two positions in `bytes`.
     fn create(disk: &(dyn Disk + 'static), stream: Stream, mut bytes: [u8; BYTES]) -> Result<Self> {
         let name = format!("{}.new", stream.position());
         let file = disk.create(&name).map_err(JournalError::disk("create", &name))?;
@@ -53,7 +54,7 @@ impl Open {
 }
 
 impl Positions {
-    /// Replaces the file by one that has both marks at a position.
+    /// Replaces the position file by a new file that says: written and synced up to `position`.
     pub fn begin(disk: &(dyn Disk + 'static), stream: Stream, position: u64) -> Result<Self> {
         let mut bytes = [0; BYTES];
         for mark in [Mark::Written, Mark::Synced] {
@@ -96,7 +97,8 @@ impl Positions {
     /// Writes the file again.
     pub fn restore(&self, disk: &(dyn Disk + 'static)) -> Result<()> {
         let mut open = self.open.locked();
-        // The old file may have been moved with its folder, and come back when that is outdated.
+        // The old file may have been moved away with its folder, and be put back when it is
+        // outdated. Invalidate its identity, so that a start would treat it as a copy.
         let Open { file, stamp, bytes } = &mut *open;
         let other = put(bytes, self.stream, IDENTITY, !stamp.identity);
         if let Err(error) = file.write_at(other, IDENTITY as u64).and_then(|()| file.sync()) {

@@ -16,7 +16,7 @@ pub(crate) const ROW: u64 = 1 << 63;
 /// A change other than a tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// This index belongs to this producer from now on, which has no numbers yet.
+    /// Assigns an index to a producer, which starts without tick numbers in any partition.
     Producer {
         /// The shard's index.
         index: u32,
@@ -78,7 +78,7 @@ pub enum Record {
         /// The ticks.
         ticks: Expired,
     },
-    /// A copy leads, and may have another base epoch.
+    /// A copy becomes the owner's or begins to catch up, and adopts the partition's base epoch.
     Rebase {
         /// The partition.
         partition: PartitionId,
@@ -100,9 +100,9 @@ pub enum Record {
         first_ns: u64,
         /// Their last event time.
         last_ns: u64,
-        /// None that the copy had in memory has a lower sequence.
+        /// No deleted tick that the copy had in memory has a lower sequence.
         from: u64,
-        /// All have a sequence below this one.
+        /// All deleted ticks have a lower sequence.
         below: u64,
         /// A table of which all series are selected. Earlier programs do not read this.
         whole_table: Option<u16>,
@@ -111,9 +111,9 @@ pub enum Record {
     Narrowed {
         /// The partition.
         partition: PartitionId,
-        /// The first sequence that it takes.
+        /// The first sequence that is deleted.
         first: u64,
-        /// The kinds that it takes.
+        /// The kinds of ticks that are deleted.
         kinds: KindSet,
     },
     /// A copy has carried out the deletions of the control log up to an index.

@@ -22,14 +22,14 @@ pub(crate) struct Root {
     pub shards: u16,
     /// The incarnations whose ticks the files have, the oldest first.
     pub incarnations: Vec<IncarnationRecord>,
-    /// The boot id of the machine during the last of them; empty if it was unknown.
+    /// The boot id of the machine during the last incarnation; empty if it was unknown.
     pub boot: String,
-    /// Whether the last of them has synced everything and stopped.
+    /// Whether the last incarnation has synced everything and stopped.
     pub is_stopped: bool,
     /// Generations and shards whose files are set aside. They are renamed, and never removed.
     pub damaged: Vec<(u64, u16)>,
-    /// The newest format that a file may have. It is that of the seal, so earlier programs refuse
-    /// the journal before they misread it.
+    /// The newest format that a file may have. It is stored in the header of the root file, so
+    /// earlier programs refuse the journal before they misread it.
     #[serde(skip)]
     pub format: Format,
 }

@@ -1,5 +1,5 @@
 //! The bytes of the root and of manifests. They are small and all other files depend on them, so a
-//! file has them twice, and one flipped bit costs nothing.
+//! file stores its content twice, and one flipped bit costs nothing.
 //!
 //! A copy is: `zeptojnl`, the format (4 bytes), the length of the value (8), its xxh3 seeded with
 //! the format (8), and the value in postcard. Numbers are little-endian.

@@ -66,7 +66,7 @@ pub(crate) fn read(disk: &(dyn Disk + 'static), number: u32) -> Result<Vec<Strin
     Ok(unseal(&name, &disk.read(&name)?)?.value)
 }
 
-/// The same, but a file that is missing or damaged has none.
+/// Like [`read`], but returns no names if the file is missing or damaged.
 pub(crate) fn read_intact(disk: &(dyn Disk + 'static), number: u32) -> Result<Vec<String>> {
     match read(disk, number) {
         Err(JournalError::Damaged { .. }) => Ok(Vec::new()),
@@ -79,8 +79,8 @@ pub fn placeholder_name(id: u32) -> String {
     format!("#{id}")
 }
 
-/// Gives placeholders to those of some ids that the files lack. `name_of` knows all lower ids.
-/// Returns the first such id. No name in a file changes.
+/// Writes a placeholder name for each id in `ids` that has no name in the files. `name_of` knows
+/// all lower ids. Returns the first id with a placeholder. No name in a file changes.
 pub(crate) fn add_placeholders(
     disk: &(dyn Disk + 'static),
     ids: Range<u32>,

@@ -25,7 +25,7 @@ use zepto_core::PartitionId;
 use zepto_core::limits::FILL_RECENT_MAX;
 use zepto_store::cold::{Bounds, Saved};
 
-/// The store of a salvage has no limit that its cache could follow.
+/// The cache size for cold ticks in a salvage, whose store has no memory limit to derive it from.
 const SALVAGE_CACHE_BYTES: u64 = 64 << 20;
 
 /// The buffers for reading the slices of a catalog, and the damage that was found.
@@ -144,7 +144,8 @@ impl Reading<'_> {
         before_holes(&self.replay.copies.holes, partition, sequence)
     }
 
-    /// Loads the ticks from a border on, which holes may lower. Returns the number of the others.
+    /// Loads the ticks from the sequence `border` on into memory; a hole may lower `border`.
+    /// Returns the number of ticks that stay cold.
     fn load_copy(
         &mut self,
         catalog: &Catalog,
@@ -268,7 +269,7 @@ impl Reading<'_> {
     }
 }
 
-/// Whether retention has dropped all of some ticks.
+/// Whether retention has dropped all ticks within the bounds.
 fn is_expired(copy: &SavedCopy, Bounds { series: (low, high), sequences, .. }: &Bounds) -> bool {
     copy.retained.as_ref().is_some_and(|retained| {
         let mut within = retained.firsts.range(low..).take_while(|(series, _)| *series <= high);

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use zepto_core::journaled::{Condition, IncarnationRecord};
 use zepto_core::limits::JOURNAL_INCARNATIONS_MAX;
 
-/// The earlier incarnations, each with what the files still have of it.
+/// The earlier incarnations, each with its condition: whether the files may have lost some of its
+/// ticks.
 pub(crate) fn judged_incarnations(old: &Root, shards: &[Recovered]) -> Vec<IncarnationRecord> {
     let mut incarnations = old.incarnations.clone();
     for shard in shards {
@@ -33,7 +34,7 @@ fn set_aside(found: &Found, old: &Root, shards: &[Recovered]) -> BTreeSet<(u64, 
     let damaged: Vec<u16> = shards.iter().flat_map(|shard| shard.damaged.clone()).collect();
     let holed: Vec<u16> = shards.iter().flat_map(|shard| shard.holed.clone()).collect();
     let is_unread = |stream: &Stream| match stream.generation == old.generation {
-        // Nothing tells which files have ticks.
+        // Without a root, the current generation is unknown, so all files are kept.
         _ if found.root.is_none() => true,
         true => damaged.contains(&stream.shard) || holed.contains(&stream.shard),
         // The root may be older than the files.

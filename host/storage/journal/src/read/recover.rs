@@ -33,7 +33,7 @@ pub struct Found {
     pub(crate) boot: String,
     /// Bytes that were replayed so far.
     pub(crate) done: AtomicU64,
-    /// For a [`Salvage`](crate::Salvage): those of the names whose files are set aside.
+    /// For a [`Salvage`](crate::Salvage): the entries of `names` whose files are set aside.
     pub(crate) salvaged: Option<BTreeSet<String>>,
 }
 
@@ -50,7 +50,7 @@ pub struct Recovered {
     pub(crate) records: Vec<Record>,
     /// What is wrong with files.
     pub(crate) damage: Vec<String>,
-    /// The shards of the journal whose files have lost ticks, and nothing tells which ones.
+    /// The shards of the journal whose files have lost ticks, where it is unknown which ticks.
     pub(crate) damaged: Vec<u16>,
     /// The shards whose files have left new holes.
     pub(crate) holed: Vec<u16>,
@@ -60,7 +60,7 @@ pub struct Recovered {
     pub(crate) format: Format,
     /// Whether a log may have lost its end.
     pub(crate) is_short: bool,
-    /// Whether nothing tells how long a log was, so that even synced ticks may be missing.
+    /// Whether the length of a log is unknown, so that even synced ticks may be missing.
     pub(crate) is_length_unknown: bool,
     /// Whether the files were copied from a node that had not stopped, and may have gone on.
     pub(crate) is_copy: bool,
@@ -161,7 +161,7 @@ impl Found {
         Ok(())
     }
 
-    /// Gives a [placeholder](crate::placeholder_name) to those of some ids whose names the journal
+    /// Gives a [placeholder](crate::placeholder_name) to the ids in `ids` whose names the journal
     /// lacks, and returns the first of them. `name_of` knows all lower ids.
     ///
     /// # Errors
@@ -214,7 +214,8 @@ impl Found {
                 reading;
             if !damage.is_empty() {
                 if log.is_none() || !is_loaded {
-                    // Any tick may be missing, so no other copy's ticks go behind these.
+                    // Any tick may be missing, so count none as settled. A fill then replaces the
+                    // whole copy instead of appending to it.
                     copies.all.values_mut().for_each(|copy| copy.settled = 1);
                 }
                 recovered.damaged.push(old);

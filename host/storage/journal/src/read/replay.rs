@@ -20,7 +20,8 @@ use zepto_store::{Store, StoreError};
 
 /// Records between two runs of retention.
 const EXPIRE_EVERY: u64 = 1024;
-/// Bytes beyond a tenth by which a store may exceed its limit. A full one does so while it runs.
+/// A replay may exceed the store's memory limit by a tenth plus this many bytes, because a full
+/// store also exceeds its limit while the node runs.
 const OVERDRAFT_BYTES: u64 = 64 << 20;
 
 /// `Full` if the ticks do not fit. Any other error means that the records are not those of a store.
@@ -176,7 +177,8 @@ impl<'a> Replay<'a> {
                 self.store.note_kept_from(partition, retained.kept_from);
                 let forgotten = retained.forgotten();
                 forgotten.into_iter().for_each(|ticks| self.store.note_forgotten(ticks));
-                // Up to there, a series that has lost nothing looks like one that has.
+                // Up to the sequence `below`, the manifest does not distinguish a series that began
+                // late from a series whose earlier ticks have expired.
                 let below = forgotten.map_or(0, |ticks| ticks.below);
                 for ticks in retained.series().filter(|ticks| ticks.below > below) {
                     self.store.note_expired(ticks);
@@ -223,7 +225,7 @@ impl<'a> Replay<'a> {
         let series = self.store.create_series(tick.table, tick.symbol)?;
         let partition = self.store.partition_of(series);
         let (index, low) = slot::producer_of(slot);
-        // A new tick would come before a row of a fill.
+        // Reject a log in which a new tick's sequence would not be above all rows of the fill.
         if let Some(highest) = self.highest_rows.remove(&partition)
             && Some(highest) >= self.store.next_sequence(partition)
         {

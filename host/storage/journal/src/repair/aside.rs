@@ -1,7 +1,8 @@
-//! The files `aside-TICKS-DELETED-CHECKSUM.parquet`: ticks that their partitions went on without.
+//! The files `aside-TICKS-DELETED-CHECKSUM.parquet`: ticks that are no longer part of their
+//! partitions, saved for the operator.
 //!
-//! A series is split between two of them only by time, so equal ticks stay together. The writer
-//! syncs them before it writes the record that drops their copies. No node removes them.
+//! A series is split between two files only by time, so equal ticks stay together. The writer syncs
+//! the files before it writes the record that drops the ticks' copies. No node removes the files.
 
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
@@ -15,7 +16,8 @@ use zepto_core::{Epoch, Tick};
 use zepto_store::cold::TimeBounds;
 use zepto_store::{ColdImage, PartitionImage, SeriesImage, SeriesRows};
 
-/// About the cold ticks of a copy in one period. A file is made in memory.
+/// The approximate number of cold ticks in one *period*, a range of event times that is written
+/// together. It is bounded because a file is built in memory.
 const PERIOD_TICKS: u64 = 1 << 20;
 
 /// The ticks of a series in one period that are to be set aside.
@@ -176,7 +178,7 @@ impl AsideFile {
     }
 }
 
-/// Writes the ticks, and takes from the list those that are on the disk.
+/// Writes the entries of `all` to files, and removes each entry once it is on the disk.
 pub(crate) fn write(shared: &Shared, log: &Log, all: &mut Vec<Surplus>) -> Result<()> {
     // Entries share a file only if they have the same index of deletions and the same period.
     let group_of = |one: &Surplus| (one.deleted, one.period);

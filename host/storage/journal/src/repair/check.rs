@@ -1,5 +1,5 @@
-//! Checks that the folder of a running journal still has its files, and has lost ones written
-//! again.
+//! Detects files of a running journal that another program has removed, replaced or truncated. The
+//! root and the position files are rewritten here; a checkpoint replaces any other lost file.
 
 use crate::error::{JournalError, Result};
 use crate::format::names::ROOT;
@@ -11,7 +11,8 @@ use zepto_core::lock::Lock;
 impl Shared {
     /// See [`Journal::check_files`](crate::Journal::check_files).
     pub fn check_files(&self, lost: &mut Vec<String>) -> Result<()> {
-        // Holding the root also excludes a second check, and the note of a clean stop.
+        // The lock on the root is held throughout, so that neither a second check nor the recording
+        // of a clean stop runs concurrently.
         let root = self.root.locked();
         if !self.is_complete() || root.is_stopped || self.failure.get().is_some() {
             return Ok(());
@@ -29,7 +30,8 @@ impl Shared {
                 log.wake(Worker::Shard);
             }
             if !log.positions.is_there(disk)? {
-                // After an error, marks might go to a file that has lost its name.
+                // A failed restore fails the journal, unless the disk is only full: the written and
+                // synced positions might go on to an unlinked file, which no restart would find.
                 let restored = log.positions.restore(disk);
                 restored.inspect_err(|error| self.fail_unless_full(error))?;
                 lost.push(log.stream.position());
@@ -48,7 +50,8 @@ impl Shared {
         }
     }
 
-    /// Whether the folder has this root. Fails if it has one that must not be overwritten.
+    /// Whether the root file on disk equals `own`. Fails if the folder now belongs to another
+    /// process, node, cluster or run of this node, whose root must not be overwritten.
     pub fn has_root(&self, own: &Root) -> Result<bool> {
         match self.disk.reclaim() {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -62,7 +65,8 @@ impl Shared {
         };
         found.check_node(&own.node)?;
         found.check_cluster(own.cluster)?;
-        // Its ticks were not replayed, as when a volume is mounted after the start.
+        // A root from an unknown incarnation belongs to a journal that this node has not replayed,
+        // as when a volume is mounted over the folder after the start.
         let last = found.incarnations.last().map(|record| record.incarnation);
         if last.is_some_and(|last| own.incarnations.iter().all(|record| record.incarnation != last))
         {

@@ -1,5 +1,6 @@
-//! Reads all files of a running shard, so that damage is found while the ticks are elsewhere. A
-//! damaged file counts as lost, and the next checkpoint replaces it.
+//! Reads all files of a running shard, so that damage is found while the ticks can still be
+//! recovered from memory or another copy. A damaged file counts as lost, and the next checkpoint
+//! replaces it.
 
 use crate::copies::{Holes, listed};
 use crate::error::Result;
@@ -15,7 +16,7 @@ use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
 use zepto_store::cold::Bounds;
 
-/// Names of files in each list of a shard.
+/// The most entries in a shard's lists of damaged files and of errors.
 const NAMES_MAX: usize = 32;
 
 /// How fast files are read.
@@ -30,25 +31,25 @@ pub enum Pace {
 /// What is known of the damage to a journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// The pace of the current reading, if there is one.
+    /// The pace of the current scrub, if there is one.
     pub pace: Option<Pace>,
-    /// The bytes that the last reading has checked.
+    /// The bytes that the last scrub has checked.
     pub done_bytes: u64,
-    /// The bytes that it has to check.
+    /// The bytes that the scrub has to check.
     pub bytes: u64,
-    /// The first files that it has found damaged.
+    /// The first files that the scrub has found damaged.
     pub damaged: Vec<String>,
-    /// Why it could not check or replace some files.
+    /// Why the scrub could not check or replace some files.
     pub errors: Vec<String>,
-    /// The damaged files of all readings since the start.
+    /// The damaged files of all scrubs since the start.
     pub damaged_files: u64,
     /// The ticks that copies lack, and may still get from others.
     pub holes: Vec<(PartitionId, Bounds)>,
-    /// The same for cold ticks.
+    /// Like `holes`, for ticks that were evicted from memory.
     pub cold_holes: Vec<(PartitionId, Bounds)>,
     /// The holes that were given up since the start.
     pub given_up: Vec<(PartitionId, Bounds)>,
-    /// Whether the reading has to begin again.
+    /// Whether the scrub has to begin again.
     is_new: bool,
 }
 
@@ -88,7 +89,7 @@ impl Findings {
 pub(crate) struct Scrubber {
     /// The files that are left, with their bytes.
     left: Vec<(Kind, u64)>,
-    /// When a slow reading goes on.
+    /// When a slow scrub goes on.
     due: Nanos,
 }
 
@@ -172,7 +173,7 @@ fn check_file(
     bytes: u64,
     damaged: &mut Vec<String>,
 ) -> Result<()> {
-    // A checkpoint may have replaced it meanwhile.
+    // A checkpoint may have replaced the file meanwhile.
     let Some(stamp) = log.inventory.stamp(kind) else { return Ok(()) };
     let name = log.stream.name(kind);
     let disk = &*shared.disk;
@@ -195,11 +196,12 @@ fn check_file(
     Ok(())
 }
 
-/// Checks and replaces the files that need no checkpoint. The first shard takes those of the node.
+/// Checks and replaces the files that need no checkpoint. The first shard also checks the files
+/// that all shards share.
 fn check_small_files(shared: &Shared, log: &Log, damaged: &mut Vec<String>) -> Result<()> {
     let disk = &*shared.disk;
     let root = shared.root.locked();
-    // The check of the folder deals with a root that is not this one.
+    // A missing or different root is left to `Shared::check_files`.
     if !shared.is_complete() || shared.is_stopping.load(Relaxed) || !shared.has_root(&root)? {
         return Ok(());
     }

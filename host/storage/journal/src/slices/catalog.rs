@@ -19,7 +19,8 @@ pub(crate) struct Catalog {
     /// The numbers of the files that may have deleted ticks.
     pub masked: BTreeSet<u64>,
     pub holes: Holes,
-    /// The files that have left holes. They are set aside, and never removed.
+    /// The numbers of the damaged files that have caused holes. These files are set aside, and
+    /// never removed.
     pub retired: BTreeSet<u64>,
 }
 

@@ -37,11 +37,13 @@ struct Candidate {
     partition: PartitionId,
     file: u64,
     slice: Slice,
-    /// Its ticks that are still in memory, or all of a cold one; zero if it goes.
+    /// The number of the slice's ticks that are still in memory, or of all its ticks if it is cold.
+    /// Zero if the slice is not kept.
     live: u64,
 }
 
-/// Leaves the slices that stay in a catalog. Returns the bytes of the smallest job that is left.
+/// Reduces `catalog` to the slices that need no rewriting. Returns the bytes of the smallest job
+/// that was postponed.
 pub(crate) fn choose(
     draft: &Draft<'_>,
     series: &AllSeries,
@@ -135,7 +137,7 @@ fn candidates(
     all
 }
 
-/// The places of candidates that are written again together.
+/// The indices of candidates that are written again together.
 type Job = Vec<usize>;
 
 fn by_file(all: &[Candidate]) -> BTreeMap<u64, Job> {

@@ -1,8 +1,8 @@
 //! The bytes of a slice: its chunks, and then the pages of its index.
 //!
-//! The manifest has the checksum of the index, which has those of the chunks. So the intact bytes
-//! of another file do not pass. Where a page of the index is damaged, [`Unindexed`] finds its
-//! chunks.
+//! The manifest stores the checksum of the index, and the index stores the checksums of the chunks.
+//! So even intact bytes fail verification if they belong to another file. Where a page of the index
+//! is damaged, [`Unindexed`] finds its chunks.
 
 use super::Grain;
 use super::unindexed::Unindexed;
@@ -18,7 +18,7 @@ use zepto_store::cold::{Bounds, Entry, Outline};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Slice {
     pub bounds: Bounds,
-    /// Its place in its file.
+    /// The byte offset of the slice in its file.
     pub offset: u64,
     pub chunks: Part,
     /// The last page, which leads to all others.
@@ -142,8 +142,8 @@ impl Slice {
         Some(entries.into_iter().map(entry).collect())
     }
 
-    /// Checks what a file has of the slice. Returns the bytes of the intact chunks, in order, and
-    /// the bounds of the damaged ones.
+    /// Checks the bytes of the slice, which may be truncated. Returns the bytes of the intact
+    /// chunks, in order, and the bounds of the damaged ones.
     pub fn intact_and_holes<'a>(&self, bytes: &'a [u8]) -> (Vec<&'a [u8]>, Vec<Bounds>) {
         if let Some(all) = self.chunks.read(bytes) {
             return (vec![all], Vec::new());

@@ -71,7 +71,8 @@ impl SliceWriter {
         for mut gap in gaps {
             while !gap.is_empty() {
                 draft.check_running()?;
-                // Retention cannot free these rows, so they are held for one slice only.
+                // Retention cannot free rows while they are referenced here, so the references last
+                // for one slice only.
                 let mut rows = Vec::from_iter(series.iter().map(SeriesImage::rows));
                 let mut part = gap.clone();
                 if let Some(cold) = cold.as_mut().filter(|_| !Defect::EvictedIsDead.planted()) {

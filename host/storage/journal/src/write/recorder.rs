@@ -65,7 +65,8 @@ pub struct Recorder {
     given_up: Vec<(PartitionId, Bounds)>,
     is_sealed: bool,
     refuses: bool,
-    /// By the shard's index: the producer that a replay has there.
+    /// By the shard's index: the producer that a replay of the records so far would assign to that
+    /// index.
     producers: Vec<ProducerId>,
     copies: Copies,
     evictor: Evictor,
@@ -119,7 +120,8 @@ impl Recorder {
     /// time.
     ///
     /// # Panics
-    /// If an invariant is broken. It may seem so while another worker of the shard runs.
+    /// If an invariant is broken. The check can fail spuriously while another worker of the shard
+    /// runs.
     pub fn check(&self) {
         let in_flight = u64::from(self.spare.is_none());
         assert_eq!(self.sent, self.written + in_flight, "each block returns its buffer");
@@ -134,7 +136,8 @@ impl Recorder {
         assert!(self.copies.holes.values().all(|it| !it.is_empty()), "a listed copy has a hole");
     }
 
-    /// Records ticks of one producer that were appended. They have the shard's index of it.
+    /// Records ticks of one producer that were appended. Their slots must already carry `index`,
+    /// the shard's index of the producer.
     #[inline]
     pub fn ticks(&mut self, ticks: &[Slot], index: u32, producer: ProducerId) {
         debug_assert!(ticks.iter().all(|tick| slot::producer_of(tick).0 == index));
@@ -186,8 +189,9 @@ impl Recorder {
         }
     }
 
-    /// Keeps the copies in the journal as they are, whatever the shard drops from now on. The log
-    /// has declared this incarnation dead, and the next one will offer them.
+    /// Keeps the copies in the journal as they are, whatever the shard drops from now on. The
+    /// control log has declared this incarnation dead, and the next incarnation will offer the
+    /// copies.
     pub fn seal(&mut self) {
         self.is_sealed = true;
     }
@@ -263,9 +267,9 @@ impl Recorder {
         self.copies.holes.get(&partition).map_or(&[], Vec::as_slice)
     }
 
-    /// Notes that ticks were put into the holes of a copy, of which these are `left`. The log does
-    /// not get them, so this counts once the checkpoint with the returned number is
-    /// [saved](Self::saved).
+    /// Notes that holes of a copy were repaired in memory; `left` lists the remaining holes. The
+    /// repaired ticks bypass the write-ahead log, so they are durable only once the checkpoint with
+    /// the returned number is [saved](Self::saved).
     pub fn repair(&mut self, partition: PartitionId, left: Vec<Bounds>) -> u64 {
         for hole in self.copies.holes.remove(&partition).unwrap_or_default() {
             self.copies.changes.note(partition, hole.sequences.0);
@@ -376,7 +380,8 @@ impl Recorder {
         self.follow_history(store);
         let has_news = self.evictor.update_store(store, &self.copies);
         self.wants_checkpoint |= self.evictor.wants_checkpoint(store);
-        // An image holds evicted rows until its checkpoint ends.
+        // Evicting during a checkpoint frees no memory yet: the checkpoint's image still refers to
+        // the rows.
         let is_tight = store.is_tight();
         let is_busy = self.evictor.is_busy();
         let has_evicted = self.has_files() && store.evict_surplus(is_tight && !is_busy);
@@ -404,8 +409,8 @@ impl Recorder {
             < PATCHED_TICKS_MAX
     }
 
-    /// Has the next checkpoint repair a cold hole, and returns its number. If it fails, the hole
-    /// stays as it is.
+    /// Queues a patch for a cold hole, and returns the number of the checkpoint that will apply it.
+    /// If that checkpoint fails, the hole stays as it is.
     pub fn patch(&mut self, partition: PartitionId, patch: Patch) -> u64 {
         self.copies.patches.entry(partition).or_default().push(patch);
         self.wants_checkpoint = true;
@@ -448,7 +453,7 @@ impl Recorder {
                 || log.bytes() >= interval)
     }
 
-    /// Whether a full disk still has the history of copies that have left.
+    /// Whether the disk is full, and a checkpoint could remove the cold ticks of closed copies.
     fn can_free_disk(&self) -> bool {
         self.refuses && self.copies.history_bits.is_some() && self.copies.changes.has_closed
     }
@@ -482,14 +487,14 @@ impl Recorder {
             holes: self.copies.holes.clone(),
             given_up: core::mem::take(&mut self.given_up),
             number: self.images,
-            // The writer sets both once it has written the block.
+            // The writer sets `position` and `format` once it has written the block.
             position: 0,
             format: Format::One,
         }
     }
 }
 
-/// Puts a producer at an index and clears its earlier one, as a replay does.
+/// Puts a producer at an index and clears its earlier index, as a replay does.
 #[cold]
 fn note_producer(table: &mut Vec<ProducerId>, index: u32, producer: ProducerId) {
     table.resize(table.len().max(index as usize + 1), ProducerId(0));

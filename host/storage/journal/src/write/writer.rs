@@ -56,7 +56,8 @@ impl Writer {
     /// Asserts the invariants of the log, and that a start would replay the current file.
     ///
     /// # Panics
-    /// If an invariant is broken. It may seem so while another worker of the shard runs.
+    /// If an invariant is broken. The check can fail spuriously while another worker of the shard
+    /// runs.
     pub fn check(&self) {
         let log = &self.shared.logs[self.shard];
         log.check();
@@ -133,7 +134,8 @@ impl Writer {
         assert!(next >= self.file.kind(), "a new file replaces no earlier part of the log");
         let name = log.stream.name(next);
         let disk = &self.shared.disk;
-        // Deleted ticks would stay in the end of a used file.
+        // Do not reuse the spare log after a deletion: deleted ticks would survive in the part that
+        // is not overwritten.
         let spare = log.spare.locked().take().filter(|_| !image.changes.has_deletions());
         assert!(
             spare.as_ref().is_none_or(|spare| log.precedes_checkpoint(spare)),

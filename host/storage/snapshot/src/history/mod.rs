@@ -32,7 +32,8 @@ pub struct History<'a> {
 /// Does what [`write`](crate::write::write) does.
 ///
 /// # Errors
-/// As there, or cold ticks cannot be read. An earlier file that cannot be used is no error.
+/// As for [`write`](crate::write::write), or cold ticks cannot be read. An earlier file that cannot
+/// be used is no error.
 pub fn write(
     target: Target<'_>,
     mut history: History<'_>,
@@ -44,7 +45,8 @@ pub fn write(
     let new = days.iter().filter(|day| !history.earlier.has(day, writer.target.numbers));
     writer.progress.unwritten = new.map(|day| day.sum.ticks).sum();
     writer.report()?;
-    // The store needs its memory back long before years of cold ticks are written.
+    // Write the days with ticks in memory first: the store needs that memory back long before years
+    // of cold ticks are written.
     for is_hot in [true, false] {
         for neighbours in days.split(|day| day.sum.is_hot != is_hot) {
             let mut from = 0;

@@ -32,12 +32,13 @@ pub struct Decoded {
     pub kinds: Vec<u8>,
     /// Flags, unless all are zero.
     pub flags: Option<Vec<u8>>,
-    /// The same for the times of receipt, and the two words of the user.
+    /// The receive times and the two user words; each column is `None` if all its values are zero.
     pub words: [Option<Vec<u64>>; 3],
 }
 
 impl Decoded {
-    /// The columns of ticks in that order, whose sequences differ by less than 2³².
+    /// The columns of ticks sorted by table, symbol and sequence, whose sequences differ by less
+    /// than 2³².
     pub fn of(ticks: &[Tick]) -> Self {
         fn optional<T: Default + PartialEq>(ticks: &[Tick], of: fn(&Tick) -> T) -> Option<Vec<T>> {
             ticks
@@ -68,7 +69,7 @@ impl Decoded {
         }
     }
 
-    /// About its bytes in memory.
+    /// The approximate size in memory, in bytes.
     pub fn bytes(&self) -> usize {
         let row = 30 + 8 * self.words.iter().flatten().count();
         size_of::<Self>() + size_of_val(&self.series[..]) + self.times.len() * row
@@ -87,7 +88,7 @@ pub(crate) struct ColdRows {
 }
 
 impl ColdRows {
-    /// The rows of the series at a place of the chunk.
+    /// The rows of the series with index `place` in the chunk.
     pub(crate) fn new(chunk: &Arc<Decoded>, place: usize) -> Self {
         let (key, rows) = chunk.series[place].clone();
         let all = &chunk.times[rows.clone()];

@@ -26,13 +26,14 @@ use crate::{Mask, ReadError};
 
 /// The slices of one copy. Their files stay while this value lives.
 pub trait Slices: Debug + Send + Sync {
-    /// Their ticks, in order of sequence. No two ranges of sequences overlap.
+    /// The bounds of each slice, in order of sequence. No two ranges of sequences overlap.
     fn bounds(&self) -> &[Bounds];
 
-    /// Their bytes in files.
+    /// The total size of the slices on disk, in bytes.
     fn bytes(&self) -> u64;
 
-    /// Reads what an entry of a slice stands for, or else the first page of its index.
+    /// Reads the index page or chunk that `entry` points to; without an entry, the root page of the
+    /// slice's index.
     ///
     /// # Errors
     /// The bytes are damaged, or cannot be read.
@@ -45,7 +46,7 @@ pub trait Slices: Debug + Send + Sync {
 /// An entry in the index of a slice.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Its ticks.
+    /// What is known about the entry's ticks without decoding them.
     pub outline: Outline,
     /// Whether it stands for damaged ticks, which are somewhere within its bounds.
     pub is_hole: bool,
@@ -64,7 +65,7 @@ pub enum Opened {
     Chunk(Arc<Decoded>),
 }
 
-/// What the disk has of a copy.
+/// The part of a copy that checkpoints have saved on disk.
 #[derive(Clone, Debug)]
 pub struct Saved {
     /// The ticks.
@@ -105,11 +106,11 @@ impl Saved {
 /// The saved ticks of a partition, and which of them are cold.
 #[derive(Clone, Debug)]
 pub struct Cold {
-    /// What the disk has.
+    /// The ticks that are saved on disk, whether evicted or not.
     pub saved: Saved,
     /// The first sequence that is in memory.
     pub border: u64,
-    /// The cold ticks. Deleted ones count until their files are written again.
+    /// The number of cold ticks. Deleted ticks count until their files are written again.
     pub ticks: u64,
     /// No cold tick and no hole has an event time outside of these bounds.
     pub(crate) times: TimeBounds,

@@ -36,7 +36,8 @@ impl<'a> InOrder<'a> {
         Self { walk, window, kinds, begun: BTreeMap::new(), open: 0 }
     }
 
-    /// Gives a piece from the memory, and all cold ticks before its end.
+    /// Passes a piece of in-memory ticks to the sink, merged with all cold ticks that sort before
+    /// its end.
     pub(crate) fn give_with(
         &mut self,
         piece: Piece<'_>,
@@ -99,7 +100,7 @@ impl<'a> InOrder<'a> {
         ControlFlow::Continue(())
     }
 
-    /// A position that no cold tick which is left is before.
+    /// A lower bound for the positions of the remaining cold ticks.
     fn next(&self) -> Option<Position> {
         let closed = self.walk.peek().map(|it| it.positions().0);
         closed.into_iter().chain(self.begun.keys().next().copied()).min()

@@ -42,7 +42,7 @@ pub struct Outline {
     pub flags: u8,
     /// The bits of the longest price or size, without a sign.
     pub number_bits: u8,
-    /// If all ticks are of one series.
+    /// The summary of the ticks; present only if all belong to one series.
     pub summary: Option<Summary>,
 }
 
@@ -63,7 +63,7 @@ impl Bounds {
         (first < end).then(|| Self { sequences: (first, end - 1), ..self })
     }
 
-    /// The most ticks that it can have, also if it is a part from [`Self::within`].
+    /// An upper bound for the number of ticks, also for bounds narrowed by [`Self::within`].
     pub fn ticks_max(&self) -> u64 {
         self.ticks.min(self.range().end.saturating_sub(self.sequences.0))
     }

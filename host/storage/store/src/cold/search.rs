@@ -11,7 +11,8 @@ use super::{ColdRows, Entry, Opened, Outline, Saved, TimeBounds};
 use crate::{Mask, ReadError};
 
 impl ColdView {
-    /// Adds the series that have a tick to some others, of which the `limit` lowest stay.
+    /// Adds the keys of the series with a cold tick to a set, and keeps only the `limit` lowest
+    /// keys.
     pub(crate) fn add_keys(
         &self,
         keys: &mut BTreeSet<SeriesKey>,

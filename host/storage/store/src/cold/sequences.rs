@@ -10,7 +10,7 @@ use super::{Bounds, ColdRows, TimeBounds};
 use crate::ReadError;
 use crate::query::NewTicks;
 
-/// Opened nodes after which a search returns what it has, so that others get their turn.
+/// Opened nodes after which a search returns what it has, so that other reads get their turn.
 const OPENED_MAX: usize = 256;
 
 impl ColdView {
@@ -51,7 +51,8 @@ impl ColdView {
         Ok(new)
     }
 
-    /// The ticks of the intact chunks with some times, by series. The others are added to `holes`.
+    /// The ticks of the intact chunks with some times, by series. Damaged chunks are added to
+    /// `holes`.
     pub(crate) fn load(
         &self,
         times: TimeBounds,

@@ -15,7 +15,7 @@ use crate::{Mask, ReadError};
 
 /// The lowest and the highest series that there can be.
 pub(crate) const ALL_SERIES: SeriesBounds = ((0, 0), (u16::MAX, u32::MAX));
-/// The same for event times.
+/// The earliest and the latest possible event time.
 pub(crate) const ALL_TIMES: TimeBounds = (0, u64::MAX);
 
 /// How long a reader goes on opening slices.
@@ -23,7 +23,7 @@ pub(crate) const ALL_TIMES: TimeBounds = (0, u64::MAX);
 pub(crate) enum Patience {
     #[default]
     Endless,
-    /// It opens none.
+    /// The reader opens no slice, so it never waits for the disk.
     None,
     While(Arc<dyn Fn() -> bool + Send + Sync>),
 }

@@ -12,10 +12,10 @@ use crate::query::Summary;
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 
-/// Reading a series by itself may decode two chunks of others in each slice. That pays from this
-/// many ticks for each slice on.
+/// Reading a single series may decode two chunks per slice that it shares with other series. That
+/// overhead is acceptable for a series with at least this many ticks per slice.
 const FEW_PER_SLICE: usize = 256;
-/// More ticks are never few, however many slices there are.
+/// The upper limit of the threshold for [`Gathered::Few`], however many slices there are.
 const FEW_MAX: usize = 1 << 15;
 
 /// The ticks of a series at some times.

@@ -13,7 +13,7 @@ use crate::query::Summary;
 use crate::read::scan::{run_summary, tick_summary};
 use crate::series::ReadView;
 
-/// What a series has.
+/// The totals of one series, overall and by day.
 #[derive(Debug, Default)]
 pub struct Tally {
     /// The summary of all its ticks.

@@ -15,8 +15,8 @@ use crate::write::delete::Replacement;
 use crate::{RowFilter, Store, StoreError};
 
 impl Store {
-    /// Takes the rows of a partition below a sequence out of the memory, and the series that have
-    /// no others. A full store does so, too.
+    /// Evicts the rows of a partition below the sequence `border`, and removes the series that
+    /// become empty. This also works in a full store.
     ///
     /// # Errors
     /// `NotOpen`; `OutOfBounds` unless these rows are saved; `Full` if the system has no memory.

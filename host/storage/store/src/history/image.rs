@@ -141,7 +141,7 @@ impl ColdImage {
         self.0.as_ref().map_or(1, |cold| cold.border)
     }
 
-    /// The beginning of some sequences that has at most so many cold ticks.
+    /// A prefix of `sequences` that contains at most `ticks` cold ticks.
     pub fn first_of(&self, sequences: &Range<u64>, ticks: u64) -> Range<u64> {
         let reach = self.0.as_ref().map_or(u64::MAX, |cold| cold.reach(sequences.start, ticks));
         sequences.start..sequences.end.min(reach)
@@ -232,7 +232,8 @@ impl SeriesImage {
     /// The rows that retention has left. They stay in memory while the result lives.
     pub fn rows(&self) -> SeriesRows {
         let view = self.series.view(self.end);
-        // Retention notes this before it drops rows, so it covers all that the view lacks.
+        // Retention raises `expired_below` before it drops rows, so a value read after taking the
+        // view covers every row that the view lacks.
         let expired_below = self.series.expired_below().min(self.end);
         let moved = view.segments_since(0).next().filter(|rows| rows.len() > 0);
         let staged = view.staged().first().map(|tick| tick.sequence);
@@ -244,7 +245,7 @@ impl SeriesImage {
     /// Passes the rows from sequence `from` on to `give`, in order.
     ///
     /// # Errors
-    /// The first one of `give`.
+    /// The first error that `give` returns.
     pub fn read<E>(
         &self,
         from: u64,
@@ -292,7 +293,7 @@ impl SeriesRows {
         (self.view.table, self.view.symbol)
     }
 
-    /// The lowest of some sequences that a row has.
+    /// The lowest sequence of any row within `sequences`.
     pub fn first(&self, sequences: &Range<u64>) -> Option<u64> {
         let moved = self.runs(sequences).find(|rows| rows.len() > 0);
         moved.map(|rows| rows.sequence(0)).or_else(|| Some(self.staged(sequences).next()?.sequence))

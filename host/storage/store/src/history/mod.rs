@@ -19,7 +19,7 @@ use crate::Store;
 use crate::cold::{Cold, Saved};
 use crate::partition::Partition;
 
-/// The part of the memory that is for the cache of cold ticks.
+/// The cache of cold ticks gets the memory limit divided by this number.
 const CACHE_PART: u64 = 16;
 /// Sequences that one step evicts, and more for each series of their partition.
 const STEP_SEQUENCES: u64 = 1 << 15;
@@ -107,8 +107,8 @@ impl Store {
         self.cold(id).map_or(1, |cold| cold.border)
     }
 
-    /// Tells what the disk has of an open partition, and the number of its cold ticks. The border
-    /// must be that of the rows in memory.
+    /// Records which ticks of an open partition are saved on disk, and the number of its cold
+    /// ticks. The border must be that of the rows in memory.
     pub fn set_saved(&mut self, id: PartitionId, saved: Saved, border: u64, ticks: u64) {
         if let Some(partition) = self.partitions[id.0 as usize].shared.clone() {
             self.set_cold(&partition, Some(Cold::new(saved, border, ticks)));
@@ -133,7 +133,7 @@ impl Store {
         }
     }
 
-    /// The bytes that ticks and series can have.
+    /// The memory available for ticks and series: the limit, minus the cache and fixed allocations.
     #[inline]
     pub fn hot_room(&self) -> u64 {
         self.shared.budget.max().saturating_sub(self.cache_bytes() + self.fixed_bytes())

@@ -49,7 +49,7 @@ impl ColumnSet {
         self.0 & other.0 == other.0
     }
 
-    /// The columns that a block has for a scan of these.
+    /// The columns that are sent when a scan requests this set.
     #[must_use]
     pub fn sent(self) -> Self {
         if self.contains(Self::PRICE) { self | Self::SIZE | Self::FLAGS } else { self }
@@ -199,7 +199,8 @@ impl Block {
     }
 }
 
-/// Rows of a block that its columns still lack, as a file has them.
+/// Rows of a block that are sent still encoded, as stored in a file, instead of in the block's
+/// columns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredChunk {
     /// The rows of the columns that come before them.

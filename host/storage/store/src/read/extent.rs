@@ -38,8 +38,8 @@ fn intact(walk: &mut Walk<'_>, node: &Node<'_>) -> Result<Vec<ColdRows>, ReadErr
 #[expect(clippy::missing_errors_doc, reason = "all reads fail in the ways of `ReadError`")]
 impl Extent {
     /// Counts the ticks between two series and two times, all included, by groups of consecutive
-    /// series. No group of the result is empty. A damaged chunk counts for its first series, if
-    /// all of it is meant.
+    /// series. No group of the result is empty. A damaged chunk counts for its first series, if it
+    /// lies entirely within the requested bounds.
     pub fn count<G: Ord>(
         &self,
         series @ (low, high): SeriesBounds,
@@ -101,8 +101,8 @@ impl Extent {
         Ok(oldest_ns)
     }
 
-    /// Tells of each segment and slice about how many ticks it has, and their earliest and latest
-    /// time. Reads no file.
+    /// Calls `take` for each segment and slice, with its approximate number of ticks and their
+    /// earliest and latest time. Reads no file.
     pub fn runs(&self, take: &mut dyn FnMut(u64, TimeBounds)) {
         self.hot_runs(take);
         let Some(ColdView { cold, sequences, .. }) = &self.cold else { return };

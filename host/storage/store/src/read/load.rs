@@ -5,7 +5,7 @@ use crate::write::lifecycle::SLOT_BYTES;
 
 use crate::read::since;
 
-/// About the bytes in a checkpoint of a tick that is in none yet.
+/// The estimated bytes on disk of a tick that no checkpoint has saved yet.
 pub const SAVED_TICK_BYTES: u64 = 6;
 
 /// What a partition holds.

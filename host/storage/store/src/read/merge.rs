@@ -133,8 +133,8 @@ impl Window {
     }
 }
 
-/// Merges segments. The heap has each one under a position that none of its remaining rows is
-/// before. Their groups join it only when their time has come.
+/// Merges segments. Each segment's key in the heap is a lower bound for the positions of its
+/// remaining rows. A group of segments joins the heap only when the merge reaches its times.
 fn merge<'a, B>(
     view: &'a ReadView,
     window: Window,

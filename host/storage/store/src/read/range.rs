@@ -42,8 +42,8 @@ pub(crate) fn page(
     Ok(RangePage { ticks, next })
 }
 
-/// The last tick of the given kinds in a range. A search `at_once` stops unless few segments tell
-/// it.
+/// The last tick of the given kinds in a range. A search `at_once` fails with `Stopped` if it would
+/// have to visit too many segments.
 pub(crate) fn last(
     view: &ReadView,
     range: TimeRange,
@@ -108,7 +108,7 @@ impl Last<'_> {
     }
 
     fn search_cold(&mut self) -> Result<(), ReadError> {
-        // At the same time, a tick in memory comes after all cold ones.
+        // Among ticks with equal event times, a tick in memory comes after all cold ones.
         let from_ns = self.best.map_or(Some(self.times.0), |it| it.event_time_ns.checked_add(1));
         let Some(cold) = &self.view.cold else { return Ok(()) };
         let Some(from_ns) = from_ns else { return Ok(()) };

@@ -1,7 +1,8 @@
 //! Which ticks of a series are too old.
 //!
-//! Ticks are dropped in the order in which they were stored, so one that is kept holds all later
-//! ones. A tick from the future would hold them for years. It goes with the next old tick instead.
+//! Ticks are dropped in the order in which they were stored, so a tick that is kept blocks the
+//! expiry of all later ticks. A tick dated far in the future could block it for years, so such a
+//! tick is dropped together with the next expired tick.
 
 use crate::Store;
 use crate::cold::TimeBounds;
@@ -46,7 +47,8 @@ impl Kept {
         (oldest_ns > 0).then_some(Self { oldest_ns, newest_ns })
     }
 
-    /// Looks at each time only if the bounds do not tell.
+    /// Classifies ticks by their time bounds. Calls `times`, which reads every event time, only if
+    /// the bounds are inconclusive.
     fn age_within(self, (min_ns, max_ns): TimeBounds, times: impl FnOnce() -> Age) -> Age {
         match () {
             () if max_ns < self.oldest_ns => Age::Old,

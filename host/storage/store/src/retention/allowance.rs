@@ -1,8 +1,9 @@
 //! How many bytes retention keeps: only new ticks push old ones out.
 //!
-//! Copies that come from other nodes or from the journal are a *credit* on top of the limit. It
-//! ends when copies leave. If they stay, new ticks repay it. The *ceiling* is where the memory
-//! ends: there a copy waits, unless new ticks depend on it.
+//! Copies that come from other nodes or from the journal raise the byte limit by their size; this
+//! addition is the *credit*. The credit shrinks when copies leave. If they stay, each new tick
+//! *repays* a little of it. The *ceiling* is the hard limit set by the memory budget: at the
+//! ceiling a new copy waits, unless new ticks depend on that copy.
 
 use zepto_core::reserve::ceiling;
 
@@ -10,8 +11,8 @@ use crate::series::{SERIES_BYTES, WIDE_BYTES};
 use crate::write::lifecycle::SLOT_BYTES;
 use crate::{Store, StoreError};
 
-/// Time after the last copied row from which new ticks repay the credit. A node that is restarted
-/// takes its copies back before.
+/// Time after the last copied row from which new ticks repay the credit. The delay gives a
+/// restarting node time to take its copies back.
 const REPAY_AFTER_NS: u64 = 15 * 60 * 1_000_000_000;
 /// Credit that a new tick repays: about its own size.
 const REPAID_BYTES: u64 = 32;
@@ -89,7 +90,7 @@ impl Store {
         result
     }
 
-    /// Lets all that is held stay until new ticks come.
+    /// Grants enough credit that all stored ticks stay until new ticks arrive.
     pub(crate) fn allow_all(&mut self) {
         let limit = self.shared.retention().bytes_max.unwrap_or(u64::MAX);
         let credit = self.held().saturating_sub(limit);
@@ -112,7 +113,8 @@ impl Store {
         }
     }
 
-    /// Refuses a row of a new copy if there is no room for it. Only a full store counts it.
+    /// Refuses a row of a new copy if there is no room for it. Only a full store counts the
+    /// refusal.
     ///
     /// # Errors
     /// `Full`.

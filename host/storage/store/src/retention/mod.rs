@@ -38,7 +38,7 @@ pub(crate) struct Expiry {
     pub(crate) bytes: u64,
     pub(crate) queue: Queue,
     pub(crate) allowance: Allowance,
-    /// The time of the last call that had one.
+    /// The time that was last passed to retention.
     pub(crate) now_ns: u64,
     /// How far `now_ns` may be ahead; see [`Store::set_clock_jump`].
     clock_jump_ns: u64,
@@ -108,8 +108,8 @@ impl Store {
     }
 
     /// Says how far the clock has jumped ahead. Ticks then expire by the time without the jump, and
-    /// count as from the future by the time with it, so none goes early whichever is right.
-    /// `jump_ns` gets the age at which ticks expire, if they do.
+    /// count as from the future by the time with it, so no tick expires early, whichever time is
+    /// right. `jump_ns` gets the age at which ticks expire, if they do.
     #[inline]
     pub fn set_clock_jump(&mut self, jump_ns: impl FnOnce(Duration) -> u64) {
         if let Some(age_ns) = self.expiry.retention.age_max_ns {

@@ -33,8 +33,8 @@ enum Piece {
     Unsettled,
 }
 
-/// The place of a series in the queue. It may be too early, because new ticks do not move it back:
-/// it is checked when its turn comes.
+/// The priority of a series in the queue. It may be too early, because appends do not update it. It
+/// is recomputed when the series reaches the front.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct QueueKey {
     piece: Piece,
@@ -65,7 +65,7 @@ impl Queue {
         Self { is_used, ..Self::default() }
     }
 
-    /// Adds a series, unless it has a place.
+    /// Adds a series, unless it is already queued.
     pub(crate) fn add(&mut self, index: usize, tail: &mut Tail) {
         if self.is_used && tail.place.is_none() {
             self.set(index, tail, Some(QueueKey::default()));
@@ -157,7 +157,7 @@ impl Store {
         is_any
     }
 
-    /// The true place of a series; `None` if it has no rows.
+    /// The up-to-date queue key of a series; `None` if it has no rows.
     fn place_of(&self, index: usize) -> Option<QueueKey> {
         let cursor = &self.cursors[index];
         let series = cursor.series()?;

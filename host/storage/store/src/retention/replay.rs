@@ -1,7 +1,7 @@
 //! Retention in the replay of a journal.
 //!
-//! A replayed store has other segments, and so other bytes, than the one that wrote the journal.
-//! It does not apply the limit in bytes again, but drops what that one has dropped.
+//! A replayed store has other segments, and so other bytes, than the one that wrote the journal. It
+//! does not apply the limit in bytes again, but drops what the original store has dropped.
 
 use zepto_abi::PartitionId;
 use zepto_core::slot::Expired;
@@ -25,7 +25,7 @@ impl Store {
         self.shared.counters.closed.add(rows);
     }
 
-    /// Publishes all ticks, and applies the limits of rows and age. That of bytes only keeps the
+    /// Publishes all ticks, and applies the limits of rows and age. The byte limit only keeps the
     /// store from being full once it uses more than `used_max`: its memory may have been lowered,
     /// and journals of earlier releases do not say what was dropped.
     pub fn expire_in_replay(&mut self, now_ns: u64, used_max: u64) {

@@ -14,7 +14,7 @@ use zepto_core::limits::STAGED_ROWS;
 pub(crate) struct Cursor {
     /// `None` once the series is removed.
     series: Option<Arc<Series>>,
-    /// Its slots, unless it has only one.
+    /// The eight staging slots of the series; `None` while the series has only its initial slot.
     slots: Option<NonNull<Slots>>,
     pub(crate) partition: u32,
     /// Staged rows.
@@ -59,7 +59,7 @@ impl Cursor {
     #[inline(always)]
     pub(crate) fn put(&mut self, row: impl FnOnce() -> Row) {
         let slots = match self.slots {
-            // SAFETY: they live as long as the series.
+            // SAFETY: the slots live as long as the series.
             Some(slots) => unsafe { slots.as_ref() },
             None => self.only_slot(),
         };

@@ -108,7 +108,7 @@ impl Series {
         Ok(())
     }
 
-    /// What is charged for it without its segments.
+    /// The bytes charged to the memory budget for this series, without its segments.
     pub(crate) fn bytes(&self) -> usize {
         SERIES_BYTES + self.staging.wide().map_or(0, |_| WIDE_BYTES)
     }

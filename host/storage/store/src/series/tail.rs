@@ -21,7 +21,7 @@ pub(crate) struct Tail {
     pub(crate) rows: u64,
     /// Bytes of the earlier segments, which are full.
     pub(crate) full_bytes: u64,
-    /// Its place in the queue of retention by bytes.
+    /// The series' key in the queue of retention by bytes.
     pub(crate) place: Option<QueueKey>,
     /// Staged rows that are already in columns. Not zero only after a move that was refused
     /// halfway.

@@ -127,7 +127,7 @@ impl Store {
     /// Like [`create_series`](Self::create_series), for a copy that is being filled.
     ///
     /// # Errors
-    /// The same.
+    /// As for [`create_series`](Self::create_series).
     pub fn backfill_series(&mut self, table: u16, symbol: u32) -> Result<SeriesIndex, StoreError> {
         self.on_credit(|store| store.create_series(table, symbol))
     }

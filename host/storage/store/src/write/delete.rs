@@ -266,7 +266,7 @@ impl Store {
         Ok(Some(Replacement { series, tail, keeps_writer, staged, removed, from }))
     }
 
-    /// A segment with the rows of another one that stay. It takes over its number.
+    /// Copies the surviving rows of a segment into a new segment with the same number.
     pub(crate) fn segment_without(
         &self,
         old: &Segment,
@@ -278,7 +278,7 @@ impl Store {
         self.segment_of(&ticks, old.number)
     }
 
-    /// A segment with some rows. There must be one, and all must fit.
+    /// A segment with some rows. There must be at least one row, and all must fit.
     pub(crate) fn segment_of(
         &self,
         ticks: &[Tick],

@@ -15,8 +15,8 @@ use crate::write::delete::Replacement;
 use crate::{Store, StoreError};
 
 impl Store {
-    /// Adds rows that a partition has lost, given in order of table, symbol and sequence. Those
-    /// that it has are skipped. A full store takes them, too.
+    /// Adds rows that a partition has lost, given in order of table, symbol and sequence. Rows that
+    /// are already stored are skipped. This also works in a full store.
     ///
     /// # Errors
     /// `NotOpen`; `OutOfBounds` if they are out of order, or cannot be rows of the partition;

@@ -99,9 +99,10 @@ pub(crate) struct Local {
     pub(crate) emptied: u32,
     /// Retention has dropped rows below this sequence.
     pub(crate) kept_from: u64,
-    /// The same for the series that were removed when they had lost all their rows.
+    /// Like `kept_from`, for the series that were removed after retention had dropped all their
+    /// rows.
     pub(crate) forgotten_below: u64,
-    /// Table and symbol of the one among them that had the last row.
+    /// Table and symbol of the removed series that had the last row.
     pub(crate) last_forgotten: (u16, u32),
     /// See [`Store::keep_empty_series`].
     pub(crate) unsent_from: Option<u64>,

@@ -1,7 +1,8 @@
 //! Deletes the ticks that some inputs replace: those below a cut from before their first row.
 //!
-//! The new ticks are synced by then, and the log refuses the deletion if a partition has lost ticks
-//! since the cut. To a repetition, all that an interrupted attempt has left is old.
+//! The new ticks are synced before the deletion, and the control log refuses it if a partition has
+//! lost ticks since the cut. A retry takes a new cut, so it also deletes what an interrupted
+//! attempt has stored.
 
 mod coverage;
 mod outline;
@@ -133,11 +134,11 @@ impl Replacement {
     /// before the first tick.
     ///
     /// # Errors
-    /// That which would end a feed, or it is not clear what an input stands for.
+    /// An input cannot be read, or the time range that it replaces is ambiguous.
     ///
     /// # Panics
-    /// An input can be read only once. [`inputs::check`](crate::inputs::check) makes no such one
-    /// for a replacement.
+    /// If an input is an open pipe, which cannot be read twice. For a replacement,
+    /// [`inputs::check`](crate::inputs::check) copies pipes.
     pub fn by_inputs<'a>(
         cluster: Blocking<'_>,
         inputs: impl IntoIterator<Item = &'a Input>,

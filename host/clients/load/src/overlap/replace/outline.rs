@@ -40,7 +40,8 @@ impl Outliner {
         }
     }
 
-    /// Notes when the input speaks of a symbol and kind, also by a quote that has not changed.
+    /// Records the times of a row for its symbol and kind. Also called for unchanged quotes, which
+    /// produce no tick.
     pub fn add_times(&mut self, tick: &Tick) {
         self.times.add(tick.event_time_ns);
         grown(&mut self.symbols, tick.symbol as usize).add(tick);
@@ -159,7 +160,8 @@ impl Outline {
         self.received.span().map_or_else(Vec::new, |times| self.all_during(times))
     }
 
-    /// Finds the period from the stored ticks. `receipts` has those of all inputs of the command.
+    /// Infers the period to replace from the stored ticks. `receipts` contains the receive time
+    /// ranges of all inputs of the command.
     pub fn find_period(
         &mut self,
         stored: Stored<'_>,
@@ -212,7 +214,8 @@ impl Outline {
         self.symbols.get(name)?.absence(tick)
     }
 
-    /// Fails if a period would take more ticks in one absence than bad prints explain.
+    /// Fails if `period` would delete too many stored ticks in a gap in which the input has no rows
+    /// of their symbol and kind. A few are allowed, as erroneous ticks that the input has removed.
     fn check_symbols(&self, stored: Stored<'_>, period: &Period) -> Result<(), OverlapError> {
         let mut far_times = BTreeMap::<Absence, BTreeSet<u64>>::new();
         for selection in self.during(period.times.clone()) {

@@ -18,11 +18,12 @@ const PAUSE_NS: u64 = 1_000_000;
 pub(super) const LONG_PAUSE_NS: u64 = 600 * SECOND_NS;
 /// The most stored ticks in a pause that still look like bad prints which the input has removed.
 pub(super) const BAD_PRINTS_MAX: u64 = 2;
-/// At most one of so many rows at either end can lie outside of the body.
+/// At either end of an input, at most `1 / ROWS_PER_STRAY` of its rows can be stray.
 const ROWS_PER_STRAY: u64 = 3;
-/// One of so many rows is too few to delete any tick in a long pause beside them.
+/// If at most `1 / ROWS_PER_LONELY` of the rows lie on one side of a long pause, any stored tick in
+/// that pause may belong to another file, and makes the period ambiguous.
 const ROWS_PER_LONELY: u64 = 20;
-/// A bucket has the times that differ only in so many bits, at first. It is shorter than a pause.
+/// A bucket initially spans `2^BUCKET_BITS` nanoseconds, which is less than `PAUSE_NS`.
 const BUCKET_BITS: u32 = 19;
 /// With more buckets, they get twice as long. That bounds the memory at about 50 MiB.
 const BUCKETS_MAX: usize = 1 << 19;
@@ -134,8 +135,9 @@ impl Timeline {
         }
     }
 
-    /// The times of all rows but the stray ones, by the stored ticks in the pauses. `are_own` says
-    /// that these have the receive times of the input, which decides the close cases.
+    /// The time range of the input without its stray rows, judged by the stored ticks in the
+    /// pauses. `are_own` means that those ticks were received within the input's receive times;
+    /// borderline rows then count as part of the body instead of causing an error.
     pub fn body(&self, are_own: bool) -> Result<Times, Ambiguity> {
         let all = &self.0[..];
         let rows_max = self.rows() / ROWS_PER_STRAY;
@@ -155,7 +157,8 @@ impl Timeline {
         let late = confirm(late, all[last - late].last_ns, all[last].last_ns)?;
         let body = &all[early..=last - late];
 
-        // In an input that lacks ticks everywhere, no rows stand out.
+        // If the pauses within the body are full of stored ticks too, the ticks in the outer pauses
+        // are no evidence of stray rows.
         let ticks: u64 = body.windows(2).map(|pair| pair[0].ticks_after).sum();
         let is_thin = early + late > 0 && ticks > BAD_PRINTS_MAX * (body.len() as u64 - 1);
         if is_thin || may_hide_file(body) {

@@ -1,7 +1,8 @@
 //! When an input has rows of one symbol. No I/O.
 //!
-//! An input replaces all its symbols and kinds in one period. But it may have Monday of one symbol
-//! and Tuesday of another, or one trade among quotes, and then does not stand for all of that.
+//! An input replaces all its symbols and kinds over the same period. But it may cover Monday for
+//! one symbol and Tuesday for another, or contain a single trade among quotes. It must then not
+//! delete the whole period for every symbol and kind.
 
 use super::period::{LONG_PAUSE_NS, Times};
 use std::collections::BTreeMap;
@@ -81,7 +82,7 @@ impl Presence {
         Some(Absence { symbol: tick.symbol, kind: tick.kind, runs_before })
     }
 
-    /// Those of some kinds that have rows within some times, or both before and after them.
+    /// The kinds in `among` that have rows within `times`, or both before and after `times`.
     pub fn kinds_around(&self, among: KindSet, times: &Times) -> KindSet {
         let reaches = |span: Times| span.start() <= times.end() && times.start() <= span.end();
         self.0

@@ -36,8 +36,8 @@ impl Reception {
         self.times.span().filter(|times| *times.start() > 0)
     }
 
-    /// Whether a stored tick came long after the last event of the input, beside none of its rows,
-    /// and is not the earlier version of a late one.
+    /// Whether a stored tick belongs to a later input: it was received long after this input's last
+    /// event, far from the receive times of all rows, and no late row has its event time.
     pub fn is_of_later_input(&self, tick: &Tick) -> bool {
         tick.receive_time_ns > self.last_event_ns.saturating_add(LONG_PAUSE_NS)
             && self.span().is_some()

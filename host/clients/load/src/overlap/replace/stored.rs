@@ -19,8 +19,8 @@ pub(super) struct Stored<'a> {
 }
 
 impl Stored<'_> {
-    /// Gives the selected ticks, and returns whether it has read all. A replacement also repairs
-    /// damage, so this skips the ticks that a disk cannot read. It may then give others twice.
+    /// Calls `give` for each selected tick, and returns whether all were readable. A replacement
+    /// also repairs damage, so unreadable ticks are skipped. `give` may then see some ticks twice.
     pub fn scan(self, selection: &Selection, give: Give<'_>) -> Result<bool, OverlapError> {
         let names = names_of(selection);
         let ids = self.cluster.persist(|| self.cluster.client.find_symbols(names))?;
@@ -38,7 +38,8 @@ impl Stored<'_> {
             return Ok(true);
         }
         let Self { cluster, cut } = self;
-        // Owners would take the times of a simulation for a wrong unit.
+        // Owners may refuse a start time this small as being in the wrong unit, but simulated data
+        // has such times. In that case scan all times, and filter below.
         let times = if is_nanoseconds(all.times.from_ns) { all.times } else { TimeRange::ALL };
         let selection = Selection { symbols: Symbols::Named(names.into()), times, ..*all };
         let mut scan =

@@ -109,7 +109,7 @@ impl Dialer {
     ) -> Result<Opened<AnyTransport>, AskError> {
         let (role, slots) = match lane.purpose {
             LanePurpose::Replica { .. } => (Role::Replica(at.name.clone()), lane.slots),
-            // The node locks the memory of each ring.
+            // Keep a producer's ring small, because the node locks the memory of each ring.
             _ => (Role::Owner(at.name.clone()), lane.slots.min(RPC_LANE_SLOTS as u32)),
         };
         let over_ucx = LaneRequest { slots, ..lane.clone() };
@@ -244,7 +244,7 @@ impl Dialer {
         }
     }
 
-    /// The supervisor of a lane that has opened without UCX, if it should have had it.
+    /// The supervisor of a lane that has opened without UCX, if this thread is configured for UCX.
     fn take_detour(
         self: &Arc<Self>,
         at: &NodeAddress,

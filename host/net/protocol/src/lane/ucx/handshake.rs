@@ -50,7 +50,7 @@ pub struct Open<E> {
 }
 
 impl Open<Sender<Paired>> {
-    /// The end for its thread.
+    /// Returns the sender for the thread that owns the lane.
     pub fn finish(self, listed: Listed) -> LaneSender<AnyTransport> {
         let link = self.guard.path().link(listed.is_client());
         let way = self.guard.path().way_out();
@@ -60,7 +60,7 @@ impl Open<Sender<Paired>> {
 }
 
 impl Open<Receiver<Paired>> {
-    /// The end for its thread.
+    /// Returns the receiver for the thread that owns the lane.
     pub fn finish(self, listed: Listed) -> LaneReceiver<AnyTransport> {
         let link = self.guard.path().link(listed.is_client());
         let way = self.guard.path().way_in();
@@ -188,7 +188,7 @@ impl Handshake {
         self.notes.send(&Note::Arrived(has_received));
         let Note::Arrived(has_delivered) = self.next().await? else { return Err(unexpected()) };
         // UCX pairs the endpoints of two workers in the order of their creation. If an end replaced
-        // one that works, it would always be one ahead of the other end.
+        // a working endpoint, it would always be one ahead of the other end.
         if !has_delivered {
             path.abort();
         }

@@ -28,7 +28,7 @@ const MARK: &[u8] = b"ucx";
 pub enum Wanted {
     /// To a shard.
     Lane(LaneRequest),
-    /// The same, but it only tests the path, and then ends.
+    /// Like [`Self::Lane`], but the lane only tests the path, and then ends.
     Probe(LaneRequest),
     /// From a shard, to the subscriber that has announced this nonce.
     Subscriber(u128),
@@ -52,7 +52,7 @@ enum Note {
     Offer { nonce: u128, slots: Vec<u8> },
     /// The address of the receiver's credit.
     Accept { credit: Vec<u8> },
-    /// Lets the other end into the memory that this one reads.
+    /// Gives the peer access to the memory that this end reads.
     Grant(Vec<u8>),
     /// Whether the first lines of the other end have arrived.
     Arrived(bool),

@@ -29,8 +29,8 @@ pub(super) struct Visitor {
     pub chain: Option<Chain>,
 }
 
-/// Passes on the requests of identities. One with only some symbols gets only their ticks. A probe
-/// tells others no reason.
+/// Middleware that requires a login. A restricted identity gets only the pages about its symbols.
+/// Without a login, a probe gives its status but no reason.
 pub(super) async fn check(
     State(visitor): State<Visitor>,
     mut request: Request,
@@ -113,8 +113,8 @@ impl Reader {
     }
 }
 
-/// Whether a request has come through no proxy, and names loopback. A web site could point a name
-/// of its own there, and then read the answers.
+/// Whether a request has come through no proxy, and names loopback. The name matters because of DNS
+/// rebinding: a web site could point its own name at loopback and read the answers.
 fn is_local(Parts { headers, version, .. }: &Parts) -> bool {
     let host = headers.get(HOST).and_then(|it| Authority::try_from(it.as_bytes()).ok());
     let is_loopback = |host: &str| {

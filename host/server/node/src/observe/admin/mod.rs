@@ -80,7 +80,8 @@ impl Admin {
         Ok(Some(Self { address, stop: Some(stop), server: Some(server) }))
     }
 
-    /// Without TLS, others could read the pages, or the key of a login.
+    /// Refuses a reachable address without TLS, unless `insecure_bind` is set: others could read
+    /// the pages, or the key of a login.
     pub(crate) fn check_address(config: &Config, address: SocketAddr) -> Result<(), StartError> {
         let is_allowed =
             address.ip().is_loopback() || config.tls.cert.is_some() || config.insecure_bind;

@@ -1,5 +1,5 @@
-//! The routes of the web page. It asks the cluster with the rights of the node, so each route with
-//! symbols first checks those of its [`Reader`].
+//! The routes of the web page. The page asks the cluster with the rights of the node, so each route
+//! with symbols first checks the rights of its [`Reader`].
 
 use super::login::Reader;
 use super::pages::{JSON, answer, failure, forbidden, unavailable};
@@ -28,14 +28,15 @@ const REQUESTS_MAX: usize = ADMIN_CONNECTIONS_MAX / 2;
 const BOOKS_MAX: usize = 2;
 const ANSWER_WITHIN: Duration =
     Duration::from_millis(ADMIN_CONNECTION_MS - ADMIN_HEADER_TIMEOUT_MS);
-/// Time for an owner to answer. It is shorter, so that the error names a silent one.
+/// Time for an owner to answer. Shorter than `ANSWER_WITHIN`, so that the error names a silent
+/// owner.
 const OWNER_WITHIN: Duration = Duration::from_secs(5);
 /// Names that a search reads before it lets the control log and other tasks go on.
 const NAMES_AT_ONCE: u32 = 4096;
 
 struct Web {
     observer: Arc<Observer>,
-    /// It connects with the first request.
+    /// The client for the page's queries. It connects with the first request.
     client: Client,
     cluster: Mutex<ClusterView>,
     requests: Semaphore,
@@ -71,7 +72,8 @@ pub(super) fn router(observer: Arc<Observer>) -> Router {
     router.with_state(web)
 }
 
-/// Whether an identity with only some symbols may have a path: it has no data, or takes a `Reader`.
+/// Whether an identity with only some symbols may request a path: the route has no data, or takes a
+/// `Reader`.
 pub(super) fn allows_restricted(path: &str) -> bool {
     matches!(path, "/page/symbols" | "/page/ticks" | "/page/bars" | "/page/book")
         || FILES.iter().any(|file| file.path == path)

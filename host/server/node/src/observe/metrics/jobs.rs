@@ -6,7 +6,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use zepto_cluster::topology::Balancing;
 use zepto_cluster::topology::jobs::{Job, Jobs};
 
-/// Writes them; without samples before the node is a member.
+/// Writes the metrics of jobs; without samples before the node is a member.
 pub(super) fn write(
     page: &mut Page<'_>,
     state: Option<(&Jobs, Balancing)>,

@@ -5,7 +5,7 @@ use core::fmt;
 use core::time::Duration;
 use zepto_cluster::topology::snapshots::{Snapshot, Snapshots, Stage};
 
-/// Writes them; without samples before the node is a member.
+/// Writes the metrics of snapshots; without samples before the node is a member.
 pub(super) fn write(
     page: &mut Page<'_>,
     known: Option<&Snapshots>,

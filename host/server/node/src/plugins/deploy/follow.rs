@@ -95,7 +95,7 @@ fn refusal(error: impl core::error::Error) -> Trouble {
     Trouble::Refused(error.to_string())
 }
 
-/// Whether no earlier version waits for a failure. A start or a stop says nothing about that.
+/// Whether a plugin's probation is over. While the plugin starts or is stopped, that is unknown.
 fn is_past_probation(state: State) -> bool {
     !matches!(state, State::Starting | State::Probation | State::Stopped)
 }

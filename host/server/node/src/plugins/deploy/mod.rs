@@ -42,7 +42,7 @@ struct Allowed {
     /// The deployed version in service.
     runs: Option<Module>,
     probation: Option<Probation>,
-    /// Why that is not the version that the log wants.
+    /// Why `runs` is not the version that the log wants.
     problem: Option<String>,
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct Deployer {
 }
 
 impl Deployer {
-    /// For these plugins, whose data is in `directory`.
+    /// A deployer for the plugins that allow deploys. `directory` has the data of all plugins.
     pub fn new(configs: &[PluginConfig], directory: &Path) -> Self {
         let allowed = configs.iter().filter(|config| config.deploy).map(|config| {
             (config.called(), Allowed { pinned: config.sha256, ..Allowed::default() })
@@ -110,7 +110,7 @@ impl Deployer {
         }
     }
 
-    /// Adds what deploys have to do with a plugin.
+    /// Adds the deploy state to the status of a plugin.
     pub fn list(&self, status: PluginStatus) -> ListedPlugin {
         let allowed = self.allowed.locked().get(&status.name).cloned();
         let allows_deploy = allowed.is_some();

@@ -136,7 +136,7 @@ impl Modules {
             Ok(())
         };
         if let Err(error) = write() {
-            // It may be what fills the disk.
+            // Remove the partial upload, which may be what fills the disk.
             return remove(&path).and(Err(about(&path)(error)));
         }
         if part.is_last { self.0.ancestors().take(2).try_for_each(sync) } else { Ok(()) }
@@ -199,7 +199,7 @@ impl Modules {
         Ok(Some(Module { sha256: hash.0 }))
     }
 
-    /// The probation of that module, unless it is over.
+    /// The probation of a plugin's module, unless it is over.
     pub fn probation(&self, plugin: &str, module: Module) -> Result<Option<Probation>> {
         let path = self.path(plugin, PROBATION);
         let bytes = if_present(fs::read(&path)).map_err(about(&path))?;

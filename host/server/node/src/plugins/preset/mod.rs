@@ -229,7 +229,7 @@ fn gossip(config: &Config, plugin: &mut PluginConfig) -> Result<(), ConfigError>
 /// The gossip address of a node, at a fixed distance from the node's port.
 fn gossip_address(node: SocketAddr) -> SocketAddr {
     let port = node.port();
-    let port = port.checked_add(GOSSIP_PORT_ABOVE).unwrap_or(port - GOSSIP_PORT_ABOVE);
+    let port = port.checked_add(GOSSIP_PORT_ABOVE).unwrap_or_else(|| port - GOSSIP_PORT_ABOVE);
     SocketAddr::new(node.ip(), port)
 }
 

@@ -81,12 +81,12 @@ pub(super) fn apply(
         "url": url, "part_mib": bucket.part_mib, "storage_class": bucket.storage_class,
         "encryption": bucket.encryption, "kms_key": bucket.kms_key,
     });
-    // A deployed build of an earlier version refuses keys that it does not know.
+    // Drop unset keys: a deployed build of an earlier version refuses keys that it does not know.
     if let Value::Object(keys) = &mut plugin.config {
         keys.retain(|_, value| !value.is_null());
     }
     if plugin.limits == Limits::default() {
-        // For the longest list of files that fits into a message.
+        // Limits that suffice for the longest list of files that fits into a message.
         plugin.limits.memory = Size(64 << 20);
         plugin.limits.event = Duration::from_secs(1);
     }

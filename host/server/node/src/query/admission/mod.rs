@@ -36,7 +36,7 @@ use zepto_store::reading::{Step, Wanted};
 /// The key of shared answers, which are all about the partitions of all owners.
 const WHOLE_CLUSTER: u64 = 0;
 /// Pause before ticks are read again that were damaged on the disk.
-const MENDED_AFTER: Duration = Duration::from_millis(50);
+const REPAIRED_AFTER: Duration = Duration::from_millis(50);
 
 /// The queries of this node.
 pub struct Queries {
@@ -54,7 +54,8 @@ pub struct Queries {
     shared: Summaries<Vec<u8>>,
     /// This node's parts of summaries.
     parts: Summaries<PartialResult>,
-    /// Those of partial ones, which must not queue behind a part that waits for a replica.
+    /// This node's parts of summaries that may be partial, which must not queue behind a part that
+    /// waits for a replica.
     partial_parts: Summaries<PartialResult>,
 }
 
@@ -65,7 +66,7 @@ struct RestrictedStep {
 }
 
 impl Queries {
-    /// No query runs yet.
+    /// Creates the query service of a member, with empty queues.
     pub(crate) fn new(joined: &Joined, peers: Peers) -> Arc<Self> {
         let Joined { node: me, log, shards, .. } = joined.clone();
         let owner = Arc::new(Owner::of(joined));
@@ -130,7 +131,7 @@ impl Queries {
         self.owner.ends(partitions).await
     }
 
-    /// The same for a partial answer.
+    /// Answers this node's part of a cut, for a reader that accepts a partial answer.
     pub async fn partial_ends(
         &self,
         partitions: &Partitions,
@@ -160,7 +161,7 @@ impl Queries {
     ) -> Result<Vec<u8>, HandlerError> {
         let step = Arc::new(RestrictedStep { restriction, step });
         match self.once_repaired(deadline, || self.read_page(Arc::clone(&step), deadline)).await {
-            // A scan would take the node for silent, and wait for another owner.
+            // With `Offline`, a scan would take the node for silent, and wait for another owner.
             Err(HandlerError::Refused(Refusal::Offline, why)) => {
                 Err(Rejection::new(Refusal::LimitReached, why).into())
             }
@@ -179,11 +180,11 @@ impl Queries {
             match read().await {
                 Err(HandlerError::Refused(Refusal::Offline, _))
                     if self.owner.state.view().placement().copies > 1
-                        && Instant::now() + MENDED_AFTER
+                        && Instant::now() + REPAIRED_AFTER
                             < *latest.get_or_insert(halfway(deadline)) => {}
                 result => return result,
             }
-            tokio::time::sleep(MENDED_AFTER).await;
+            tokio::time::sleep(REPAIRED_AFTER).await;
         }
     }
 

@@ -89,7 +89,7 @@ impl Queue {
             }
             let served = (self.served.load(Relaxed) - served_before).max(1);
             self.pace_ns.store(begun.elapsed().as_nanos() as u64 / served, Relaxed);
-            // Some of the earlier tickets may have left.
+            // Queries with earlier tickets may have given up, so cap by the number that wait.
             let earlier = ticket.saturating_sub(self.front.load(Relaxed));
             let ahead = earlier.min(self.waiting().into()).saturating_sub(1);
             self.check_time(ahead as u32, latest)?;

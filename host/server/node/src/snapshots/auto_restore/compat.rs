@@ -1,4 +1,4 @@
-//! Brings ticks back in a cluster from before the version with returns.
+//! Automatic restore in a cluster whose version is below `Version::RETURNS`.
 
 use super::CHECK_EVERY;
 use super::attempt::{Attempt, Obstacle};
@@ -18,15 +18,15 @@ use zepto_control::{Command, ControlLog};
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 
-/// Time after the last change of members for a cluster to reach the version with returns. One that
+/// Time after the last change of members for a cluster to reach `Version::RETURNS`. A cluster that
 /// does not has a node with an older program, or a dead one.
 const UPGRADE_WITHIN: Duration = Duration::from_secs(3);
 /// Time after the last change of members in which an older program that leads begins a restore.
 const OLDER_BEGINS_WITHIN: Duration = Duration::from_secs(60);
 
 impl Lead {
-    /// Every node finds out what will return, so that its reports are true before the log has the
-    /// restore.
+    /// Every node finds out what will be restored, so that its reports are true before the log has
+    /// the restore.
     pub async fn step_before_returns(
         &mut self,
         snapshots: &Snapshots,
@@ -47,7 +47,7 @@ impl Lead {
         let (folders, has_older) = folders(snapshots, placement, false).await;
         let input = self.input(snapshots, placement, known, &folders);
         let is_given_up = has_older && !leads && unchanged_for > OLDER_BEGINS_WITHIN;
-        *snapshots.expected.locked() = if snapshots.may_return() && !is_given_up {
+        *snapshots.expected.locked() = if snapshots.may_auto_restore() && !is_given_up {
             expected_before_returns(&input, &known.restores)
         } else {
             Partitions::default()

@@ -21,7 +21,7 @@ use zepto_protocol::message::{SnapshotAnswer, SnapshotRequest};
 /// Time for a node to look into its folder.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
-/// What this node has seen.
+/// What the task remembers between steps, to decide when to ask the nodes again.
 pub(super) struct Lead {
     /// See [`members_key`].
     members_key: u64,
@@ -86,7 +86,7 @@ impl Lead {
     }
 
     async fn step(&mut self, snapshots: &Snapshots, placement: &Placement, known: &Known) {
-        let may_resume = snapshots.may_return()
+        let may_resume = snapshots.may_auto_restore()
             && placement.offline().next().is_some()
             && self.members_changed.elapsed() >= PATIENCE;
         let is_due = placement.auto_restores.is_running()
@@ -140,7 +140,7 @@ pub(super) async fn folders(
             }
         }
     };
-    // Partitions wait meanwhile, so a silent node is not worth the time limit.
+    // Skip suspects: partitions would have to wait until the request times out.
     let is_heard = |member: &&Member| member.takes_part() && !snapshots.opinions.suspects(member);
     let members = placement.members.iter().filter(is_heard);
     let answers = join_all(members.map(folder)).await.into_iter().flatten();

@@ -1,5 +1,6 @@
-//! Brings ticks back that have left the memory. The leader of the log decides which ones
-//! ([`zepto_cluster::recovery::restore`]), and each node sends those that lie in its folder.
+//! Automatic restore: fills emptied partitions from snapshots. The leader of the log decides which
+//! ticks to restore ([`zepto_cluster::recovery::restore`]), and each node sends those that lie in
+//! its folder.
 //!
 //! * [`lead`]: what the leader does.
 //! * [`send`]: when a node sends its parts, and what it tells the log.
@@ -43,7 +44,7 @@ async fn propose_step(snapshots: &Snapshots, step: AutoRestoreStep) -> bool {
 }
 
 impl Snapshots {
-    /// Gives up the ticks that have not returned yet.
+    /// Cancels the automatic restore, and gives up the ticks that are not restored yet.
     pub(super) async fn cancel_return(
         &self,
         asked_by: &str,

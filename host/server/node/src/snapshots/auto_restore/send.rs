@@ -41,7 +41,8 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
         }
         let mut obstacles = Vec::new();
         let is_own = |part: &&Part| part.is_open() && part.source.node == snapshots.node;
-        // Only an attempt finds that files can be read again, and none comes without a part.
+        // Forget read errors of snapshots that have no part to send: only an attempt to send would
+        // clear them.
         snapshots.notes.unreadable.locked().retain(|name, _| {
             placement
                 .auto_restores
@@ -66,7 +67,7 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
             wait::for_change(state, index, CHECK_EVERY).await;
             continue;
         };
-        // Another node, or one with more memory, is worth an attempt at once.
+        // End the pause when members change: a new or restarted node may have room.
         let until = Instant::now() + pause;
         let is_same = |now: &Placement| {
             members_key(now) == members
@@ -90,7 +91,7 @@ pub(super) fn waits_for(snapshots: &Snapshots, obstacle: &Obstacle) -> Option<St
 }
 
 /// Sends a part as it was at an index of the log, and tells the log how it went. `was_full` says
-/// that the last attempt found no room, and that this one is unlikely to.
+/// that the last attempt found no room, and that this one is unlikely to find any.
 async fn send_part(
     snapshots: &Snapshots,
     part: &Part,

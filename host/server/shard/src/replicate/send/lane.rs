@@ -17,7 +17,8 @@ use zepto_transport::{LaneError, Transport};
 
 /// Slots that a tick may need: two bind records, a commit watermark, and the tick.
 const SLOTS_PER_TICK: u64 = 4;
-/// The id at a free index. To an earlier release, it is one more producer.
+/// Binding an index to this id frees the index. A replica of an earlier release treats the id as an
+/// ordinary producer.
 pub(crate) const NO_PRODUCER: ProducerId = ProducerId(0);
 
 pub(crate) struct SendLane<T: Transport> {
@@ -191,7 +192,8 @@ impl<T: Transport> SendLane<T> {
         self.consumed
     }
 
-    /// The position up to which it has synced the acknowledged slots, as far as it was asked to.
+    /// The position up to which the replica has synced the acknowledged slots, as far as it was
+    /// asked to.
     pub fn synced(&self) -> u64 {
         self.sender.synced().min(self.acknowledged)
     }
@@ -273,7 +275,8 @@ impl<T: Transport> SendLane<T> {
     }
 
     /// Frees the indexes of inactive producers, as far as there is room. The replica cannot forget
-    /// a producer while a lane knows it. A copy that is being filled counts by these indexes.
+    /// a producer while a lane knows it. Nothing is freed while a backfill is being sent, because
+    /// the replica tracks that copy's producers by these indexes.
     pub fn keep_producers(&mut self, active: &[bool]) {
         if self.backfill.has_unsent() {
             return;
@@ -320,7 +323,8 @@ impl<T: Transport> SendLane<T> {
         }
         let before = self.sender.tail();
         sync.iter().for_each(|sync| self.push(&sync.slot()));
-        // No sync is reported for a question behind that record.
+        // Wait only up to the sync record: the replica reports no sync for the request for room
+        // that may follow it.
         let synced = (sync == Some(&Control::SyncApart)).then(|| self.head());
         self.ask_behind_ticks();
         self.publish();

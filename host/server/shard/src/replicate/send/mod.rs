@@ -46,7 +46,8 @@ use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, Refusal};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::Opened;
 
-/// With this bit, the number of a lane stands for the slots that its replica has synced.
+/// Set in a lane number to refer to the replica's synced position instead of its acknowledged
+/// position.
 const SYNCED: u32 = 1 << 31;
 
 pub(crate) struct SendLanes<T: Transport> {
@@ -302,8 +303,9 @@ impl<T: Transport> SendLanes<T> {
         route.is_complete && route.binding_lanes().iter().all(done)
     }
 
-    /// Whether a partition is confirmed, with as many copies as declared. One that fetches counts,
-    /// or all ticks of a long fill would be sent again after an interruption.
+    /// Whether a partition is confirmed, with as many copies as declared. A new copy that is still
+    /// fetching its earlier ticks counts, or all ticks of a long fill would be sent again after an
+    /// interruption.
     pub fn is_fully_replicated(&self, partition: PartitionId) -> bool {
         let route = self.route(partition);
         let lanes = route.lanes().iter().map(|lane| &self.lanes[usize::from(*lane)]);

@@ -49,7 +49,8 @@ impl Pace {
         (self.allowance / (u128::from(SLOT_BYTES) * 1_000_000_000)) as usize
     }
 
-    /// Spends the ticks for a page, up to `wanted`. `None` while they are too few to be worth one.
+    /// Takes up to `wanted` ticks from the allowance, for one page. `None` while the allowance is
+    /// too small to be worth a page.
     pub fn take_page(&mut self, wanted: u64) -> Option<u64> {
         let ticks = wanted.min(self.ticks() as u64);
         let is_worth = ticks == wanted || ticks > 0 && self.allowance >= self.most() / 2;

@@ -46,7 +46,7 @@ pub(crate) struct Room {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
-    /// The replica may run a program that does not know the question.
+    /// The replica is not asked, because its release may not support requests for room.
     #[default]
     NotAsked,
     /// The first answer has not arrived.
@@ -64,10 +64,10 @@ struct RefusedCopy {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// It waits, and is reported from this time on.
+    /// The copy waits for room, and is reported from this time on.
     Waiting(Nanos),
     Reported,
-    /// The replica has room, so it is sent again.
+    /// The replica has room, so the copy is sent again.
     Sent,
 }
 
@@ -111,7 +111,8 @@ impl Room {
     }
 
     /// The replica had no room for a copy of about this size. If that happens again, the size was
-    /// too low, or other ticks took the room: each attempt asks for more, so that they end.
+    /// too low, or other ticks took the room: each attempt asks for more, so that the retries do
+    /// not go on forever.
     pub fn refuse_copy(&mut self, partition: PartitionId, bytes: u64, now: Nanos) {
         let before = self.copies.get(&partition).map_or(0, |copy| copy.bytes);
         let bytes = bytes.max(before.saturating_add(before / 4 + 1));
@@ -139,7 +140,7 @@ impl Room {
             if let Some(copy) = partition.and_then(|partition| self.copies.get_mut(&partition)) {
                 copy.stage = Stage::Sent;
                 self.has_changed = true;
-                // There may be room for the next one, too.
+                // There may be room for the next waiting copy, too.
                 self.ask_again = Nanos(0);
             }
         }

@@ -1,4 +1,7 @@
-//! The lanes that carry the ticks of a partition, according to the view and the open lanes.
+//! The lanes over which an owner sends the ticks of a partition to its other copies.
+//!
+//! A copy *may be in sync by now* once its fill has been reported as complete: the control log may
+//! have admitted it before this shard's view shows that. So no tick may settle without it.
 
 use crate::Identity;
 use zepto_cluster::topology::{Assignment, Placement};
@@ -17,17 +20,18 @@ pub(crate) struct Route {
     len: u8,
     in_sync: u8,
     binding: u8,
-    /// Every replica that is in sync, or may be by now, has a lane and counts as a copy.
+    /// Every replica that is in sync, or may be by now, has a lane and lacks no unsettled tick.
     pub is_complete: bool,
     /// The route is complete, and there are as many copies as declared.
     pub has_enough_copies: bool,
-    /// A replica that is in sync, or may be by now, is full.
+    /// A replica that is in sync, or may be by now, has no room for new ticks in memory or on disk.
     pub has_full_replica: bool,
     /// There are too few copies without those that have no room while they are being filled.
     pub waits_for_room: bool,
 }
 
 impl Route {
+    /// No lanes and no reason to refuse a tick. Partitions that the shard does not own have this.
     pub const NONE: Self = Self {
         lanes: [0; ROUTE_LANES],
         len: 0,
@@ -44,7 +48,8 @@ impl Route {
         &self.lanes[..usize::from(self.len)]
     }
 
-    /// Whether it takes the ticks of any producer, if its lanes have room.
+    /// Whether the route takes the ticks of any producer, if its lanes have room. Otherwise it
+    /// takes at most those of producers that wait only for the owner's memory.
     #[inline]
     pub fn is_plain(&self) -> bool {
         self.has_enough_copies && !self.has_full_replica && !self.waits_for_room
@@ -72,7 +77,8 @@ impl Route {
         self.binding = self.len;
     }
 
-    /// The lanes that were added since then lead to copies that may be in sync by now.
+    /// The lanes that were added since [`Self::end_in_sync`] lead to copies that may be in sync by
+    /// now.
     pub fn end_binding(&mut self) {
         self.binding = self.len;
     }
@@ -103,7 +109,7 @@ pub(crate) struct Targets<'a> {
 }
 
 impl<'a> Targets<'a> {
-    /// `None` if this shard does not own the partition.
+    /// `None` if this shard does not own the partition, or is still repairing its own copy.
     pub fn of(view: &'a View, me: Identity, partition: PartitionId) -> Option<Self> {
         let placement = view.placement();
         let assignment = placement.assignment(partition)?;

@@ -16,7 +16,7 @@ impl<T: Transport> SendLanes<T> {
     /// Follows a new view. Lanes to shards without replicas are dropped: they have nothing more to
     /// confirm, and ticks that only they could confirm are uncommitted.
     ///
-    /// No tick is taken meanwhile, so it passes over steady routes without `changes`.
+    /// Ingestion waits meanwhile, so steady routes that are not flagged in `changes` are skipped.
     pub fn install(&mut self, view: &Arc<View>, mut changes: Vec<bool>, ledger: &Ledger) {
         let old = self.view.replace(Arc::clone(view));
         let mut repairs = Vec::new();
@@ -112,7 +112,8 @@ impl<T: Transport> SendLanes<T> {
         self.rebuild_some((0..count as u32).map(PartitionId), ledger);
     }
 
-    /// Computes the routes of some partitions again. The lanes must still have their places.
+    /// Computes the routes of some partitions again. The indices of the lanes must be unchanged,
+    /// because the other routes refer to them.
     pub(super) fn rebuild_some(
         &mut self,
         partitions: impl Iterator<Item = PartitionId>,

@@ -1,7 +1,8 @@
 //! What an owner knows about the disk of a replica.
 //!
 //! A new copy is complete only once it is synced. A lane has one position for acknowledgements, so
-//! a record that waited for that would hold up new ticks. The owner asks until the answer is yes.
+//! a record that waited for the sync would hold up new ticks. Instead, the owner polls the replica
+//! until it reports the sync.
 //!
 //! Copies that end while others are fetched share a sync, and so an entry of the control log. Every
 //! entry costs all shards and clients time for all partitions.
@@ -21,7 +22,8 @@ pub(crate) struct Saved {
     /// The replica has synced the slots below this index. `None` before the first question: until
     /// then, it acknowledges the end of a fill only once that is synced.
     pub below: Option<u64>,
-    /// The end of the slots that it is syncing, and the time of the next question about them.
+    /// The end of the slots that the replica is syncing, and the time of the next question about
+    /// them.
     syncing: Option<(u64, Nanos)>,
     /// The slot of the question without an answer.
     asked: Option<u64>,
@@ -53,7 +55,7 @@ impl Saved {
         self.asked = None;
     }
 
-    /// The replica has acknowledged the slots below this one.
+    /// The replica has acknowledged the slots below `position`.
     pub fn acknowledge(&mut self, position: u64) {
         if self.asked.take_if(|index| *index < position).is_some() {
             self.below = self.syncing.take().map(|(end, _)| end);

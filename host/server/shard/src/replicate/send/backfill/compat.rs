@@ -16,7 +16,7 @@ pub(super) fn earlier_rows(
 }
 
 impl Backfill {
-    /// The copies in that stage.
+    /// The copies in [`Stage::Earlier`].
     pub(super) fn with_earlier_rows(&self) -> impl Iterator<Item = PartitionId> {
         self.jobs.iter().filter(|(_, job)| matches!(job.stage, Stage::Earlier(_))).map(|it| *it.0)
     }

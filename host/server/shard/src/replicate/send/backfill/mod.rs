@@ -32,7 +32,7 @@ pub(crate) struct Allowance<'a> {
     pub is_optional: &'a dyn Fn(PartitionId) -> bool,
     /// Ticks of such copies that may be sent now.
     pub ticks: usize,
-    /// Whether an operator has limited them.
+    /// Whether an operator has limited the rate of such copies.
     pub is_limited: bool,
     /// `None` while the cluster has a version in which copies fetch nothing.
     pub pages: Option<PageSize>,
@@ -58,7 +58,8 @@ impl Need {
         self != Self::Fill
     }
 
-    /// Whether a copy that is being filled, or else is in sync, may need this.
+    /// Whether this need applies to a copy that is being filled (`is_filling`) or is in sync
+    /// (otherwise).
     fn fits(self, is_filling: bool) -> bool {
         is_filling != (self == Self::Repair)
     }
@@ -120,7 +121,7 @@ struct Queued {
 #[derive(Debug)]
 struct Job {
     need: Need,
-    /// Index of the slot that began it.
+    /// Index of the slot that began the job.
     begun: u64,
     stage: Stage,
     /// Too many ticks are unsettled to wait at the replica: the copy counts only when complete.
@@ -128,7 +129,7 @@ struct Job {
     /// Producers whose last sequences were not sent yet.
     producers: Vec<u32>,
     rows: u64,
-    /// Ticks that the partition had when it began.
+    /// Ticks that the partition had when the job began.
     of: u64,
     /// Rows and new ticks that wait at the replica.
     waiting: usize,
@@ -145,7 +146,7 @@ enum Stage {
     Fetching(Supply),
     /// See [`compat`].
     Earlier(PartitionCopy),
-    /// Only the record that ends it is left.
+    /// Only the record that ends the job is left.
     Ending,
     /// Everything was sent, below this slot.
     Sent(u64),
@@ -365,7 +366,7 @@ impl Backfill {
         self.failures.get(&partition).is_some_and(|failures| *failures >= REFUSALS_MAX)
     }
 
-    /// Whether one more new tick may wait at the replica.
+    /// Whether the replica can buffer `ticks` more new ticks until their copies are complete.
     #[inline]
     pub fn has_room_for(&self, ticks: usize) -> bool {
         self.waiting + ticks <= FILL_WAITING_MAX - FILL_BATCH

@@ -205,8 +205,9 @@ impl<T: Transport> SendLane<T> {
         } else {
             commit_watermark.max(next.saturating_sub(FILL_RECENT_MAX)).max(border)
         };
-        // Where retention has overtaken a copy, only pages tell which of its ticks may stay. It
-        // could not follow them with cold ticks.
+        // If the owner's retention has dropped ticks beyond `from`, only pages say which of the
+        // replica's old ticks may stay. A store with history cannot apply that to cold ticks. So
+        // without pages, or with history, such a copy starts empty.
         let kept_from = ledger.store().kept_from(partition).unwrap_or(1);
         let from = self.caught_up_from(ledger, partition).filter(|from| (2..=next).contains(from));
         let from = from
