@@ -174,6 +174,21 @@ fn journal_of_another_cluster_adds_only_what_is_missing() {
 }
 
 #[test]
+fn restore_of_a_journal_without_its_root_sends_the_ticks_and_fails() {
+    let mut damaged = Site::small(1).started();
+    feed(&damaged, ROWS);
+    damaged.end([0], Signal::KILL);
+    let dir = damaged.path().join("a");
+    fs::remove_file(dir.join("journal/journal")).unwrap();
+    let mut site = Site::small(1).started();
+
+    let ended = site.run(0, &["journal", "restore", "--all", dir.to_str().unwrap()]);
+
+    ended.code(1).reports(&["whole shards may be missing"]);
+    assert_eq!(ticks(&mut site), ROWS);
+}
+
+#[test]
 fn node_whose_symbols_have_other_ids_by_now_does_not_mix_them_up() {
     let mut site = Site::small(1).started();
     let [log, old, journal, away] =

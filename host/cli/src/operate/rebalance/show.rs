@@ -31,6 +31,17 @@ async fn outlook(cluster: &ClusterArgs) -> Result<Outlook, Failure> {
     }
 }
 
+const PLAN_HOLDS: &str = "nothing moves: a plan holds until nodes, weights or pins change\n";
+const AWAITS_RETRY: &str = "moves have failed, as `zepto-host rebalance history` shows; they are \
+    tried again ten minutes later, or with `zepto-host rebalance resume`\n";
+
+/// Why no job runs although nodes lack their share. `history` has the oldest job first.
+fn why_uneven(history: &[JobReport]) -> &'static str {
+    let last = history.iter().rfind(|job| matches!(&*job.kind, "balance" | "plan" | "undo"));
+    let has_failed = last.is_some_and(|job| job.kind == "balance" && job.failed > 0);
+    if has_failed { AWAITS_RETRY } else { PLAN_HOLDS }
+}
+
 pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
     let (balancing, placement) =
         cluster.explain("rebalance", cluster.client()?.balancing().await)?;
@@ -61,7 +72,7 @@ pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
         (_, true, 0) => "every node has its share\n",
         (true, ..) => "paused; `zepto-host rebalance resume` continues\n",
         (false, true, _) if !undecided.is_empty() || !suspended.is_empty() => "nothing moves\n",
-        (false, true, _) => "nothing moves: a plan holds until nodes, weights or pins change\n",
+        (false, true, _) => why_uneven(&jobs(cluster, true).await?.jobs),
         (false, ..) if report.jobs.iter().all(only_waits) => "moves wait for their time\n",
         (false, ..) => "partitions are moving\n",
     };
@@ -134,4 +145,33 @@ fn table_of(jobs: &[JobReport], is_history: bool) -> String {
         text += &format!("job {}: {}\n", job.id, job.error);
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ended(kind: &str, failed: u64) -> JobReport {
+        JobReport {
+            id: 1,
+            kind: kind.into(),
+            purpose: String::new(),
+            reason: String::new(),
+            asked_by: String::new(),
+            state: String::new(),
+            total: failed,
+            done: 0,
+            failed,
+            error: String::new(),
+            begun_ms: None,
+            ended_ms: Some(1),
+            left_s: None,
+        }
+    }
+
+    #[test]
+    fn failed_moves_are_named_until_a_plan_follows() {
+        assert_eq!(why_uneven(&[ended("balance", 9), ended("refill", 0)]), AWAITS_RETRY);
+        assert_eq!(why_uneven(&[ended("balance", 9), ended("plan", 0)]), PLAN_HOLDS);
+    }
 }

@@ -242,10 +242,13 @@ fn absent<'a>(symbols: &'a [String], import: &Import) -> Vec<&'a String> {
 }
 
 fn warn_of_absent(symbols: &[String], import: &Import) {
+    let advice = if import.choice.missing.is_empty() {
+        "check the name"
+    } else {
+        "they may be in a missing partition"
+    };
     for name in absent(symbols, import) {
-        eprintln!(
-            "zepto-host: warning: the snapshot has no such ticks of {name:?}; check the name"
-        );
+        eprintln!("zepto-host: warning: the snapshot has no such ticks of {name:?}; {advice}");
     }
 }
 

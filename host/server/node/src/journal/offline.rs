@@ -137,9 +137,7 @@ impl OfflineJournal {
             others: other_generations.clone(),
         })?;
         let mut report = OfflineReport { other_generations, ..<_>::default() };
-        if self.salvage.cluster().is_none() {
-            report.damage.push("the file `journal` is lost, so whole shards may be missing".into());
-        }
+        self.note_lost_root(&mut report);
         let mut ticks = 0;
         for shard in shards {
             let source = Source { generation, shard, loose: None };
@@ -152,6 +150,13 @@ impl OfflineJournal {
         // Replace the count from the indexes, which includes damaged ticks, by the number read.
         report.tables.entry(table).and_modify(|counted| *counted = ticks);
         Ok(report)
+    }
+
+    /// Reports a lost root file, because only that file says how many shards there were.
+    pub(super) fn note_lost_root(&self, report: &mut OfflineReport) {
+        if self.salvage.cluster().is_none() {
+            report.damage.push("the file `journal` is lost, so whole shards may be missing".into());
+        }
     }
 
     /// Passes the ticks of a table to `take`, with the names of their symbols.

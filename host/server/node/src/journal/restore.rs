@@ -20,6 +20,9 @@ impl OfflineJournal {
         is_own: bool,
     ) -> Result<(Merged, OfflineReport), OfflineError> {
         let mut report = OfflineReport::default();
+        if has_current {
+            self.note_lost_root(&mut report);
+        }
         let mut done = Vec::new();
         for file in AsideFile::all(&*self.folder).map_err(OfflineError::List)? {
             merge.begin_source(Some(file.deleted).filter(|index| is_own && *index > 0));
