@@ -60,7 +60,8 @@ pub fn quotes(symbol: &str, quotes: &[Quote], zone: &str) -> Result<RecordBatch,
     nullable(first.into_iter().chain(sides(quotes)))
 }
 
-/// The trades of a symbol. The columns of each of their quotes have one of the `endings`.
+/// The trades of a symbol, with the quotes joined to them. `endings` has the suffix of the column
+/// names for each set of quotes in `page`.
 ///
 /// # Errors
 /// Arrow refuses the columns.
@@ -208,7 +209,7 @@ fn volumes(all: impl Iterator<Item = Option<u128>>) -> ArrayRef {
     Arc::new(Decimal128Array::from_iter(all).with_data_type(VOLUME))
 }
 
-/// With a sign, so that their differences do not wrap.
+/// A column of counts. The type is signed, so that subtracting two counts does not wrap.
 fn counts(all: impl Iterator<Item = u64>) -> ArrayRef {
     Arc::new(Int64Array::from_iter_values(all.map(u64::cast_signed)))
 }

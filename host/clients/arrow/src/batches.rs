@@ -28,8 +28,8 @@ impl Batches {
         self.scan.missed()
     }
 
-    /// The times that are null in the batches so far, because Arrow cannot hold them. At the end,
-    /// the log has them, too.
+    /// Counts the times that became null so far because Arrow cannot represent them. The total is
+    /// also logged when the scan ends.
     pub fn late_times(&self) -> LateTimes {
         self.late
     }

@@ -1,4 +1,4 @@
-//! The columns of a block as Arrow arrays. Those of the same width are taken without a copy.
+//! Converts a block to Arrow arrays. A column is not copied if its Arrow type has the same width.
 
 use crate::late::is_late;
 use arrow_array::types::{Int16Type, Int32Type};
@@ -37,10 +37,11 @@ static KINDS: LazyLock<StringArray> = LazyLock::new(|| {
     StringArray::from_iter_values((0..=u8::MAX.into()).map(name))
 });
 
-/// Makes an array of a block with so many rows, and may take the block's column for it.
+/// Builds one array from a block and its row count. May move the column out of the block.
 type Convert = fn(&mut Block, usize) -> Result<ArrayRef, ArrowError>;
 
-/// The chosen columns, in order. The price comes before the flags, which it needs.
+/// The selected columns, in order. Prices are converted before flags, because the price conversion
+/// reads the flags and the flag conversion moves them out of the block.
 fn chosen(columns: ColumnSet) -> impl Iterator<Item = (ColumnSet, Field, Convert)> {
     let time = || DataType::Timestamp(TimeUnit::Nanosecond, Some(ZONE.into()));
     let names = |key| DataType::Dictionary(Box::new(key), Box::new(DataType::Utf8));
@@ -77,7 +78,8 @@ pub fn schema(columns: ColumnSet) -> SchemaRef {
     Arc::new(Schema::new(chosen(columns).map(|(_, field, _)| field).collect::<Vec<_>>()))
 }
 
-/// These columns of a block as a batch. [`LateTimes`](crate::LateTimes) counts what it cannot hold.
+/// Converts the given columns of a block to a batch. Times that Arrow cannot represent become null;
+/// [`LateTimes`](crate::LateTimes) counts them.
 ///
 /// # Errors
 /// The block lacks one of the columns.
@@ -98,7 +100,7 @@ fn or_zeros<T: ArrowNativeType>(values: Vec<T>, rows: usize) -> ScalarBuffer<T> 
     }
 }
 
-/// Which rows have a value, unless all have one.
+/// The validity bitmap of a column; `None` if no row is null.
 fn nulls(rows: usize, has_value: impl FnMut(usize) -> bool) -> Option<NullBuffer> {
     let nulls = NullBuffer::new(BooleanBuffer::collect_bool(rows, has_value));
     (nulls.null_count() > 0).then_some(nulls)
@@ -111,7 +113,8 @@ fn symbols(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
         let name = Arc::new(StringArray::from_iter_values([&one.name]));
         return Ok(Arc::new(ONE_SYMBOL.slice(0, rows).with_values(name)));
     }
-    // In a replay, symbols take turns. pandas refuses a dictionary that has a name twice.
+    // A replay interleaves symbols, so a name may recur, but pandas refuses duplicates in a
+    // dictionary.
     let mut keys = Vec::with_capacity(rows);
     let mut names = Vec::new();
     let mut known = BTreeMap::new();
@@ -133,7 +136,7 @@ fn tables(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
 
 fn kinds(block: &mut Block, _rows: usize) -> Result<ArrayRef, ArrowError> {
     let keys: Vec<i16> = block.kinds.iter().map(|kind| i16::from(*kind)).collect();
-    // Readers list every name of a dictionary as a category, so it is as short as it can be.
+    // Readers list every dictionary entry as a category, so unused trailing kinds are left out.
     let highest = block.kinds.iter().copied().fold(Kind::CLEAR, u8::max);
     let names = KINDS.slice(0, usize::from(highest) + 1);
     Ok(Arc::new(DictionaryArray::<Int16Type>::try_new(keys.into(), Arc::new(names))?))

@@ -15,7 +15,7 @@ pub fn floats(decimals: &Decimal128Array) -> Float64Array {
     let power = exact.map(|scale| 10i128.pow(scale));
     let divisor = power.unwrap_or(1) as f64;
     decimals.unary(|units| match power {
-        // Each of these rounds once.
+        // Each branch rounds only once, so the result is the nearest float.
         Some(_) if units.unsigned_abs() <= EXACT_MAX => units as i64 as f64 / divisor,
         Some(power) if units % power == 0 => (units / power) as f64,
         _ => format!("{units}e{}", -scale).parse().expect("digits with an exponent"),

@@ -26,7 +26,7 @@ fn eight_digits(number: u64) -> u64 {
     high | ((twos - high * 10) << 8)
 }
 
-/// The text of the second that was written last. Ticks come in the order of their times.
+/// Caches the text of the last second written, which consecutive ticks usually share.
 #[derive(Debug)]
 pub(crate) struct Clock {
     second: u64,

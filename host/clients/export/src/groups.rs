@@ -89,12 +89,12 @@ fn check(block: &Block, is_long: bool) -> core::result::Result<(), ExportError> 
     }
 }
 
-/// A column that is empty if all its values are zero.
+/// Expands an empty column, which a block uses for all zeros, to one zero for each row.
 fn filled<'a, T: Copy + Default>(column: &'a [T], block: &Block) -> Cow<'a, [T]> {
     if column.is_empty() { vec![T::default(); block.len()].into() } else { column.into() }
 }
 
-/// The values that the ticks of a block have, and for each tick whether it has one.
+/// The non-null values of an optional column, and the Parquet definition level of each row.
 fn present<T>(block: &Block, value: fn(&Tick) -> Option<T>) -> (Vec<T>, Vec<i16>) {
     let all = Vec::from_iter(block.ticks().map(|(_, tick)| value(&tick)));
     let levels = all.iter().map(|value| value.is_some().into()).collect();

@@ -60,7 +60,7 @@ impl Output {
         self.names.is_none()
     }
 
-    /// Whether it is a terminal.
+    /// Whether the output is a terminal.
     pub fn is_terminal(&self) -> bool {
         self.file.is_terminal()
     }
@@ -73,16 +73,18 @@ impl Output {
         self.file.try_clone()
     }
 
-    /// Gives a regular file its name. It is on the disk afterwards, so its ticks may be deleted.
+    /// Syncs a regular file and renames it to its final name. The export is then durable, so the
+    /// exported ticks may be deleted from the cluster.
     ///
     /// # Errors
-    /// The system refuses. The name then leads to a whole file, or to none.
+    /// Syncing or renaming fails. The final name never refers to a partial file.
     pub fn complete(self) -> io::Result<()> {
         let Some((hidden, path)) = self.names else { return Ok(()) };
         self.file.sync_data()?;
         hidden.persist(&path)?;
         match File::open(directory(&path)).and_then(|directory| directory.sync_all()) {
-            // Some folders may only be written to, and some file systems sync none.
+            // A write-only directory cannot be opened, and some file systems cannot sync a
+            // directory.
             Err(error)
                 if matches!(
                     error.kind(),

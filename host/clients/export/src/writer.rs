@@ -21,7 +21,7 @@ const TEXT_ROWS: usize = 16_384;
 /// The footer of a Parquet file is in memory until the end, with some KiB for each row group. So
 /// row groups grow with the file, to at most this many times their first size.
 const GROWTH_MAX: usize = 4;
-/// Row groups after which they grow.
+/// The row group size grows after every this many groups.
 const GROW_EVERY: usize = 64;
 
 /// The file, in the hands of one job at a time.
@@ -51,7 +51,7 @@ impl Sink {
 pub struct Writer {
     format: Format,
     extras: Extras,
-    /// The blocks of the next job, and their ticks.
+    /// The blocks collected for the next job; `rows` counts their ticks.
     blocks: Vec<Block>,
     rows: usize,
     /// The running jobs, the oldest first. One that makes text returns its buffer for reuse.

@@ -1,4 +1,4 @@
-//! The file in a zip archive that has only one, as exchanges publish their days.
+//! Reads a zip archive with a single file, the form in which exchanges publish daily data.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Take};

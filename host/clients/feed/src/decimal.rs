@@ -204,7 +204,7 @@ fn magnitude(text: &[u8]) -> Result<u64, DecimalFault> {
         return long_magnitude(whole, part);
     }
     let (high, low) = digits(whole).zip(digits(part)).ok_or(DecimalFault::NotANumber)?;
-    // At most nine digits, so the second product is below 1e9 and the sum does not wrap unseen.
+    // The fraction has at most nine digits, so its unchecked product is below 1e9.
     high.checked_mul(UNITS)
         .and_then(|units| units.checked_add(low * SCALE[part.len()]))
         .ok_or(DecimalFault::Overflow)

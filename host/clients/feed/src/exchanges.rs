@@ -16,7 +16,7 @@ const TAG_MARK: u64 = 0xe7c4 << 32;
 /// The exchange of each symbol of a feed.
 #[derive(Clone, Debug, Default)]
 pub struct Exchanges {
-    /// By the index of the symbol; empty if there is none.
+    /// Exchange names by symbol index; empty for a symbol without an exchange.
     names: Vec<Box<[u8]>>,
     /// The flags that keep two exchanges apart, or merge them.
     pub(crate) advice: String,
@@ -34,7 +34,8 @@ impl Exchanges {
         self.of(symbol).map_or(0, tag)
     }
 
-    /// The word of a row with a tag, as far as it has room for that.
+    /// Adds an exchange tag to a row's user word. A trade with an id takes only seven bits of the
+    /// tag, and any other word whose id bits are in use stays unchanged.
     #[inline]
     pub fn tagged(word: u64, tag: u64) -> u64 {
         match word::parts(word) {
@@ -66,7 +67,7 @@ impl Exchanges {
         }
     }
 
-    /// Notes the exchange of a symbol. Returns whether it had no other one.
+    /// Records the exchange of a symbol. Returns false if the symbol already has a different one.
     #[inline]
     pub(crate) fn keep(&mut self, symbol: usize, exchange: &[u8]) -> bool {
         if let Some(earlier) = self.of(symbol) {

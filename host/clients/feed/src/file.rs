@@ -48,7 +48,7 @@ pub trait Format: Send {
     /// Reads more input into the buffer, with one call of `read`.
     ///
     /// # Errors
-    /// Those of `read`.
+    /// `read` fails.
     fn fill(&mut self, read: &mut dyn FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<()>;
 
     /// The place of the last record.
@@ -57,7 +57,7 @@ pub trait Format: Send {
     /// The names in the file, and its skipped records.
     fn account(&self) -> &Account;
 
-    /// The position behind the last record; `None` if the bytes do not decide the rows.
+    /// The byte position after the last record; `None` if equal bytes do not guarantee equal rows.
     fn position(&mut self) -> Option<Position>;
 
     /// As [`Feed::reading`].

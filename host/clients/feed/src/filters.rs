@@ -1,4 +1,4 @@
-//! Readers that repair what old and odd programs write: lines that end with CR, zeros behind gzip.
+//! Readers that tolerate two input quirks: CR line endings, and zero padding after gzip data.
 
 use std::io::{self, BufRead, Read};
 

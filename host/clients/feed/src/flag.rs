@@ -6,11 +6,11 @@ use std::sync::OnceLock;
 /// An option in a message. Names are those of the command line, without the leading dashes.
 #[derive(Clone, Copy, Debug)]
 pub enum Flag<'a> {
-    /// One that takes a value, without it: `--timezone`.
+    /// An option that takes a value, shown without the value: `--timezone`.
     Named(&'a str),
     /// A switch: `--round`.
     On(&'a str),
-    /// One with its value: `--time-unit auto`.
+    /// An option with its value: `--time-unit auto`.
     With(&'a str, &'a str),
     /// Values and their columns: `--columns price=close`.
     Columns(&'a [(&'a str, &'a str)]),
@@ -19,7 +19,8 @@ pub enum Flag<'a> {
 static SPELLING: OnceLock<fn(Flag<'_>) -> String> = OnceLock::new();
 
 impl Flag<'_> {
-    /// For a front end that has no command line, before its first message. The first call counts.
+    /// Sets how messages spell options, for a front end without a command line. Call this before
+    /// the first message. Later calls have no effect.
     pub fn spell_with(spelling: fn(Flag<'_>) -> String) {
         SPELLING.get_or_init(|| spelling);
     }

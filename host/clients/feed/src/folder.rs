@@ -7,7 +7,8 @@ use walkdir::{DirEntry, WalkDir};
 
 use super::error::{FeedError, HeaderError};
 
-/// Folders that say which files of a table are current. The others have deleted or doubled rows.
+/// The log folders of Delta Lake and Hudi. Such tables keep outdated files, so reading every file
+/// would feed deleted or duplicate rows.
 const TABLE_LOGS: [&str; 2] = ["_delta_log", ".hoodie"];
 
 /// The files that a path stands for: itself, or all below a folder. As in other programs, names

@@ -300,8 +300,8 @@ mod tests {
         for row in rows(1_000_000, 100, 4) {
             counts[row.symbol as usize] += 1;
         }
-        // The law in floating point, which a test may use; two in a hundred are left to chance
-        // where the expected count is large.
+        // Compare with Zipf's law in floating point. Only the 20 most frequent ranks are checked,
+        // within 5%, because their sampling noise is small.
         let weight = |rank: usize| (rank as f64).powf(-1.1);
         let total: f64 = (1..=100).map(weight).sum();
         for rank in 1..=20 {

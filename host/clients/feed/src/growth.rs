@@ -24,11 +24,11 @@ pub struct Unfinished {
     pub has_writer: bool,
 }
 
-/// Decides about the last line of a file.
+/// Decides whether to hold back an unterminated last line.
 pub(crate) struct Growth {
     /// `None` if the input is complete at its end, as pipes and compressed files are.
     file: Option<Arc<File>>,
-    /// Its length when it was opened.
+    /// The length of the file when it was opened.
     bytes: Option<u64>,
     unfinished: Option<Unfinished>,
 }
@@ -57,7 +57,8 @@ impl Growth {
     }
 }
 
-/// Whether a file that was read to its end has grown since it had so many bytes, or does so soon.
+/// Whether a fully read file has changed from its initial length `bytes`. Waits up to
+/// [`SETTLES_AFTER`] for a recently modified file to grow.
 #[expect(clippy::disallowed_methods, reason = "a writer on another machine wakes nobody")]
 fn grows(mut file: &File, bytes: Option<u64>) -> bool {
     let Ok(read) = file.stream_position() else { return false };

@@ -117,7 +117,7 @@ pub struct Row {
 }
 
 impl Row {
-    /// A checksum that stays the same in later versions. The cluster keeps it.
+    /// A checksum of the row. The cluster stores it, so it must not change between releases.
     fn checksum(&self, names: &[String]) -> u64 {
         let Self { event_time_ns, receive_time_ns, symbol, kind, price, size, flags, word, .. } =
             *self;
@@ -161,13 +161,13 @@ pub trait Feed: Send {
         None
     }
 
-    /// A number that its positions have in their checksums, so that they fit only a feed that makes
-    /// the same rows of the same bytes. It is zero if these are the rows of the legacy rules.
+    /// Identifies the parsing rules; zero if the rows equal those of the legacy rules. The number
+    /// is mixed into position checksums, so that a feed resumes only under the same rules.
     fn reading(&self) -> u64 {
         0
     }
 
-    /// Says that nobody will ask for a [`position`](Self::position), which saves its checksum.
+    /// Skips the row checksum, for a caller that never asks for a [`position`](Self::position).
     fn forgo_positions(&mut self) {}
 
     /// The exchange of each name, as far as the feed says it.
@@ -175,7 +175,7 @@ pub trait Feed: Send {
         None
     }
 
-    /// The latest time of a quote so far. One that has not changed makes no row.
+    /// The latest quote time so far, including unchanged quotes, which produce no row.
     fn last_quote_ns(&self) -> Option<u64> {
         None
     }
@@ -203,7 +203,7 @@ pub struct Progress {
     pub done: u64,
     /// The value of `done` at the end; `None` for a pipe.
     pub total: Option<u64>,
-    /// The unit of both.
+    /// The unit of `done` and `total`.
     pub unit: ProgressUnit,
 }
 

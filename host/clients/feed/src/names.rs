@@ -81,7 +81,7 @@ impl Names {
 /// Checks a name by the rules of the cluster. Except in an export, it must have no quotation marks
 /// either: otherwise `"ABC"` and `ABC` would be two symbols.
 fn vet(name: &[u8], allows_quotes: bool) -> Result<&str, Fault> {
-    // Check the length first: long bytes are hardly a name.
+    // Check the length first, so that overlong input is reported as such whatever it contains.
     if name.len() > SYMBOL_NAME_BYTES_MAX {
         return Err(Fault::SymbolTooLong);
     }

@@ -14,7 +14,7 @@ use crate::flag::Flag;
 pub struct Options {
     /// What to do with a malformed line or record.
     pub on_bad_row: OnBadRow,
-    /// The columns that have certain values; others are found by their names.
+    /// Explicit columns for roles. The columns of other roles are detected by name.
     pub columns: Vec<(Role, Column)>,
     /// Columns that are not looked at, whatever their names say.
     pub ignored: Vec<Column>,
@@ -30,11 +30,12 @@ pub struct Options {
     pub zone: Option<TimeZone>,
     /// The date on which a file begins that has only times of day.
     pub date: Option<Date>,
-    /// Earlier times of day are of the day after `date`. Without it, the order of the rows decides.
+    /// Times of day before this one belong to the day after `date`. If `None`, midnight is detected
+    /// from the order of the rows.
     pub day_start: Option<Time>,
     /// What an empty side of a quote means. Without it, a side is gone if quotes have sizes.
     pub empty_side: Option<EmptySide>,
-    /// The direction of the rows in time. Without it, the first rows show it.
+    /// Whether the file runs forward or backward in time. If `None`, detected from the first rows.
     pub direction: Option<Direction>,
     /// A last line without its end is left out if the file is open for writing, or grows.
     pub may_grow: bool,
@@ -50,8 +51,8 @@ pub struct Options {
     pub keeps_first_word: bool,
     /// Records with several levels of a book keep them all, instead of the best prices.
     pub depth: bool,
-    /// Makes exactly the rows of the releases up to `b4bf8ba`, to continue a feed that one of them
-    /// has begun. They lack ids, marks and some sides, and have a trade before its quote.
+    /// Produces exactly the rows of releases up to `b4bf8ba`, to resume a feed that such a release
+    /// began. These rows lack ids, marks and some sides, and a trade precedes its quote.
     pub has_legacy_rules: bool,
     /// A quote that repeats the one before it makes a row that is no tick, but shows its time.
     pub marks_repeats: bool,
@@ -111,16 +112,16 @@ pub enum EmptySide {
 /// The direction of a file in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
-    /// It begins with its oldest row.
+    /// The file begins with its oldest row.
     Forward,
-    /// It begins with its newest row, and is sent from its end.
+    /// The file begins with its newest row, and is sent in reverse.
     Backward,
 }
 
 /// The time of an event that orders ticks and bars.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Clock {
-    /// When it happened, by the exchange.
+    /// When the event happened, by the exchange's clock.
     #[default]
     Event,
     /// When the recorder received it: Databento orders records and makes bars by this time.
@@ -130,7 +131,7 @@ pub enum Clock {
 /// The unit of the times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
-    /// Each time has the unit that its size shows.
+    /// The unit is inferred from the magnitude of each time.
     Auto,
     /// Nanoseconds since 1970.
     Nanoseconds,
@@ -140,7 +141,7 @@ pub enum Unit {
     Iso,
 }
 
-/// What a column has.
+/// The field of a tick that a column supplies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// When the event happened.
@@ -155,9 +156,9 @@ pub enum Role {
     Received,
     /// The name of the symbol.
     Symbol,
-    /// What stands before the name, with a colon.
+    /// A prefix of the symbol, joined with a colon.
     Prefix,
-    /// What stands behind the name, with a point.
+    /// A suffix of the symbol, joined with a dot.
     Suffix,
     /// The exchange, of which a symbol may have only one.
     Exchange,

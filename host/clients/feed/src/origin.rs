@@ -10,10 +10,10 @@ use crate::{Feed, FeedError, Options, Place};
 
 /// A regular file, or a data frame. Its calls have the errors of [`open`](crate::open).
 pub trait Origin: Send + Sync {
-    /// Begins to read it.
+    /// Opens a feed at the start of the input.
     fn open(&self, options: &Options) -> Result<Box<dyn Feed>, FeedError>;
 
-    /// Where it is, if it is a file.
+    /// The path of the input, if it is a file.
     fn path(&self) -> Option<&Path> {
         None
     }
@@ -70,7 +70,8 @@ fn furthest_of(
     if !in_rows.is_empty() {
         found = position::furthest_in_rows(&in_rows, &mut *origin.open(options)?);
         if reading == 0 && options.date.is_some() && options.day_start.is_none() {
-            // Earlier releases gave all rows one date. Their feeds continue, too.
+            // Earlier releases gave all rows the same date. Try that rule too, to resume their
+            // feeds.
             let one_day = Options { day_start: Some(Time::midnight()), ..options.clone() };
             let earlier = position::furthest_in_rows(&in_rows, &mut *origin.open(&one_day)?);
             found = found.into_iter().chain(earlier).max_by_key(|at| at.position);

@@ -1,7 +1,7 @@
-//! How far a feed got: the bytes behind its rows, and their checksum.
+//! Feed positions: how much input a feed has consumed, and a checksum of that input.
 //!
-//! A file that is fed again continues where it was only if it begins with the same bytes. Where the
-//! bytes do not decide which rows leave in which order, it must begin with the same rows instead.
+//! A file that is fed again resumes only if it begins with the same bytes. If the bytes alone do
+//! not determine the rows and their order, the rows are compared instead.
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
@@ -53,7 +53,7 @@ impl Digest {
     }
 }
 
-/// The running checksum of rows. The cluster keeps it, so it stays the same in later versions.
+/// The running checksum of rows. The cluster stores it, so it must not change between releases.
 #[derive(Default)]
 pub(super) struct RowDigest {
     position: Position,
@@ -123,7 +123,7 @@ pub(super) fn furthest_in_rows(positions: &[Position], feed: &mut dyn Feed) -> O
 /// Bytes that are read at a time to compare an input with positions.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// A position in an input that begins with the same bytes.
+/// A stored position whose checksum matches the start of the input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Found {
     /// The position.

@@ -30,7 +30,7 @@ type Bytes = Box<dyn Read + Send>;
 
 /// The bytes of a feed: decompressed, and text in UTF-8.
 pub(super) struct Source {
-    /// What errors call it.
+    /// The name of the input in error messages.
     pub(super) file: String,
     input: Bytes,
     meter: Arc<Meter>,
@@ -86,7 +86,7 @@ impl Source {
         }
         let file = path.display().to_string();
         let not_open = |source| FeedError::Open { file: file.clone(), source };
-        // Asked before the open, which would block or fail oddly on some of these.
+        // Check the file type first: opening these types could block or give an obscure error.
         let kind = fs::metadata(path).map_err(not_open)?.file_type();
         let what = if kind.is_dir() {
             Some("a directory")
@@ -199,7 +199,8 @@ impl Source {
         Ok(magic)
     }
 
-    /// All bytes in a file, and their number. A pipe or an archive is copied to a temporary one.
+    /// The whole input as a seekable file, and its length. Piped or compressed input is copied to a
+    /// temporary file.
     pub(super) fn stored(&mut self) -> Result<(Arc<File>, u64), FeedError> {
         if let (Some(file), Some(bytes)) = (&self.plain, self.total_bytes) {
             return Ok((Arc::clone(file), bytes));
@@ -284,7 +285,7 @@ fn content_of(magic: &[u8]) -> Content {
     }
 }
 
-/// A data frame, or a skippable frame, with which parallel compressors begin.
+/// Whether the input begins with a zstd frame. Parallel compressors begin with a skippable one.
 fn is_zstd(magic: &[u8]) -> bool {
     matches!(magic, [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..])
 }

@@ -1,4 +1,4 @@
-//! Whether the members follow the same access file. One that does not may keep a removed key.
+//! Checks that all members use the same access file. A stale file may still allow a revoked key.
 
 use super::status::joined;
 use super::{ProblemKind, Report};
@@ -9,12 +9,12 @@ use zepto_cluster::topology::MemberState;
 use zepto_protocol::{AskError, ask};
 use zepto_rpc::Peers;
 
-/// Time for a member to tell its file, which a report can do without.
+/// Timeout for asking a member about its access file. Short, because the answer is optional.
 const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
 impl Report {
-    /// Asks the members about their access files, certificates and audit logs. What is wrong with
-    /// these goes after any other problem.
+    /// Asks the members about their access files, certificates and audit logs, and appends any
+    /// problem found to the report's existing problem.
     #[doc(hidden)]
     pub async fn add_access(&mut self, peers: &Peers) {
         let runs = |it: &&MemberStatus| it.state != MemberState::Dead && !it.suspect;

@@ -84,7 +84,7 @@ impl From<&str> for Symbols {
 pub struct Found {
     deletion: Option<Deletion>,
     deleted: Deleted,
-    /// Why it may take more ticks than were counted.
+    /// The error that ended the scan early. The deletion may then remove uncounted ticks.
     pub unread: Option<ClientError>,
 }
 
@@ -137,11 +137,11 @@ impl Client {
         self.ask_deletion(symbols.into(), range, false).await
     }
 
-    /// As [`Client::delete`], but it spares the ticks that have arrived after a cut. It is for
-    /// times that were taken from ticks, so their size is no reason to refuse them.
+    /// As [`Client::delete`], but keeps the ticks that arrived after `cut`. The bounds of `range`
+    /// are assumed to come from ticks, so their unit is not checked.
     ///
     /// # Errors
-    /// As there. It is also refused if a partition has lost ticks since the cut.
+    /// As for [`Client::delete`]. Also refused if a partition has lost ticks since the cut.
     pub async fn delete_at(
         &self,
         cut: &Cut,
@@ -181,7 +181,8 @@ impl Client {
         answer!(self.ask(Request::Delete(request)).await?, Response::Deleted(deleted) => deleted)
     }
 
-    /// Refuses a range in another unit than its ticks. A start in milliseconds would select all.
+    /// Refuses a range whose bounds are not in nanoseconds although the stored times are. A start
+    /// in milliseconds would select all ticks.
     async fn check_unit(&self, request: &DeleteRequest) -> Result<(), ClientError> {
         let &DeleteRequest { table, all_symbols, ref symbols, range, .. } = request;
         let mut bounds = [range.from_ns, range.to_ns].into_iter().filter(|bound| *bound != 0);
@@ -194,7 +195,8 @@ impl Client {
             let all = scan.summaries().await?;
             let times =
                 all.iter().flat_map(|(_, it)| [it.first_time_ns, it.last_time_ns]).flatten();
-            // A range that ends early takes only early ticks, and may be meant for stray ones.
+            // A range whose end is too small for nanoseconds may target stray ticks with such
+            // times, so the earliest tick decides. Otherwise the latest tick decides.
             let time = if is_nanoseconds(range.to_ns) { times.max() } else { times.min() };
             if !time.is_some_and(is_nanoseconds) {
                 return Ok(());
@@ -203,7 +205,8 @@ impl Client {
         Err(impossible(format!("no ticks are deleted: the time {bound} {why}")))
     }
 
-    /// Finds and counts ticks with a scan, below its cut or an earlier one.
+    /// Prepares a deletion by scanning and counting the ticks below `cut`, which defaults to the
+    /// scan's own cut.
     #[doc(hidden)]
     pub async fn find_to_delete(
         &self,
@@ -257,7 +260,7 @@ impl Client {
         Ok(Found { deletion, deleted, unread })
     }
 
-    /// Deletes these ticks, also those that were not counted.
+    /// Carries out a prepared deletion, including the ticks that its scan could not count.
     #[doc(hidden)]
     pub async fn delete_found(
         &self,

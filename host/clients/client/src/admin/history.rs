@@ -13,9 +13,9 @@ use zepto_cluster::topology::MemberState;
 use zepto_core::text;
 use zepto_core::version::Version;
 
-/// Time between two questions whether the members have begun their history.
+/// Polling interval while waiting for the members to begin their history.
 const POLL_EVERY: Duration = Duration::from_millis(100);
-/// Time for a member to tell its history.
+/// Timeout for a member's history status.
 const STATUS_WITHIN: Duration = Duration::from_secs(10);
 
 /// The history of one member.
@@ -44,7 +44,8 @@ impl Client {
         answer!(response, Response::History(HistoryAnswer::Status(status)) => *status)
     }
 
-    /// The histories of all members. To find their times takes longer.
+    /// The history status of every member. `has_times` adds the oldest time and the growth, which
+    /// takes longer.
     pub async fn histories(&self, has_times: bool) -> Result<Vec<MemberHistory>, ClientError> {
         let ask = async |member: MemberStatus| MemberHistory {
             history: match member.state {
@@ -124,11 +125,12 @@ impl Client {
         answer!(response, Response::History(HistoryAnswer::Keep(old)) => old)
     }
 
-    /// Gives up the damaged ticks of the member at an address that no copy has, unless it `is_dry`.
-    /// Returns their number at most, and the first of them. The cluster records their loss.
+    /// Discards the damaged ticks of the member at `address` that no other copy has, and records
+    /// the loss. `is_dry` makes this a dry run. Returns an upper bound on the number of ticks, and
+    /// the first missing ranges.
     ///
     /// # Errors
-    /// A member that may have them does not run.
+    /// A member that may have a copy of the ticks is not running.
     pub async fn discard_damaged(
         &self,
         address: &str,
@@ -141,7 +143,7 @@ impl Client {
 }
 
 impl Report {
-    /// Adds the history of the member. What is wrong with it goes after any other problem.
+    /// Adds the member's history status, and appends its problems to the existing problem.
     pub fn add_history(&mut self, history: Option<HistoryStatus>) {
         let Some(history) = history else { return };
         if let Some(short) =

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use zepto_cluster::topology::MemberState;
 use zepto_core::version::Version;
 
-/// Time between two questions about journals.
+/// Polling interval for the state of journals.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// The journal of one member.
@@ -59,8 +59,8 @@ impl Client {
         Ok(join_all(members.into_iter().map(ask)).await)
     }
 
-    /// Has the member at an address read all files of its journal, and write the damaged ones
-    /// again. Calls `progress` until that has ended.
+    /// Asks the member at `address` to read all its journal files and rewrite the damaged ones.
+    /// Calls `progress` until the verification ends.
     ///
     /// # Errors
     /// The member does not answer, runs an older program, or has no journal that works.
@@ -78,7 +78,8 @@ impl Client {
             if !found.is_running && found.bytes > 0 {
                 return Ok(found);
             }
-            // The member has started again.
+            // Neither running nor finished: the member has restarted, so request a new
+            // verification.
             begins = !found.is_running;
             tokio::time::sleep(POLL_EVERY).await;
         }

@@ -11,9 +11,9 @@ use zepto_core::text;
 /// the best journal of a running node, or else begin empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Offline {
-    /// Their number.
+    /// The number of offline partitions.
     pub partitions: u32,
-    /// How many of them each member owned, by its name.
+    /// The number of offline partitions by the name of their last owner.
     pub held_by: BTreeMap<String, u32>,
 }
 

@@ -28,7 +28,7 @@ pub type Loads = BTreeMap<PartitionId, PartitionLoad>;
 pub enum Goal {
     /// Every node gets its share, by the built-in policy.
     Balance,
-    /// What the migration strategy with this name wants, a plugin of the member that is asked.
+    /// The moves that the named strategy plugin proposes on the answering member.
     Strategy(String),
     /// These nodes leave.
     Drain(Vec<String>),
@@ -45,11 +45,11 @@ pub struct Plan {
     pub named: Option<NamedPlan>,
     /// The placement now and in the end.
     pub forecast: Forecast,
-    /// How busy the partitions are, if all members have told it.
+    /// The load of each partition; `None` unless all members reported theirs.
     pub loads: Option<Loads>,
     /// What has to be sent, if the loads are known.
     pub cost: Option<Cost>,
-    /// The memory of the members that have told it.
+    /// The memory use and limits of the members that answered.
     pub sizes: Sizes,
     /// Why the ticks would not fit, if so.
     pub shortage: Option<Shortage>,
@@ -76,7 +76,7 @@ impl Client {
             Goal::Drain(nodes) => (None, nodes),
             Goal::DrainZone(zone) => (None, in_zone(&now, &zone)?),
         };
-        // A strategy measures the load first, and then decides.
+        // Allow extra time, because a strategy measures the load before it plans.
         let asked = self.within(4 * self.timeout).ask_for_plan(strategy.as_deref(), &leave).await;
         let named = if strategy.is_some() { Some(asked?) } else { if_supported(asked)? };
         let loads = self.loads(&now, 0).await.ok();

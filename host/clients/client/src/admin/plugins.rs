@@ -16,10 +16,10 @@ use zepto_core::version::Version;
 
 /// Nodes that get a module from the client, so that the deploy goes on if one of them dies.
 const UPLOADS: usize = 2;
-/// Time for a member to tell its plugins.
+/// Timeout for a member's plugin list.
 const LIST_WITHIN: Duration = Duration::from_secs(3);
 
-/// A member, and what it has told about one plugin; `None` if it has no such plugin.
+/// One member's answer about a plugin. `plugin` is `Ok(None)` if the member has no such plugin.
 struct Surveyed {
     name: String,
     client: Client,
@@ -133,7 +133,8 @@ impl Client {
         Ok(join_all(members.iter().map(ask)).await)
     }
 
-    /// Gives a module to some members that allow it. The others fetch it from them.
+    /// Uploads a module to up to [`UPLOADS`] members that allow deploys of the plugin. The other
+    /// members fetch the module from these members.
     async fn upload(
         &self,
         members: &[MemberStatus],
@@ -210,8 +211,8 @@ impl Client {
         }
     }
 
-    /// Replaces the answers to a deploy that had ended before by what the members run now. Returns
-    /// the error if one is behind.
+    /// Updates the report of an already finished deploy with what the members run now. Returns an
+    /// error message if a member has failed to load the deployed version.
     async fn refresh(
         &self,
         members: &[MemberStatus],

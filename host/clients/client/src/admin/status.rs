@@ -16,9 +16,9 @@ use zepto_cluster::topology::{Balancing, MemberState, Placement};
 use zepto_core::version::Version;
 use zepto_rpc::Peers;
 
-/// Time for a cluster whose programs all know a version to raise its own.
+/// How long to wait for the cluster version to rise once all members support a newer one.
 const RAISED_WITHIN: Duration = Duration::from_secs(5);
-/// Time for a member to tell its version or its commit, which a report can do without.
+/// Timeout for a member's version or commit. Short, because the answer is optional.
 const PROGRAM_WITHIN: Duration = Duration::from_secs(1);
 /// The version of all programs that do not know [`Request::Commit`].
 const WITHOUT_COMMIT: &str = "0.1.0";
@@ -67,7 +67,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// The report of a member that has told all this.
+    /// Builds a report from a member's answers, without a journal status.
     pub fn new(
         status: Status,
         emptied: Vec<Emptied>,
@@ -77,7 +77,7 @@ impl Report {
         Self::with_journal(status, emptied, gaps, restores, None)
     }
 
-    /// The same for a member that may have told about its journal as well.
+    /// As [`Report::new`], with the member's journal status if there is one.
     pub fn with_journal(
         status: Status,
         emptied: Vec<Emptied>,
@@ -93,8 +93,8 @@ impl Report {
         Self { status, emptied, gaps, journal, problem, commit: None, uploads, history: None }
     }
 
-    /// Asks the other members for their uploads, for up to a second. Their failures go after any
-    /// other problem.
+    /// Asks the other members for their pending uploads, for up to a second. A failed upload
+    /// becomes the report's problem only if there is no worse one.
     pub async fn add_uploads(&mut self, peers: &Peers) {
         self.uploads = Uploads::of_all(&self.status, peers).await;
         let worse = self
@@ -111,7 +111,7 @@ impl Report {
             joined(found.iter().map(Problem::of_second_cluster).chain(self.problem.take()));
     }
 
-    /// Adds what members have reported about their disks. Only an outage goes before that.
+    /// Adds the disk problems that members have reported. Only an outage is listed before them.
     pub fn add_disks(&mut self, disks: &[(String, DiskReport)]) {
         use ProblemKind::{FailedJournal, FullDisk, NoLeader, NoMajority, Offline, TooFewNodes};
         let is_own = |it: &Problem| matches!(it.kind, FullDisk | FailedJournal);
@@ -140,7 +140,8 @@ impl Client {
             None => Vec::new(),
         };
         let gaps = self.known_gaps(None).await?;
-        // The list only adds what a return waits for, and it makes all members read their folders.
+        // Listing snapshots makes all members read their folders, so list them only to explain a
+        // running automatic restore.
         let list = if gaps.returning > 0 { self.snapshots(self.timeout).await.ok() } else { None };
         let restores = list.unwrap_or_default().restores;
         let journal = self.journal().await?;

@@ -9,7 +9,7 @@ use zepto_cluster::topology::MemberState;
 use zepto_protocol::ask;
 use zepto_rpc::Peers;
 
-/// Time for a member to tell its plugins, which a report can do without.
+/// Timeout for a member's plugin status. Short, because the answer is optional.
 const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
 /// What the snapshot hooks of a cluster have left to do.
@@ -30,9 +30,9 @@ pub struct Backlog {
     pub node: String,
     /// The name of the hook.
     pub plugin: String,
-    /// Their number.
+    /// The number of snapshots that wait.
     pub snapshots: u64,
-    /// Why the hook has failed at one of them, if it has.
+    /// The hook's error, if an upload has failed.
     pub error: Option<String>,
 }
 
@@ -44,12 +44,12 @@ impl fmt::Display for Backlog {
 }
 
 impl Uploads {
-    /// Those of the member that has told a status.
+    /// The pending uploads of the member that sent `status`.
     pub(super) fn of_one(status: &Status) -> Self {
         Self::of([(&status.name, Some(status.plugins.clone()))])
     }
 
-    /// Those of all members of a status. The others are asked at once.
+    /// The pending uploads of all members listed in `status`, which are asked concurrently.
     pub(super) async fn of_all(status: &Status, peers: &Peers) -> Self {
         let asked = status.members.iter().map(|member| plugins_of(member, status, peers));
         let told = join_all(asked).await;
@@ -90,7 +90,7 @@ impl Uploads {
     }
 }
 
-/// The plugins of a member; `None` if it does not tell them.
+/// The plugins of a member; `None` if the member is dead, suspect or does not answer.
 async fn plugins_of(
     member: &MemberStatus,
     status: &Status,
@@ -122,7 +122,7 @@ mod tests {
             let kinds = vec!["snapshot_hooks".into()];
             Some(vec![PluginStatus { name, kinds, last_error: text.into(), ..Default::default() }])
         };
-        // As released programs write them.
+        // These messages have the wording of released versions.
         let fails = hook("1 snapshot not uploaded yet: PUT x: 403\nmore");
         let waits = hook("1,200 snapshots not uploaded yet");
         let names = ["a", "b", "c", "d", "e"].map(String::from);

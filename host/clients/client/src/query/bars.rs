@@ -108,7 +108,8 @@ struct Page {
 enum Then {
     /// The owner has more bars from this time on.
     Ask { from_ns: u64 },
-    /// These are all bars, or as many as the user wants; then the next one begins at `next_ns`.
+    /// The bars are exhausted or the limit is reached. `next_ns` is the start of the first bar
+    /// beyond the limit, if any.
     End { next_ns: Option<u64> },
 }
 

@@ -181,7 +181,7 @@ fn unit_ns(length: BarLength, shift_ns: u64, zone: &TimeZone) -> u64 {
     let offsets = offsets.map(|offset| u64::from(offset.seconds().unsigned_abs()) * SECOND_NS);
     let length_ns = match length {
         BarLength::Interval(length_ns) => length_ns,
-        // 1970 did not begin on a Monday.
+        // Owners align intervals to 1970-01-01, a Thursday, so weeks must be built from days.
         BarLength::Day | BarLength::Week => DAY_NS,
     };
     offsets.chain([shift_ns]).fold(length_ns, greatest_common_divisor)

@@ -1,7 +1,7 @@
 //! Asks an owner for the last tick on the caller's thread, over a connection for that alone.
 //!
-//! This only saves time. Whenever it gets no answer, the caller sends a request, which has the
-//! retries and the errors.
+//! This path is only an optimisation. Without an answer, the caller falls back to an ordinary
+//! request, which handles retries and errors.
 
 use super::{Selection, Series};
 use crate::Client;
@@ -21,7 +21,7 @@ use zepto_protocol::real::Real;
 use zepto_rpc::Notes;
 use zepto_transport::waiting::{Agent, Carries, IdlePolicy, Poller, Waiter, Watched};
 
-/// Time for an answer, unless the caller has less than ten times as much.
+/// Timeout for an answer. A tenth of the client's timeout applies if that is shorter.
 const ANSWER_WITHIN: Duration = Duration::from_millis(50);
 /// Time for a connection to open, and until the next attempt if it does not.
 const OPEN_WITHIN: Duration = Duration::from_secs(1);
@@ -71,9 +71,9 @@ impl Client {
         }
     }
 
-    /// The short way of [`Client::blocking_last`] alone, for a caller that waits for
-    /// [`Client::last`] in a way of its own. It blocks for at most 50 ms. `None` if there is no
-    /// answer yet, as with the first queries about a symbol and to a node.
+    /// Only the fast path of [`Client::blocking_last`], for a caller that falls back to
+    /// [`Client::last`] itself. Blocks for at most 50 ms. Returns `None` without an answer, as on
+    /// the first query about a symbol or to a node.
     pub fn try_last(&self, series: Series, range: impl RangeBounds<u64>) -> Option<Option<Tick>> {
         let id = self.inner.ids.get(&series.symbol).filter(|_| self.given.is_none())?;
         super::check_table(series.table).ok()?;

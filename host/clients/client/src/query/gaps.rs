@@ -8,7 +8,7 @@ use crate::message::{Gaps, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;
 
-/// Time between two questions whether an automatic restore still runs.
+/// Polling interval while an automatic restore runs.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
 /// Finds out whether the answers between [`Client::check_gaps`] and [`GapCheck::end`] may lack
@@ -75,8 +75,8 @@ impl Client {
         Problem::of_losses(gaps, &journal.unwrap_or_default())
     }
 
-    /// Waits until no automatic restore runs; what a program sends meanwhile could be among its
-    /// ticks. Calls `waiting` once, if there is anything to wait for.
+    /// Waits until no automatic restore runs, because ticks sent meanwhile could duplicate restored
+    /// ones. Calls `waiting` once if a restore is running.
     pub async fn wait_for_return(&self, waiting: impl FnOnce(&Gaps)) -> Result<(), ClientError> {
         let mut gaps = self.known_gaps(None).await?;
         if gaps.returning > 0 {

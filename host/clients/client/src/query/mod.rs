@@ -232,7 +232,7 @@ impl Client {
         }
     }
 
-    /// Sends a query as the message that it is. The other calls are built on this one.
+    /// Sends a raw query message. The typed query methods are built on this one.
     pub async fn query(&self, query: Query, deadline: Duration) -> Result<Answer, ClientError> {
         let mut answer = self.within(deadline).send_query(query).await?;
         if let AnswerBody::Series(Some(part)) = &mut answer.body {
@@ -252,7 +252,7 @@ impl Client {
     }
 }
 
-/// Gives the ticks of an answer the symbol ids that programs know.
+/// Converts the symbol ids in an answer from the cluster's numbering to that of the public API.
 fn for_programs(part: &mut PartialResult) {
     for tick in part.ticks_mut() {
         *tick = slot::with_symbol(tick, symbols::for_programs(slot::series_of(tick).1));

@@ -61,7 +61,8 @@ impl Ticks {
         if self.left == 0 || !self.has_more {
             return Ok(None);
         }
-        // Owners send all kinds, so few ticks of a page may be left.
+        // The owner sends all kinds and the client filters them, so a filtered read asks for full
+        // pages.
         let is_all = self.selection.series.kinds.is_none_or(|kinds| kinds == KindSet::ALL);
         let limit = if is_all { self.left } else { u64::MAX }.min(RANGE_ROWS_MAX as u64);
         let TickPage { mut ticks, next } = self.page_after(self.after, limit as u32).await?;

@@ -107,8 +107,8 @@ impl Client {
         Err(ClientError::Refused { reason: Refusal::UnknownSymbol, text })
     }
 
-    /// Gives the cluster's ids and the names of the symbols with a prefix, from an id on. The ids
-    /// below `issued` are known to exist. Returns the first id that was not looked at.
+    /// Calls `give` with the cluster id and name of each symbol with `prefix`, starting at id
+    /// `from`. Ids below `issued` are known to exist. Returns the first id that was not examined.
     pub(crate) async fn each_symbol(
         &self,
         prefix: &str,

@@ -47,7 +47,7 @@ impl Client {
         Ok(symbols)
     }
 
-    /// The symbols of a table that some names and prefixes stand for. No words are all symbols.
+    /// Resolves names and prefixes to the symbols of a table. Empty `words` selects all symbols.
     pub async fn resolve_in_table(
         &self,
         table: u16,
@@ -72,8 +72,9 @@ impl Client {
         })
     }
 
-    /// The same without a table. A name that ends with `*` then hides its prefix even if it has no
-    /// ticks, so prefer [`Client::resolve_in_table`].
+    /// Resolves names and prefixes regardless of table. A word that ends with `*` is taken
+    /// literally if such a symbol exists, even without ticks, so prefer
+    /// [`Client::resolve_in_table`].
     pub async fn resolve_symbols(&self, words: &[String]) -> Result<Vec<Symbols>, ClientError> {
         Ok(parts(words, &self.starred_names(words).await?))
     }

@@ -1,8 +1,8 @@
 //! The CSV that `zepto-host export` writes: its header, and how a symbol is spelled in it.
 //!
-//! A spreadsheet runs a cell that begins like a formula, so such a name gets an apostrophe before
-//! it. So does a name with apostrophes before such a beginning, which makes the spelling
-//! reversible. Only a file with the header of an export is read that way.
+//! Spreadsheets evaluate a cell that begins like a formula, so such a symbol is escaped with a
+//! leading apostrophe. A symbol that already looks escaped gets another apostrophe, which keeps the
+//! escaping reversible. Symbols are unescaped only in a file with the header of an export.
 
 use std::borrow::Cow;
 

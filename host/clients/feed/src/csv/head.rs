@@ -14,13 +14,13 @@ const SEPARATOR_LINE: &[u8] = b"sep=";
 /// A line with this many known column names is the header, even if required columns are missing.
 const NAMES_OF_HEADER: usize = 3;
 
-/// What the beginning says about the rest.
+/// The layout and separator that were detected at the start of the file.
 pub(super) struct Head {
     pub(super) layout: Layout,
     pub(super) separator: u8,
     /// The header as the file has it.
     pub(super) line: Option<Vec<u8>>,
-    /// Lines of text before it.
+    /// The number of title lines before the header or the first row.
     pub(super) titles: usize,
 }
 
@@ -142,7 +142,7 @@ fn separator_of(line: &[u8]) -> u8 {
     most.map_or(b',', |(_, separator)| separator)
 }
 
-/// The fields of a line as names, unless it has numbers as a row has them.
+/// Treats the fields of a line as column names, unless its numbers suggest a data row.
 fn header_of(line: Record<'_>) -> Header {
     let numbers = line.iter().filter(|field| is_number(field)).count();
     let begins_with_digit = line.field(0).first().is_some_and(u8::is_ascii_digit);

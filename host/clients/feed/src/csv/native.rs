@@ -1,7 +1,7 @@
 //! The fast path for lines as zepto writes them: `1723161600000000000,A,trade,61700.5,0.25`.
 //!
-//! It reads the numbers while it looks for the separators. The ordinary path reads every other
-//! line, and would give the same row for the lines that are read here.
+//! The fast path parses numbers while scanning for separators. Lines of any other form go to the
+//! general parser, and both must give the same row for a line that is accepted here.
 
 use zepto_abi::Kind;
 use zepto_core::time_unit::is_nanoseconds;

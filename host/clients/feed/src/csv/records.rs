@@ -187,7 +187,8 @@ impl Records {
         if is_blank(record) { Next::Blank } else { Next::Record(record) }
     }
 
-    /// Reads a record with quotation marks from its beginning, whenever another line has arrived.
+    /// Parses a record with quotation marks. An incomplete record is parsed from its start again
+    /// when more input has arrived.
     #[cold]
     fn next_quoted(&mut self) -> Next<'_> {
         self.quoted.reset();
@@ -239,7 +240,7 @@ impl Records {
         Next::TooLong(self.lines, self.buffer.take(start))
     }
 
-    /// Drops what is held of a line that was too long; whether its end was found.
+    /// Discards the buffered part of an overlong line. Returns whether the line's end was found.
     #[cold]
     fn drop_line(&mut self) -> bool {
         let held = self.buffer.held();

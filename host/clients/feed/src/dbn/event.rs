@@ -39,7 +39,7 @@ struct Deal {
     size: u32,
     action: [u8; 1],
     side: [u8; 1],
-    /// Only orders have one.
+    /// Set only for market-by-order (`mbo`) records.
     order_id: Option<u64>,
 }
 
@@ -193,7 +193,8 @@ impl Event {
         }
     }
 
-    /// The time that decides what the instrument is called: DBN's own rule.
+    /// The time at which the instrument's symbol is looked up: by DBN's rule, the receive time, or
+    /// else the event time.
     #[inline]
     pub(super) fn named_at_ns(&self) -> u64 {
         match self.receive_time_ns {
@@ -202,7 +203,7 @@ impl Event {
         }
     }
 
-    /// Whether the order id, if there is one, can be kept. All ones stand for one that cannot.
+    /// Whether the order id, if any, fits the user word. The all-ones id is reserved for overflow.
     #[inline]
     pub(super) fn order_id_fits(&self) -> bool {
         self.deal.and_then(|deal| deal.order_id).is_none_or(|id| id < ID_MASK)

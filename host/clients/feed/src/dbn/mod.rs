@@ -20,8 +20,8 @@
 //! | flags | `flags`, of which DBN leaves the lowest bit unused |
 //! | word | [mark, side and id](zepto_market::word): `action`, `side` and `order_id` |
 //!
-//! Where there is no order, the word ends with the venue, `publisher_id`. An order id that does not
-//! fit its bits is left out: all of them are ones, and [`Feed::notes`] counts it.
+//! Without an order, the id bits of the word hold the venue, `publisher_id`. An order id that is
+//! too large is stored as all ones, and counted in [`Feed::notes`].
 //!
 //! [`Clock::Receive`]: crate::Clock::Receive
 //! [`NO_PRICE`]: zepto_store::query::NO_PRICE
@@ -49,7 +49,7 @@ pub(crate) const LARGE_ORDER_ID: &str = "order id too large to be kept";
 
 /// Magic, version and the length of what follows.
 const PRELUDE_BYTES: usize = 8;
-/// Where version 2 and later say how long a symbol is, and the shortest there is.
+/// The offset of the symbol length in metadata of version 2 and later, and the minimum length.
 const SYMBOL_BYTES_AT: usize = PRELUDE_BYTES + 45;
 const SYMBOL_BYTES_MIN: usize = dbn::v1::SYMBOL_CSTR_LEN;
 /// A record's length is in units of so many bytes, in its first byte.
@@ -107,7 +107,7 @@ enum Next {
     Metadata(usize),
     /// A record, with its length in bytes.
     Record(usize),
-    /// Nothing whole.
+    /// No complete record or metadata is buffered.
     More,
 }
 
@@ -166,7 +166,8 @@ impl Dbn {
         Ok(Next::Metadata(PRELUDE_BYTES + length))
     }
 
-    /// Decodes metadata. Behind records, another file was joined.
+    /// Decodes metadata. Metadata in mid-stream starts a concatenated file, so the decoder is
+    /// reset.
     #[cold]
     fn begin(&mut self) -> Result<(), FeedError> {
         if self.decoder.has_decoded_metadata() {
@@ -205,7 +206,8 @@ impl Format for Dbn {
                 }
                 let Some(record) = self.decoder.last_record() else { return Ok(Step::More) };
                 self.records.take(record, out)?;
-                // A record that ends the feed is read again by the next feed of the file.
+                // Advance the position only on success, so that a resumed feed retries a failed
+                // record.
                 self.digest.update(record.as_ref());
             }
             Next::Metadata(bytes) => {
@@ -289,7 +291,7 @@ impl Records {
         }
     }
 
-    /// Begins a file with its names.
+    /// Checks the schema of a new file, and loads its symbol mappings.
     fn begin(&mut self, metadata: &Metadata) -> Result<(), FeedError> {
         if let Some(schema) = metadata.schema.filter(|schema| !event::has_ticks(*schema)) {
             let file = self.account.file.clone();
@@ -379,7 +381,7 @@ impl Records {
 
     #[cold]
     fn malformed(&self, reason: &dyn std::fmt::Display) -> FeedError {
-        // The decoder's words may repeat those of the file.
+        // Escape the decoder's message, because it may quote the file.
         let reason = reason.to_string().escape_debug().to_string();
         FeedError::DbnMetadata { file: self.account.file.clone(), reason }
     }

@@ -92,7 +92,7 @@ pub enum Fault {
     /// The time is after 2200.
     #[error("the time is after 2200; write a date as ISO 8601, as in 2024-08-08T23:55:00Z")]
     TimeTooLate,
-    /// The time of a row in a data frame could not be read as one again.
+    /// The time is beyond the range of data frames, so it could not be read back into one.
     #[error("the time is after 2262-04-11, where the times of data frames end")]
     TimeBeyondFrames,
     /// The time is in another unit, or before 1973.
@@ -174,7 +174,7 @@ pub enum Fault {
         Flag::With("price-scale", "1e-9")
     )]
     PriceScale,
-    /// Databento's whole prices beside dates may have either scale.
+    /// Databento's integer prices may be plain or in units of 1e-9 when the times are dates.
     #[error(
         "whole prices of Databento may be in units of 1e-9; add {} if they are, else {}",
         Flag::With("price-scale", "1e-9"),

@@ -32,13 +32,13 @@ pub enum HeaderError {
     /// A line has control characters.
     #[error("binary data: `{line}`")]
     Binary {
-        /// Its beginning.
+        /// The start of the line.
         line: String,
     },
     /// A line of CSV is too long to be a header.
     #[error("no header, but one long line: `{line}`")]
     LongLine {
-        /// Its beginning.
+        /// The start of the line.
         line: String,
     },
     /// A quotation mark before the first row is not closed.
@@ -53,19 +53,19 @@ pub enum HeaderError {
     /// The first line is no JSON object.
     #[error("the first line is no whole JSON object: `{line}`; {NOT_LINES}")]
     NotJsonLines {
-        /// Its beginning.
+        /// The start of the line.
         line: String,
     },
     /// The keys of the first lines of JSON give no layout.
     #[error("JSON Lines: {reason}")]
     JsonKeys {
-        /// Why not.
+        /// Why the keys give no layout.
         reason: Box<HeaderError>,
     },
     /// The footer of a Parquet file cannot be read.
     #[error("the Parquet file is cut off, damaged, or still being written: {reason}")]
     ParquetFooter {
-        /// The words of the Parquet library.
+        /// The error message of the Parquet library.
         reason: String,
     },
     /// A column of a Parquet file has a compression that is not supported.
@@ -79,13 +79,13 @@ pub enum HeaderError {
         Flag::With("ignore", .column)
     )]
     UnreadableType {
-        /// Its name.
+        /// The name of the column.
         column: String,
     },
     /// The header contradicts the vendor that the user has named.
     #[error("the header is not that of {vendor}: {seen}; leave {} out", Flag::Named("format"))]
     OtherVendor {
-        /// That vendor.
+        /// The vendor that the user named.
         vendor: Vendor,
         /// The columns of the file.
         seen: String,
@@ -98,7 +98,7 @@ pub enum HeaderError {
         Flag::Columns(&[("time", "1"), ("price", "2"), ("size", "3")])
     )]
     NoTickOfVendor {
-        /// That vendor.
+        /// The vendor that the user named.
         vendor: Vendor,
         /// The number of columns.
         count: usize,
@@ -135,7 +135,7 @@ pub enum HeaderError {
         Flag::Columns(&[(&role.to_string(), .first)])
     )]
     AmbiguousRole {
-        /// The value.
+        /// The role that both columns match.
         role: Role,
         /// One column that fits.
         first: String,
@@ -152,7 +152,7 @@ pub enum HeaderError {
     /// No column has a value that is needed.
     #[error("{}", missing(*.role, .listed))]
     Missing {
-        /// The value.
+        /// The role that has no column.
         role: Role,
         /// The columns of the file.
         listed: String,
@@ -176,9 +176,9 @@ pub enum HeaderError {
         Flag::With("ignore", .name)
     )]
     FolderValue {
-        /// The part before the sign.
+        /// The part of the folder name before `=`.
         name: String,
-        /// The part after it.
+        /// The part of the folder name after `=`.
         value: String,
         /// The option that would carry the value.
         flag: Flag<'static>,
@@ -190,9 +190,9 @@ pub enum HeaderError {
         Flag::With("ignore", .column)
     )]
     UnsafeColumn {
-        /// Its name.
+        /// The name of the column.
         column: String,
-        /// What it may do.
+        /// How the column may change a row, as a phrase for the message.
         danger: &'static str,
     },
     /// Quotes have no sizes, but a column that is not used looks like one.
@@ -202,7 +202,7 @@ pub enum HeaderError {
         Flag::Columns(&[("bid-size", "none")])
     )]
     PossibleQuoteSize {
-        /// Its name.
+        /// The name of the column.
         column: String,
     },
     /// The time zone of the vendor cannot be loaded.

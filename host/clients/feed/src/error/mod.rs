@@ -104,7 +104,7 @@ pub enum FeedError {
     Unclear {
         /// The file as the user named it.
         file: String,
-        /// Where it shows.
+        /// The line or record that revealed the problem.
         place: Place,
         /// What has two meanings, and the flag that decides.
         reason: Box<UnclearError>,
@@ -122,7 +122,7 @@ pub enum FeedError {
     Archive {
         /// The file as the user named it.
         file: String,
-        /// Why.
+        /// Why the archive cannot be read.
         reason: String,
     },
     /// A quotation mark is not closed, so the next lines cannot be found. Skipping does not help.
@@ -168,7 +168,7 @@ pub enum FeedError {
         file: String,
         /// Its number, counted from 1.
         record: u64,
-        /// Its length, as it says.
+        /// The length that the record claims.
         bytes: usize,
     },
     /// A line or record is malformed. Repair it, or skip malformed rows.
@@ -272,7 +272,7 @@ pub struct Skipped {
 }
 
 impl Skipped {
-    /// The number of all.
+    /// The total number of skipped lines or records.
     pub fn total(&self) -> u64 {
         self.counts.values().sum()
     }

@@ -33,7 +33,7 @@ pub enum UnclearError {
         Flag::With("ignore", .key)
     )]
     LateKey {
-        /// Its path.
+        /// The path of the key.
         key: String,
     },
     /// The keys of a quote are in two lists.
@@ -95,7 +95,7 @@ pub enum UnclearError {
         symbol: String,
         /// The exchange of this row.
         exchange: String,
-        /// That of its earlier ticks, if the name is known.
+        /// The exchange of the symbol's earlier ticks, if its name is known.
         earlier: Option<String>,
         /// The options that keep the exchanges apart, or merge them.
         advice: String,

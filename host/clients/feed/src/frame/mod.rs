@@ -43,8 +43,9 @@ impl Frame {
         self.batches.iter().map(|batch| batch.num_rows() as u64).sum()
     }
 
-    /// Up to `count` consecutive parts for as many threads: if each can be read, the frame can. It
-    /// stays whole if it is short, or if a row can contradict an earlier one.
+    /// Splits the frame into up to `count` consecutive parts for parallel validation: if every part
+    /// is valid, so is the frame. A frame is not split if it is short, or if its rows must be
+    /// checked against earlier rows.
     pub fn parts(&self, options: &Options, count: usize) -> Vec<Self> {
         if !self.layout(options).is_ok_and(|(layout, _)| layout.has_independent_rows()) {
             return vec![self.clone()];

@@ -1,4 +1,4 @@
-//! Arrays of texts as indexes that stay the same from batch to batch, which the fast path needs.
+//! Dictionary-encodes string arrays. The fast path needs indexes that are stable across batches.
 
 use std::hash::{BuildHasher as _, Hasher as _};
 
@@ -11,7 +11,8 @@ use hashbrown::HashTable;
 
 use crate::table::column::Texts;
 
-/// Texts after which a dictionary begins again. A column of times as text never repeats.
+/// The dictionary is cleared above this size, so that unique values, such as times, cannot grow it
+/// without bound.
 const TEXTS_MAX: usize = 1 << 16;
 
 /// Whether [`Dictionary::encode`] takes a type.
@@ -34,8 +35,8 @@ fn hash(text: &[u8]) -> u64 {
     hasher.finish()
 }
 
-/// The first and the last bytes of a text, which are all of up to 16. Most rows repeat the text
-/// before them, and comparing these takes no call.
+/// The first and last bytes of a text, which together cover any text of up to 16 bytes. Most rows
+/// repeat the previous text, and comparing two words avoids a call of `memcmp`.
 #[inline(always)]
 fn ends(text: &[u8]) -> (u64, u64) {
     if let Some((first, last)) = text.first_chunk().zip(text.last_chunk()) {

@@ -112,7 +112,7 @@ struct Sample {
 }
 
 impl Sample {
-    /// Reads the lines that have arrived, without taking them. Returns whether that is enough.
+    /// Samples the buffered lines without consuming them. Returns whether the sample is complete.
     fn read(&mut self, buffer: &Buffer) -> Result<bool, HeaderError> {
         while self.bytes < JSON_SAMPLE_BYTES {
             let held = &buffer.held()[self.bytes..];
@@ -156,7 +156,7 @@ enum Use {
     /// A price or a size.
     Number,
     Other,
-    /// It has a known name, but came after the columns were found.
+    /// The key has a known name, but first appeared after the layout was chosen.
     Late,
 }
 
@@ -164,7 +164,7 @@ enum Use {
 pub(super) struct Json {
     buffer: Buffer,
     keys: Keys,
-    /// By column.
+    /// The use of each key, by column index.
     uses: Vec<Use>,
     /// The values of the last line that are used, sorted by their parts.
     values: Values,
@@ -202,7 +202,7 @@ impl Record for Cells<'_> {
 }
 
 impl Json {
-    /// Finds the records of the next line. The line is taken when the last of them is.
+    /// Finds the records of the next line. The line stays in the buffer until all of them are read.
     fn next_line(&mut self, rows: &mut Rows) -> Result<Step, FeedError> {
         let held = self.buffer.held();
         let has_ended = self.buffer.has_ended();

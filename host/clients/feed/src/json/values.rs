@@ -40,7 +40,7 @@ impl Keys {
     }
 }
 
-/// A value that is neither null nor made of others.
+/// A scalar JSON value other than null.
 #[derive(Clone, Debug)]
 pub(super) struct Value {
     pub(super) part: usize,
@@ -56,7 +56,7 @@ pub(super) struct Values {
     pub(super) all: Vec<Value>,
     /// The part and the column of each null.
     pub(super) nulls: Vec<(usize, usize)>,
-    /// For each part, the one that it is in. Part 0 is the line, and has itself.
+    /// The index of each part's enclosing part. Part 0 is the whole line, and is its own parent.
     pub(super) parents: Vec<usize>,
     path: String,
 }

@@ -1,7 +1,8 @@
 //! Columns of texts and long decimals, as indexes into their dictionary.
 //!
-//! The library makes a counted reference of each such value, which takes longer than all the rest
-//! of a row. So it is given the numbers 1, 2, 3 as the dictionary, and returns indexes.
+//! The Parquet library creates a reference-counted buffer for each such value, which costs more
+//! than the rest of the row. This module substitutes the dictionary 1, 2, 3 and so on, so that the
+//! library returns indexes instead.
 
 use std::sync::Arc;
 

@@ -49,11 +49,11 @@ impl From<TooLarge> for ParquetError {
 #[derive(Clone, Default)]
 pub(super) struct Budget(Arc<AtomicU64>);
 
-/// The file as one column reads it.
+/// One column's view of the file, which charges each page to the shared budget.
 pub(super) struct Metered {
     file: Arc<Stored>,
     budget: Budget,
-    /// The share of its current page of values.
+    /// The bytes charged for the column's current data page.
     held: AtomicU64,
     /// The unpacked size of its last page.
     claimed: AtomicU64,
@@ -114,7 +114,7 @@ impl Metered {
         } else {
             self.budget.0.fetch_sub(self.held.swap(bytes, Relaxed), Relaxed);
         }
-        // A page that claims more than the file has is never read.
+        // Cap the compressed size, because a page larger than the file is never allocated.
         self.charge(bytes, header.packed_bytes.min(self.file.len()), bytes_max)
     }
 
@@ -155,7 +155,7 @@ impl Length for Metered {
 impl ChunkReader for Metered {
     type T = BufReader<Stored>;
 
-    /// The library reads only the headers of pages this way. It reports malformed ones.
+    /// The library calls this only for page headers, and reports malformed headers itself.
     fn get_read(&self, from: u64) -> Result<Self::T> {
         let mut reader = self.file.get_read(from)?;
         if let Some(header) = Header::parse(reader.fill_buf()?) {

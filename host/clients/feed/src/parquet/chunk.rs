@@ -16,7 +16,7 @@ const JULIAN_DAY_OF_1970: i128 = 2_440_588;
 /// A column chunk that is being read.
 pub(super) struct Chunk {
     reader: Values,
-    /// The level of a value that is there.
+    /// The definition level of a non-null value.
     present: i16,
     levels: Vec<i16>,
     /// The numbers that the texts of long decimals stand for.
@@ -42,7 +42,7 @@ fn read_as<T: DataType, V>(
     Ok(rows)
 }
 
-/// Moves values to their rows.
+/// Spreads densely packed values to their row positions, with the default value for nulls.
 fn spread<T: Copy + Default>(values: &mut Vec<T>, is_null: &[bool]) {
     let mut left = values.len();
     values.resize(is_null.len(), T::default());

@@ -1,4 +1,4 @@
-//! Parquet feeds, by any program.
+//! Reads Parquet files, whichever program wrote them.
 //!
 //! Only the columns that are used are decoded, a page at a time, so memory does not depend on the
 //! number of rows. Folders such as `symbol=ABC` above the file are columns, too.
@@ -100,7 +100,7 @@ fn check_compression(file: &impl FileReader, column: usize) -> Result<(), Header
     }
 }
 
-/// The words of the library, which may repeat the file.
+/// The Parquet library's error message, escaped and clipped because it may quote the file.
 fn reason_of(error: &ParquetError) -> String {
     let text = error.to_string();
     let text = text.trim_start_matches("Parquet error: ");

@@ -1,4 +1,4 @@
-//! What stands between a damaged Parquet file and the library, which trusts its lengths.
+//! Guards against damaged files, because the Parquet library trusts the lengths in a file.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -85,7 +85,8 @@ impl Pages {
         Box::new(Self(Box::new(pages.into_iter().map(Ok))))
     }
 
-    /// The pages of a file. The library would make room for all entries that a dictionary claims.
+    /// Refuses a dictionary page that claims more entries than it has bytes, because the library
+    /// would allocate memory for all of them.
     pub(super) fn checked(
         pages: impl Iterator<Item = Result<Page>> + Send + 'static,
     ) -> Box<dyn PageReader> {

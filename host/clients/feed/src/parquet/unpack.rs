@@ -38,7 +38,8 @@ pub(super) fn pages(
     });
     let unpacked: Box<dyn Iterator<Item = Result<Page>> + Send> = match codec {
         Compression::GZIP(_) | Compression::BROTLI(_) => Box::new(limited),
-        // The library tells the three forms of this codec apart, once a page has been measured.
+        // LZ4 has three framings in Parquet. Check each page's size here, then let the library
+        // detect the framing and decompress the page.
         Compression::LZ4 => {
             let mut pages = read(&file.without_charge(), codec)?;
             Box::new(limited.map_while(move |measured| {
@@ -71,7 +72,7 @@ fn unpack(mut page: Page, codec: Compression, limit: u64) -> Result<Page> {
         _ if packed.is_empty() => 0,
         Compression::GZIP(_) => append(&mut MultiGzDecoder::new(packed))?,
         Compression::BROTLI(_) => append(&mut Decompressor::new(packed, BROTLI_BUFFER_BYTES))?,
-        // LZ4 that is no frame has blocks.
+        // LZ4 data that is not a frame is in a block format, whose size the library limits.
         _ => append(&mut FrameDecoder::new(packed)).unwrap_or(0),
     };
     if bytes > limit {

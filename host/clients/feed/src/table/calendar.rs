@@ -17,11 +17,11 @@ const JITTER: SignedDuration = SignedDuration::from_secs(60);
 /// The zone of times that have none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Zone {
-    /// Nothing speaks against UTC.
+    /// No zone is stated or hinted at, so UTC is assumed.
     Unsaid,
-    /// The user, the vendor or the record has named it.
+    /// The user, the vendor or the record has named the zone.
     Known(TimeZone),
-    /// This part of the file says that there is one, but not clearly which.
+    /// The times are local, but their zone is unknown. The text names the evidence, for errors.
     Unknown(String),
 }
 
@@ -61,7 +61,7 @@ fn date<'a>(text: &'a str, iso: &mut String) -> Option<&'a str> {
             let mark = rest.chars().next().filter(|mark| matches!(mark, '-' | '/' | '.'))?;
             let (month, rest) = digits(&rest[1..]);
             let (last, rest) = digits(rest.strip_prefix(mark)?);
-            // With points, the day comes first wherever the year comes last.
+            // A date with dots and the year last is taken as day.month.year.
             let is_day_first = mark == '.' && last.len() == 4;
             (if is_day_first { [last, month, first] } else { [first, month, last] }, rest)
         }
@@ -128,13 +128,13 @@ fn clock(text: &str, iso: &mut String) -> Option<()> {
 }
 
 impl Written {
-    /// What a clock shows so many nanoseconds after its own beginning of 1970.
+    /// A local time without a zone, `time_ns` after 1970-01-01 00:00 on the local clock.
     pub(super) fn local(time_ns: i64) -> Self {
         let time = Timestamp::UNIX_EPOCH + SignedDuration::from_nanos(time_ns);
         Self { time: Offset::UTC.to_datetime(time), offset: None, zone: None }
     }
 
-    /// Reads a date, with or without a time of day. `iso` is room for the work.
+    /// Parses a date, with or without a time of day. `iso` is a scratch buffer.
     pub(super) fn read(text: &str, iso: &mut String) -> Result<Self, Fault> {
         if let Ok(pieces) = Pieces::parse(text) {
             return Self::of(&pieces);
@@ -217,8 +217,8 @@ impl Instants {
         u64::try_from(time.as_nanosecond()).map_err(|_| Fault::TimeOutOfRange)
     }
 
-    /// A time that occurs twice is the first one, unless the row before it is already further. In a
-    /// file that runs backward, it is the other way round.
+    /// Resolves a time that occurs twice when clocks are put back: the earlier instant, unless the
+    /// previous row is clearly past it. The rule is mirrored in a file that runs backward.
     fn choose(&self, first: Timestamp, second: Timestamp) -> Timestamp {
         let is_passed = |by: SignedDuration| JITTER < by && by <= second.duration_since(first) * 2;
         match self.falls >= 2 {

@@ -109,7 +109,7 @@ impl Texts {
 pub(crate) struct Column {
     pub(crate) meaning: Meaning,
     pub(crate) numbers: Vec<i64>,
-    /// Long decimals, or times of 96 bits. Those are in `numbers` too, if they fit.
+    /// Wide decimals, or 96-bit timestamps. Timestamps that fit 64 bits are also in `numbers`.
     pub(crate) wide: Vec<i128>,
     pub(crate) floats: Vec<f64>,
     /// Texts, and the index of each row's text.

@@ -31,7 +31,7 @@ pub(super) enum Taker {
     BuyerIsMaker,
 }
 
-/// The columns that make Databento's records the ticks of its DBN files.
+/// The extra columns needed to give Databento's tabular files the same ticks as its DBN files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Databento {
     flags: Option<usize>,
@@ -83,7 +83,8 @@ pub(super) fn is_buyer_maker(header: &Header, vendor: Option<Vendor>, column: us
 }
 
 impl Details {
-    /// Finds the columns among those that are left, so that none makes a file ambiguous.
+    /// Finds the optional detail columns after the main ones. A detail never makes a file
+    /// ambiguous.
     pub(super) fn find(
         search: &mut Search<'_>,
         MainColumns { kind, side, id, has_events, has_quote }: MainColumns,
@@ -272,7 +273,7 @@ pub(super) fn side_in_path(path: &str) -> Option<PathSide> {
             ("ask", _) => (Kind::ASK, false),
             _ => return None,
         };
-        // `bids.0` is the first value of each level, and `bids.0.price` is of the first level.
+        // `bids.0` is the first field of every level, but `bids.0.price` belongs to level 0 only.
         let is_value = is_list && rest == ["0"];
         let mark = match rest.iter().find_map(|key| key.parse::<u32>().ok()).filter(|_| !is_value) {
             None if is_list => mark::LEVEL,

@@ -95,7 +95,7 @@ pub(super) fn names_of(role: Role) -> (&'static str, &'static str) {
     found.map_or(("", ""), |(_, usual, rare)| (usual, rare))
 }
 
-/// What a column may do to a row, if zepto cannot use it by itself.
+/// The error phrase for a column name that is unsafe to ignore; `None` for other names.
 pub(super) fn danger_of(name: &str) -> Option<&'static str> {
     UNSAFE.iter().find(|(names, _)| is_among(name, names)).map(|(_, danger)| *danger)
 }

@@ -29,7 +29,7 @@ pub(super) enum Kinds {
     Action(usize),
     /// By the side of a level in Binance's books, and by how it is updated.
     Depth { side: usize, update: usize },
-    /// By MetaTrader's flags, for the last trade may be repeated beside each quote.
+    /// By MetaTrader's flags, because each quote row may repeat the last trade.
     Flags(Option<usize>),
 }
 

@@ -31,7 +31,7 @@ const SIZE_WORDS: [&str; 6] = ["siz", "sz", "vol", "qty", "quant", "amount"];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Pair {
     pub(super) price: usize,
-    /// Without it, sizes are zero.
+    /// `None` if the file has no size column; sizes are then zero.
     pub(super) size: Option<usize>,
 }
 
@@ -123,7 +123,8 @@ impl Layout {
             symbol = Some(search.need(Role::Symbol)?);
             suffix = search.find(Role::Suffix)?;
         }
-        // The best quotes of all exchanges also name the one that changed them.
+        // In TAQ's consolidated best quotes, the exchange column only names the source of the last
+        // change, so it may vary within a symbol.
         let is_best = quote.is_some_and(|[bid, _]| header.plain(bid.price).starts_with("best"));
         let is_exported = EXPORTED.iter().all(|name| header.position(name).is_some());
         let has_exchange = !(is_exported || is_best && vendor == Some(Vendor::Taq));
@@ -131,7 +132,7 @@ impl Layout {
         let exported = is_exported.then(|| EXPORTED.map(|name| search.special(name)));
         let exported = exported.and_then(|[flags, first, second]| Some([flags?, first?, second?]));
         let table = exported.and_then(|_| search.special("tableid"));
-        // Coinbase's side is that of the order that waited in the book.
+        // Coinbase gives the side of the resting order (the maker), not of the taker.
         let side = if vendor == Some(Vendor::Coinbase) { None } else { search.find(Role::Side)? };
         let taker = side;
         let side = side.filter(|at| !(is_current && details::is_buyer_maker(&header, vendor, *at)));
@@ -261,7 +262,8 @@ impl Layout {
         self.used.iter().any(|(_, used)| *used == column)
     }
 
-    /// Whether every record is one event or one quote, and its amounts change nothing about that.
+    /// Whether the batch fast path applies: all records are single events or all are single quotes,
+    /// whatever their prices and sizes.
     pub(super) fn is_simple(&self) -> bool {
         match (self.event, self.quote) {
             (Some(_), None) => !matches!(self.kind, Kinds::Flags(_)),
@@ -332,7 +334,7 @@ fn time(
     let date = if options.date.is_none() { search.find(Role::Date)? } else { None };
     let (time, date) = match (time, date) {
         (Some(time), date) => (time, date),
-        // A column of dates often has whole times.
+        // A date column often holds full timestamps, so use it as the time column.
         (None, Some(date)) => {
             search.release(Role::Date);
             search.used.push((Role::Time.to_string(), date));

@@ -221,8 +221,8 @@ impl<R: Reader> Format for Table<R> {
     }
 
     fn position(&mut self) -> Option<Position> {
-        // Flags decide which rows are malformed and which sides have changed, so a later feed may
-        // have other rows in the same bytes.
+        // Options decide which rows are skipped and which sides of a quote changed, so the same
+        // bytes may give other rows later. Such feeds use positions in rows instead.
         let Rows { options, layout, order, .. } = &self.rows;
         let is_certain = options.on_bad_row == OnBadRow::Fail && layout.quote.is_none();
         self.reader.position().filter(|_| is_certain && !order.is_backward())

@@ -16,7 +16,7 @@ const DATABENTO_DIGITS: usize = 8;
 /// How prices without a decimal point are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scale {
-    /// As they are.
+    /// Without scaling.
     Plain,
     /// With implied decimals, as the user said. Prices with a point are read as they are.
     Asked(u32),

@@ -27,7 +27,7 @@ const FALLS_PER_RISE: u32 = 4;
 /// How the times of each symbol have changed from entry to entry.
 #[derive(Default)]
 struct Steps {
-    /// By symbol.
+    /// The last time of each symbol.
     last_ns: Vec<Option<u64>>,
     rises: u32,
     falls: u32,
@@ -122,7 +122,7 @@ impl Order {
         matches!(self.state, State::Collecting(_) | State::Reversing(..))
     }
 
-    /// Whether entries have left, and the file has then turned out to run backward.
+    /// Whether the file turned out to run backward after entries were emitted in file order.
     pub(super) fn was_wrong(&self) -> bool {
         matches!(self.state, State::Watching) && self.wanted.is_none() && self.steps.fall_clearly()
     }
@@ -191,7 +191,7 @@ impl Order {
         Ok(())
     }
 
-    /// Lets the next entry leave, if it is its turn.
+    /// Passes the next buffered entry to `leave`, if one can be emitted now.
     pub(super) fn release(&mut self, leave: impl FnOnce(Entry)) -> io::Result<Release> {
         let (entry, otherwise) = match &mut self.state {
             State::Reversing(spill, _) => (spill.pop()?, Release::Ended),

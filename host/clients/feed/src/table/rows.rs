@@ -98,7 +98,8 @@ impl Rows {
         })
     }
 
-    /// Makes the rows of a record, or holds it back until its turn. Returns its entry.
+    /// Parses a record and returns its entry. The entry is emitted as rows, or buffered while the
+    /// direction of the file is unknown or backward.
     #[inline(always)]
     pub(crate) fn take(&mut self, record: &impl Record, out: &mut Vec<Row>) -> Result<Entry, Bad> {
         if !self.is_checked {
@@ -125,7 +126,7 @@ impl Rows {
         self.layout.best_prices().filter(|_| is_bare)
     }
 
-    /// Notes a further level of the next record, which has the columns of its quote.
+    /// Adds a deeper book level for the next record. The level is read from the quote's columns.
     pub(crate) fn add_level(&mut self, record: &impl Record) -> Result<(), Bad> {
         self.layout.quote.map_or(Ok(()), |pairs| self.read_level(record, pairs))
     }
@@ -432,7 +433,7 @@ impl Rows {
             return None;
         }
         if self.layout.vendor.is_none() && self.options.empty_side.is_none() {
-            // Made once, since every row may have it.
+            // Format the note only once, because every row may have an empty side.
             static NOTE: LazyLock<String> = LazyLock::new(|| {
                 let flag = Flag::With("empty-side", "unchanged");
                 format!("empty side of a quote, read as gone; {flag} keeps the last")
@@ -442,7 +443,7 @@ impl Rows {
         Some(None)
     }
 
-    /// Appends the rows of an entry that was held back, if it is its turn.
+    /// Appends the rows of the next buffered entry, if one can be emitted now.
     pub(super) fn release(&mut self, out: &mut Vec<Row>) -> Result<Release, FeedError> {
         if !self.order.is_sampling() && self.numbers.scale == Scale::Unproven {
             let reason = UnclearError::PriceScale;

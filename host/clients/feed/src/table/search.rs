@@ -93,7 +93,7 @@ impl<'a> Search<'a> {
         self.said.iter().any(|(other, _)| *other == role)
     }
 
-    /// Whether nothing is decided about a column yet.
+    /// Whether a column is neither ignored nor explicitly assigned to a role.
     pub(super) fn is_open(&self, column: usize) -> bool {
         !self.ignored.contains(&column) && self.said.iter().all(|(_, said)| *said != Some(column))
     }
@@ -141,7 +141,7 @@ impl<'a> Search<'a> {
         self.ignored.push(column);
     }
 
-    /// Forgets that a value was found.
+    /// Marks the column that was found for `role` as unused again.
     pub(super) fn release(&mut self, role: Role) {
         self.used.retain(|(name, _)| *name != role.to_string());
     }

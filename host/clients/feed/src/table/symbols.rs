@@ -45,7 +45,7 @@ pub(super) struct Symbols {
     contract: Vec<ContractColumn>,
     /// The column with the table of an export, and its first value.
     table: Option<(usize, Option<u64>)>,
-    /// Room for a name.
+    /// Scratch buffer for joining the parts of a name.
     name: Vec<u8>,
 }
 

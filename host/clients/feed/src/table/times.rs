@@ -21,7 +21,7 @@ use crate::options::{Direction, Options, Role, Unit, Vendor};
 
 /// 2200-01-01. A later time is a date without separators, such as 20240808235413, or a mistake.
 const LATEST_NS: u64 = 7_258_118_400_000_000_000;
-/// 1980-01-01. A time of day without colons, such as 235959999, would be before it.
+/// 1980-01-01. A time of day such as 235959999, misread as Unix time, is before this date.
 const CLOCKS_END_NS: u64 = 315_532_800_000_000_000;
 
 /// Sentinel for a time that the column-wise conversion cannot handle. The record is parsed instead.
@@ -53,7 +53,7 @@ pub(super) struct Times {
     /// Whether a timestamp without a zone is in UTC.
     is_utc: bool,
     instants: Instants,
-    /// Room for the text of a time.
+    /// Scratch buffer for the text of a time.
     text: String,
 }
 
@@ -69,7 +69,7 @@ impl Times {
         let is_utc = [Zone::Unsaid, Zone::Known(TimeZone::UTC)].contains(&layout.zone);
         let has_date = date.is_some() || options.date.is_some();
         let has_more = has_compact_clock || nanos.is_some() || options.time_format.is_some();
-        // A file of TAQ has one day of the calendar.
+        // A TAQ file covers one calendar day, so its times never pass midnight.
         let day_start = options.day_start.or(has_compact_clock.then(Time::midnight));
         let is_symbol =
             |role: &str| matches!(role.parse(), Ok(Role::Symbol | Role::Prefix | Role::Suffix));
@@ -328,7 +328,7 @@ fn number(text: &[u8], unit: Unit) -> Result<u64, Fault> {
     }
 }
 
-/// Seconds and the like with decimals, exactly.
+/// Parses a Unix time with a decimal fraction, without floating point.
 fn fraction(text: &[u8], point: usize, unit: Unit) -> Result<u64, Fault> {
     let number = decimal::parse_whole(&text[..point]).map_err(|_| Fault::TimeNotANumber)?;
     let part = decimal::parse_any(&text[point..], false, true);

@@ -12,7 +12,7 @@ pub(crate) const BATCH_ROWS: usize = 2048;
 /// What pandas calls an index without a name.
 const INDEX: &str = "__index_level_0__";
 
-/// Finds the columns. The index of a data frame is its time, if nothing else is.
+/// Finds the layout. An unnamed pandas timestamp index is the time if no column is named as one.
 pub(crate) fn layout(
     names: Vec<String>,
     meanings: &[Option<Meaning>],

@@ -121,7 +121,7 @@ pub(super) fn numbered(
         (Vendor::Kraken, 3) => &[(Time, 0), (Price, 1), (Size, 2)],
         // Bars have numbers where newer files of trades have the side.
         (Vendor::Kraken, 4..) if is(3, ["b", "s"]) => &[(Time, 0), (Price, 1), (Size, 2)],
-        // Behind the time, files of all ages say whether the buyer was the maker.
+        // In old and new files alike, the buyer-is-maker flag follows the time.
         (Vendor::Binance, 6 | 7) if is_flag(5) => &[(Time, 4), (Price, 1), (Size, 2)],
         (Vendor::Binance, 7 | 8) if is_flag(6) => &[(Time, 5), (Price, 1), (Size, 2)],
         (Vendor::HistData, 4) => &[(Time, 0), (BidPrice, 1), (AskPrice, 2)],
@@ -151,7 +151,7 @@ pub(super) fn details(vendor: Vendor, first: &[String]) -> (Option<(usize, Taker
     }
 }
 
-/// Whether a header has more of Coinbase than its signature, which other files have, too.
+/// Whether a header is certainly Coinbase's. The signature alone also matches other files.
 pub(super) fn is_surely_coinbase(header: &Header) -> bool {
     header.position("productid makerorderid").is_some()
         || ["trade_id,side,size,price,time", "time,trade_id,price,size,side"]
