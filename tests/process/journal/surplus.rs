@@ -189,6 +189,25 @@ fn restore_of_a_journal_without_its_root_sends_the_ticks_and_fails() {
 }
 
 #[test]
+fn restore_of_a_journal_without_names_doubles_no_tick_unless_told() {
+    let mut damaged = Site::small(1).started();
+    feed(&damaged, ROWS);
+    damaged.end([0], Signal::KILL);
+    let dir = damaged.path().join("a");
+    fs::write(dir.join("journal/symbols-0"), "").unwrap();
+    fs::remove_file(dir.join("control.redb")).unwrap();
+    let mut site = Site::small(1).started();
+    feed(&site, ROWS);
+    let dir = dir.to_str().unwrap();
+
+    site.run(0, &["journal", "restore", "--all", dir]).code(1).reports(&["--with-unnamed"]);
+    assert_eq!(ticks(&mut site), ROWS);
+
+    site.run(0, &["journal", "restore", "--all", "--with-unnamed", dir]).code(1).reports(&["#0"]);
+    assert_eq!(ticks(&mut site), 2 * ROWS);
+}
+
+#[test]
 fn node_whose_symbols_have_other_ids_by_now_does_not_mix_them_up() {
     let mut site = Site::small(1).started();
     let [log, old, journal, away] =

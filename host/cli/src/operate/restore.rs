@@ -11,7 +11,7 @@ use zepto_console::format::{count, counted};
 use zepto_console::overlap::WITHOUT_ROOM;
 use zepto_console::signal::Signals;
 use zepto_load::merge::{Merge, Merged};
-use zepto_node::OfflineJournal;
+use zepto_node::{OfflineJournal, RestoreScope};
 
 use crate::cluster::{self, ClusterArgs};
 
@@ -39,6 +39,9 @@ pub struct RestoreArgs {
     /// Also send the ticks that a deletion selects
     #[arg(long)]
     pub with_deleted: bool,
+    /// Also send the symbols whose names are lost, as #7 and so on
+    #[arg(long)]
+    pub with_unnamed: bool,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -46,7 +49,7 @@ pub struct RestoreArgs {
 
 /// Runs the command.
 pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
-    let RestoreArgs { dir, all, with_deleted, cluster } = args;
+    let RestoreArgs { dir, all, with_deleted, with_unnamed, cluster } = args;
     let open = if all { OfflineJournal::open } else { OfflineJournal::open_beside_node };
     let mut journal = open(&dir).map_err(|why| Failure::failed(WHAT, why))?;
     let mut signals = Signals::listen()?;
@@ -60,8 +63,9 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
     cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
     let deletions = if with_deleted { Ok(Default::default()) } else { client.deletions().await };
     let deletions = cluster.explain(WHAT, deletions)?;
+    let scope = RestoreScope { has_current: all, is_own, has_unnamed: with_unnamed };
     let work = tokio::task::spawn_blocking(move || {
-        journal.restore(Merge::new(&client, deletions, &Gauges::default()), all, is_own)
+        journal.restore(Merge::new(&client, deletions, &Gauges::default()), scope)
     });
     let done = signals.unless_interrupted(work).await?.map_err(|why| repeatable(&doing, why))?;
     let (Merged { sent, present, deleted, undecided, without_room, may_undelete }, report) =
@@ -92,7 +96,7 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
     );
     let object = json!({
         "ticks": sent, "present": present, "deleted": deleted, "undecided": undecided,
-        "without_room": without_room,
+        "without_room": without_room, "unnamed": report.left_out,
     });
     cluster.print(&object, &sentence)?;
     report.faults().map_or(Ok(()), |why| Err(Failure::failed(&doing, why)))

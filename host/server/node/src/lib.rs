@@ -32,6 +32,7 @@ mod transport;
 
 pub use journal::error::{OfflineError, OpenError};
 pub use journal::offline::{OfflineJournal, OfflineReport};
+pub use journal::restore::RestoreScope;
 pub use machine::cores::CoreSet;
 pub use membership::leave::{Abandoned, Cause};
 pub use node::{Node, StopReport};

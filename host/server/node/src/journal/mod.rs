@@ -16,7 +16,7 @@ pub(crate) mod location;
 mod names;
 pub(crate) mod offline;
 mod report;
-mod restore;
+pub(crate) mod restore;
 pub(crate) mod start;
 pub(crate) mod sync;
 pub(crate) mod verify;

@@ -44,6 +44,8 @@ pub struct OfflineReport {
     pub damage: Vec<String>,
     /// The symbols whose names are lost. They are called `#ID`.
     pub unnamed: BTreeSet<u32>,
+    /// The ticks of such symbols that a restore has not sent.
+    pub left_out: u64,
 }
 
 impl OfflineReport {
@@ -62,7 +64,14 @@ impl OfflineReport {
                 text::counted(self.unnamed.len() as u64, "symbol")
             )
         });
-        let all = Vec::from_iter(self.damage.iter().cloned().chain(unnamed));
+        let left_out = (self.left_out > 0).then(|| {
+            format!(
+                "their {} stayed in the files, because the cluster may have them under the true \
+                 names; add --with-unnamed to store them under the numbers",
+                text::counted(self.left_out, "tick")
+            )
+        });
+        let all = Vec::from_iter(self.damage.iter().cloned().chain(unnamed).chain(left_out));
         (!all.is_empty()).then(|| all.join("; "))
     }
 }
@@ -142,7 +151,7 @@ impl OfflineJournal {
         for shard in shards {
             let source = Source { generation, shard, loose: None };
             let Replayed { reader, parts, .. } = self.replay(source, &mut report)?;
-            self.blocks(&reader, &parts, table, &mut report, |block| {
+            self.blocks(&reader, &parts, table, &mut report, |block, _| {
                 ticks += block.len() as u64;
                 take(block)
             })?;
@@ -166,7 +175,7 @@ impl OfflineJournal {
         parts: &[Part],
         table: u16,
         report: &mut OfflineReport,
-        mut take: impl FnMut(Block) -> Result<(), OfflineError>,
+        mut take: impl FnMut(Block, &mut OfflineReport) -> Result<(), OfflineError>,
     ) -> Result<(), OfflineError> {
         scan(reader, parts, Some(table), Wanted::Ticks(ColumnSet::ALL), |mut page| {
             for series in &mut page.block.series {
@@ -174,7 +183,7 @@ impl OfflineJournal {
                     .symbol_name(series.symbol)
                     .unwrap_or_else(|| report.name_by_id(series.symbol));
             }
-            if page.block.is_empty() { Ok(()) } else { take(page.block) }
+            if page.block.is_empty() { Ok(()) } else { take(page.block, report) }
         })
     }
 

@@ -6,18 +6,28 @@ use zepto_journal::{AsideFile, Disk, Source};
 use zepto_load::merge::{Merge, Merged};
 use zepto_store::reading::Part;
 
+/// What [`OfflineJournal::restore`] sends and removes.
+#[derive(Clone, Copy, Debug)]
+pub struct RestoreScope {
+    /// Whether the current files are read, beside those that are set aside.
+    pub has_current: bool,
+    /// Whether the journal is of the cluster that gets the ticks. Only then are files removed.
+    pub is_own: bool,
+    /// Whether symbols whose names are lost are sent as `#ID`. The cluster may have their ticks
+    /// under the true names, and no comparison would find them.
+    pub has_unnamed: bool,
+}
+
 impl OfflineJournal {
-    /// Merges the files that are set aside, and if `has_current`, the current ones. If the journal
-    /// `is_own` to the cluster, each file `aside-*` is removed once the cluster has synced or
-    /// deleted all its ticks. Blocks.
+    /// Merges the files of the journal into a cluster. Each file `aside-*` is removed once its own
+    /// cluster has synced or deleted all its ticks. Blocks.
     ///
     /// # Errors
     /// The cluster has not taken all ticks that could be read. No file was removed.
     pub fn restore(
         &mut self,
         mut merge: Merge<'_>,
-        has_current: bool,
-        is_own: bool,
+        RestoreScope { has_current, is_own, has_unnamed }: RestoreScope,
     ) -> Result<(Merged, OfflineReport), OfflineError> {
         let mut report = OfflineReport::default();
         if has_current {
@@ -26,15 +36,22 @@ impl OfflineJournal {
         let mut done = Vec::new();
         for file in AsideFile::all(&*self.folder).map_err(OfflineError::List)? {
             merge.begin_source(Some(file.deleted).filter(|index| is_own && *index > 0));
+            let left_out_before = report.left_out;
             let mut sent = Ok(());
             let read = file.read(&*self.folder, |name, tick| {
                 sent = match name {
-                    "" => merge.push(&report.name_by_id(tick.symbol), tick),
+                    "" if has_unnamed => merge.push(&report.name_by_id(tick.symbol), tick),
+                    "" => {
+                        report.unnamed.insert(tick.symbol);
+                        report.left_out += 1;
+                        Ok(())
+                    }
                     name => merge.push(name, tick),
                 };
                 sent.is_ok()
             });
-            let is_used_up = sent.and_then(|()| merge.end_source())?;
+            let is_used_up =
+                sent.and_then(|()| merge.end_source())? && report.left_out == left_out_before;
             match read {
                 Ok(()) => done.extend(is_used_up.then(|| file.name())),
                 Err(error) => report.damage.push(error.to_string()),
@@ -51,7 +68,7 @@ impl OfflineJournal {
                 // The node may have followed another history of the control log.
                 replayed.deleted.clear();
             }
-            self.merge_shard(replayed, &mut merge, &mut report)?;
+            self.merge_shard(replayed, has_unnamed, &mut merge, &mut report)?;
         }
         let merged = merge.finish()?;
         for name in done.iter().filter(|_| is_own) {
@@ -65,6 +82,7 @@ impl OfflineJournal {
     fn merge_shard(
         &mut self,
         Replayed { reader, mut parts, deleted }: Replayed,
+        has_unnamed: bool,
         merge: &mut Merge<'_>,
         report: &mut OfflineReport,
     ) -> Result<(), OfflineError> {
@@ -74,11 +92,15 @@ impl OfflineJournal {
         for parts in parts.chunk_by(|a, b| index(a) == index(b)) {
             merge.begin_source(index(&parts[0]));
             for table in tables.keys() {
-                self.blocks(&reader, parts, *table, report, |block| {
-                    block
-                        .ticks()
-                        .try_for_each(|(name, it)| merge.push_in_order(name, it))
-                        .map_err(OfflineError::Merge)
+                self.blocks(&reader, parts, *table, report, |block, report| {
+                    for (name, tick) in block.ticks() {
+                        if has_unnamed || !report.unnamed.contains(&tick.symbol) {
+                            merge.push_in_order(name, tick)?;
+                        } else {
+                            report.left_out += 1;
+                        }
+                    }
+                    Ok(())
                 })?;
             }
             merge.end_source()?;
