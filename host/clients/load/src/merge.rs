@@ -5,7 +5,7 @@
 
 use crate::deleted::Deleted;
 use crate::overlap::compare::{Comparison, Equality};
-use crate::overlap::room::Room;
+use crate::overlap::retention::Room;
 use crate::overlap::{Names, OverlapError};
 use zepto_client::blocking::Blocking;
 use zepto_client::message::{KnownDeletions, Operation};

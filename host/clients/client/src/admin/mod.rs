@@ -32,7 +32,7 @@ mod plan;
 mod plugins;
 mod problem;
 mod recovery;
-mod room;
+mod shortage;
 mod snapshots;
 mod status;
 mod uploads;
@@ -44,7 +44,7 @@ pub use journal::MemberJournal;
 pub use offline::Offline;
 pub use plan::{Cost, Goal, Loads, Plan};
 pub use problem::{Problem, ProblemKind};
-pub use room::Shortage;
+pub use shortage::Shortage;
 pub use status::{ListedMember, Report};
 pub use uploads::{Backlog, Uploads};
 pub use zepto_cluster::topology::deploys::{Answer as NodeAnswer, Module, Stage as DeployStage};
@@ -70,8 +70,8 @@ impl Client {
         answer!(response, Response::Operated { index } => index)
     }
 
-    /// Lets the member that is asked decide alone, because these nodes, a majority of the voters,
-    /// are lost for good. If they still run, there may be two clusters afterwards.
+    /// Lets the answering member decide alone, because the `lost` nodes, a majority of the voters,
+    /// are permanently gone. If they still run, the cluster may split in two.
     pub async fn decide_alone(&self, lost: Vec<String>) -> Result<u64, ClientError> {
         let response = self.ask(Request::DecideAlone { lost }).await?;
         answer!(response, Response::Operated { index } => index)
@@ -101,8 +101,8 @@ impl Client {
         self.plugin(PluginRequest::Reload { name: name.into(), path: path.into() }).await
     }
 
-    /// Approves the removals that the discovery of the member that is asked holds back. Returns
-    /// what was done, in words.
+    /// Approves the member removals that discovery has put on hold on the answering member. Returns
+    /// a description of what was done.
     pub async fn confirm_removals(&self) -> Result<String, ClientError> {
         self.plugin(PluginRequest::Confirm).await
     }

@@ -1,6 +1,6 @@
 //! What is wrong in a cluster, and which command helps. Every front end says it in these words.
 
-use super::room::ADVICE;
+use super::shortage::ADVICE;
 use crate::message::{
     Emptied, Gaps, JournalState, JournalStatus, MemberStatus, RestoreReport, SecondCluster, Status,
 };
@@ -59,8 +59,8 @@ pub enum ProblemKind {
     ManySymbols = 16,
     /// Old ticks are not deleted until an operator has checked the clocks.
     PausedRetention = 17,
-    /// Members differ in their identities, or one cannot use that file, a certificate or its audit
-    /// log.
+    /// The members' access files differ, or a member cannot use its access file, a certificate or
+    /// its audit log.
     Access = 18,
 }
 
@@ -71,7 +71,7 @@ impl ProblemKind {
 }
 
 impl Problem {
-    /// The worst problem that a member sees. `restores` tell what a return of ticks waits for.
+    /// The worst problem that a member sees. `restores` explains why an automatic restore waits.
     pub(super) fn worst(
         status: &Status,
         gaps: &Gaps,
@@ -99,7 +99,7 @@ impl Problem {
             .or_else(|| Self::of_node(status, journal).next())
     }
 
-    /// What is wrong with the memory and the files of a member. The others do not know of it.
+    /// Problems with a member's own memory and journal files, which other members cannot see.
     pub fn of_node(status: &Status, journal: &JournalStatus) -> impl Iterator<Item = Self> + use<> {
         let full = ProblemKind::FullMemory.of(full_memory(status));
         full.into_iter().chain(ProblemKind::DamagedJournal.of(damage(journal)))
@@ -119,7 +119,7 @@ impl Problem {
         Self { kind: ProblemKind::SecondCluster, text }
     }
 
-    /// Names are never freed, so the warning comes while as many are left as were ever used.
+    /// Warns once half of the symbol names are used: early, because names are never freed.
     pub(super) fn of_symbols(status: &Status) -> Option<Self> {
         ProblemKind::ManySymbols.of((status.symbols >= SYMBOLS_MAX / 2).then(|| {
             format!(
@@ -162,7 +162,7 @@ impl Problem {
             )));
         }
         ProblemKind::NoLeader.of((!status.log.has_leader).then(|| match &status.not_ready {
-            // This node needs no other, so its own log has failed, or is just being opened.
+            // The only voter needs no peers, so its own log has failed or is still being opened.
             Some(why) if voters == 1 && there.iter().any(|voter| voter.node == status.node) => {
                 why.clone()
             }
@@ -177,14 +177,15 @@ impl Problem {
         Self::of_losses(gaps, &JournalStatus::default())
     }
 
-    /// The same with the journal of the member, which tells shortened partitions from empty ones.
+    /// As [`Self::of_gaps`], but uses `journal` to distinguish shortened from emptied partitions.
     pub(crate) fn of_losses(gaps: &Gaps, journal: &JournalStatus) -> Option<Self> {
         ProblemKind::Returning
             .of(returning(gaps, None))
             .or_else(|| ProblemKind::LostTicks.of(losses(gaps, journal)))
     }
 
-    /// What an answer may lack that was made between two reports, the first without a gap.
+    /// The ticks that a query may have missed, given the gap reports from before and after it.
+    /// Assumes that `before` shows no gap.
     pub fn between(before: &Gaps, after: &Gaps) -> Option<Self> {
         let was_emptied = before.generation != 0 && after.generation > before.generation;
         let returned = || "ticks returned from snapshots during the query; repeat it".into();
@@ -205,7 +206,8 @@ fn returning(gaps: &Gaps, waits: Option<&str>) -> Option<String> {
 }
 
 fn losses(gaps: &Gaps, journal: &JournalStatus) -> Option<String> {
-    // The gaps may count fewer partitions: those whose ticks do not return from snapshots.
+    // Match by time and node, not by partition count: `gaps` leaves out the partitions that are
+    // restored from snapshots.
     let is_shortened = |loss: &&Emptied| {
         let is_same = |one: &Emptied| (one.at_ms, &one.node) == (loss.at_ms, &loss.node);
         loss.ticks.is_none() && journal.shortened.iter().any(is_same)

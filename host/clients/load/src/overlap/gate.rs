@@ -11,7 +11,7 @@ use super::compare::{Comparison, Equality};
 use super::extent::Extent;
 use super::mixture::{Before, Quoted};
 use super::replace::Coverage;
-use super::room::Room;
+use super::retention::Room;
 use super::{Counts, Names, OverlapError, Passed, Replacement, record, review};
 use crate::deleted::Deleted;
 use core::time::Duration;

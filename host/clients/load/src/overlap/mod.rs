@@ -14,8 +14,8 @@ pub(crate) mod gate;
 mod mixture;
 pub(crate) mod record;
 mod replace;
+pub(crate) mod retention;
 mod review;
-pub(crate) mod room;
 mod sorter;
 
 pub use gate::Gate;

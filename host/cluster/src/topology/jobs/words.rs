@@ -37,7 +37,9 @@ impl Trigger {
     /// Why the job began.
     pub fn describe(self, placement: &Placement) -> String {
         match self {
-            Self::Asked => "an operator asked for it, or the cluster was upgraded".into(),
+            Self::Asked => {
+                "an operator asked for it, the cluster was upgraded, or moves had failed".into()
+            }
             Self::Joined(node) => format!("{} has joined", name(placement, node)),
             Self::Leaving(node) => format!("{} is leaving", name(placement, node)),
             Self::Gone(node) => format!("{} is gone", name(placement, node)),

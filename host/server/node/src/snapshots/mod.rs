@@ -3,7 +3,7 @@
 //! * [`leader`]: leads a snapshot to its end, and begins those that are due.
 //! * [`part`]: what this node writes.
 //! * [`allowed`]: where it may write.
-//! * [`room`]: whether the disk has room.
+//! * [`free_space`]: whether the disk has room.
 //! * [`pace`]: how fast it writes.
 //! * [`follow`]: makes snapshots visible or removes them, as the log has decided.
 //! * [`folder`]: what is in this node's folder, and what should be.
@@ -21,6 +21,7 @@ mod auto_restore;
 mod error;
 mod folder;
 mod follow;
+mod free_space;
 mod hook;
 mod kept;
 mod last;
@@ -29,7 +30,6 @@ mod losses;
 mod pace;
 mod part;
 mod report;
-mod room;
 mod tidy;
 mod veto;
 

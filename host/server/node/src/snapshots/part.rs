@@ -6,8 +6,8 @@
 
 use super::Snapshots;
 use super::error::{Stop, WorkError};
+use super::free_space;
 use super::pace::Pace;
-use super::room;
 use crate::log::wait;
 use crate::shards::{ShardPort, confirmed_ends, port_of};
 use core::time::Duration;
@@ -261,7 +261,7 @@ impl Work {
                     room < (room + used) / ROOM
                 };
                 if !matches!(pace, Pace::Full) {
-                    room::check(&self.base, progress.unwritten)?;
+                    free_space::check(&self.base, progress.unwritten)?;
                 }
                 if shards.iter().any(is_short) && expired(&shards) > expired_before {
                     return Err(Stop::Memory.into());

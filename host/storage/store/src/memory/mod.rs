@@ -5,5 +5,5 @@ pub(crate) mod allocator;
 #[expect(unsafe_code, reason = "memory on huge pages")]
 pub(crate) mod arena;
 pub(crate) mod budget;
+pub(crate) mod full;
 pub(crate) mod prepare;
-pub(crate) mod room;

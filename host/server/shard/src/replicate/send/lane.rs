@@ -6,7 +6,7 @@
 
 use crate::ledger::Ledger;
 use crate::replicate::send::backfill::Backfill;
-use crate::replicate::send::room::Room;
+use crate::replicate::send::replica_memory::Room;
 use std::collections::BTreeSet;
 use zepto_cluster::view::Destination;
 use zepto_core::defect::Defect;

@@ -17,7 +17,7 @@
 pub(crate) mod backfill;
 pub(crate) mod lane;
 pub(crate) mod pace;
-pub(crate) mod room;
+pub(crate) mod replica_memory;
 pub(crate) mod route;
 mod routes;
 pub(crate) mod saved;

@@ -16,7 +16,7 @@ pub(super) const ADVICE: &str = "raise --memory, add a node, or set [retention];
     ticks on disk with `zepto-host history on`";
 const HISTORY_ADVICE: &str = "eviction has not freed enough; raise --memory, or add a node";
 const DISK_ADVICE: &str = "free disk space, add a node, or see `zepto-host history keep`";
-/// Time for owners to tell a replica about the ticks that they have refused for it.
+/// Delay that lets owners notify a full replica of the ticks that they refused on its behalf.
 const TOLD_WITHIN: Duration = Duration::from_millis(100);
 
 /// Why the ticks do not fit, or only with full nodes.
@@ -82,10 +82,10 @@ impl Client {
         Ok(Shortage::of(&forecast, &leaving, &self.sizes(&forecast.before).await))
     }
 
-    /// The sizes that the members tell. Those that do not answer are left out.
+    /// The memory and partition sizes of the members that answer.
     pub(super) async fn sizes(&self, placement: &Placement) -> Sizes {
         let ask = async |Member { id, address, .. }: &Member| {
-            // Without a time to measure, the answer may be some seconds old.
+            // Measure for 1 ms: with a window of zero, the answer may be several seconds old.
             let load = self.at(address).load(1, 0).await.ok()?;
             let retention = self.retention_at(address, self.timeout).await;
             let kept = retention.ok().and_then(|retention| retention.bytes_max);
@@ -119,7 +119,8 @@ impl Client {
         let answers = members.map(|member| self.status_at(&member.address, self.timeout));
         let mut full: Vec<Status> = join_all(answers).await.into_iter().flatten().collect();
         full.retain(|status| status.store.refused_full > 0);
-        // The others have refused ticks earlier, or have one full shard, or lack room for a copy.
+        // Prefer nodes that are at least 90% full. The rest may have refused ticks earlier, or
+        // because one shard was full, or for lack of room for a copy.
         let is_nearly_used =
             |status: &Status| status.store.bytes >= status.store_limit_bytes / 10 * 9;
         if full.iter().any(is_nearly_used) {
