@@ -196,14 +196,16 @@ impl Records {
         let (mut result, taken, mut written, mut fields) =
             self.quoted.read_record(held, &mut self.text, &mut self.ends);
         if result == ReadRecordResult::InputEmpty && self.buffer.has_ended() {
-            // An empty input tells the reader that this was all.
+            // An empty input ends the record even within quotation marks, which suits a cut line. Over
+            // several lines, that would hide rows in one field, so only the end of a line is added.
+            let end: &[u8] = if held.trim_ascii_end().contains(&b'\n') { b"\n" } else { b"" };
             let (last, _, more, ends) =
-                self.quoted.read_record(b"", &mut self.text[written..], &mut self.ends[fields..]);
+                self.quoted.read_record(end, &mut self.text[written..], &mut self.ends[fields..]);
             result = last;
             written += more;
             fields += ends;
         }
-        let is_unclosed = taken > CSV_LINE_BYTES_MAX;
+        let is_unclosed = taken > CSV_LINE_BYTES_MAX || self.buffer.has_ended();
         match result {
             ReadRecordResult::InputEmpty if !is_unclosed => return Next::More,
             ReadRecordResult::Record | ReadRecordResult::End => {}
@@ -351,6 +353,14 @@ mod tests {
         let found = records(format!("a\n\"b,{lines}").as_bytes(), CSV_BUFFER_BYTES);
         assert_eq!(found.last().unwrap().1, fields(&["unclosed"]));
         assert_eq!(found.len(), 2);
+    }
+
+    #[test]
+    fn unclosed_quote_near_the_end_hides_no_row() {
+        for input in ["a,\"b\nc,d\n", "a,\"b\nc,d"] {
+            assert_eq!(records(input.as_bytes(), 99), [(1, fields(&["unclosed"]))]);
+        }
+        assert_eq!(records(b"a,\"b\nc\"", 99), [(1, fields(&["a", "b\nc"]))]);
     }
 
     proptest! {
