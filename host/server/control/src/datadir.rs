@@ -35,8 +35,25 @@ const RECOVERED: &str = "lost+found";
 pub struct DataDir {
     path: PathBuf,
     identity: Identity,
-    /// Dropping the file releases the lock.
-    lock: File,
+    lock: LockFile,
+}
+
+/// Unlocks when it is dropped. Closing is not enough while a forked child has the file open.
+#[derive(Debug)]
+struct LockFile {
+    file: File,
+    /// The process that took the lock. A child shares the lock, and must not release it.
+    process: u32,
+}
+
+impl Drop for LockFile {
+    fn drop(&mut self) {
+        if self.process == std::process::id()
+            && let Err(error) = self.file.unlock()
+        {
+            tracing::debug!(%error, "cannot unlock the data directory");
+        }
+    }
 }
 
 /// Recognizes the directory that a process holds.
@@ -183,7 +200,8 @@ impl DataDir {
     /// # Errors
     /// The lock file cannot be accessed.
     pub fn held(&self) -> Result<Held> {
-        let lock = self.lock.metadata().map_err(io_error("access", &self.path.join(LOCK_FILE)))?;
+        let lock = self.lock.file.metadata();
+        let lock = lock.map_err(io_error("access", &self.path.join(LOCK_FILE)))?;
         Ok(Held { path: self.path.clone(), lock: (lock.dev(), lock.ino()) })
     }
 
@@ -298,7 +316,7 @@ fn is_fresh(path: &Path) -> Result<bool> {
     Ok(names.is_empty() || (names.iter().any(|name| name == LOCK_FILE) && names.iter().all(ours)))
 }
 
-fn lock(directory: &Path) -> Result<File> {
+fn lock(directory: &Path) -> Result<LockFile> {
     let path = directory.join(LOCK_FILE);
     let file = OpenOptions::new()
         .read(true)
@@ -309,7 +327,7 @@ fn lock(directory: &Path) -> Result<File> {
         .open(&path)
         .map_err(io_error("open", &path))?;
     match file.try_lock() {
-        Ok(()) => Ok(file),
+        Ok(()) => Ok(LockFile { file, process: std::process::id() }),
         Err(TryLockError::WouldBlock) => Err(DataDirError::InUse(directory.to_owned())),
         Err(TryLockError::Error(error)) => Err(io_error("lock", &path)(error)),
     }

@@ -23,7 +23,25 @@ pub struct Folder {
     is_writable: bool,
     /// The open folder, while it is locked. The folder itself is locked, because another program
     /// could remove a lock file.
-    lock: Mutex<Option<File>>,
+    lock: Mutex<Option<Locked>>,
+}
+
+/// Unlocks when it is dropped. Closing is not enough while a forked child has the folder open.
+#[derive(Debug)]
+struct Locked {
+    folder: File,
+    /// The process that took the lock. A child shares the lock, and must not release it.
+    process: u32,
+}
+
+impl Drop for Locked {
+    fn drop(&mut self) {
+        if self.process == std::process::id()
+            && let Err(error) = self.folder.unlock()
+        {
+            tracing::debug!(%error, "cannot unlock the folder of the journal");
+        }
+    }
 }
 
 impl Folder {
@@ -57,7 +75,7 @@ impl Folder {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             opened => opened?,
         };
-        let held = self.lock.locked().as_ref().map(File::try_clone).transpose()?;
+        let held = self.lock.locked().as_ref().map(|held| held.folder.try_clone()).transpose()?;
         if held.map(|held| held.identity()).transpose()? == Some(folder.identity()?) {
             return Ok(());
         }
@@ -67,7 +85,7 @@ impl Folder {
             Err(error) => tracing::warn!(%error, "cannot lock {}", self.path.display()),
             Ok(()) => {}
         }
-        *self.lock.locked() = Some(folder);
+        *self.lock.locked() = Some(Locked { folder, process: std::process::id() });
         Ok(())
     }
 
