@@ -21,7 +21,7 @@ pub(crate) fn top() -> PathBuf {
 
 /// Installs libzepto with its script, in the target directory because it is large. Tests in
 /// other processes share it, until a file that it is made of changes.
-fn prefix() -> &'static Path {
+pub(crate) fn prefix() -> &'static Path {
     static PREFIX: OnceLock<PathBuf> = OnceLock::new();
     PREFIX.get_or_init(|| {
         let library = binary::built("libzepto.so", "zepto-capi");
@@ -69,14 +69,14 @@ fn plugin() -> String {
     top().join("plugins/migrate-steady/migrate-steady.wasm").display().to_string()
 }
 
-fn program(path: &Path, arguments: &[&str]) -> Process {
+pub(crate) fn program(path: &Path, arguments: &[&str]) -> Process {
     let mut command = Command::new(path);
     command.args(arguments);
     Process::spawn(command)
 }
 
 #[track_caller]
-fn runs(path: &Path, arguments: &[&str]) -> Ended {
+pub(crate) fn runs(path: &Path, arguments: &[&str]) -> Ended {
     program(path, arguments).wait(LONG).code(0)
 }
 

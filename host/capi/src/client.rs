@@ -4,7 +4,7 @@ use crate::error::{Failure, zepto_error};
 use crate::handle::{self, HandleState, Out, call, get, not_in_callback};
 use crate::polled;
 use crate::request::answer_as_json;
-use crate::sigpipe;
+use crate::signals;
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::{zepto_str, zepto_text};
@@ -167,19 +167,20 @@ impl Connect {
 
     fn connect(self) -> Result<zepto_client, Failure> {
         not_in_callback()?;
-        let threads = Builder::new_multi_thread()
+        let mut threads = Builder::new_multi_thread();
+        threads
             .worker_threads(THREADS)
             .thread_name("zepto-client")
-            .on_thread_start(sigpipe::block_in_this_thread)
+            .on_thread_start(signals::set_library_mask)
             .enable_io()
-            .enable_time()
-            .build();
-        let runtime = threads.map_err(|error| Failure::new(ZEPTO_E_IO, error))?;
+            .enable_time();
+        let runtime = signals::blocked(|| threads.build());
+        let runtime = runtime.map_err(|error| Failure::new(ZEPTO_E_IO, error))?;
         let connected = async {
-            let client = Client::connect(self.options, self.within).await?;
+            let client = Client::connect_patiently(self.options, self.within).await?;
             if self.has_ucx { client.over_ucx().await } else { Ok(client) }
         };
-        let client = match runtime.block_on(connected) {
+        let client = match runtime.block_on(signals::blocked_in_polls(connected)) {
             Ok(client) => client,
             Err(error) => {
                 // A slow name lookup may still hold one of its threads.

@@ -35,7 +35,7 @@ mod request;
 pub mod scan;
 pub mod scanner;
 pub mod selection;
-mod sigpipe;
+mod signals;
 mod sized;
 pub mod snapshots;
 pub mod status;

@@ -4,7 +4,7 @@
 use crate::client::{Shared, release};
 use crate::error::Failure;
 use crate::handle::{HandleState, catch_panic, not_in_callback, run_callback};
-use crate::sigpipe;
+use crate::signals;
 use crate::status::*;
 use crate::watch::zepto_drop_fn;
 use core::cell::Cell;
@@ -74,11 +74,13 @@ impl Listener {
         let is_ended = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&is_ended);
         let lent = User(user);
-        let thread = Builder::new().name("zepto-callback".into()).spawn(move || {
-            sigpipe::block_in_this_thread();
+        let listen = move || {
+            signals::set_library_mask();
             IS_LISTENER.set(true);
             run(lent, &|| flag.load(Ordering::Acquire));
-        });
+        };
+        let builder = Builder::new().name("zepto-callback".into());
+        let thread = signals::blocked(|| builder.spawn(listen));
         let thread = thread.map_err(|error| {
             Failure::new(ZEPTO_E_IO, format!("cannot start a thread for the callback: {error}"))
         })?;

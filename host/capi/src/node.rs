@@ -4,7 +4,7 @@ use crate::client::zepto_client;
 use crate::error::{Failure, zepto_error};
 use crate::handle::{HandleState, Out, call, catch_panic, get, not_in_callback};
 use crate::polled::{self, IDLE_PAUSE, Polled};
-use crate::sigpipe;
+use crate::signals;
 use crate::status::*;
 use crate::text::{zepto_str, zepto_text};
 use ::zepto_node::config::Config;
@@ -127,7 +127,7 @@ fn open(toml: &str, polled: bool) -> Result<zepto_node, Failure> {
     config.check().map_err(Failure::invalid)?;
     let others = config.cores.as_ref().map(CoreSet::beside).transpose();
     let runtime = runtime_on(others.map_err(Failure::invalid)?)?;
-    // The node's threads inherit the cores of the thread that starts it.
+    // The node's threads inherit the cores and the signal mask of the thread that starts it.
     let started = runtime.block_on(runtime.spawn(Node::start(config)));
     let running = match started.unwrap_or_else(|error| resume_unwind(error.into_panic())) {
         Ok(running) => running,
@@ -155,12 +155,13 @@ fn runtime_on(cores: Option<CoreSet>) -> Result<Runtime, Failure> {
         threads.worker_threads(cores.count().min(available_parallelism().map_or(1, usize::from)));
     }
     threads.thread_name("zepto-node").on_thread_start(move || {
-        sigpipe::block_in_this_thread();
+        signals::set_library_mask();
         if let Some(Err(error)) = cores.as_ref().map(CoreSet::enter) {
             tracing::warn!(%error, "a thread of the node may run on the core of a shard");
         }
     });
-    threads.enable_io().enable_time().build().map_err(|error| Failure::new(ZEPTO_E_IO, error))
+    threads.enable_io().enable_time();
+    signals::blocked(|| threads.build()).map_err(|error| Failure::new(ZEPTO_E_IO, error))
 }
 
 /// Stops a node that has failed: it was declared dead while it was suspended, or lost its log.

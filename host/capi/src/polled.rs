@@ -5,6 +5,7 @@
 
 use crate::error::Failure;
 use crate::handle::HandleState;
+use crate::signals;
 use crate::status::*;
 use ::zepto_node::Round;
 use core::cell::RefCell;
@@ -82,7 +83,8 @@ impl Polled {
     /// another thread claims the node.
     fn poll_for(self: Arc<Self>, thread: usize) -> SyncSender<()> {
         let (waiting, ended) = sync_channel(0);
-        self.runtime.clone().spawn_blocking(move || {
+        let runtime = self.runtime.clone();
+        let poll = move || {
             let mut pause = IDLE_PAUSE;
             while ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout)
                 && self.belongs_to(thread)
@@ -90,7 +92,8 @@ impl Polled {
             {
                 pause = if work == 0 { IDLE_PAUSE } else { Duration::ZERO };
             }
-        });
+        };
+        signals::blocked(|| drop(runtime.spawn_blocking(poll)));
         waiting
     }
 }

@@ -119,6 +119,21 @@ impl Client {
         Ok(client)
     }
 
+    /// As [`Self::connect`], but tries again while the seeds are starting or do not listen yet.
+    ///
+    /// # Errors
+    /// That of the last attempt.
+    pub async fn connect_patiently(
+        options: ClientOptions,
+        deadline: Duration,
+    ) -> Result<Self, ClientError> {
+        let until = Instant::now() + deadline.min(TIMEOUT_MAX);
+        // Each attempt has a new client, which compares the clusters of the seeds again.
+        let connect =
+            || Self::connect(options.clone(), until.saturating_duration_since(Instant::now()));
+        Self::direct(options.clone()).patient().repeat(until, connect).await
+    }
+
     /// A client that asks only the seeds, and connects with its first call. It works with a node
     /// that has lost its cluster, so it is the client for operators. It does not follow the
     /// placement: its [`view`](Self::view) stays empty, and its producers refuse every tick.
