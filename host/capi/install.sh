@@ -43,8 +43,22 @@ install -m 755 "$from/libzepto.so" "$lib/libzepto.so.$version"
 ln -sf "libzepto.so.$version" "$lib/libzepto.so.1"
 ln -sf libzepto.so.1 "$lib/libzepto.so"
 host/symbols.sh "$lib/libzepto.so.$version"
-install -m 644 "$from/libzepto.a" "$lib/"
-objcopy --strip-debug "$lib/libzepto.a"
+
+# The archive becomes one object that exports only the interface, so that it cannot replace a
+# library of the program, such as zstd. Sections stay separate for the program's --gc-sections.
+# COMDAT groups are dissolved, or a linker could drop ours for those of another Rust library.
+# LLVM's bitcode and address tables describe the old objects, and would mislead a linker.
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+sed 's/^/--undefined=/' host/capi/symbols.txt >"$work/roots"
+ld.bfd --relocatable --strip-debug --gc-sections --unique --force-group-allocation \
+    "@$work/roots" "$from/libzepto.a" -o "$work/all.o"
+objcopy --wildcard --keep-global-symbol='zepto_*' --remove-section='.llvm*' \
+    "$work/all.o" "$work/zepto.o"
+rm -f "$lib/libzepto.a"
+ar rcsD "$lib/libzepto.a" "$work/zepto.o"
+chmod 644 "$lib/libzepto.a"
+
 install -m 644 include/zepto.h include/zepto.hpp include/zepto_plugin.h "$into/include/"
 fill() {
     sed -e "s|@PREFIX@|$prefix|g" -e "s|@LIBDIR@|$libdir|g" -e "s|@VERSION@|$version|g" \
