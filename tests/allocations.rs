@@ -21,6 +21,8 @@ use zepto_core::slot::{Control, slot_of};
 use zepto_core::time::Nanos;
 use zepto_core::{Incarnation, Kind, NodeId, ProducerId, Tick};
 use zepto_journal::{Folder, Format, Found, Journal, Parts, Recovered, Setup, Writer};
+use zepto_market::word::{self, mark, side};
+use zepto_market::{Arrival, Follower};
 use zepto_protocol::lane::{accept_lane, open_rpc_lane};
 use zepto_rpc::{
     ClusterSecret, Config, Handler, HandlerError, Hello, HelloRefusal, Identity, OfferedLane,
@@ -234,6 +236,29 @@ fn replicated_batches_allocate_nothing() {
     assert_eq!([allocations(shared_lane, None), allocations(tcp_lane, None)], [0, 0]);
     let journals = tempfile::tempdir().expect("a folder");
     assert_eq!(allocations(shared_lane, Some(journals.path())), 0);
+}
+
+#[test]
+fn warm_book_allocates_nothing() {
+    let _alone = ALONE.lock();
+    let event = |row: u64| {
+        let random = zepto_core::hash::mix(row);
+        let (kind, action) = match row {
+            0 => (Kind::CLEAR, mark::RESET),
+            _ if random & 1 == 0 => (Kind::OTHER, mark::ADD),
+            _ => (Kind::OTHER, mark::CANCEL),
+        };
+        let user = [0, word::of(action, side::BUY, 1 + (random >> 8) % 3_000)];
+        Tick { kind, price: (random >> 52) as i64, size: 1, user, ..Tick::default() }
+    };
+    let mut book = Follower::default();
+    let mut allocations_of_a_day = || {
+        let region = Region::new(ALLOCATOR);
+        (0..20_000).for_each(|row| assert_eq!(book.add(&event(row)), Ok(Arrival::InOrder)));
+        region.change().allocations + region.change().reallocations
+    };
+    let days = [(); 4].map(|()| allocations_of_a_day());
+    assert_eq!(days[2..], [0, 0]);
 }
 
 #[test]

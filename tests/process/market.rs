@@ -1,5 +1,6 @@
 //! Books, quotes, their bars, the last ticks and replays, as an analyst asks for them.
 
+mod live;
 mod sources;
 
 use crate::lanes::connect;

@@ -3,10 +3,11 @@
 use core::time::Duration;
 
 use clap::Args;
-use zepto_client::Client;
+use tokio::sync::Notify;
 use zepto_client::market::Speed;
 use zepto_client::query::Series;
 use zepto_client::scan::{Selection, TimeRange};
+use zepto_client::{Client, Subscriber, SubscriberOptions};
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::signal::Signals;
@@ -16,6 +17,7 @@ use crate::gaps::GapArgs;
 use crate::printer::{TickPrinter, print};
 use crate::selection::{KindArgs, SelectionArgs, with_help};
 use crate::star::StarArgs;
+use crate::watch::{self, Printing};
 
 /// Print stored ticks of many symbols, merged by time
 #[derive(Args, Clone, Debug)]
@@ -23,6 +25,7 @@ use crate::star::StarArgs;
 Examples:
   zepto-host replay spot:BTCUSDT spot:ETHUSDT --kinds trade --speed 10
   zepto-host replay 'spot:*' --from 2024-08-08T23:55 --to 2024-08-09 --csv | ./backtest
+  zepto-host replay 'spot:*' --from 2024-08-09 --follow
 
 Equal times are in the order of the symbols' names, so each run prints the same. The output is that
 of `watch`. For a file, `export --order time` is faster.")]
@@ -40,6 +43,9 @@ pub struct ReplayArgs {
     /// Keep the pauses between the ticks, so many times as fast [default: no pauses]
     #[arg(long, value_name = "FACTOR")]
     pub speed: Option<Speed>,
+    /// After the stored ticks, print all others as they arrive, until Ctrl-C
+    #[arg(long, conflicts_with = "to")]
+    pub follow: bool,
     /// The table and the event times
     #[command(flatten)]
     pub selection: SelectionArgs,
@@ -73,18 +79,27 @@ pub async fn run(args: ReplayArgs) -> Result<(), Failure> {
     let cluster = &args.cluster;
     let doing = args.cluster.doing("replay");
     let client = cluster.connect("replay", &doing, &mut signals).await?.within(args.timeout);
-    signals.unless_interrupted(replay(&args, &client, times)).await?
+    match signals.unless_interrupted(replay(&args, &client, times)).await {
+        Err(Failure::Interrupted) if args.follow => Ok(()),
+        end => end?,
+    }
 }
 
 async fn replay(args: &ReplayArgs, client: &Client, times: TimeRange) -> Result<(), Failure> {
     let cluster = &args.cluster;
     let table = args.selection.table();
     let parts = cluster.explain("replay", args.star.resolve(client, table, &args.symbols).await)?;
+    if args.follow && parts.len() > 1 {
+        eprintln!("zepto-host: warning: only a prefix that stands alone covers later symbols");
+    }
     let symbols = cluster.explain("replay", client.join_symbols(parts).await)?;
     let series = Series::only(table, core::slice::from_ref(&symbols));
     let kinds = args.kinds.selected();
     let selection = Selection { table, times, kinds, ..Selection::of(symbols) };
     let work = async {
+        if args.follow {
+            return follow(args, client, selection).await;
+        }
         let mut replay = cluster.explain("replay", client.replay(selection).await)?;
         if let Some(speed) = args.speed {
             replay = replay.at_speed(speed);
@@ -107,4 +122,19 @@ async fn replay(args: &ReplayArgs, client: &Client, times: TimeRange) -> Result<
         Ok(())
     };
     args.gaps.check(client, series.as_ref(), &cluster.doing("replay"), "replay", work).await
+}
+
+async fn follow(args: &ReplayArgs, client: &Client, selection: Selection) -> Result<(), Failure> {
+    let ReplayArgs { csv, limit, gaps, ref cluster, speed, .. } = *args;
+    let Selection { table, symbols, times, kinds, .. } = selection;
+    let options = SubscriberOptions {
+        table,
+        kinds,
+        from_ns: Some(times.from_ns),
+        ..SubscriberOptions::of(symbols)
+    };
+    let subscriber = cluster.explain("replay", client.replay_and_follow(options).await)?;
+    let subscribers = vec![speed.into_iter().fold(subscriber, Subscriber::at_speed)];
+    let printing = Printing { command: "replay", csv, limit, gaps, cluster };
+    watch::show(&printing, client, subscribers, args.selection.zone(), None, &Notify::new()).await
 }

@@ -17,5 +17,9 @@ pub fn run(input: &[u8]) {
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    vec![b"zepto1.7.9cbd437453088a25.c.2.3.1.5.3.ff.9efa05767f7d280c\n".to_vec()]
+    vec![
+        b"zepto1.7.9cbd437453088a25.c.2.3.1.5.3.ff.9efa05767f7d280c\n".to_vec(),
+        b"zepto2.7.9cbd437453088a25.c.2.4.2.2.6.9.5.a.5.3.8.1.2.3.1.5.3.ff.64216fe90d0cf594"
+            .to_vec(),
+    ]
 }

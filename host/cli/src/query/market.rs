@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 use zepto_client::Client;
 use zepto_client::market::{
-    BarOptions, BookError, BookKind, Fill, Level, MarketError, QuoteOptions, QuotePrice,
+    BarOptions, Book, BookError, BookKind, Fill, Level, MarketError, QuoteOptions, QuotePrice,
 };
 use zepto_client::query::{KindSet, Series};
 use zepto_console::failure::Failure;
@@ -66,13 +66,19 @@ pub enum FillName {
     Empty,
 }
 
-impl MarketArgs {
-    pub(super) fn kind(&self) -> Option<BookKind> {
-        self.book.map(|name| match name {
+impl From<BookName> for BookKind {
+    fn from(name: BookName) -> Self {
+        match name {
             BookName::Top => BookKind::Top,
             BookName::Levels => BookKind::Levels,
             BookName::Orders => BookKind::Orders,
-        })
+        }
+    }
+}
+
+impl MarketArgs {
+    pub(super) fn kind(&self) -> Option<BookKind> {
+        self.book.map(Into::into)
     }
 
     pub(super) fn bars(&self, limit: u64) -> BarOptions {
@@ -207,31 +213,41 @@ pub(super) async fn book(args: &QueryArgs, client: &Client, series: Series) -> R
         eprintln!("zepto-host: the book is empty; if it should not be, check --to and --book");
     }
     let depth = args.market.depth.map_or(usize::MAX, |depth| depth as usize);
-    let [bids, asks] = [book.bids().take(depth).collect(), Vec::from_iter(book.asks().take(depth))];
-    if args.cluster.json {
-        let object = json!({
-            "symbol": series.symbol,
-            "time_ns": book.changed_ns(),
-            "has_beginning": book.has_beginning(),
-            "bids": Value::from_iter(bids.iter().map(level_json)),
-            "asks": Value::from_iter(asks.iter().map(level_json)),
-        });
-        return format::print(&format!("{object}\n"));
-    }
-    let sides = [("bid", bids), ("ask", asks)].into_iter();
-    let rows = sides.flat_map(|(side, all)| (1u64..).zip(all).map(move |(at, it)| (side, at, it)));
-    if args.csv {
-        return format::print(&csv::book(rows));
-    }
-    let table = Table::of(rows)
+    format::print(&if args.cluster.json {
+        format!("{}\n", book_json(&series.symbol, &book, depth))
+    } else if args.csv {
+        csv::book(book_rows(&book, depth))
+    } else {
+        book_table(&book, depth)
+    })
+}
+
+pub(crate) fn book_json(symbol: &str, book: &Book, depth: usize) -> Value {
+    json!({
+        "symbol": symbol,
+        "time_ns": book.changed_ns(),
+        "has_beginning": book.has_beginning(),
+        "bids": Value::from_iter(book.bids().take(depth).map(level_json)),
+        "asks": Value::from_iter(book.asks().take(depth).map(level_json)),
+    })
+}
+
+/// Each level with its side, and its rank there from 1 on.
+fn book_rows(book: &Book, depth: usize) -> impl Iterator<Item = (&'static str, u64, Level)> {
+    let bids = (1..).zip(book.bids().take(depth)).map(|(rank, level)| ("bid", rank, level));
+    bids.chain((1..).zip(book.asks().take(depth)).map(|(rank, level)| ("ask", rank, level)))
+}
+
+pub(crate) fn book_table(book: &Book, depth: usize) -> String {
+    Table::of(book_rows(book, depth))
         .left("SIDE", |(side, ..)| *side)
         .right("LEVEL", |(_, at, _)| *at)
         .right("PRICE", |(.., level)| price(Some(level.price)))
         .right("SIZE", |(.., level)| size(level.size))
-        .right("ORDERS", |(.., level)| or_dash(level.orders));
-    format::print(&table.text())
+        .right("ORDERS", |(.., level)| or_dash(level.orders))
+        .text()
 }
 
-fn level_json(level: &Level) -> Value {
+fn level_json(level: Level) -> Value {
     json!({"price_1e9": level.price, "size_1e9": number(level.size), "orders": level.orders})
 }

@@ -5,7 +5,7 @@
 //! printed page by page, so `--limit` bounds its length, not memory.
 
 mod csv;
-mod market;
+pub(crate) mod market;
 pub(crate) mod show;
 mod summary;
 mod trades;

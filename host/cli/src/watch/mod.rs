@@ -1,5 +1,6 @@
 //! `zepto-host watch`: prints the ticks of subscriptions as they arrive, and their events.
 
+mod books;
 mod missed;
 mod position_file;
 
@@ -21,6 +22,7 @@ use zepto_console::signal::Signals;
 use crate::cluster::ClusterArgs;
 use crate::gaps::GapArgs;
 use crate::printer::{TickPrinter, print};
+use crate::query::market::BookName;
 use crate::selection::KindArgs;
 use crate::star::StarArgs;
 use crate::ucx::TransportArgs;
@@ -39,6 +41,7 @@ Examples:
   zepto-host watch spot:BTCUSDT spot:ETHUSDT --kinds trade
   zepto-host watch 'spot:*' --from 2024-08-08T23:55:00Z --json --limit 1000
   zepto-host watch 'spot:*' --csv --position-file spot.position >> spot.csv
+  zepto-host watch spot:BTCUSDT --book --depth 5
 
 A prefix also covers symbols that appear later. --json prints a line for each tick, and --csv a
 header and such lines, both as `export` writes them. Events, such as ticks that were lost or a node
@@ -63,13 +66,20 @@ pub struct WatchArgs {
     /// [default: UTC]
     #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
     pub timezone: Option<TimeZone>,
-    /// End after this many ticks
+    /// End after this many ticks, or books
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
     /// Save in this file how far the output is, and continue from there. After a crash, output that
     /// is appended to a file is cut back to that position; a pipe gets the last ticks again
     #[arg(long, value_name = "FILE")]
     pub position_file: Option<PathBuf>,
+    /// Print the books instead, after each change. Say what they are built from where the ticks do
+    /// not
+    #[arg(long, value_enum, value_name = "TICKS", conflicts_with_all = ["csv", "from", "kinds", "position_file"])]
+    pub book: Option<Option<BookName>>,
+    /// Maximum number of levels on each side of a book [default: 10]
+    #[arg(long, value_name = "N", requires = "book", value_parser = clap::value_parser!(u32).range(1..))]
+    pub depth: Option<u32>,
     /// Print CSV
     #[arg(long, conflicts_with = "json")]
     pub csv: bool,
@@ -133,6 +143,11 @@ async fn watch(
     let selected =
         args.cluster.explain("watch", args.star.resolve(client, table, &args.symbols).await)?;
     let series = Series::only(table, &selected);
+    let doing = args.cluster.doing("watch");
+    if args.book.is_some() {
+        let shown = books::watch(args, client, selected, &zone);
+        return args.gaps.check(client, series.as_ref(), &doing, "book", shown).await;
+    }
     let options = selected.into_iter().map(|symbols| {
         let all = SubscriberOptions::of(symbols);
         SubscriberOptions { table, kinds, from_ns, issues_symbols: false, ..all }
@@ -149,12 +164,37 @@ async fn watch(
         }
         opened => args.cluster.explain("watch", opened)?,
     };
-    let shown = show(args, client, subscribers, zone, file, stop);
+    let printing = Printing {
+        command: "watch",
+        csv: args.csv,
+        limit: args.limit,
+        gaps: args.gaps,
+        cluster: &args.cluster,
+    };
+    let shown = show(&printing, client, subscribers, zone, file, stop);
     if from_ns.is_none() {
         return shown.await;
     }
-    let doing = args.cluster.doing("watch");
     args.gaps.check(client, series.as_ref(), &doing, "output", shown).await
+}
+
+/// How a command prints the ticks of its subscribers.
+pub(crate) struct Printing<'a> {
+    /// The name of the command, for errors.
+    pub command: &'static str,
+    pub csv: bool,
+    pub limit: Option<u64>,
+    pub gaps: GapArgs,
+    pub cluster: &'a ClusterArgs,
+}
+
+/// The next event, and the index of its subscriber.
+async fn next_of_any(subscribers: &mut [Subscriber]) -> (Event, usize) {
+    // Rotate the subscribers, so that a busy one does not starve the others.
+    subscribers.rotate_left(1);
+    let next = subscribers.iter_mut().map(|subscriber| Box::pin(subscriber.next()));
+    let (event, index, _) = select_all(next).await;
+    (event, index)
 }
 
 /// The batch of ticks in which `--limit` was reached. The saved position must not skip its rest.
@@ -166,8 +206,8 @@ struct LastBatch {
 }
 
 /// Prints ticks and events up to the limit, or until `stop`.
-async fn show(
-    args: &WatchArgs,
+pub(crate) async fn show(
+    args: &Printing<'_>,
     client: &Client,
     mut subscribers: Vec<Subscriber>,
     zone: TimeZone,
@@ -190,11 +230,8 @@ async fn show(
         if save_at.take_if(|at| *at <= Instant::now()).is_some() {
             save(&subscribers)?;
         }
-        // Rotate the subscribers, so that a busy one does not starve the others.
-        subscribers.rotate_left(1);
-        let next = subscribers.iter_mut().map(|subscriber| Box::pin(subscriber.next()));
-        let (event, index, _) = tokio::select! {
-            next = select_all(next) => next,
+        let (event, index) = tokio::select! {
+            next = next_of_any(&mut subscribers) => next,
             () = missed.end_period() => continue,
             () = sleep_until(save_at.unwrap_or_else(Instant::now)), if save_at.is_some() => {
                 continue;
@@ -207,7 +244,7 @@ async fn show(
                 let ticks = subscribers[index].ticks();
                 let ticks = &ticks[..left.min(ticks.len() as u64) as usize];
                 let ids = ticks.iter().map(|tick| tick.symbol);
-                args.cluster.explain("watch", printer.learn_names(client, ids).await)?;
+                args.cluster.explain(args.command, printer.learn_names(client, ids).await)?;
                 print(printer.text(ticks)).await?;
                 left -= ticks.len() as u64;
                 last_batch =
@@ -218,17 +255,17 @@ async fn show(
             // No position is saved behind the gap, so the next run meets it again.
             Event::Gap(gap) if args.gaps.fail_on_loss => {
                 return Err(Failure::failed(
-                    &args.cluster.doing("watch"),
+                    &args.cluster.doing(args.command),
                     gap.describe(&printer.names),
                 ));
             }
             Event::Denied(why) => {
                 save(&subscribers)?;
-                return args.cluster.explain("watch", Err(ClientError::Denied(why)));
+                return args.cluster.explain(args.command, Err(ClientError::Denied(why)));
             }
             Event::Failed(why) => {
                 save(&subscribers)?;
-                return Err(Failure::failed(&args.cluster.doing("watch"), why));
+                return Err(Failure::failed(&args.cluster.doing(args.command), why));
             }
             Event::Gap(gap) if missed.shows(&gap) => {
                 // The warning is printed even if the name of the symbol cannot be found.

@@ -41,7 +41,7 @@ impl Length {
     }
 }
 
-pub(super) struct PositionFile {
+pub(crate) struct PositionFile {
     path: PathBuf,
     /// What the last run has saved; empty for the first one.
     pub positions: Vec<Position>,

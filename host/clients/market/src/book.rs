@@ -1,7 +1,7 @@
 //! The book of one symbol, and what each tick does to it.
 
 use crate::change::{Action, Change, Side};
-use crate::levels::{Level, Levels};
+use crate::levels::{Level, Levels, clear_map};
 use crate::word::order_id;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -224,7 +224,11 @@ impl Book {
         // Unless the caller chose a kind of book, a clear also resets the inferred kind.
         let kept = self.prices.filter(|_| self.wanted.is_some());
         let prices = said.filter(|kind| *kind != BookKind::Orders).or(kept);
-        *self = Self { is_known: [true; 2], prices, ..Self::new(self.wanted) };
+        let mut sides = core::mem::take(&mut self.sides);
+        let mut orders = core::mem::take(&mut self.orders);
+        sides.iter_mut().for_each(Levels::clear);
+        clear_map(&mut orders);
+        *self = Self { is_known: [true; 2], prices, sides, orders, ..Self::new(self.wanted) };
     }
 
     #[inline]

@@ -97,7 +97,7 @@ impl Builder {
     }
 
     /// Applies the snapshots up to a time, if there is one.
-    fn release(
+    pub(crate) fn release(
         &mut self,
         last_ns: Option<u64>,
         changed: &mut impl FnMut(&Book),
@@ -110,7 +110,7 @@ impl Builder {
     }
 
     #[inline]
-    fn apply(
+    pub(crate) fn apply(
         &mut self,
         time_ns: u64,
         tick: &Tick,

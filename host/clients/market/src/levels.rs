@@ -1,9 +1,9 @@
 //! The levels of one side of a book.
 
+use crate::prices::Prices;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
-use std::collections::BTreeSet;
 
 /// A price, and what is offered there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,17 +23,17 @@ struct Offered {
     orders: u64,
 }
 
-/// The levels in a hash map, and their order in a tree. Most ticks only change the size of a level,
-/// and so need no search in the tree.
+/// The levels in a hash map, and their order in a set. Most ticks only change the size of a level,
+/// and so need no search in the set.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Levels {
     offered: HashMap<i64, Offered, FixedState>,
-    prices: BTreeSet<i64>,
+    prices: Prices,
 }
 
 impl Levels {
     pub fn len(&self) -> usize {
-        self.prices.len()
+        self.offered.len()
     }
 
     /// The lowest first.
@@ -58,8 +58,9 @@ impl Levels {
 
     #[inline]
     pub fn clear(&mut self) {
-        if !self.prices.is_empty() {
-            *self = Self::default();
+        if !self.offered.is_empty() {
+            clear_map(&mut self.offered);
+            self.prices.clear();
         }
     }
 
@@ -71,7 +72,7 @@ impl Levels {
 
     pub fn remove(&mut self, price: i64) {
         self.offered.remove(&price);
-        self.prices.remove(&price);
+        self.prices.remove(price);
     }
 
     #[inline(always)]
@@ -102,5 +103,16 @@ impl Levels {
                 place.insert(Offered::default())
             }
         }
+    }
+}
+
+/// Empties a map and keeps its memory. Clearing takes time for all of the capacity, so a large map
+/// that is mostly unused is given up.
+pub(crate) fn clear_map<K, V>(map: &mut HashMap<K, V, FixedState>) {
+    const UNUSED_PER_ENTRY_MAX: usize = 1 << 14;
+    if (1..map.capacity() / UNUSED_PER_ENTRY_MAX).contains(&map.len()) {
+        *map = HashMap::default();
+    } else {
+        map.clear();
     }
 }

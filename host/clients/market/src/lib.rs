@@ -3,6 +3,7 @@
 //! * [`word`] has the fields in which a tick says what it is.
 //! * A [`Builder`] takes ticks in the order of a scan, and keeps their [`Book`].
 //! * A [`Join`] does the same, and gives each trade its quotes.
+//! * A [`Follower`] continues a book with ticks as they arrive.
 //! * An [`Overlay`] tells whether the ticks of two sources fit together.
 //!
 //! Architecture invariant: the crate does no I/O.
@@ -11,15 +12,18 @@
 mod book;
 mod builder;
 mod change;
+mod follower;
 mod holes;
 mod join;
 mod levels;
 mod overlay;
+mod prices;
 pub mod word;
 
 pub use book::{Book, BookError, BookKind, Quote};
 pub use builder::Builder;
 pub use change::{SnapshotCount, effective_ns, is_of_snapshot};
+pub use follower::{Arrival, Follower};
 pub use holes::Hole;
 pub use join::{Join, JoinOptions, TradePage};
 pub use levels::Level;

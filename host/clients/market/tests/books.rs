@@ -5,8 +5,8 @@ use proptest::prelude::*;
 use std::collections::BTreeMap;
 use zepto_abi::{Kind, Tick};
 use zepto_market::word::{self, mark};
+use zepto_market::{Arrival, Follower, Hole, SnapshotCount, TradePage};
 use zepto_market::{Book, BookError, BookKind, Builder, Join, JoinOptions, Level, Quote};
-use zepto_market::{Hole, SnapshotCount, TradePage};
 use zepto_store::query::{KindSet, NO_PRICE, TimeRange};
 
 type Sides = [Vec<Level>; 2];
@@ -48,6 +48,15 @@ fn build(kind: Option<BookKind>, ticks: &[Tick]) -> Result<(Book, Vec<(u64, Side
     let mut note = |book: &Book| all.push((book.quote().time_ns, sides(book)));
     ticks.iter().try_for_each(|tick| builder.add(tick, &mut note))?;
     Ok((builder.end(u64::MAX, &mut note)?, all))
+}
+
+/// A follower of ticks that have their sequences.
+fn follower_of(kind: BookKind, ticks: &[Tick]) -> Follower {
+    let mut ticks = ticks.to_vec();
+    ticks.sort_by_key(|tick| tick.event_time_ns);
+    let mut builder = Builder::new(Some(kind));
+    ticks.iter().try_for_each(|tick| builder.add(tick, &mut |_| ())).expect("a book");
+    Follower::after(builder).expect("a book")
 }
 
 fn model(kind: BookKind, ticks: &[Tick]) -> Sides {
@@ -121,6 +130,48 @@ proptest! {
                 prop_assert_eq!(built.unwrap_or_default(), model(kind, &ticks[..until]));
             }
         }
+    }
+
+    #[test]
+    fn follower_equals_the_builder_or_reports_a_late_tick(
+        mut ticks in ticks(80),
+        changes in prop::collection::vec((0..6u8, 0..3u64, 0..3u64), 80),
+    ) {
+        for (sequence, (tick, (what, early, delay))) in (1..).zip(ticks.iter_mut().zip(changes)) {
+            let time = tick.event_time_ns;
+            if what == 0 {
+                *tick = order(time, *b"RN", 0, 0, 0);
+            }
+            tick.sequence = sequence;
+            tick.receive_time_ns = time + delay;
+            tick.flags |= if what < 3 { 32 } else { 0 };
+            tick.event_time_ns = time.saturating_sub(if what < 4 { early } else { 0 });
+        }
+        for kind in [BookKind::Top, BookKind::Levels, BookKind::Orders] {
+            let mut live = follower_of(kind, &[]);
+            for (at, tick) in ticks.iter().enumerate() {
+                if live.add(tick).unwrap() == Arrival::Late {
+                    live = follower_of(kind, &ticks[..=at]);
+                }
+                let (stored, _) = build(Some(kind), &ticks[..=at]).unwrap();
+                prop_assert_eq!(sides(live.book()), sides(&stored));
+                prop_assert_eq!(live.book().has_beginning(), stored.has_beginning());
+            }
+        }
+    }
+
+    #[test]
+    fn deep_book_follows_ascending_times_without_a_late_tick(
+        rows in prop::collection::vec((0..700i64, 0..3u64), 0..1500),
+        emptied in 0..700i64,
+    ) {
+        let rows = (0..).zip(rows.into_iter().chain((emptied / 2..emptied).map(|at| (at, 0))));
+        let ticks = Vec::from_iter(rows.map(|(time, row)| price(time, Kind::BID, row.0, row.1)));
+        let mut live = follower_of(BookKind::Levels, &[]);
+        prop_assert!(ticks.iter().all(|tick| live.add(tick) == Ok(Arrival::InOrder)));
+        let last_sizes = BTreeMap::from_iter(ticks.iter().map(|it| (it.price, it.size.into())));
+        let levels = last_sizes.into_iter().rev().filter(|(_, size)| *size > 0u128);
+        prop_assert!(live.book().bids().map(|it| (it.price, it.size)).eq(levels));
     }
 
     #[test]

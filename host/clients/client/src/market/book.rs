@@ -1,13 +1,15 @@
 //! The book at a time, and the search for the first tick that it needs.
 
+use super::live::StoredBook;
 use super::{Book, BookKind, MarketError};
 use crate::connection::ask::{answer, if_supported};
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Scan, Selection, TimeRange};
+use crate::subscriber::Position;
 use crate::{Client, ClientError, Kind, Tick};
 use core::ops::RangeTo;
 use zepto_cluster::topology::deletions::Deletion;
-use zepto_market::{Builder, Hole, SnapshotCount, effective_ns, is_of_snapshot};
+use zepto_market::{Builder, Follower, Hole, SnapshotCount, effective_ns, is_of_snapshot};
 use zepto_protocol::message::{Request, Response};
 
 impl Client {
@@ -25,6 +27,20 @@ impl Client {
         self.bounded_book(series.into(), before, kind, usize::MAX).await
     }
 
+    /// As [`Self::book`], with the [position](Scan::position) after the ticks of the book.
+    ///
+    /// # Errors
+    /// As for [`Self::book`].
+    pub async fn book_with_position(
+        &self,
+        series: impl Into<Series>,
+        before: RangeTo<u64>,
+        kind: Option<BookKind>,
+    ) -> Result<(Book, Position), MarketError> {
+        let (book, scan) = self.read_book(&series.into(), before, kind, usize::MAX).await?;
+        Ok((book, scan.position()))
+    }
+
     /// As [`Self::book`], with bounded memory: it fails once the book has more orders and levels
     /// than `most`.
     #[doc(hidden)]
@@ -32,25 +48,55 @@ impl Client {
         &self,
         series: Series,
         before: RangeTo<u64>,
-        mut kind: Option<BookKind>,
+        kind: Option<BookKind>,
         most: usize,
     ) -> Result<Book, MarketError> {
+        Ok(self.read_book(&series, before, kind, most).await?.0)
+    }
+
+    /// The book of all stored ticks; `None` if the owner has not reached the log's `index` or the
+    /// sequence `end`.
+    pub(crate) async fn stored_book(
+        &self,
+        series: &Series,
+        chosen: Option<BookKind>,
+        index: u64,
+        end: u64,
+    ) -> Result<Option<StoredBook>, ClientError> {
+        let mut kind = chosen;
+        let moment = TimeRange { from_ns: TimeRange::NO_END, to_ns: TimeRange::NO_END };
+        let (mut scan, holes) = self.scan_book(series, KindSet::NONE, moment, &mut kind).await?;
+        let (cut, _) = scan.part_of(None)?;
+        let reached = cut.ends.first().map_or(0, |end| end.sequence);
+        let awaited = if kind == chosen { KindSet::NONE } else { BookKind::changes(chosen) };
+        // The first tick of the chosen kind may have come between the choice and the cut.
+        let search = Search { client: self, series };
+        let is_choice_old =
+            kind != chosen && search.last(awaited, TimeRange::NO_END).await?.is_some();
+        if cut.index < index || reached < end || is_choice_old {
+            return Ok(None);
+        }
+        let follower =
+            match build(&mut scan, Builder::new(kind).with_holes(holes), usize::MAX).await {
+                Ok(builder) => Follower::after(builder),
+                Err(MarketError::Book(why)) => Err(why),
+                Err(MarketError::Client(error)) => return Err(error),
+            };
+        Ok(Some(StoredBook { name: series.symbol.clone(), follower, end: reached, awaited }))
+    }
+
+    async fn read_book(
+        &self,
+        series: &Series,
+        before: RangeTo<u64>,
+        mut kind: Option<BookKind>,
+        most: usize,
+    ) -> Result<(Book, Scan), MarketError> {
         let times = time_range(before);
         let moment = TimeRange { from_ns: before.end, to_ns: before.end };
-        let (mut scan, holes) = self.scan_book(&series, KindSet::NONE, moment, &mut kind).await?;
-        let mut builder = Builder::new(kind).with_holes(holes);
-        while let Some(block) = scan.next_block().await? {
-            block.ticks().try_for_each(|(_, tick)| builder.add(&tick, &mut |_| ()))?;
-            block.recycle();
-            if builder.entries() > most {
-                let most = zepto_core::text::count(most as u64);
-                let text = format!(
-                    "the book has over {most} orders and levels; use `zepto-host query book`"
-                );
-                return Err(ClientError::Failed(text).into());
-            }
-        }
-        Ok(builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?)
+        let (mut scan, holes) = self.scan_book(series, KindSet::NONE, moment, &mut kind).await?;
+        let builder = build(&mut scan, Builder::new(kind).with_holes(holes), most).await?;
+        Ok((builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?, scan))
     }
 
     /// Scans the ticks needed to build the book throughout a time range, plus ticks of the kinds in
@@ -71,7 +117,7 @@ impl Client {
             *kind = None;
         }
         let from_ns = search.first_ns(from_ns, *kind).await?;
-        let kinds = BookKind::changes(*kind).union(KindSet::of(Kind::CLEAR));
+        let kinds = book_kinds(*kind);
         let selection = search.selection(kinds.union(more), TimeRange { from_ns, to_ns });
         let scan = self.uncounted_scan(None, selection).await?;
         let mut holes = self.holes(series, &scan).await?;
@@ -112,6 +158,26 @@ impl Client {
         };
         answer!(response, Response::DeletionsAfter(all) => all.iter().filter_map(hole).collect())
     }
+}
+
+/// The kinds of the ticks that change such a book, or any book.
+pub(crate) fn book_kinds(kind: Option<BookKind>) -> KindSet {
+    BookKind::changes(kind).union(KindSet::of(Kind::CLEAR))
+}
+
+/// Gives a builder all ticks of a scan. Fails once it has more orders and levels than `most`.
+async fn build(scan: &mut Scan, mut builder: Builder, most: usize) -> Result<Builder, MarketError> {
+    while let Some(block) = scan.next_block().await? {
+        block.ticks().try_for_each(|(_, tick)| builder.add(&tick, &mut |_| ()))?;
+        block.recycle();
+        if builder.entries() > most {
+            let most = zepto_core::text::count(most as u64);
+            let text =
+                format!("the book has over {most} orders and levels; use `zepto-host query book`");
+            return Err(ClientError::Failed(text).into());
+        }
+    }
+    Ok(builder)
 }
 
 /// Finds the time from which ticks must be read to build a book. Starting too early gives the same

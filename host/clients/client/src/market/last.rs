@@ -40,7 +40,7 @@ impl Client {
     ) -> Result<Vec<Tick>, ClientError> {
         let kinds = kinds.unwrap_or(KindSet::TRADES);
         let selection = Selection { table, kinds, times, ..Selection::of(&*symbol) };
-        let mut extent = Extent::of(self, selection).await?;
+        let mut extent = Extent::of(self, None, selection).await?;
         let Some(span) = extent.spans.first() else { return Ok(Vec::new()) };
         let id = span.id;
         let mut left = time_range(span.first_ns..=span.last_ns);

@@ -14,8 +14,11 @@
 //! ```
 
 mod bars;
-mod book;
+pub(crate) mod book;
+pub(crate) mod bookmark;
 mod last;
+pub(crate) mod live;
+mod pace;
 mod quotes;
 mod replay;
 mod sorted;
@@ -23,8 +26,10 @@ mod trades;
 mod windows;
 
 pub use bars::{BarOptions, BarReader, Fill, QuotePrice};
+pub use live::{BookState, LiveBook};
+pub use pace::Speed;
 pub use quotes::{QuoteOptions, Quotes};
-pub use replay::{Replay, Speed};
+pub use replay::Replay;
 pub use trades::{TradeOptions, Trades};
 pub use zepto_market::{
     Book, BookError, BookKind, JoinOptions, Level, Quote, TradePage, effective_ns, word,

@@ -68,15 +68,16 @@ impl Sorted {
         self.next_slice();
     }
 
-    /// The event time of the next tick.
-    pub fn next_ns(&self) -> Option<u64> {
-        self.order.get(self.taken).map(|key| self.slice[key.index as usize].event_time_ns)
+    /// The next tick.
+    pub fn first(&self) -> Option<&Tick> {
+        self.order.get(self.taken).map(|key| &self.slice[key.index as usize])
     }
 
-    /// Appends the next ticks up to an event time.
-    pub fn take(&mut self, last_ns: u64, out: &mut Vec<Tick>) {
+    /// Appends the next ticks up to an event time, and at `most` so many.
+    pub fn take(&mut self, last_ns: u64, most: usize, out: &mut Vec<Tick>) {
         let tick = |key: &Key| self.slice[key.index as usize];
-        let keys = &self.order[self.taken..self.order.len().min(self.taken + BATCH_TICKS)];
+        let keys =
+            &self.order[self.taken..self.order.len().min(self.taken + most.min(BATCH_TICKS))];
         let due = keys.partition_point(|key| tick(key).event_time_ns <= last_ns);
         out.extend(keys[..due].iter().map(tick));
         self.taken += due;
@@ -173,9 +174,9 @@ mod tests {
             ticks.sort_by_key(|it| (it.symbol, it.event_time_ns));
             let (mut sorted, mut found) = (Sorted::default(), Vec::new());
             sorted.fill(ticks.chunks(5_000).map(|some| block_of(some, name)).collect());
-            while let Some(next_ns) = sorted.next_ns() {
+            while let Some(next_ns) = sorted.first().map(|tick| tick.event_time_ns) {
                 let (before, last_ns) = (found.len(), next_ns.saturating_mul(2));
-                sorted.take(last_ns, &mut found);
+                sorted.take(last_ns, usize::MAX, &mut found);
                 prop_assert_eq!(found[before].event_time_ns, next_ns);
                 prop_assert!(found[found.len() - 1].event_time_ns <= last_ns);
             }

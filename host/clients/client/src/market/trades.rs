@@ -1,9 +1,11 @@
 //! The trades of a symbol, with the quotes before and after them.
 
+use super::bookmark::Bookmark;
 use super::{Limit, MarketError};
-use crate::Client;
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Scan, Selection, TimeRange};
+use crate::subscriber::Position;
+use crate::{Client, Tick};
 use core::ops::RangeBounds;
 use zepto_market::{Join, JoinOptions, TradePage};
 
@@ -22,6 +24,8 @@ pub struct Trades {
     scan: Scan,
     join: Option<Join>,
     limit: Limit,
+    /// Where the range or the limit ends the trades.
+    rest: Option<Bookmark>,
     end: Option<Result<(), MarketError>>,
 }
 
@@ -61,7 +65,13 @@ impl Client {
             let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };
             (self.uncounted_scan(None, Selection { times, kinds, ..all }).await?, None)
         };
-        Ok(Trades { scan, join, limit: Limit::new(limit), end: None })
+        Ok(Trades {
+            scan,
+            join,
+            limit: Limit::new(limit),
+            rest: Bookmark::after_range(times),
+            end: None,
+        })
     }
 }
 
@@ -77,6 +87,8 @@ impl Trades {
         }
         let page = self.read().await;
         let mut page = page.inspect_err(|error| self.end = Some(Err(error.clone())))?;
+        let beyond = usize::try_from(self.limit.left).ok().and_then(|at| page.trades.get(at));
+        self.rest = beyond.map(Bookmark::before).or(self.rest);
         page.trades = self.limit.apply(page.trades, |trade| trade.event_time_ns);
         page.truncate(page.trades.len());
         if self.limit.next_ns.is_some() {
@@ -115,6 +127,16 @@ impl Trades {
     /// After the last page: the time of the first trade beyond the limit, if there is one.
     pub fn next_ns(&self) -> Option<u64> {
         self.limit.next_ns
+    }
+
+    /// After the last page: the [position](Scan::position) after its trades.
+    pub fn position(&self) -> Position {
+        self.scan.position().with_bookmark(self.rest)
+    }
+
+    /// The position just before a trade of any page.
+    pub fn position_before(&self, trade: &Tick) -> Position {
+        self.scan.position().with_bookmark(Some(Bookmark::before(trade)))
     }
 
     /// As [`Quotes::has_beginning`](super::Quotes::has_beginning).

@@ -23,10 +23,37 @@ const CHECK_SHARE: u32 = 10;
 /// The blocks of a window; `None` after the last one.
 pub(super) type Window = Result<Option<Vec<Block>>, ClientError>;
 
+/// A range of times, and the number of its selected ticks.
+pub(super) struct Counted {
+    times: TimeRange,
+    pub ticks: u64,
+}
+
+/// Counts the ranges in which the ticks are read.
+pub(super) async fn count(extent: &mut Extent) -> Result<Vec<Counted>, ClientError> {
+    // If a symbol has nanosecond timestamps, owners refuse a range whose start is small enough
+    // to look like another unit. Other symbols may really have such small times, so split the
+    // range at the earliest first tick with a plausible nanosecond timestamp.
+    let firsts = extent.spans.iter().map(|span| span.first_ns);
+    let all = extent.selection.times;
+    let ranges = match firsts.filter(|first_ns| is_nanoseconds(*first_ns)).min() {
+        // As an end, `NO_END` means "unbounded", so the range cannot be split at that value.
+        Some(ns) if ns < TimeRange::NO_END => {
+            vec![TimeRange { to_ns: ns, ..all }, TimeRange { from_ns: ns, ..all }]
+        }
+        _ => vec![all],
+    };
+    let mut counted = Vec::new();
+    for times in ranges {
+        counted.push(Counted { times, ticks: extent.count(times).await? });
+    }
+    Ok(counted)
+}
+
 /// Sends all windows in order, and then the end.
-pub(super) async fn read(extent: Extent, out: Sender<Window>) {
+pub(super) async fn read(extent: Extent, ranges: Vec<Counted>, out: Sender<Window>) {
     let mut windows = Windows { extent, out, left: 0, check_at: Instant::now() };
-    let end = windows.read_all().await;
+    let end = windows.read_all(ranges).await;
     if windows.out.send(end.map(|()| None)).await.is_err() {
         tracing::debug!("a replay was dropped before its end");
     }
@@ -41,24 +68,8 @@ struct Windows {
 }
 
 impl Windows {
-    async fn read_all(&mut self) -> Result<(), ClientError> {
-        // If a symbol has nanosecond timestamps, owners refuse a range whose start is small enough
-        // to look like another unit. Other symbols may really have such small times, so split the
-        // range at the earliest first tick with a plausible nanosecond timestamp.
-        let firsts = self.extent.spans.iter().map(|span| span.first_ns);
-        let all = self.extent.selection.times;
-        let ranges = match firsts.filter(|first_ns| is_nanoseconds(*first_ns)).min() {
-            // As an end, `NO_END` means "unbounded", so the range cannot be split at that value.
-            Some(ns) if ns < TimeRange::NO_END => {
-                vec![TimeRange { to_ns: ns, ..all }, TimeRange { from_ns: ns, ..all }]
-            }
-            _ => vec![all],
-        };
-        let mut counts = Vec::new();
-        for times in &ranges {
-            counts.push(self.extent.count(*times).await?);
-        }
-        for (times, ticks) in ranges.into_iter().zip(counts) {
+    async fn read_all(&mut self, ranges: Vec<Counted>) -> Result<(), ClientError> {
+        for Counted { times, ticks } in ranges {
             self.left = ticks;
             self.read_range(times).await?;
         }

@@ -1,10 +1,13 @@
 //! Cuts: how far partitions were when their owners were asked.
 
-use super::Scan;
 use super::owners::{Failed, Owners, running_owner};
+use super::{Scan, Selection, Symbols};
 use crate::connection::ask::impossible;
+use crate::market::bookmark::Bookmark;
 use crate::message::{Missing, ReadAnswer, ReadRequest};
 use crate::query::mismatch;
+use crate::subscriber::origin::Origin;
+use crate::subscriber::position::{Position, UNREAD};
 use crate::{Client, ClientError};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -14,7 +17,7 @@ use tokio::time::Instant;
 use zepto_cluster::topology::Member;
 use zepto_cluster::view::View;
 use zepto_core::partitions::Partitions;
-use zepto_core::{NodeId, PartitionId};
+use zepto_core::{Epoch, NodeId, PartitionId};
 use zepto_store::reading::End;
 
 /// How far each partition was at one moment. All copies have the ticks below it, and every tick
@@ -63,6 +66,30 @@ impl Client {
 }
 
 impl Scan {
+    /// The position after the whole scan. [`Client::subscriber_from`] delivers exactly the ticks
+    /// that it did not see: first those after its range of times, and then all that were stored
+    /// later.
+    pub fn position(&self) -> Position {
+        let Selection { table, symbols, times, .. } = &self.selection;
+        let cut = &*self.start.cut;
+        let view = &self.start.owners.view;
+        let mut ends = cut.ends.clone();
+        // Later symbols of a prefix may belong to partitions that the scan does not read.
+        if matches!(symbols, Symbols::Prefix(_)) || ends.is_empty() {
+            let others =
+                (0..view.partitions() as u32).map(PartitionId).filter(|id| !cut.has(*id, 0));
+            ends.extend(others.map(|partition| End {
+                partition,
+                life: Epoch(0),
+                sequence: UNREAD,
+            }));
+            ends.sort_unstable_by_key(|end| end.partition);
+        }
+        let deletions = if cut.ends.is_empty() { view.index() } else { cut.index };
+        let origin = Origin::of_read(cut.cluster, *table, symbols, &self.start.ids);
+        Position::new(origin, deletions, ends).with_bookmark(Bookmark::after_range(*times))
+    }
+
     /// Restricts the cut `other`, or by default the scan's own cut, to the partitions that the scan
     /// reads. Also returns the scan's view.
     pub(crate) fn part_of(&self, other: Option<&Cut>) -> Result<(Cut, Arc<View>), ClientError> {

@@ -1,7 +1,8 @@
 //! Reads one cut in pieces of time, for the readers that need another order than that of a scan.
 
 use super::pages::Pages;
-use super::{Block, ColumnSet, Selection, TimeRange};
+use super::{Block, ColumnSet, Cut, Scan, Selection, TimeRange};
+use crate::subscriber::Position;
 use crate::{Client, ClientError};
 use core::sync::atomic::AtomicU64;
 use core::sync::atomic::Ordering::Relaxed;
@@ -30,15 +31,23 @@ pub(crate) struct Extent {
     /// Sorted by name.
     pub spans: Vec<Span>,
     pub selection: Selection,
+    /// The position after all selected ticks.
+    pub position: Position,
     pages: Pages,
     /// Reads half of the symbols of [`Self::collect`].
     second: Pages,
 }
 
 impl Extent {
-    /// Takes a cut.
-    pub async fn of(client: &Client, selection: Selection) -> Result<Self, ClientError> {
-        let scan = client.uncounted_scan(None, selection).await?;
+    /// Begins at a cut, or takes one.
+    pub async fn of(
+        client: &Client,
+        cut: Option<&Cut>,
+        selection: Selection,
+    ) -> Result<Self, ClientError> {
+        let start = client.begin(cut, &selection, Wanted::Chunks(selection.columns)).await?;
+        let scan = Scan::new(selection, start, None);
+        let position = scan.position();
         let mut summaries = scan.summaries().await?;
         summaries.retain(|(_, summary)| summary.ticks > 0);
         let (names, summaries): (Vec<_>, Vec<_>) = summaries.into_iter().unzip();
@@ -53,7 +62,7 @@ impl Extent {
         });
         let second = scan.start.clone();
         let pages = scan.start;
-        Ok(Self { spans: spans.collect(), selection: scan.selection, pages, second })
+        Ok(Self { spans: spans.collect(), selection: scan.selection, position, pages, second })
     }
 
     /// The number of selected ticks in some times. It ends the piece that is being read.

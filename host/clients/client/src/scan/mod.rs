@@ -158,19 +158,29 @@ impl Client {
         wanted: Wanted,
     ) -> Result<Pages, ClientError> {
         check_table(table)?;
-        let ids = match symbols {
+        let mut unlisted_from = 0;
+        let mut ids = match symbols {
             Symbols::All => None,
             Symbols::Named(names) => Some(self.known_ids(names).await?),
             Symbols::Prefix(prefix) => {
                 let mut ids = Vec::new();
-                self.each_symbol(prefix, 0, None, |id, _| ids.push(id)).await?;
+                unlisted_from = self.each_symbol(prefix, 0, None, |id, _| ids.push(id)).await?;
                 Some(ids)
             }
         };
         // Nothing could tell the caller what a partial answer lacks.
         let owners = Owners::of(&Self { is_partial: false, ..self.clone() }).await?;
         let question = Question { table: Some(table), times, kinds, wanted };
-        Pages::begin(owners, cut, question, ids.as_deref()).await
+        let mut pages = Pages::begin(owners, cut, question, ids.as_deref()).await?;
+        // A symbol may have got its id and ticks between the list and the cut. A subscriber that
+        // continues at the cut would skip these ticks.
+        if let (Symbols::Prefix(prefix), Some(ids), None, Wanted::Chunks(_)) =
+            (symbols, &mut ids, cut, wanted)
+        {
+            self.each_symbol(prefix, unlisted_from, None, |id, _| ids.push(id)).await?;
+            pages.restart(question, ids);
+        }
+        Ok(pages)
     }
 }
 

@@ -22,6 +22,8 @@ const TIMEOUTS: u32 = 3;
 pub(super) struct Pages {
     pub owners: Owners,
     pub cut: Arc<Cut>,
+    /// The cluster's ids of the selected symbols; empty for all.
+    pub ids: Arc<[u32]>,
     progress: Progress,
     /// The owners that a partial client has given up.
     pub missing: Vec<Missing>,
@@ -47,7 +49,13 @@ impl Pages {
             }
         };
         let progress = Progress::new(question, &taken, &view, ids);
-        Ok(Self { owners, cut: Arc::new(taken), progress, missing })
+        Ok(Self {
+            owners,
+            cut: Arc::new(taken),
+            ids: ids.unwrap_or_default().into(),
+            progress,
+            missing,
+        })
     }
 
     /// Begins another question about symbols of the cut, with what is known about their owners.

@@ -3,6 +3,7 @@
 
 use super::Event;
 use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
+use crate::market::book::book_kinds;
 use crate::message::{Request, Response};
 use crate::query::KindSet;
 use crate::scan::Symbols;
@@ -59,6 +60,13 @@ impl Deletion {
     /// The deletion in words, with its times as `show` writes them.
     pub fn describe(&self, show: impl Fn(u64) -> String) -> String {
         fmt::from_fn(|f| self.write(f, &show)).to_string()
+    }
+
+    /// Whether it may have taken ticks of the book of a symbol.
+    pub(super) fn changes_book_of(&self, symbol: u32) -> bool {
+        let selector = &self.entry.selector;
+        selector.has_series(selector.table, for_cluster(symbol))
+            && self.kinds().intersects(book_kinds(None))
     }
 
     fn concerns(&self, wanted: &SubscriberOptions) -> bool {

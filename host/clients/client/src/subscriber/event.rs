@@ -29,11 +29,14 @@ pub enum Event {
     /// A [replay](crate::market::Replay) has given all its ticks. Each later call says so again.
     Ended,
     /// A replay cannot give its other ticks, for this reason. Each later call says so again.
-    /// A subscriber gets it once, when its client has to connect again.
+    /// A subscriber gets it once, when its own replay fails or its client has to connect again.
     Failed(String),
     /// The identity has lost the right to a subscribed symbol or its table. Subscribe again without
     /// it. Otherwise the subscriber stays interrupted until the right is back.
     Denied(String),
+    /// The [live book](super::Subscriber::book) of this symbol was read from the stored ticks
+    /// again.
+    Rebuilt(u32),
 }
 
 /// Live or stored ticks for the same loop: a [`Subscriber`](super::Subscriber), or a

@@ -15,11 +15,15 @@
 //! # }
 //! ```
 
+mod books;
+pub(crate) mod cursors;
 mod deletions;
 mod event;
 pub(crate) mod liveness;
 mod opener;
-mod position;
+pub(crate) mod origin;
+mod past;
+pub(crate) mod position;
 mod prefix;
 mod receiver;
 pub(crate) mod series;
@@ -33,16 +37,20 @@ pub use receiver::{Lanes, Receiver, WantedLane};
 pub use start::SubscriberOptions;
 pub use waker::Waker;
 
+use crate::market::Speed;
 use crate::producer::waiting::waiter;
 use crate::real::Real;
 use crate::{Client, ClientError};
 use arc_swap::{ArcSwap, Cache};
+use books::Books;
 use core::cell::Cell;
 use core::fmt;
 use core::time::Duration;
 use deletions::Deletions;
 use opener::Opener;
-use position::Origin;
+use origin::Origin;
+use past::Past;
+use position::Floors;
 use prefix::Prefix;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
@@ -81,6 +89,11 @@ pub struct Subscriber {
     /// An event that waits for the names of new symbols.
     held: Option<Event>,
     origin: Origin,
+    /// The replay that comes before the ticks of the lanes, until it has ended.
+    past: Option<Box<Past>>,
+    /// Empty once the subscriber has caught up.
+    floors: Floors,
+    books: Option<Box<Books>>,
 }
 
 impl Subscriber {
@@ -106,6 +119,9 @@ impl Subscriber {
             prefix,
             deletions,
             held: None,
+            past: None,
+            floors: Floors::new(),
+            books: None,
             origin,
         }
     }
@@ -167,8 +183,24 @@ impl Subscriber {
     /// The same if only the first `handled` of [`Self::ticks`] are done. The others come again.
     pub fn position_after(&self, handled: usize) -> Position {
         let left = &self.ticks[handled.min(self.ticks().len())..];
-        let cursors = self.receiver.cursors_before(left, &self.views.arc_swap().load());
-        Position::new(self.origin, self.deletions.delivered_index(), cursors)
+        let of_lanes = if self.past.is_some() { &[] } else { left };
+        let cursors = self.receiver.cursors_before(of_lanes, &self.views.arc_swap().load());
+        let mut position =
+            Position::new(self.origin.clone(), self.deletions.delivered_index(), cursors);
+        position.floors.clone_from(&self.floors);
+        position.with_bookmark(self.past.as_ref().and_then(|past| past.bookmark(left.len())))
+    }
+
+    /// Whether the last ticks and perhaps the next ones are those of a replay, in order of time.
+    pub fn is_replaying(&self) -> bool {
+        self.past.is_some()
+    }
+
+    /// Keeps the pauses between the ticks of its replay, if it begins with one.
+    #[must_use]
+    pub fn at_speed(mut self, speed: Speed) -> Self {
+        self.past.iter_mut().for_each(|past| past.replay.set_speed(speed));
+        self
     }
 
     /// A descriptor for the program's event loop. When it is readable, call [`Self::poll`] until
@@ -211,15 +243,56 @@ impl Subscriber {
     }
 
     fn take(&mut self) -> Option<Event> {
+        let event = self.find_event()?;
+        if let Some(books) = &mut self.books {
+            books.follow(&event, &self.ticks);
+        }
+        Some(event)
+    }
+
+    fn find_event(&mut self) -> Option<Event> {
         self.receiver.lanes().follow_probe();
-        if let Some(event) = self.deletions.poll().or_else(|| self.receiver.lanes().event.take()) {
+        let notice = self.deletions.poll().or_else(|| self.receiver.lanes().event.take());
+        if let Some(event) = notice.or_else(|| self.books.as_mut()?.poll()) {
             if self.held.is_none() {
                 self.ticks.clear();
             }
             return Some(event);
         }
+        if let Some(past) = &mut self.past {
+            if let Some(loss) = self.receiver.take_gap() {
+                return Some(loss);
+            }
+            match past.poll(&mut self.ticks) {
+                Some(Event::Ended) => self.past = None,
+                event => return event,
+            }
+        }
         // The lanes may learn of a denial only now, and its wakeup is used up.
-        self.take_from_lanes().or_else(|| self.receiver.lanes().event.take())
+        self.take_above_floors().or_else(|| self.receiver.lanes().event.take())
+    }
+
+    /// The next event of the lanes, without the ticks that come only because another symbol of
+    /// their partition begins earlier.
+    fn take_above_floors(&mut self) -> Option<Event> {
+        while !self.floors.is_empty() {
+            let event = self.take_from_lanes()?;
+            let Self { floors, ticks, .. } = self;
+            match event {
+                Event::Ticks => {
+                    ticks.retain(|it| floors.get(&for_cluster(it.symbol)) <= Some(&it.sequence))
+                }
+                Event::Gap(Gap { reason: GapReason::Lost, symbol: Some(symbol), .. }) => {
+                    floors.remove(&for_cluster(symbol));
+                }
+                Event::CaughtUp => floors.clear(),
+                _ => {}
+            }
+            if event != Event::Ticks || !ticks.is_empty() {
+                return Some(event);
+            }
+        }
+        self.take_from_lanes()
     }
 
     fn take_from_lanes(&mut self) -> Option<Event> {

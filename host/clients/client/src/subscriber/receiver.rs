@@ -199,6 +199,11 @@ impl<L: Lanes> Receiver<L> {
         }
     }
 
+    /// The next event if it is a gap. Unlike [`Self::poll`], it opens no lane.
+    pub(super) fn take_gap(&mut self) -> Option<Event> {
+        self.delivery.events.pop_front_if(|event| matches!(event, Event::Gap(_)))
+    }
+
     /// Returns the next event, without waiting. For [`Event::Ticks`], `ticks` has at least one and
     /// at most `most`.
     pub fn poll(&mut self, view: &View, ticks: &mut Vec<Tick>, most: usize) -> Option<Event> {

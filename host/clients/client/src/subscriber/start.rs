@@ -1,28 +1,25 @@
 //! Begins a subscriber: finds its symbols, takes a cut, and opens its lanes.
 
+use super::cursors::{Beginning, Start};
 use super::deletions::Deletions;
 use super::opener::Opener;
-use super::position::{Origin, other_selection};
+use super::origin::other_selection;
+use super::past::Past;
 use super::prefix::Prefix;
 use super::{Position, Receiver, Subscriber};
 use crate::connection::ask::impossible;
-use crate::query::{KindSet, check_table};
-use crate::scan::{Cut, Owners, Symbols, by_partition};
+use crate::query::KindSet;
+use crate::scan::Symbols;
 use crate::{Client, ClientError};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
 use zepto_core::limits::RPC_LANE_SLOTS;
-use zepto_core::partitions::Partitions;
-use zepto_core::symbols::for_cluster;
-use zepto_store::reading::End;
-use zepto_store::subscription::{Cursor, Interest, ShardRequest};
+use zepto_store::subscription::{Interest, ShardRequest};
 use zepto_transport::waiting::Poller;
 
 /// Slots of a lane for one symbol. A program may have hundreds of such subscribers.
 const ONE_SYMBOL_SLOTS: u32 = 2048;
 const TICKS_MAX_DEFAULT: usize = 1024;
-/// The most attempts to get a cut that reaches a saved position. They take about a second in all.
-const CUTS_MAX: u32 = 9;
 
 /// What a [`Subscriber`] delivers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,25 +63,26 @@ impl Client {
     /// A name is unknown; an owner has failed, cannot be reached from here, runs a program without
     /// subscribers, or has too many; or the client was not made by [`Client::connect`].
     pub async fn subscriber(&self, options: SubscriberOptions) -> Result<Subscriber, ClientError> {
-        self.begin_subscriber(options, None).await
+        self.begin_subscriber(options, Start::Fresh).await
     }
 
-    /// Continues after the position of an earlier subscriber, without a gap or a double. What was
+    /// Continues after the position of a subscriber or a read, without a gap or a double. What was
     /// deleted, dropped or lost meanwhile is an event.
     ///
     /// # Errors
     /// As for [`Client::subscriber`]. The position must be of this cluster, and of the same
-    /// symbols, table, kinds and start time.
+    /// symbols and table. A subscriber's position also needs the same kinds and start time. Names
+    /// may be added to a list: they begin as they would without the position, or join its replay.
     pub async fn subscriber_from(
         &self,
         options: SubscriberOptions,
         position: &Position,
     ) -> Result<Subscriber, ClientError> {
-        self.begin_subscriber(options, Some(position)).await
+        self.begin_subscriber(options, Start::After(position)).await
     }
 
-    /// Begins several subscribers, as for the parts of [`Client::resolve_symbols`]. `saved` is
-    /// empty, or has the position of each, in any order.
+    /// Begins several subscribers, as for the parts of [`Client::resolve_symbols`]. `saved` has
+    /// the positions of some of them, in any order. The others begin afresh.
     ///
     /// # Errors
     /// As for [`Client::subscriber_from`].
@@ -93,123 +91,98 @@ impl Client {
         all: Vec<SubscriberOptions>,
         saved: &[Position],
     ) -> Result<Vec<Subscriber>, ClientError> {
-        if !saved.is_empty() && saved.len() != all.len() {
+        let cluster = self.view().placement().cluster;
+        saved.iter().try_for_each(|it| it.origin.check_cluster(cluster))?;
+        let mut unused = Vec::from_iter(saved);
+        let mut starts = Vec::new();
+        for options in &all {
+            let is_list = matches!(options.symbols, Symbols::Named(_));
+            let same = unused.iter().position(|it| it.origin.fits(options, &[]));
+            let shorter = || unused.iter().position(|it| is_list && !it.origin.listed.is_empty());
+            starts.push(
+                same.or_else(shorter).map_or(Start::Fresh, |at| Start::After(unused.remove(at))),
+            );
+        }
+        if !unused.is_empty() {
             return Err(other_selection());
         }
         let mut subscribers = Vec::new();
-        for options in all {
-            let origin = Origin::of(self.view().placement().cluster, &options);
-            // If no position fits, pass the first, so that its check explains the mismatch.
-            let position = saved.iter().find(|it| it.origin == origin).or(saved.first());
-            subscribers.push(self.begin_subscriber(options, position).await?);
+        for (options, start) in all.into_iter().zip(starts) {
+            subscribers.push(self.begin_subscriber(options, start).await?);
         }
         Ok(subscribers)
+    }
+
+    /// A [replay](Client::replay) that continues live. The stored ticks from the start time on, or
+    /// all of them, come merged by time. The event `CaughtUp` follows, and all other ticks as they
+    /// arrive. [`Client::subscriber_from`] continues at its positions, also within the replay.
+    ///
+    /// # Errors
+    /// Those of [`Client::subscriber`] and [`Client::replay`].
+    pub async fn replay_and_follow(
+        &self,
+        options: SubscriberOptions,
+    ) -> Result<Subscriber, ClientError> {
+        self.begin_subscriber(options, Start::Replay).await
+    }
+
+    /// A client that asks the owners themselves, and accepts only whole answers.
+    pub(super) fn for_subscriber(&self) -> Self {
+        Self { given: None, is_partial: false, ..self.clone() }
     }
 
     async fn begin_subscriber(
         &self,
         options: SubscriberOptions,
-        saved: Option<&Position>,
+        start: Start<'_>,
     ) -> Result<Subscriber, ClientError> {
-        let SubscriberOptions { table, symbols, kinds, from_ns, issues_symbols, ticks_max } =
-            options.clone();
-        check_table(table)?;
         if self.view().index() == 0 {
             return Err(impossible("a subscriber needs a client that follows the cluster".into()));
         }
-        let origin = Origin::of(self.view().placement().cluster, &options);
-        saved.map_or(Ok(()), |saved| origin.check(saved))?;
-        let client = Self { given: None, is_partial: false, ..self.clone() };
-        let (ids, symbols_from) = client.subscribed_ids(&symbols, issues_symbols).await?;
-        let mut owners = Owners::of(&client).await?;
-        let mut named = by_partition(&owners.view, table, &ids);
-        let partitions = match symbols_from {
-            Some(_) => Partitions::all(owners.view.partitions() as u32),
-            None => named.keys().copied().collect(),
-        };
-        let cut = cut_after(&mut owners, &partitions, saved).await?;
-        let has_past = from_ns.is_some() || saved.is_some();
-        let mut lost = Vec::new();
-        let cursors = cut.ends.into_iter().map(|end| {
-            let symbols = named.remove(&end.partition).unwrap_or_default();
-            let mut cursor = Cursor::first(end, has_past, symbols);
-            match saved.map(|saved| saved.cursor(end.partition)) {
-                Some((base_epoch, next)) if base_epoch == end.life => cursor.next = next,
-                Some(_) => lost.push(end.partition),
-                None => {}
-            }
-            cursor
-        });
-        let interest = Interest { table, kinds, from_ns: from_ns.unwrap_or(0), symbols_from };
-        let request = ShardRequest { interest, cursors: cursors.collect() };
-        let is_one = ids.len() == 1 && symbols_from.is_none();
-        let slots = if is_one { ONE_SYMBOL_SLOTS } else { RPC_LANE_SLOTS as u32 };
+        let client = self.for_subscriber();
+        let beginning = Beginning::find(&client, &options, start).await?;
         let poller = Poller::new().map_err(|error| {
             let advice = "raise the limit of open files, or let one subscriber take many symbols";
             ClientError::Failed(format!("cannot begin a subscriber: {error}; {advice}"))
         })?;
-        let opener = Opener::new(self, Arc::clone(&poller), slots);
-        let prefix = match (symbols, symbols_from) {
-            (Symbols::Prefix(text), Some(known)) => Some(Prefix::new(client.clone(), text, known)),
+        let past = Past::begin(&client, &options, &beginning, &poller).await?;
+        let Beginning { origin, symbols_from, index, cursors, floors, lost, has_past, .. } =
+            beginning;
+        let SubscriberOptions { table, kinds, from_ns, ticks_max, .. } = options;
+        let prefix = match (&options.symbols, symbols_from) {
+            (Symbols::Prefix(text), Some(known)) => {
+                Some(Prefix::new(client.clone(), text.clone(), known))
+            }
             _ => None,
         };
-        let delivered = saved.map_or(cut.index, |saved| saved.deletions);
+        let delivered = if let Start::After(saved) = start { saved.deletions } else { index };
         let deletions =
-            Deletions::follow(client.clone(), options, delivered, cut.index, Arc::clone(&poller))
+            Deletions::follow(client.clone(), options, delivered, index, Arc::clone(&poller))
                 .await?;
-        let mut receiver = Receiver::new(request, has_past, opener);
+        let slots = if origin.listed.len() == 1 { ONE_SYMBOL_SLOTS } else { RPC_LANE_SLOTS as u32 };
+        let opener = Opener::new(self, Arc::clone(&poller), slots);
+        let interest = Interest { table, kinds, from_ns: from_ns.unwrap_or(0), symbols_from };
+        let mut receiver = Receiver::new(ShardRequest { interest, cursors }, has_past, opener);
         lost.into_iter().rev().for_each(|partition| receiver.tell_loss(partition));
-        let mut subscriber =
-            Subscriber::new(&client, receiver, poller, prefix, deletions, ticks_max.max(1), origin);
-        subscriber.open(Instant::now() + self.timeout).await?;
+        let mut subscriber = Subscriber {
+            past,
+            floors,
+            ..Subscriber::new(
+                &client,
+                receiver,
+                poller,
+                prefix,
+                deletions,
+                ticks_max.max(1),
+                origin,
+            )
+        };
+        // Lanes open only after a replay: their unread sockets would keep the descriptor readable.
+        if subscriber.past.is_none() {
+            subscriber.open(Instant::now() + self.timeout).await?;
+        }
         Ok(subscriber)
     }
-
-    /// The cluster's ids of the selected symbols. For a prefix or all symbols, also a threshold:
-    /// any id at or above it may be selected too.
-    async fn subscribed_ids(
-        &self,
-        symbols: &Symbols,
-        issues: bool,
-    ) -> Result<(Vec<u32>, Option<u32>), ClientError> {
-        Ok(match symbols {
-            Symbols::All => (Vec::new(), Some(0)),
-            Symbols::Named(names) if names.is_empty() => {
-                return Err(impossible("a subscriber needs at least one symbol".into()));
-            }
-            Symbols::Named(names) if issues => {
-                let ids = self.intern(names, self.timeout).await?;
-                (ids.into_iter().map(for_cluster).collect(), None)
-            }
-            Symbols::Named(names) => (self.known_ids(names).await?, None),
-            Symbols::Prefix(prefix) => {
-                let mut ids = Vec::new();
-                let known = self.each_symbol(prefix, 0, None, |id, _| ids.push(id)).await?;
-                (ids, Some(known))
-            }
-        })
-    }
-}
-
-/// Takes a cut that includes all ticks before the position `saved`. It retries, because a shard may
-/// deliver a tick shortly before cuts include that tick.
-async fn cut_after(
-    owners: &mut Owners,
-    partitions: &Partitions,
-    saved: Option<&Position>,
-) -> Result<Cut, ClientError> {
-    let is_reached =
-        |end: &End| saved.is_none_or(|it| it.cursor(end.partition) <= (end.life, end.sequence));
-    for round in 0..CUTS_MAX {
-        let (cut, _) = owners.cut(partitions.clone()).await?;
-        if cut.ends.iter().all(is_reached) {
-            return Ok(cut);
-        }
-        owners.pause(round, Instant::now() + owners.client.timeout).await;
-    }
-    let text = "the position is ahead of the cluster, whose disks may be older copies; use an \
-                earlier position, or begin without one";
-    Err(impossible(text.into()))
 }
 
 impl Subscriber {

@@ -196,8 +196,9 @@ impl Records {
         let (mut result, taken, mut written, mut fields) =
             self.quoted.read_record(held, &mut self.text, &mut self.ends);
         if result == ReadRecordResult::InputEmpty && self.buffer.has_ended() {
-            // An empty input ends the record even within quotation marks, which suits a cut line. Over
-            // several lines, that would hide rows in one field, so only the end of a line is added.
+            // An empty input ends the record even within quotation marks, which suits a cut line.
+            // Over several lines, that would hide rows in one field, so only the end of a line is
+            // added.
             let end: &[u8] = if held.trim_ascii_end().contains(&b'\n') { b"\n" } else { b"" };
             let (last, _, more, ends) =
                 self.quoted.read_record(end, &mut self.text[written..], &mut self.ends[fields..]);
