@@ -1,6 +1,7 @@
 //! A client, and its calls that have one answer.
 
 use crate::errors::{self, UnknownOutcomeError, failed, invalid, is_unavailable};
+use crate::position::text_of;
 use crate::runtime::{ProcessLocal, call, wait};
 use crate::scan::encode;
 use crate::timeout::{Watchdog, retry};
@@ -172,14 +173,19 @@ impl Connection {
         self.ask(py, Client::cut).map(Cut)
     }
 
-    /// The ticks of a filter as one split, at a cut or now.
-    fn select(&self, py: Python<'_>, filter: Filter, cut: Option<&Cut>) -> PyResult<Vec<u8>> {
-        let selection = filter.selection(py, self)?;
+    /// The ticks of a filter as one split, at a cut or now, and the position after them.
+    fn select(
+        &self,
+        py: Python<'_>,
+        filter: Filter,
+        cut: Option<&Cut>,
+    ) -> PyResult<(Vec<u8>, String)> {
+        let (selection, is_joined) = filter.joined(py, self)?;
         let scan = match cut {
             Some(Cut(cut)) => self.ask(py, |client| client.scan_at(cut, selection.clone()))?,
             None => self.ask(py, |client| client.scan(selection.clone()))?,
         };
-        encode(&scan.whole())
+        Ok((encode(&scan.whole())?, text_of([scan.position()], is_joined)))
     }
 
     fn summary(&self, py: Python<'_>, filter: Filter) -> PyResult<(Batch, Late)> {

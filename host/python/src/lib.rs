@@ -9,11 +9,13 @@ mod connection;
 mod errors;
 mod frame;
 mod market;
+mod position;
 mod runtime;
 mod scan;
 mod settings;
 mod stream;
 mod subscriber;
+mod subscribing;
 mod timeout;
 mod values;
 mod write_failure;
@@ -29,6 +31,7 @@ mod _native {
         scan::Reader,
         stream::{forget_visits, has_visits, stream},
         subscriber::Subscriber,
+        subscribing::{live_books, replay_and_follow, subscribe},
         values::{addresses, floats, kinds, schema, sides_and_ids, time_ns},
         writing::Writing,
     };

@@ -2,6 +2,7 @@
 
 use crate::connection::Connection;
 use crate::errors::{InputError, invalid, of_argument, of_scan};
+use crate::position::{Positions, text_of};
 use crate::runtime::{ProcessLocal, wait};
 use crate::timeout::Watchdog;
 use crate::values::{Batch, Filter, Late, batch, late};
@@ -45,7 +46,12 @@ fn named<T: Copy>(argument: &str, name: Option<&str>, all: &[(&str, T)]) -> PyRe
     })
 }
 
-fn book_kind(name: Option<&str>) -> PyResult<Option<BookKind>> {
+pub(crate) fn speed_of(factor: Option<f64>) -> PyResult<Option<Speed>> {
+    let wrong = || invalid("speed")("give a number above zero, or None");
+    factor.map(|factor| Speed::new(factor).ok_or_else(wrong)).transpose()
+}
+
+pub(crate) fn book_kind(name: Option<&str>) -> PyResult<Option<BookKind>> {
     use BookKind::{Levels, Orders, Top};
     named("book", name, &[("top", Top), ("levels", Levels), ("orders", Orders)])
 }
@@ -66,7 +72,12 @@ fn ask<'a, T: Send, F: Future<Output = Result<T, MarketError>> + Send>(
             }
         }
     });
-    answer?.map_err(|why| match why {
+    answer?.map_err(of_book)
+}
+
+/// Why ticks give no book, with the argument that helps.
+pub(crate) fn of_book(why: BookError) -> PyErr {
+    match why {
         BookError::TopOrLevels => {
             of_argument("book", format!("{why}; give book=\"top\" or \"levels\""))
         }
@@ -75,9 +86,10 @@ fn ask<'a, T: Send, F: Future<Output = Result<T, MarketError>> + Send>(
         }
         BookError::Markouts => of_argument("after", format!("after: {why}")),
         _ => InputError::new_err(why.to_string()),
-    })
+    }
 }
 
+/// The book, and the position of the read.
 #[pyfunction]
 pub(crate) fn book(
     py: Python<'_>,
@@ -85,13 +97,15 @@ pub(crate) fn book(
     filter: Filter,
     depth: Option<usize>,
     book: Option<&str>,
-) -> PyResult<Answer> {
+) -> PyResult<(Answer, String)> {
     let series = filter.series()?;
     let kind = book_kind(book)?;
     let to_ns = filter.times().end;
-    let book = ask(py, connection, |client| client.book(series.clone(), ..to_ns, kind))?;
+    let (book, position) =
+        ask(py, connection, |client| client.book_with_position(series.clone(), ..to_ns, kind))?;
     let has_beginning = book.has_beginning() || book.changed_ns().is_none();
-    Ok((batch(answers::book(&book, depth.unwrap_or(usize::MAX)))?, (0, 0), has_beginning))
+    let rows = batch(answers::book(&book, depth.unwrap_or(usize::MAX)))?;
+    Ok(((rows, (0, 0), has_beginning), position.to_string()))
 }
 
 #[pyfunction]
@@ -128,13 +142,14 @@ pub(crate) fn no_quotes() -> PyResult<Batch> {
     batch(answers::quotes("", &[], "UTC"))
 }
 
+/// The trades, and the position of the read.
 #[pyfunction]
 pub(crate) fn trades(
     py: Python<'_>,
     connection: &Connection,
     filter: Filter,
     join: Option<Join>,
-) -> PyResult<Answer> {
+) -> PyResult<(Answer, String)> {
     let options = |(tolerance, after, book): Join| {
         let tolerance = tolerance.as_deref().map(parse_wait).transpose();
         let after = after.iter().map(|text| parse_wait(text)).collect::<Result<_, _>>();
@@ -146,18 +161,18 @@ pub(crate) fn trades(
     };
     let series = filter.series()?;
     let quotes = join.map(options).transpose()?;
-    let (page, has_beginning) = ask(py, connection, |client| {
+    let (page, has_beginning, position) = ask(py, connection, |client| {
         let options = TradeOptions { quotes: quotes.clone(), limit: None };
         let pages = client.trades(series.clone(), filter.times(), options);
         async move {
             let mut pages = pages.await?;
-            Ok((pages.all().await?, pages.has_beginning()))
+            Ok((pages.all().await?, pages.has_beginning(), pages.position()))
         }
     })?;
     let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
     let made = py.detach(|| answers::trades(&series.symbol, &page, &endings));
     let times = LateTimes::of_events(page.trades.iter().map(|trade| trade.event_time_ns));
-    Ok((batch(made)?, late(times), has_beginning))
+    Ok(((batch(made)?, late(times), has_beginning), position.to_string()))
 }
 
 #[pyfunction]
@@ -232,6 +247,7 @@ struct ReplayState {
     watchdog: Watchdog,
     /// Notified by [`Replay::wake`].
     woken: Notify,
+    is_joined: bool,
 }
 
 #[pymethods]
@@ -242,22 +258,28 @@ impl Replay {
         connection: &Connection,
         filter: Filter,
         speed: Option<f64>,
+        position: Option<&str>,
     ) -> PyResult<Self> {
-        let wrong = || invalid("speed")("give a number above zero, or None");
-        let speed = speed.map(|factor| Speed::new(factor).ok_or_else(wrong)).transpose()?;
-        let selection = filter.selection(py, connection)?;
-        let replay = connection.ask(py, |client| client.replay(selection.clone()))?;
+        let speed = speed_of(speed)?;
+        let saved = position.map(Positions::parse).transpose()?.unwrap_or_default();
+        let (selection, is_joined) = filter.joined(py, connection)?;
+        let replay = match &saved.all[..] {
+            [] => connection.ask(py, |client| client.replay(selection.clone()))?,
+            [one] => connection.ask(py, |client| client.replay_from(selection.clone(), one))?,
+            _ => return Err(invalid("position")("it is of a subscription; give it to subscribe")),
+        };
         let replay = speed.into_iter().fold(replay, market::Replay::at_speed);
         Ok(Self(ProcessLocal::new(ReplayState {
             replay: Mutex::new(replay),
             watchdog: connection.watchdog()?.clone(),
             woken: Notify::new(),
+            is_joined,
         })))
     }
 
     /// Waits until ticks are due. Returns false at the end, after `stop`, and after [`Self::wake`].
     fn wait(&self, py: Python<'_>, stop: &Stop) -> PyResult<bool> {
-        let ReplayState { replay, watchdog, woken } = self.0.get()?;
+        let ReplayState { replay, watchdog, woken, .. } = self.0.get()?;
         let due = async {
             tokio::select! {
                 biased;
@@ -267,6 +289,12 @@ impl Replay {
             }
         };
         wait(py, watchdog.guard(due))?.map_err(of_scan)
+    }
+
+    fn position(&self, py: Python<'_>) -> PyResult<String> {
+        let ReplayState { replay, is_joined, .. } = self.0.get()?;
+        let position = wait(py, async { replay.lock().await.position() })?.map_err(of_scan)?;
+        Ok(text_of([position], *is_joined))
     }
 
     /// Ends a wait. In a forked child, there is none.

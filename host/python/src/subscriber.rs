@@ -1,21 +1,22 @@
 //! Subscribers that Python polls when their descriptors are readable.
 //!
-//! Only the constructor waits. Ticks stay here until they are taken, so an interrupted or cancelled
+//! Nothing here waits. Ticks stay here until they are taken, so an interrupted or cancelled
 //! wait loses none.
 
-use crate::connection::Connection;
-use crate::errors::of_client;
+use crate::errors::{invalid, of_client};
+use crate::market::of_book;
+use crate::position::text_of;
 use crate::runtime::{ProcessLocal, runtime};
-use crate::values::{Batch, Filter, Late, batch, late};
+use crate::values::{Batch, Late, batch, late};
 use pyo3::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::fd::AsRawFd as _;
 use std::sync::{Mutex, MutexGuard};
 use zepto_arrow::LateTimes;
-use zepto_client::query::KindSet;
+use zepto_client::market::{BookState, LiveBook};
 use zepto_client::scan::ColumnSet;
-use zepto_client::subscriber::{Event, Gap, Position};
-use zepto_client::{ClientError, SubscriberOptions, Tick};
+use zepto_client::subscriber::{Event, Gap};
+use zepto_client::{ClientError, Tick};
 use zepto_core::lock::Lock;
 
 /// Ticks or gaps after which a poll ends. It holds the GIL, for about a millisecond.
@@ -26,13 +27,27 @@ const GAPS_SHOWN: usize = 5;
 #[pyclass(frozen)]
 pub(crate) struct Subscriber(ProcessLocal<Mutex<State>>);
 
+/// What comes before the live ticks.
+#[derive(Default)]
+pub(crate) struct Past {
+    /// How many subscribers have stored ticks left.
+    pub behind: usize,
+    /// Whether the held or next ticks may be those of a replay, whose order must stay.
+    pub may_replay: bool,
+    /// As in [`crate::position::Positions`].
+    pub is_joined: bool,
+}
+
 #[derive(Default)]
 struct State {
     /// One subscriber for all named symbols, and one for each prefix.
     subscribers: Vec<zepto_client::Subscriber>,
-    /// How many of them have stored ticks left.
-    behind: usize,
+    past: Past,
     names: BTreeMap<u32, String>,
+    /// The reverse of `names`, for live books.
+    ids: BTreeMap<String, u32>,
+    /// The symbols of rebuilt books. `Some` after any event that may have changed a book's state.
+    rebuilt: Option<BTreeSet<String>>,
     ticks: Vec<Tick>,
     late: LateTimes,
     gaps: Vec<Gap>,
@@ -41,7 +56,31 @@ struct State {
     failure: Option<ClientError>,
 }
 
+impl State {
+    fn learn(&mut self, names: Vec<(u32, String)>) {
+        self.ids.extend(names.iter().map(|(id, name)| (name.clone(), *id)));
+        self.names.extend(names);
+    }
+
+    fn book(&self, symbol: &str) -> Option<&LiveBook> {
+        let id = *self.ids.get(symbol)?;
+        self.subscribers.iter().find_map(|one| one.book(id))
+    }
+}
+
+fn no_book(symbol: &str) -> PyErr {
+    invalid("symbol")(format!("{symbol:?} has no live book here; symbols() lists those that do"))
+}
+
 impl Subscriber {
+    pub(crate) fn new(subscribers: Vec<zepto_client::Subscriber>, past: Past) -> Self {
+        let books = subscribers.iter().flat_map(|one| one.books());
+        let names = books.map(|live| (live.symbol(), live.name().to_owned())).collect();
+        let mut state = State { subscribers, past, ..State::default() };
+        state.learn(names);
+        Self(ProcessLocal::new(Mutex::new(state)))
+    }
+
     fn state(&self) -> PyResult<MutexGuard<'_, State>> {
         Ok(self.0.get()?.locked())
     }
@@ -49,32 +88,6 @@ impl Subscriber {
 
 #[pymethods]
 impl Subscriber {
-    #[new]
-    fn new(
-        py: Python<'_>,
-        connection: &Connection,
-        filter: Filter,
-        issues_symbols: bool,
-        position: Option<&str>,
-    ) -> PyResult<Self> {
-        let Filter { start_ns: from_ns, kinds, table, .. } = filter;
-        let mut wanted = Vec::new();
-        for symbols in filter.parts(py, connection)? {
-            let all = SubscriberOptions::of(symbols);
-            let kinds = kinds.unwrap_or(KindSet::ALL);
-            let options = SubscriberOptions { table, kinds, from_ns, issues_symbols, ..all };
-            wanted.push(options);
-        }
-        let texts = position.into_iter().flat_map(|all| all.trim().split(' '));
-        let saved: Vec<Position> =
-            texts.map(str::parse).collect::<Result<_, _>>().map_err(of_client)?;
-        let subscribers = connection
-            .answer(py, |client| client.subscribers(wanted.clone(), &saved))?
-            .map_err(of_client)?;
-        let behind = if from_ns.is_some() || position.is_some() { subscribers.len() } else { 0 };
-        Ok(Self(ProcessLocal::new(Mutex::new(State { subscribers, behind, ..State::default() }))))
-    }
-
     fn descriptors(&self) -> PyResult<Vec<i32>> {
         Ok(self.state()?.subscribers.iter().map(|one| one.descriptor().as_raw_fd()).collect())
     }
@@ -90,7 +103,8 @@ impl Subscriber {
     fn poll(&self, py: Python<'_>) -> PyResult<Vec<u32>> {
         let State {
             subscribers,
-            behind,
+            past,
+            rebuilt,
             names,
             ticks,
             late,
@@ -98,6 +112,7 @@ impl Subscriber {
             interruption,
             deletions,
             failure,
+            ..
         } = &mut *self.state()?;
         let _entered = runtime(py)?.enter();
         let held = ticks.len();
@@ -109,17 +124,29 @@ impl Subscriber {
                     subscriber.waker().wake();
                     break;
                 }
-                match subscriber.poll() {
+                let event = subscriber.poll();
+                if !matches!(event, None | Some(Event::Ticks)) {
+                    rebuilt.get_or_insert_default();
+                }
+                match event {
                     Some(Event::Ticks) => ticks.extend(subscriber.ticks()),
                     Some(Event::Gap(gap)) => gaps.push(gap),
-                    Some(Event::CaughtUp) => *behind = behind.saturating_sub(1),
+                    Some(Event::CaughtUp) => past.behind = past.behind.saturating_sub(1),
                     Some(Event::Interrupted(why)) => *interruption = Some(why),
                     Some(Event::Deleted(deletion)) => deletions.push_back(deletion.to_string()),
                     Some(Event::UnknownDeletions) => {
                         deletions.push_back(Event::UNKNOWN_DELETIONS.into())
                     }
                     Some(Event::Denied(why)) => *failure = Some(ClientError::Denied(why)),
-                    Some(Event::Failed(why)) => *failure = Some(ClientError::Failed(why)),
+                    Some(Event::Failed(why)) => {
+                        *failure = Some(ClientError::Failed(why));
+                        // A failed replay repeats this event without end.
+                        break;
+                    }
+                    Some(Event::Rebuilt(id)) => {
+                        let name = subscriber.book(id).map(|live| live.name().to_owned());
+                        rebuilt.get_or_insert_default().extend(name);
+                    }
                     Some(_) => {}
                     None => break,
                 }
@@ -127,8 +154,10 @@ impl Subscriber {
         }
         *late += LateTimes::of_ticks(&ticks[held..]);
         // Group the ticks by symbol. The stable sort keeps the order within a symbol, and no order
-        // between symbols is promised.
-        ticks.sort_by_key(|tick| tick.symbol);
+        // between symbols is promised after a replay.
+        if !past.may_replay {
+            ticks.sort_by_key(|tick| tick.symbol);
+        }
         let ids = ticks.chunk_by(|a, b| a.symbol == b.symbol).map(|same| same[0].symbol);
         let ids = ids.chain(gaps.iter().take(GAPS_SHOWN).filter_map(|gap| gap.symbol));
         let unnamed: BTreeSet<_> = ids.filter(|id| !names.contains_key(id)).collect();
@@ -136,20 +165,44 @@ impl Subscriber {
     }
 
     fn learn(&self, names: Vec<(u32, String)>) -> PyResult<()> {
-        self.state()?.names.extend(names);
+        self.state()?.learn(names);
         Ok(())
     }
 
     fn is_caught_up(&self) -> PyResult<bool> {
-        self.state().map(|state| state.behind == 0 && state.ticks.is_empty())
+        self.state().map(|state| state.past.behind == 0 && state.ticks.is_empty())
     }
 
     /// `None` while anything is held that the program has not taken.
     fn position(&self) -> PyResult<Option<String>> {
-        let State { subscribers, ticks, gaps, deletions, .. } = &*self.state()?;
-        let texts = subscribers.iter().map(|one| one.position().to_string());
+        let State { subscribers, past, ticks, gaps, deletions, .. } = &*self.state()?;
+        let all = subscribers.iter().map(zepto_client::Subscriber::position);
         let is_taken = ticks.is_empty() && gaps.is_empty() && deletions.is_empty();
-        Ok(is_taken.then(|| Vec::from_iter(texts).join(" ")))
+        Ok(is_taken.then(|| text_of(all, past.is_joined)))
+    }
+
+    /// The names of the live books.
+    fn symbols(&self) -> PyResult<Vec<String>> {
+        let state = self.state()?;
+        Ok(state.ids.keys().filter(|name| state.book(name).is_some()).cloned().collect())
+    }
+
+    fn book(&self, symbol: &str, depth: Option<usize>) -> PyResult<Batch> {
+        let made = self.state()?.book(symbol).map(|live| match live.state() {
+            BookState::Invalid(why) => Err(why),
+            _ => Ok(zepto_arrow::answers::book(live.book(), depth.unwrap_or(usize::MAX))),
+        });
+        // Making an exception runs Python, which may switch threads, so the lock is free by now.
+        batch(made.ok_or_else(|| no_book(symbol))?.map_err(of_book)?)
+    }
+
+    fn book_state(&self, symbol: &str) -> PyResult<&'static str> {
+        let word = self.state()?.book(symbol).map(|live| live.state().word());
+        word.ok_or_else(|| no_book(symbol))
+    }
+
+    fn take_rebuilt(&self) -> PyResult<Option<Vec<String>>> {
+        Ok(self.state()?.rebuilt.take().map(Vec::from_iter))
     }
 
     fn take_interruption(&self) -> PyResult<Option<String>> {
@@ -174,11 +227,15 @@ impl Subscriber {
     }
 
     fn take_ticks(&self) -> PyResult<Option<Batch>> {
-        let State { names, ticks, failure, .. } = &mut *self.state()?;
+        let State { past, names, ticks, failure, .. } = &mut *self.state()?;
         // Other symbols may never pause, so the failure does not wait for their ticks.
-        if let Some(error) = failure.take() {
+        // A replay's failure does: it repeats, and would hold back ticks and position for good.
+        let waits = past.may_replay && !ticks.is_empty();
+        if let Some(error) = failure.take_if(|it| !(waits && matches!(it, ClientError::Failed(_))))
+        {
             return Err(of_client(error));
         }
+        past.may_replay &= past.behind > 0;
         let ticks = Some(core::mem::take(ticks)).filter(|ticks| !ticks.is_empty());
         let name = |id| names[&id].clone();
         let made = ticks.map(|ticks| zepto_arrow::answers::ticks(&ticks, name, ColumnSet::ALL));

@@ -77,26 +77,41 @@ impl Filter {
         let resolved =
             connection.ask(py, |client| client.resolve_in_table(self.table, words, self.star))?;
         for warning in resolved.warnings {
-            let category = py.import("zepto_client.errors")?.getattr("ZeptoWarning")?;
-            let text = format!("{warning}; choose with star='prefix' or star='name'");
-            py.import("zepto_client._messages")?.call_method1("warn", (category, text))?;
+            warn(py, &format!("{warning}; choose with star='prefix' or star='name'"))?;
         }
         Ok(resolved.parts)
     }
 
     pub(crate) fn selection(&self, py: Python<'_>, connection: &Connection) -> PyResult<Selection> {
+        Ok(self.joined(py, connection)?.0)
+    }
+
+    /// The selection, and whether prefixes have become names in it.
+    pub(crate) fn joined(
+        &self,
+        py: Python<'_>,
+        connection: &Connection,
+    ) -> PyResult<(Selection, bool)> {
+        let mut is_joined = false;
         let symbols = match self.symbols.as_deref() {
             None => Symbols::All,
             Some([]) => Symbols::Named(Vec::new()),
             Some(_) => {
                 let parts = self.parts(py, connection)?;
+                is_joined = parts.len() > 1;
                 connection.ask(py, |client| client.join_symbols(parts.clone()))?
             }
         };
         let table = self.table;
         let kinds = self.kinds.unwrap_or(KindSet::ALL);
-        Ok(Selection { table, kinds, ..Selection::of(symbols) }.during(self.times()))
+        Ok((Selection { table, kinds, ..Selection::of(symbols) }.during(self.times()), is_joined))
     }
+}
+
+/// Gives the user a `ZeptoWarning`.
+pub(crate) fn warn(py: Python<'_>, text: &str) -> PyResult<()> {
+    let category = py.import("zepto_client.errors")?.getattr("ZeptoWarning")?;
+    py.import("zepto_client._messages")?.call_method1("warn", (category, text)).map(drop)
 }
 
 /// The addresses of a client that names none.

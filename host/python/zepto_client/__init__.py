@@ -11,9 +11,10 @@
 from importlib.metadata import version as _version
 
 from ._client import Client, connect
+from ._live_books import LiveBooks
 from ._replay import Replay
 from ._results import Tick, Written
-from ._rows import Rows, SqlResult
+from ._rows import Rows, SqlResult, StoredRows
 from ._subscription import Subscription
 from ._ticks import Ticks
 from ._writing import ReadOptions
@@ -51,12 +52,14 @@ __all__ = [
     "InputError",
     "InterruptionWarning",
     "LateTimeWarning",
+    "LiveBooks",
     "ReadOptions",
     "RefusedError",
     "Replay",
     "Rows",
     "SqlError",
     "SqlResult",
+    "StoredRows",
     "Subscription",
     "Tick",
     "Ticks",

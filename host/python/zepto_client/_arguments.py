@@ -69,6 +69,14 @@ def filter_of(
     )
 
 
+def check_has_symbols(selected: Filter) -> None:
+    """Refuses a subscription to nothing."""
+    if selected.symbols == []:
+        raise InputError(
+            "symbols: the list is empty; name a symbol, or give None for all", argument="symbols"
+        )
+
+
 def names(argument: str, value: Names) -> list[str]:
     """One text or several as a list."""
     found = list(value) if isinstance(value, Iterable) and not isinstance(value, str) else [value]

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from decimal import Decimal
 from functools import partial
-from typing import Any, Literal, Self, TypeAlias, Unpack
+from typing import Any, Literal, Self, TypeAlias, Unpack, overload
 
 from . import _exit, _frames, _native, _writing
 from ._arguments import (
@@ -19,6 +19,7 @@ from ._arguments import (
     Star,
     Time,
     Zone,
+    check_has_symbols,
     columns_of,
     count_of,
     filter_of,
@@ -28,10 +29,11 @@ from ._arguments import (
     table_of,
     with_columns,
 )
+from ._live_books import LiveBooks
 from ._messages import require, warn_of_late
 from ._replay import Replay
 from ._results import Tick, Written
-from ._rows import HeldRows, Rows, SqlResult, of_books
+from ._rows import HeldRows, Rows, SqlResult, StoredRows, of_books
 from ._session import Session
 from ._subscription import Subscription
 from ._ticks import Ticks
@@ -184,7 +186,8 @@ class Client:
         """
         selected = filter_of(symbols, start, end, kinds, timezone, table, star)
         with self._session.reading(selected) as connection:
-            return Ticks(self._session, connection.select(selected, None), columns_of(columns))
+            split, position = connection.select(selected, None)
+            return Ticks(self._session, split, columns_of(columns), position)
 
     def ohlcv(
         self,
@@ -227,7 +230,7 @@ class Client:
         book: Book | None = None,
         timezone: Zone = "UTC",
         table: int = 0,
-    ) -> Rows:
+    ) -> StoredRows:
         """The book from all ticks before `end`: the bids and then the asks, each the best first.
 
         A `GapWarning` says if the stored ticks lack its beginning.
@@ -240,7 +243,8 @@ class Client:
         selected = filter_of(symbol, None, end, None, timezone, table)
         levels = None if depth is None else count_of("depth", depth)
         with self._session.reading(selected) as connection:
-            return of_books(*_native.book(connection, selected, levels, book))
+            answer, position = _native.book(connection, selected, levels, book)
+            return StoredRows(of_books(*answer), position)
 
     def quotes(
         self,
@@ -281,7 +285,7 @@ class Client:
         book: Book | None = None,
         timezone: Zone = "UTC",
         table: int = 0,
-    ) -> Rows:
+    ) -> StoredRows:
         """The trades: symbol, time, price, size, side and id.
 
         `with_quotes` adds the best bid and ask from before each trade: quote_time, bid, bid_size,
@@ -302,7 +306,8 @@ class Client:
         longest = None if tolerance is None else length_text(tolerance)
         join = (longest, list(map(length_text, later)), book) if with_quotes else None
         with self._session.reading(selected) as connection:
-            return of_books(*_native.trades(connection, selected, join))
+            answer, position = _native.trades(connection, selected, join)
+            return StoredRows(of_books(*answer), position)
 
     def vwap(
         self,
@@ -478,6 +483,7 @@ class Client:
         A symbol's ticks come once, in the order of their arrival. A prefix also covers symbols that
         appear later. An unknown name is refused, unless `create` adds it to the cluster for good.
         With the `position` of an earlier subscription to the same ticks, it continues there.
+        It also takes that of `ticks`, `book`, `trades` or `replay`. Names may be added to the list.
 
         >>> for batch in db.subscribe("NQ", start="2024-07-01"):
         ...     print(batch.to_pandas()["price"].tolist())
@@ -488,17 +494,92 @@ class Client:
             filter_of(symbols, start, None, kinds, timezone, table, star),
             columns_of(columns),
         )
-        if selected.symbols == []:
-            raise InputError(
-                "symbols: the list is empty; name a symbol, or give None for all",
-                argument="symbols",
-            )
+        check_has_symbols(selected)
         connection = self._session.connection()
         with nullcontext() if start is None else self._session.reading(selected):
-            subscriber = _native.Subscriber(connection, selected, create, position)
+            subscriber = _native.subscribe(connection, selected, create, position, None)
         subscription = Subscription(connection, subscriber, chosen)
         self._subscriptions.add(subscription)
         return subscription
+
+    def live_books(
+        self,
+        symbols: Names | None = None,
+        *,
+        book: Book | None = None,
+        kinds: Kinds | None = None,
+        columns: Names | None = None,
+        create: bool = False,
+        table: int = 0,
+        star: Star = None,
+    ) -> LiveBooks:
+        """As `subscribe`, and keeps each symbol's book of the stored ticks and the delivered ones.
+
+        Ticks that change books are delivered beside those of `kinds`.
+
+        >>> with db.live_books("ES", book="top") as books:
+        ...     books.book("ES").to_pandas()["price"].tolist()
+        [5500.0]
+        """
+        selected = filter_of(symbols, None, None, kinds, "UTC", table, star)
+        chosen = columns_of(columns)
+        check_has_symbols(selected)
+        with self._session.reading(selected) as connection:
+            subscriber = _native.live_books(connection, selected, create, book)
+        books = LiveBooks(connection, subscriber, chosen)
+        self._subscriptions.add(books)
+        return books
+
+    @overload
+    def replay(
+        self,
+        symbols: Names | None = None,
+        start: Time = None,
+        end: Time = None,
+        *,
+        kinds: Kinds | None = None,
+        columns: Names | None = None,
+        speed: float | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+        star: Star = None,
+        position: str | None = None,
+        follow: Literal[False] = False,
+    ) -> Replay: ...
+
+    @overload
+    def replay(
+        self,
+        symbols: Names | None = None,
+        start: Time = None,
+        end: Time = None,
+        *,
+        kinds: Kinds | None = None,
+        columns: Names | None = None,
+        speed: float | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+        star: Star = None,
+        position: str | None = None,
+        follow: Literal[True],
+    ) -> Subscription: ...
+
+    @overload
+    def replay(
+        self,
+        symbols: Names | None = None,
+        start: Time = None,
+        end: Time = None,
+        *,
+        kinds: Kinds | None = None,
+        columns: Names | None = None,
+        speed: float | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+        star: Star = None,
+        position: str | None = None,
+        follow: bool,
+    ) -> Replay | Subscription: ...
 
     def replay(
         self,
@@ -512,19 +593,35 @@ class Client:
         timezone: Zone = "UTC",
         table: int = 0,
         star: Star = None,
-    ) -> Replay:
+        position: str | None = None,
+        follow: bool = False,
+    ) -> Replay | Subscription:
         """Batches of the ticks that are stored now, by time, for the loop of a subscription.
 
         Equal times are in the order of the symbols' names. `speed` keeps the pauses between the
-        ticks, so many times as fast.
+        ticks, so many times as fast. With the `position` of an earlier replay, it continues there.
+        With `follow`, it is a `Subscription` that goes on with all other ticks as they arrive.
 
         >>> [name for batch in db.replay(kinds="trade") for name in batch.to_pandas()["symbol"]]
         ['ES', 'ES', 'NQ']
         """
         selected = filter_of(symbols, start, end, kinds, timezone, table, star)
         chosen = columns_of(columns)
+        if follow:
+            check_has_symbols(selected)
+            if end is not None:
+                raise InputError("a replay with follow=True has no end", argument="end")
+        replay: Replay | Subscription
         with self._session.reading(selected) as connection:
-            replay = Replay(_native.Replay(connection, selected, speed), chosen)
+            if follow:
+                subscriber = (
+                    _native.replay_and_follow(connection, selected, speed)
+                    if position is None
+                    else _native.subscribe(connection, selected, False, position, speed)
+                )
+                replay = Subscription(connection, subscriber, chosen)
+            else:
+                replay = Replay(_native.Replay(connection, selected, speed, position), chosen)
         self._subscriptions.add(replay)
         return replay
 

@@ -7,6 +7,7 @@ from . import _exit, _native
 from ._arguments import with_columns
 from ._messages import warn_of_late
 from ._rows import HeldRows, Rows
+from .errors import ClosedError
 
 
 class Replay:
@@ -18,6 +19,12 @@ class Replay:
     def __init__(self, replay: _native.Replay, columns: list[str]) -> None:
         self._replay: _native.Replay | None = replay
         self._columns = columns
+
+    def position(self) -> str:
+        """A text from which `Client.replay` or `subscribe` continues after the taken batches."""
+        if (replay := self._replay) is None:
+            raise ClosedError("the replay is closed; get its position before that")
+        return replay.position()
 
     def close(self) -> None:
         """Ends the replay, and a loop that waits for it in any thread or task."""

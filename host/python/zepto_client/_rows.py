@@ -122,6 +122,18 @@ def _texts(column: pa.ChunkedArray) -> list[str]:
     return [str(value) for value in values]
 
 
+class StoredRows(HeldRows):
+    """A book or trades, after which a subscription can continue."""
+
+    def __init__(self, rows: Rows, position: str) -> None:
+        super().__init__(rows.to_arrow())
+        self._position = position
+
+    def position(self) -> str:
+        """A text from which `Client.subscribe` delivers the ticks that this read has not seen."""
+        return self._position
+
+
 class SqlResult(HeldRows):
     """The rows of a statement."""
 

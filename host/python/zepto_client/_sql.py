@@ -108,7 +108,7 @@ class _Source(ds.Dataset):  # type: ignore[misc]
         yield from self._batches(selected, columns)
 
     def _batches(self, selected: Filter, columns: list[str]) -> Iterator[pa.RecordBatch]:
-        split = self.session.connection().select(selected, self.cut)
+        split, _ = self.session.connection().select(selected, self.cut)
         return Ticks(self.session, split, columns)._batches()
 
 

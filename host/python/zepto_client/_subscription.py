@@ -57,7 +57,9 @@ class Subscription:
             return text
 
     def get(self, timeout: float | None = None) -> Rows | None:
-        """The next batch, which is not empty; None if none comes within `timeout` seconds.
+        """The next batch; None if none comes within `timeout` seconds.
+
+        Only a batch of `LiveBooks` can be empty.
 
         >>> print(db.subscribe("ES").get(timeout=0.01))
         None

@@ -12,7 +12,7 @@ from ._messages import Progress, require, warn_of_late
 from ._rows import HeldRows, Rows
 from ._session import Session
 from ._stream import BareStream, Stream
-from .errors import InputError
+from .errors import Error, InputError
 
 if TYPE_CHECKING:
     import dask.dataframe as dd
@@ -31,6 +31,7 @@ class Ticks(Rows):
     _session: Session
     _split: bytes
     _columns: list[str]
+    _position: str | None = None
 
     @property
     def schema(self) -> pa.Schema:
@@ -55,6 +56,16 @@ class Ticks(Rows):
             batches = Stream(self._batches())
             return _native.stream(self.schema, batches).__arrow_c_stream__(requested_schema)
 
+    def position(self) -> str:
+        """A text from which `Client.subscribe` delivers the ticks after these, also late ones.
+
+        >>> print(db.subscribe("ES", position=db.ticks("ES").position()).get(timeout=0.01))
+        None
+        """
+        if self._position is None:
+            raise Error("a split has no position; ask the ticks that it was split from")
+        return self._position
+
     def batches(self) -> Iterator[Rows]:
         """The ticks in batches, of which only a few are in memory at a time.
 
@@ -76,7 +87,8 @@ class Ticks(Rows):
             raise InputError(
                 f"rows={rows!r}: give the number of ticks in a part, at least 1", argument="rows"
             )
-        return [replace(self, _split=split) for split in self._reader().splits(int(rows))]
+        splits = self._reader().splits(int(rows))
+        return [replace(self, _split=split, _position=None) for split in splits]
 
     def to_dask(self, rows: int = SPLIT_ROWS) -> "dd.DataFrame":
         """A frame of Dask with a partition for each of the `splits`, which a worker reads itself.
