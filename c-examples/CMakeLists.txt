@@ -10,7 +10,8 @@ add_compile_options(-Wall -Wextra)
 
 find_package(zepto 1 REQUIRED)
 
-foreach(source feed.c watch.c feed.cpp query.cpp strategy.cpp replay.cpp tally.cpp node.cpp)
+foreach(source feed.c watch.c feed.cpp query.cpp strategy.cpp replay.cpp tally.cpp
+               warm_start.cpp node.cpp)
   string(REPLACE "." "_" name "${source}")
   add_executable(${name} ${source})
   target_link_libraries(${name} PRIVATE zepto::zepto)

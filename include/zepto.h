@@ -381,7 +381,7 @@
 #define ZEPTO_EVENT_TICKS 1
 
 // All ticks that were stored at the start are delivered. Only for a subscriber of the past, or
-// with a position.
+// with a position or a replay.
 #define ZEPTO_EVENT_CAUGHT_UP 2
 
 // A gap: retention dropped ticks before they were delivered.
@@ -417,17 +417,49 @@
 // Otherwise the subscriber stays interrupted until the right is back. Since 1.17.
 #define ZEPTO_EVENT_DENIED 11
 
+// The live book of `symbol` was read from the stored ticks again. Since 1.17.
+#define ZEPTO_EVENT_REBUILT 12
+
 // Begin with the stored ticks also if `from_ns` is 0: with all of them. Since 1.8.
 #define ZEPTO_SUBSCRIBE_PAST 1
 
 // Issue ids for new names, instead of failing with `ZEPTO_E_NOT_FOUND`. Since 1.8.
 #define ZEPTO_SUBSCRIBE_ISSUE 2
 
+// Replay and follow: the stored ticks from `from_ns` on come merged by time, then
+// `ZEPTO_EVENT_CAUGHT_UP`, then the new ones. With a `position`, it continues from there, also
+// within the replay. After `ZEPTO_EVENT_FAILED`, subscribe again at its position. Since 1.17.
+#define ZEPTO_SUBSCRIBE_REPLAY 16
+
+// Keep the book of each symbol, for `zepto_subscriber_book`. It begins as the stored book, so give
+// no start and no position. Ticks that change books come beside the selected kinds. Since 1.17.
+#define ZEPTO_SUBSCRIBE_BOOKS 32
+
+// To choose the kind of these books, add a `ZEPTO_BOOK_*` to the flags, shifted left by so many
+// bits. Since 1.17.
+#define ZEPTO_SUBSCRIBE_BOOK_SHIFT 8
+
 // Missing values are null: a receive time of 0, and the price of a tick without one.
 #define ZEPTO_ARROW_NULLS 1
 
 // Add a column with the name of the symbol, `symbol_name`, after the others. It is a dictionary.
 #define ZEPTO_ARROW_NAMES 2
+
+// It is the book of all ticks so far. Since 1.17.
+#define ZEPTO_LIVE_COMPLETE 1
+
+// The stored ticks lack the beginning of the book, so it may lack levels. Since 1.17.
+#define ZEPTO_LIVE_LACKS_BEGINNING 2
+
+// The book may be wrong, after a deletion, a gap or a tick from the past. `ZEPTO_EVENT_REBUILT`
+// follows. Since 1.17.
+#define ZEPTO_LIVE_REBUILDING 3
+
+// The subscriber is interrupted, so the book may lack the newest ticks. Since 1.17.
+#define ZEPTO_LIVE_INTERRUPTED 4
+
+// The ticks give no book, so it is empty. `zepto_book_get` says why. Since 1.17.
+#define ZEPTO_LIVE_INVALID 5
 
 // Select all symbols of the table. Then `symbols_len` must be 0.
 #define ZEPTO_DELETION_ALL_SYMBOLS 1
@@ -458,6 +490,10 @@ typedef struct zepto_error zepto_error;
 
 // What an event points to, apart from its ticks.
 typedef struct zepto_event_details zepto_event_details;
+
+// A book of a subscriber. It is valid until the next `zepto_subscriber_next`, or during the call
+// of a callback. Do not free it.
+typedef struct zepto_live_book zepto_live_book;
 
 // The members at one index of the control log. Free it with `zepto_members_free`.
 typedef struct zepto_members zepto_members;
@@ -821,8 +857,9 @@ typedef struct zepto_event {
   // The partition of a gap.
   uint32_t partition;
   // The symbol id of a gap, or 0 if any symbol of the partition may have it.
+  // Also that of a rebuilt book.
   uint32_t symbol;
-  // For `zepto_event_has_deleted` and `zepto_event_position`. Since 1.10.
+  // For `zepto_event_has_deleted`, `zepto_event_position` and `zepto_event_book`. Since 1.10.
   const struct zepto_event_details *details;
 } zepto_event;
 
@@ -834,7 +871,7 @@ typedef struct zepto_subscriber_options {
   uint32_t flags;
   // Maximum ticks in an event; 0 is the default.
   uint64_t limit;
-  // Continue after this text of `zepto_subscriber_position`, unless it is empty. A damaged one,
+  // Continue after this position of a subscriber or a read, unless it is empty. A damaged one,
   // or one of another cluster or selection, fails with `ZEPTO_E_INVALID`. Since 1.11.
   struct zepto_str position;
 } zepto_subscriber_options;
@@ -1895,8 +1932,9 @@ zepto_status zepto_subscriber_open(const struct zepto_client *client,
                                    struct zepto_error **error);
 
 // Replays the ticks that are stored now, by event time; equal times by name and sequence. Read it
-// as a subscriber, until `ZEPTO_EVENT_ENDED` or `ZEPTO_EVENT_FAILED`. It has no position and no
-// descriptor. With a `speed` above 0, it keeps the pauses between ticks, so many times as fast.
+// as a subscriber, until `ZEPTO_EVENT_ENDED` or `ZEPTO_EVENT_FAILED`. With a `speed` above 0, it
+// keeps the pauses between ticks, so many times as fast. From 1.17 on it has a descriptor, and a
+// position unless its columns lack the sequence.
 // Since 1.15. [any thread] [not callback-safe]
 //
 // Requirements:
@@ -1907,6 +1945,20 @@ zepto_status zepto_replay_open(const struct zepto_client *client,
                                double speed,
                                struct zepto_subscriber **out,
                                struct zepto_error **error);
+
+// Continues a replay of the same selection after its `position`, without the ticks that have
+// arrived since it began. An empty position begins a new one. It fails with `ZEPTO_E_GONE` if
+// undelivered ticks no longer exist. Since 1.17. [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_subscriber_open`; `position` must be readable.
+ZEPTO_API
+zepto_status zepto_replay_open_from(const struct zepto_client *client,
+                                    const struct zepto_selection *selection,
+                                    struct zepto_str position,
+                                    double speed,
+                                    struct zepto_subscriber **out,
+                                    struct zepto_error **error);
 
 // Returns the next event, and sleeps for it up to `timeout_ns`; with 0 it only looks. Returns
 // `ZEPTO_E_TIMEOUT` if there is none, also after `zepto_subscriber_wake`. The ticks and the text
@@ -1932,8 +1984,9 @@ zepto_status zepto_subscriber_position(const struct zepto_subscriber *subscriber
                                        struct zepto_text **out);
 
 // Returns a descriptor for `epoll` or `poll`, or a negative status. When it is readable, call
-// `zepto_subscriber_next` without a timeout until there is no event. The descriptor belongs to the
-// subscriber: never read or close it. Since 1.8. [one thread at a time] [callback-safe]
+// `zepto_subscriber_next` without a timeout until there is no event, or a replay is over. The
+// descriptor belongs to the subscriber: never read or close it. Since 1.8.
+// [one thread at a time] [callback-safe]
 //
 // Requirements:
 // `subscriber` must be a valid handle.
@@ -2059,6 +2112,91 @@ ZEPTO_API uint64_t zepto_scanner_missed(const struct zepto_scanner *scanner);
 // Requirements:
 // `scanner` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API zepto_status zepto_scanner_free(struct zepto_scanner *scanner);
+
+// Returns the position after the whole scan, however much of it is read. A subscriber of the same
+// symbols and table continues there without a gap or a double. Free the text with
+// `zepto_text_free`. Since 1.17. [one thread at a time] [callback-safe]
+//
+// Requirements:
+// `scanner` must be a valid handle, `out` writable.
+ZEPTO_API
+zepto_status zepto_scanner_position(const struct zepto_scanner *scanner,
+                                    struct zepto_text **out);
+
+// Like `zepto_scanner_position`. Call it before an importer takes the stream over. Since 1.17.
+// [callback-safe]
+//
+// Requirements:
+// `stream` must come from `zepto_scan` and be in no other thread's use, `out` writable.
+ZEPTO_API
+zepto_status zepto_scan_position(const struct ArrowArrayStream *stream,
+                                 struct zepto_text **out);
+
+// Like `zepto_scanner_position`, after the ticks of a book. Since 1.17.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// `book` must be a valid handle, `out` writable.
+ZEPTO_API zepto_status zepto_book_position(const struct zepto_book *book, struct zepto_text **out);
+
+// Like `zepto_scanner_position`, after the trades of this page. Since 1.17.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// `trades` must be a valid handle, `out` writable.
+ZEPTO_API
+zepto_status zepto_trades_position(const struct zepto_trades *trades,
+                                   struct zepto_text **out);
+
+// Returns the book of a symbol id after all events so far, or `ZEPTO_E_NOT_FOUND` if the
+// subscriber keeps none: see `ZEPTO_SUBSCRIBE_BOOKS`. Since 1.17.
+// [one thread at a time] [callback-safe]
+//
+// Requirements:
+// `subscriber` must be a valid handle, `out` writable.
+ZEPTO_API
+zepto_status zepto_subscriber_book(const struct zepto_subscriber *subscriber,
+                                   uint32_t symbol,
+                                   const struct zepto_live_book **out);
+
+// Like `zepto_subscriber_book`, for the subscriber of an event. The book includes all ticks of the
+// event. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// Same as `zepto_event_position`.
+ZEPTO_API
+zepto_status zepto_event_book(const struct zepto_event *event,
+                              uint32_t symbol,
+                              const struct zepto_live_book **out);
+
+// Returns a `ZEPTO_LIVE_*`; 0 for NULL. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `book` must be NULL or still valid.
+ZEPTO_API uint32_t zepto_live_book_state(const struct zepto_live_book *book);
+
+// Returns the best bid and ask, with the time of the book's last tick. Since 1.17.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// `book` must be still valid, `out` writable with `struct_size` set.
+ZEPTO_API
+zepto_status zepto_live_book_quote(const struct zepto_live_book *book,
+                                   struct zepto_quote *out);
+
+// Writes up to `capacity` levels of a side, the best first, and their number to `count`. The side
+// is `ZEPTO_KIND_BID` or `ZEPTO_KIND_ASK`, and `level_size` is `sizeof(zepto_level)`. The array
+// needs no preparation. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `book` must be still valid, `levels` writable for `capacity` elements, `count` writable.
+ZEPTO_API
+zepto_status zepto_live_book_levels(const struct zepto_live_book *book,
+                                    uint8_t side,
+                                    struct zepto_level *levels,
+                                    uint32_t level_size,
+                                    size_t capacity,
+                                    size_t *count);
 
 // Returns what moves between nodes as a JSON object, like `zepto-host rebalance status --json`:
 // the jobs, the moves that have begun, and how fast nodes send. If `history` is not 0, the jobs

@@ -120,6 +120,14 @@ inline std::string take(zepto_text *handle) {
   return std::string(view(zepto_text_str(text.get())));
 }
 
+// Calls a C function whose last argument receives a position.
+template <class Function, class... Arguments>
+std::string position(Function function, Arguments... arguments) {
+  zepto_text *made = nullptr;
+  check(function(arguments..., &made), nullptr);
+  return take(made);
+}
+
 // Calls a C function whose last argument receives an error.
 template <class Function, class... Arguments>
 void call(Function function, Arguments... arguments) {
@@ -430,6 +438,13 @@ struct quoted_trades {
   bool has_beginning;
 };
 
+// The result of a read, and the position at which a subscriber continues after it.
+template <class Result>
+struct with_position {
+  Result result;
+  std::string position;
+};
+
 // The second user word of a tick that says what it is: word(ZEPTO_MARK_ADD, ZEPTO_SIDE_BUY, id).
 // The id keeps its lower 48 bits.
 constexpr uint64_t word(uint8_t mark, uint8_t side = 0, uint64_t id = 0) noexcept {
@@ -527,6 +542,10 @@ class arrow_stream {
   }
   // At the end: the ticks that retention has dropped before the scan reached them.
   uint64_t missed() const noexcept { return zepto_scan_missed(raw()); }
+  // Where a subscriber continues after the whole scan.  Ask before an importer takes it over.
+  [[nodiscard]] std::string position() const {
+    return detail::position(zepto_scan_position, raw());
+  }
   ArrowArrayStream *raw() const noexcept { return stream_.get(); }
 
  private:
@@ -600,6 +619,10 @@ class scanner {
   }
   // After ZEPTO_E_GONE: unless it is 0, only so many ticks are missing, which retention dropped.
   uint64_t missed() const noexcept { return zepto_scanner_missed(handle_.get()); }
+  // Where a subscriber continues after the whole scan.
+  [[nodiscard]] std::string position() const {
+    return detail::position(zepto_scanner_position, handle_.get());
+  }
 
  private:
   friend class client;
@@ -622,6 +645,58 @@ struct subscriber_options {
   }
 };
 
+// A view of a book that a subscriber keeps.  It is valid until the next poll or wait, or during the
+// call of a callback.  It is empty if the symbol has no book.  Reading it allocates nothing.
+class live_book {
+ public:
+  live_book() = default;
+  explicit live_book(const zepto_live_book *handle) noexcept : handle_(handle) {}
+  explicit operator bool() const noexcept { return handle_ != nullptr; }
+  // ZEPTO_LIVE_*; 0 if the view is empty.
+  uint32_t state() const noexcept { return zepto_live_book_state(handle_); }
+  bool is_complete() const noexcept { return state() == ZEPTO_LIVE_COMPLETE; }
+  [[nodiscard]] zepto_quote quote() const {
+    zepto_quote q{};
+    q.struct_size = sizeof q;
+    detail::check(zepto_live_book_quote(handle_, &q), nullptr);
+    return q;
+  }
+  // Both write up to `capacity` levels, the best first, and return their number.
+  [[nodiscard]] size_t bids(zepto_level *out, size_t capacity) const {
+    return levels(ZEPTO_KIND_BID, out, capacity);
+  }
+  [[nodiscard]] size_t asks(zepto_level *out, size_t capacity) const {
+    return levels(ZEPTO_KIND_ASK, out, capacity);
+  }
+  const zepto_live_book *raw() const noexcept { return handle_; }
+
+ private:
+  size_t levels(uint8_t side, zepto_level *out, size_t capacity) const {
+    size_t count = 0;
+    const status code = zepto_live_book_levels(handle_, side, out, sizeof *out, capacity, &count);
+    detail::check(code, nullptr);
+    return count;
+  }
+  const zepto_live_book *handle_ = nullptr;
+};
+
+namespace detail {
+
+template <class Function, class Source>
+live_book book_of(Function function, const Source *source, uint32_t symbol) {
+  const zepto_live_book *handle = nullptr;
+  const status code = function(source, symbol, &handle);
+  if (code != ZEPTO_E_NOT_FOUND) check(code, nullptr);
+  return live_book(handle);
+}
+
+inline uint32_t book_flags(uint32_t kind) {
+  if (kind > UINT8_MAX) throw error(ZEPTO_E_UNSUPPORTED, "the kind of book is unknown");
+  return ZEPTO_SUBSCRIBE_BOOKS | kind << ZEPTO_SUBSCRIBE_BOOK_SHIFT;
+}
+
+}  // namespace detail
+
 // An event of a subscriber, and the range of its ticks.  Both are valid until the next event.
 struct event : zepto_event {
   const tick *begin() const noexcept { return ticks; }
@@ -631,9 +706,11 @@ struct event : zepto_event {
   std::string_view why() const noexcept { return detail::view(text); }
   // The position of the subscriber after this event, or after its first `handled` ticks.
   [[nodiscard]] std::string position(size_t handled = SIZE_MAX) const {
-    zepto_text *made = nullptr;
-    detail::check(zepto_event_position(this, handled, &made), nullptr);
-    return detail::take(made);
+    return detail::position(zepto_event_position, this, handled);
+  }
+  // With live books: that of a symbol, after all ticks of this event.
+  [[nodiscard]] live_book book(uint32_t id) const {
+    return detail::book_of(zepto_event_book, this, id);
   }
 };
 
@@ -655,11 +732,13 @@ class subscriber {
   }
   // The position after all events so far: one word, from which a later subscriber continues.
   [[nodiscard]] std::string position() const {
-    zepto_text *made = nullptr;
-    detail::check(zepto_subscriber_position(raw(), &made), nullptr);
-    return detail::take(made);
+    return detail::position(zepto_subscriber_position, raw());
   }
-  // For epoll: when it is readable, call poll until that returns nothing.
+  // With live books: that of a symbol, after all events so far.
+  [[nodiscard]] live_book book(uint32_t id) const {
+    return detail::book_of(zepto_subscriber_book, raw(), id);
+  }
+  // For epoll: when it is readable, call poll until that returns nothing, or a replay is over.
   int descriptor() {
     const int32_t fd = zepto_subscriber_descriptor(raw());
     detail::check(fd, nullptr);
@@ -842,10 +921,7 @@ class client {
   [[nodiscard]] zepto::subscriber subscriber(const selection &which,
                                              const subscriber_options &options = {},
                                              std::string_view position = {}) const {
-    const zepto_subscriber_options o = options.raw(position);
-    zepto_subscriber *handle = nullptr;
-    detail::select(zepto_subscriber_open, raw(), which, &o, &handle);
-    return zepto::subscriber(handle);
+    return open_subscriber(which, options.raw(position), 0);
   }
   // The same, but calls `take` with each event, always on one thread of its own.  `take` may block,
   // but must not throw.
@@ -853,17 +929,33 @@ class client {
                                                      std::function<void(const event &)> take,
                                                      const subscriber_options &options = {},
                                                      std::string_view position = {}) const {
-    using function = decltype(take);
-    auto user = std::make_unique<function>(std::move(take));
-    const zepto_event_fn forward = [](void *u, const zepto_event *e) noexcept {
-      (*static_cast<function *>(u))(event{*e});
-    };
-    const zepto_subscriber_options o = options.raw(position);
-    zepto_subscription *handle = nullptr;
-    detail::select(zepto_subscribe_events, raw(), which, &o, forward, user.get(),
-                   detail::drop<function>, &handle);
-    user.release();
-    return zepto::subscription(handle);
+    return open_subscription(which, std::move(take), options.raw(position), 0);
+  }
+
+  // The stored ticks from from_ns on, merged by time, then ZEPTO_EVENT_CAUGHT_UP, then the new
+  // ones.  With a position, it continues from there, also within the replay.
+  [[nodiscard]] zepto::subscriber replay_and_follow(const selection &which,
+                                                    const subscriber_options &options = {},
+                                                    std::string_view position = {}) const {
+    return open_subscriber(which, options.raw(position), ZEPTO_SUBSCRIBE_REPLAY);
+  }
+  // The same with a callback, as for subscribe_events.
+  [[nodiscard]] zepto::subscription replay_and_follow_events(
+      const selection &which, std::function<void(const event &)> take,
+      const subscriber_options &options = {}, std::string_view position = {}) const {
+    return open_subscription(which, std::move(take), options.raw(position), ZEPTO_SUBSCRIBE_REPLAY);
+  }
+  // Subscribes, and keeps the book of each symbol, which begins as the stored one.  `kind` is as
+  // `book` in market_options.
+  [[nodiscard]] zepto::subscriber live_books(const selection &which, uint32_t kind = 0,
+                                             const subscriber_options &options = {}) const {
+    return open_subscriber(which, options.raw(), detail::book_flags(kind));
+  }
+  // The same with a callback, as for subscribe_events.
+  [[nodiscard]] zepto::subscription live_books_events(
+      const selection &which, std::function<void(const event &)> take, uint32_t kind = 0,
+      const subscriber_options &options = {}) const {
+    return open_subscription(which, std::move(take), options.raw(), detail::book_flags(kind));
   }
 
   // The stored ticks by time, for the loop that reads a subscriber.  Its last event is
@@ -871,6 +963,13 @@ class client {
   [[nodiscard]] zepto::subscriber replay(const selection &which, double speed = 0) const {
     zepto_subscriber *handle = nullptr;
     detail::select(zepto_replay_open, raw(), which, speed, &handle);
+    return zepto::subscriber(handle);
+  }
+  // Continues a replay of the same selection after its position, without ticks that came since.
+  [[nodiscard]] zepto::subscriber replay_from(const selection &which, std::string_view position,
+                                              double speed = 0) const {
+    zepto_subscriber *handle = nullptr;
+    detail::select(zepto_replay_open_from, raw(), which, detail::str(position), speed, &handle);
     return zepto::subscriber(handle);
   }
 
@@ -985,6 +1084,11 @@ class client {
   // The trades, each with the best bid and ask from before its time.
   [[nodiscard]] quoted_trades trades_with_quotes(const query &question,
                                                  const join_options &options = {}) const {
+    return trades_with_position(question, options).result;
+  }
+  // The same, and where a subscriber continues after these trades.
+  [[nodiscard]] with_position<quoted_trades> trades_with_position(
+      const query &question, const join_options &options = {}) const {
     if (options.tolerance.count() < 0) throw error(ZEPTO_E_INVALID, "the tolerance is negative");
     std::vector<uint64_t> after;
     for (const nanoseconds length : options.after) after.push_back(detail::ns(length));
@@ -997,15 +1101,20 @@ class client {
     detail::collect(made.before, zepto_trades_quote, got.get(), size_t{0});
     for (size_t i = 1; i <= after.size(); i++)
       detail::collect(made.after.emplace_back(), zepto_trades_quote, got.get(), i);
-    return made;
+    return {std::move(made), detail::position(zepto_trades_position, got.get())};
   }
   // The book from all ticks before to_ns.  The limit of the query is its depth.
   [[nodiscard]] zepto::book book(const query &question, const market_options &options = {}) const {
+    return book_with_position(question, options).result;
+  }
+  // The same, and where a subscriber continues after the ticks of the book.
+  [[nodiscard]] with_position<zepto::book> book_with_position(
+      const query &question, const market_options &options = {}) const {
     const auto got = market<zepto_book, zepto_book_free>(zepto_book_get, question, options.raw());
     zepto::book made{{}, {}, zepto_book_has_beginning(got.get()) != 0};
     detail::collect(made.bids, zepto_book_at, got.get(), uint8_t{ZEPTO_KIND_BID});
     detail::collect(made.asks, zepto_book_at, got.get(), uint8_t{ZEPTO_KIND_ASK});
-    return made;
+    return {std::move(made), detail::position(zepto_book_position, got.get())};
   }
   // Up to `count` last ticks, the oldest first.
   [[nodiscard]] std::vector<tick> last_n(const query &question, uint32_t count) const {
@@ -1083,6 +1192,28 @@ class client {
  private:
   friend class node;
   explicit client(zepto_client *handle) : handle_(handle) {}
+  zepto::subscriber open_subscriber(const selection &which, zepto_subscriber_options o,
+                                    uint32_t flags) const {
+    o.flags |= flags;
+    zepto_subscriber *handle = nullptr;
+    detail::select(zepto_subscriber_open, raw(), which, &o, &handle);
+    return zepto::subscriber(handle);
+  }
+  zepto::subscription open_subscription(const selection &which,
+                                        std::function<void(const event &)> take,
+                                        zepto_subscriber_options o, uint32_t flags) const {
+    using function = decltype(take);
+    auto user = std::make_unique<function>(std::move(take));
+    const zepto_event_fn forward = [](void *u, const zepto_event *e) noexcept {
+      (*static_cast<function *>(u))(event{*e});
+    };
+    o.flags |= flags;
+    zepto_subscription *handle = nullptr;
+    detail::select(zepto_subscribe_events, raw(), which, &o, forward, user.get(),
+                   detail::drop<function>, &handle);
+    user.release();
+    return zepto::subscription(handle);
+  }
   template <class Answer, class Function>
   Answer get(Function function, const query &question) const {
     const zepto_query q = question.raw();

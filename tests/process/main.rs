@@ -25,6 +25,7 @@ mod journal;
 mod kubernetes;
 mod lanes;
 mod last;
+mod live_cpp;
 mod market;
 mod memory;
 mod namespaces;

@@ -1,12 +1,13 @@
 //! What a subscriber tells a program.
 
+use crate::error::Failure;
 use crate::handle::{Out, call, get};
 use crate::sized::{self, extensible};
+use crate::source::Source;
 use crate::status::zepto_status;
 use crate::text::{zepto_str, zepto_text};
 use crate::tick::zepto_tick;
 use ::zepto_client::subscriber::{Deletion, Event, GapReason};
-use ::zepto_client::{Subscriber, Tick};
 use core::fmt::Write as _;
 use zepto_core::slot::tick_of;
 
@@ -14,7 +15,7 @@ use zepto_core::slot::tick_of;
 /// number of copies have them.
 pub const ZEPTO_EVENT_TICKS: u32 = 1;
 /// All ticks that were stored at the start are delivered. Only for a subscriber of the past, or
-/// with a position.
+/// with a position or a replay.
 pub const ZEPTO_EVENT_CAUGHT_UP: u32 = 2;
 /// A gap: retention dropped ticks before they were delivered.
 pub const ZEPTO_EVENT_DROPPED: u32 = 3;
@@ -40,13 +41,15 @@ pub const ZEPTO_EVENT_FAILED: u32 = 10;
 /// The identity has lost the right to a subscribed symbol or its table. Subscribe again without it.
 /// Otherwise the subscriber stays interrupted until the right is back. Since 1.17.
 pub const ZEPTO_EVENT_DENIED: u32 = 11;
+/// The live book of `symbol` was read from the stored ticks again. Since 1.17.
+pub const ZEPTO_EVENT_REBUILT: u32 = 12;
 
 /// What an event points to, apart from its ticks.
 #[derive(Default)]
 pub struct zepto_event_details {
     text: String,
     deletion: Option<Box<Deletion>>,
-    subscriber: *const Subscriber,
+    source: *const Source,
 }
 
 /// An event of a subscriber. Since 1.8.
@@ -66,8 +69,9 @@ pub struct zepto_event {
     /// The partition of a gap.
     pub partition: u32,
     /// The symbol id of a gap, or 0 if any symbol of the partition may have it.
+    /// Also that of a rebuilt book.
     pub symbol: u32,
-    /// For `zepto_event_has_deleted` and `zepto_event_position`. Since 1.10.
+    /// For `zepto_event_has_deleted`, `zepto_event_position` and `zepto_event_book`. Since 1.10.
     pub details: *const zepto_event_details,
 }
 extensible!(zepto_event = 56, at first 48);
@@ -88,26 +92,30 @@ impl zepto_event {
         }
     }
 
-    /// The last event of a callback.
-    pub(crate) fn ended(subscriber: &Subscriber, details: &mut zepto_event_details) -> Self {
-        *details = zepto_event_details { subscriber, ..Default::default() };
-        Self { details, ..Self::plain(ZEPTO_EVENT_ENDED) }
+    /// Reads an event of the caller, and finds its source.
+    ///
+    /// # Safety
+    /// `event` must be NULL or valid for `'a`, and its source in no other thread's use.
+    pub(crate) unsafe fn with_source<'a>(
+        event: *const Self,
+    ) -> Result<(Self, &'a Source), Failure> {
+        // SAFETY: guaranteed by the caller.
+        let event = unsafe { sized::read(event) }?;
+        // SAFETY: guaranteed by the caller.
+        let details = unsafe { get(event.details, "details") }?;
+        // SAFETY: the source outlives its event.
+        Ok((event, unsafe { get(details.source, "subscriber") }?))
     }
 
-    /// The result points into `ticks`, `details`, and the subscriber, which a replay lacks.
-    pub(crate) fn of(
-        event: Event,
-        ticks: &[Tick],
-        subscriber: Option<&Subscriber>,
-        details: &mut zepto_event_details,
-    ) -> Self {
-        details.subscriber = subscriber.map_or(core::ptr::null(), core::ptr::from_ref);
+    /// The result points into `source` and `details`.
+    pub(crate) fn of(event: Event, source: &Source, details: &mut zepto_event_details) -> Self {
+        details.source = source;
         let zepto_event_details { text, deletion, .. } = details;
         text.clear();
         *deletion = None;
         let event = match event {
             Event::Ticks => {
-                let ticks = zepto_tick::all(ticks);
+                let ticks = zepto_tick::all(source.ticks());
                 Self { ticks: ticks.as_ptr(), count: ticks.len(), ..Self::plain(ZEPTO_EVENT_TICKS) }
             }
             Event::CaughtUp => Self::plain(ZEPTO_EVENT_CAUGHT_UP),
@@ -142,6 +150,7 @@ impl zepto_event {
                 *text = why;
                 Self::plain(ZEPTO_EVENT_DENIED)
             }
+            Event::Rebuilt(symbol) => Self { symbol, ..Self::plain(ZEPTO_EVENT_REBUILT) },
             _ => Self::plain(0),
         };
         Self { text: zepto_str::of(text), details, ..event }
@@ -183,13 +192,9 @@ pub unsafe extern "C" fn zepto_event_position(
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
-        let event = unsafe { sized::read(event) }?;
-        // SAFETY: guaranteed by the caller.
-        let details = unsafe { get(event.details, "details") }?;
-        // SAFETY: the subscriber outlives its event.
-        let subscriber = unsafe { get(details.subscriber, "subscriber") }?;
+        let (event, source) = unsafe { zepto_event::with_source(event) }?;
         let handled = if handled < event.count { handled } else { usize::MAX };
-        out.put(zepto_text(subscriber.position_after(handled).to_string()))
+        out.put(source.position_after(handled)?)
     };
     // SAFETY: `error` may be NULL.
     unsafe { call(None, core::ptr::null_mut(), body) }

@@ -13,6 +13,7 @@ use ::zepto_client::market::{
     BarOptions, BookError, BookKind, Fill, Level, MarketError, Quote, QuoteOptions, QuotePrice,
 };
 use ::zepto_client::query::Calendar;
+use ::zepto_client::subscriber::Position;
 use std::sync::Arc;
 
 /// Each bid or ask is the best price of its side. Its size may be 0. Since 1.15.
@@ -72,6 +73,17 @@ pub struct zepto_level {
 }
 extensible!(zepto_level = 24);
 
+impl zepto_level {
+    pub(crate) fn of(level: &Level) -> Self {
+        Self {
+            struct_size: size_of::<Self>() as u32,
+            orders: level.orders.unwrap_or(0).try_into().unwrap_or(u32::MAX),
+            price: level.price,
+            size: saturated(level.size),
+        }
+    }
+}
+
 /// The best bid and ask. Prices and sizes are as in `zepto_level`. Since 1.15.
 #[derive(Clone, Copy)]
 #[repr(C)]
@@ -116,6 +128,7 @@ impl zepto_quote {
 pub struct zepto_book {
     bids: Vec<Level>,
     asks: Vec<Level>,
+    pub(crate) position: Position,
     has_beginning: bool,
 }
 
@@ -217,11 +230,12 @@ pub unsafe extern "C" fn zepto_book_get(
         if range.start != 0 {
             return Err(Failure::invalid("a book has all ticks before to_ns; leave from_ns 0"));
         }
-        let book = shared.block_on(client.book(series, ..range.end, book))??;
+        let (book, position) =
+            shared.block_on(client.book_with_position(series, ..range.end, book))??;
         let bids = book.bids().take(limit as usize);
         let asks = book.asks().take(limit as usize);
         let has_beginning = book.has_beginning();
-        out.put(zepto_book { bids: bids.collect(), asks: asks.collect(), has_beginning })
+        out.put(zepto_book { bids: bids.collect(), asks: asks.collect(), position, has_beginning })
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }
@@ -245,12 +259,7 @@ pub unsafe extern "C" fn zepto_book_at(
     }
     let level = |book: &zepto_book| {
         let level = if side == ZEPTO_KIND_BID { &book.bids } else { &book.asks }.get(place)?;
-        Some(zepto_level {
-            struct_size: size_of::<zepto_level>() as u32,
-            orders: level.orders.unwrap_or(0).try_into().unwrap_or(u32::MAX),
-            price: level.price,
-            size: saturated(level.size),
-        })
+        Some(zepto_level::of(level))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { write_item(book, out, level) }

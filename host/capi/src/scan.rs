@@ -161,7 +161,16 @@ pub unsafe extern "C" fn zepto_scan(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_scan_missed(stream: *const ArrowArrayStream) -> u64 {
     // SAFETY: guaranteed by the caller.
+    unsafe { scanner_of(stream) }.map_or(0, zepto_scanner::missed)
+}
+
+/// The scanner of a stream, unless that is NULL or released.
+///
+/// # Safety
+/// Same as [`zepto_scan_missed`].
+pub(crate) unsafe fn scanner_of<'a>(stream: *const ArrowArrayStream) -> Option<&'a zepto_scanner> {
+    // SAFETY: guaranteed by the caller.
     let open = unsafe { stream.as_ref() }.filter(|stream| stream.release.is_some());
     // SAFETY: as above.
-    open.map_or(0, |stream| unsafe { Stream::of(stream) }.scanner.missed())
+    open.map(|stream| &unsafe { Stream::of(stream) }.scanner)
 }

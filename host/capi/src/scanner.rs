@@ -7,8 +7,9 @@ use crate::selection::{ParsedSelection, with_selection, zepto_selection};
 use crate::status::*;
 use crate::ticks::zepto_ticks;
 use ::zepto_client::scan::{Block, Scan};
+use ::zepto_client::subscriber::Position;
 use ::zepto_client::{ClientError, Refusal};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// A scan in progress. Free it with `zepto_scanner_free`.
 pub struct zepto_scanner {
@@ -41,11 +42,20 @@ impl zepto_scanner {
     ) -> Result<Option<T>, Failure> {
         self.state.check()?;
         not_in_callback()?;
-        let taken = |_| Failure::new(ZEPTO_E_BAD_STATE, "another thread is reading the scan");
-        let ScanState { scan, failed } = &mut *self.scan.try_lock().map_err(taken)?;
+        let ScanState { scan, failed } = &mut *self.lock()?;
         failed.clone().map_or(Ok(()), Err)?;
         let next = catch_panic(Some(&self.state), || self.block(scan)?.map(convert).transpose())?;
         next.inspect_err(|failure| *failed = Some(failure.clone()))
+    }
+
+    fn lock(&self) -> Result<MutexGuard<'_, ScanState>, Failure> {
+        let taken = |_| Failure::new(ZEPTO_E_BAD_STATE, "another thread is reading the scan");
+        self.scan.try_lock().map_err(taken)
+    }
+
+    pub(crate) fn position(&self) -> Result<Position, Failure> {
+        self.state.check()?;
+        Ok(self.lock()?.scan.position())
     }
 
     fn block(&self, scan: &mut Scan) -> Result<Option<Block>, Failure> {

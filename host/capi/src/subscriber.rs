@@ -5,19 +5,20 @@ use crate::error::{Failure, check_flags, zepto_error};
 use crate::event::{zepto_event, zepto_event_details};
 use crate::handle::{HandleState, Out, catch_panic, not_in_callback};
 use crate::listener::{Listener, User};
+use crate::market::book_kind;
+use crate::polled;
 use crate::selection::{ParsedSelection, with_selection, zepto_selection};
 use crate::sized::{self, extensible};
+use crate::source::{Source, wait_for_replay};
 use crate::status::*;
 use crate::subscription::zepto_subscription;
 use crate::text::{zepto_str, zepto_text};
 use crate::watch::zepto_drop_fn;
-use crate::{polled, replay};
 use ::zepto_client::market::{Replay, Speed};
-use ::zepto_client::subscriber::{TickSource as _, Waker};
-use ::zepto_client::{Subscriber, SubscriberOptions};
+use ::zepto_client::subscriber::{Event, Waker};
+use ::zepto_client::{ClientError, Subscriber, SubscriberOptions};
 use core::ffi::c_void;
 use core::time::Duration;
-use std::os::fd::AsRawFd;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
@@ -25,6 +26,16 @@ use tokio::sync::Notify;
 pub const ZEPTO_SUBSCRIBE_PAST: u32 = 1;
 /// Issue ids for new names, instead of failing with `ZEPTO_E_NOT_FOUND`. Since 1.8.
 pub const ZEPTO_SUBSCRIBE_ISSUE: u32 = 2;
+/// Replay and follow: the stored ticks from `from_ns` on come merged by time, then
+/// `ZEPTO_EVENT_CAUGHT_UP`, then the new ones. With a `position`, it continues from there, also
+/// within the replay. After `ZEPTO_EVENT_FAILED`, subscribe again at its position. Since 1.17.
+pub const ZEPTO_SUBSCRIBE_REPLAY: u32 = 16;
+/// Keep the book of each symbol, for `zepto_subscriber_book`. It begins as the stored book, so give
+/// no start and no position. Ticks that change books come beside the selected kinds. Since 1.17.
+pub const ZEPTO_SUBSCRIBE_BOOKS: u32 = 32;
+/// To choose the kind of these books, add a `ZEPTO_BOOK_*` to the flags, shifted left by so many
+/// bits. Since 1.17.
+pub const ZEPTO_SUBSCRIBE_BOOK_SHIFT: u32 = 8;
 
 /// Options of a subscriber. Zero the struct and set the fields you need. Since 1.8.
 #[derive(Clone, Copy)]
@@ -36,7 +47,7 @@ pub struct zepto_subscriber_options {
     pub flags: u32,
     /// Maximum ticks in an event; 0 is the default.
     pub limit: u64,
-    /// Continue after this text of `zepto_subscriber_position`, unless it is empty. A damaged one,
+    /// Continue after this position of a subscriber or a read, unless it is empty. A damaged one,
     /// or one of another cluster or selection, fails with `ZEPTO_E_INVALID`. Since 1.11.
     pub position: zepto_str,
 }
@@ -55,11 +66,6 @@ pub struct zepto_subscriber {
     shared: Arc<Shared>,
 }
 
-enum Source {
-    Live(Box<Subscriber>),
-    Replay(Box<Replay>),
-}
-
 impl zepto_subscriber {
     fn new(shared: &Arc<Shared>, source: Source) -> Self {
         Self {
@@ -73,21 +79,16 @@ impl zepto_subscriber {
 
     /// Runs the body of a function for one thread at a time. It makes no texts for errors, because
     /// programs poll in a loop.
-    fn with(&self, body: impl FnOnce(&mut Source, &mut zepto_event_details) -> i32) -> i32 {
+    pub(crate) fn with(
+        &self,
+        body: impl FnOnce(&mut Source, &mut zepto_event_details) -> i32,
+    ) -> i32 {
         if !self.state.is_open() {
             return self.state.status();
         }
         let Ok(mut locked) = self.source.try_lock() else { return ZEPTO_E_BAD_STATE };
         let (source, details) = &mut *locked;
         catch_panic(Some(&self.state), || body(source, details)).unwrap_or(ZEPTO_E_PANIC)
-    }
-
-    /// Like [`Self::with`], for a function that a replay does not support.
-    fn with_live(&self, body: impl FnOnce(&mut Subscriber) -> i32) -> i32 {
-        self.with(|source, _| match source {
-            Source::Live(subscriber) => body(subscriber),
-            Source::Replay(_) => ZEPTO_E_UNSUPPORTED,
-        })
     }
 }
 
@@ -109,7 +110,15 @@ unsafe fn subscribe(
     let zepto_subscriber_options { flags, limit, position, .. } = options;
     // SAFETY: guaranteed by the caller.
     let position = unsafe { position.read("position") }?;
-    check_flags(flags, ZEPTO_SUBSCRIBE_PAST | ZEPTO_SUBSCRIBE_ISSUE)?;
+    let of_past = ZEPTO_SUBSCRIBE_PAST | ZEPTO_SUBSCRIBE_REPLAY;
+    let has_books = flags & ZEPTO_SUBSCRIBE_BOOKS != 0;
+    let of_kind = if has_books { 0xff << ZEPTO_SUBSCRIBE_BOOK_SHIFT } else { 0 };
+    check_flags(flags, of_past | of_kind | ZEPTO_SUBSCRIBE_ISSUE | ZEPTO_SUBSCRIBE_BOOKS)?;
+    let kind = book_kind(flags >> ZEPTO_SUBSCRIBE_BOOK_SHIFT)?;
+    if has_books && (flags & of_past != 0 || !position.is_empty()) {
+        let text = "a live book begins with all stored ticks; give no past, replay or position";
+        return Err(Failure::invalid(text));
+    }
     if given.to_ns != 0 || given.columns != 0 {
         return Err(Failure::invalid("a subscriber has no end and no columns; leave both 0"));
     }
@@ -122,6 +131,10 @@ unsafe fn subscribe(
         options.ticks_max = limit as usize;
     }
     Ok(match position {
+        "" if has_books => shared.block_on(client.live_books(options, kind)),
+        "" if flags & ZEPTO_SUBSCRIBE_REPLAY != 0 => {
+            shared.block_on(client.replay_and_follow(options))
+        }
         "" => shared.block_on(client.subscriber(options)),
         saved => shared.block_on(client.subscriber_from(options, &saved.parse()?)),
     }??)
@@ -156,8 +169,9 @@ pub unsafe extern "C" fn zepto_subscriber_open(
 }
 
 /// Replays the ticks that are stored now, by event time; equal times by name and sequence. Read it
-/// as a subscriber, until `ZEPTO_EVENT_ENDED` or `ZEPTO_EVENT_FAILED`. It has no position and no
-/// descriptor. With a `speed` above 0, it keeps the pauses between ticks, so many times as fast.
+/// as a subscriber, until `ZEPTO_EVENT_ENDED` or `ZEPTO_EVENT_FAILED`. With a `speed` above 0, it
+/// keeps the pauses between ticks, so many times as fast. From 1.17 on it has a descriptor, and a
+/// position unless its columns lack the sequence.
 /// Since 1.15. [any thread] [not callback-safe]
 ///
 /// # Safety
@@ -171,6 +185,25 @@ pub unsafe extern "C" fn zepto_replay_open(
     error: *mut *mut zepto_error,
 ) -> zepto_status {
     // SAFETY: guaranteed by the caller.
+    unsafe { zepto_replay_open_from(client, selection, zepto_str::EMPTY, speed, out, error) }
+}
+
+/// Continues a replay of the same selection after its `position`, without the ticks that have
+/// arrived since it began. An empty position begins a new one. It fails with `ZEPTO_E_GONE` if
+/// undelivered ticks no longer exist. Since 1.17. [any thread] [not callback-safe]
+///
+/// # Safety
+/// Same as `zepto_subscriber_open`; `position` must be readable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_replay_open_from(
+    client: *const zepto_client,
+    selection: *const zepto_selection,
+    position: zepto_str,
+    speed: f64,
+    out: *mut *mut zepto_subscriber,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
     let out = unsafe { Out::clear(out, "out") };
     let body = |shared: &Arc<Shared>, ParsedSelection { client, selection, .. }| {
         let out = out?;
@@ -178,7 +211,14 @@ pub unsafe extern "C" fn zepto_replay_open(
         if pace.is_none() && speed != 0.0 {
             return Err(Failure::invalid(format!("speed is {speed}; give 0 or a positive number")));
         }
-        let replay = shared.block_on(client.replay(selection))??;
+        // SAFETY: guaranteed by the caller.
+        let replay = match unsafe { position.read("position") }? {
+            "" => shared.block_on(client.replay(selection))??,
+            saved => match shared.block_on(client.replay_from(selection, &saved.parse()?))? {
+                Err(ClientError::Failed(text)) => return Err(Failure::new(ZEPTO_E_GONE, text)),
+                other => other?,
+            },
+        };
         let replay = pace.into_iter().fold(replay, Replay::at_speed);
         out.put(zepto_subscriber::new(shared, Source::Replay(Box::new(replay))))
     };
@@ -216,21 +256,15 @@ pub unsafe extern "C" fn zepto_subscriber_next(
         let event = match (&mut *source, timeout_ns) {
             (Source::Live(subscriber), 0) => subscriber.poll(),
             (Source::Live(subscriber), _) => polled::meanwhile(|| subscriber.wait(within)),
-            (Source::Replay(it), 0) => replay::poll(&handle.shared, it),
+            (Source::Replay(it), 0) => it.poll(),
             (Source::Replay(it), _) => {
-                match replay::wait(&handle.shared, it, within, &handle.woken) {
+                match wait_for_replay(&handle.shared, it, within, &handle.woken) {
                     Ok(event) => event,
                     Err(failure) => return failure.status,
                 }
             }
         };
-        let (ticks, subscriber) = match &*source {
-            Source::Live(subscriber) => (subscriber.ticks(), Some(&**subscriber)),
-            Source::Replay(replay) => (replay.ticks(), None),
-        };
-        event.map_or(ZEPTO_E_TIMEOUT, |event| {
-            write(zepto_event::of(event, ticks, subscriber, details))
-        })
+        event.map_or(ZEPTO_E_TIMEOUT, |event| write(zepto_event::of(event, source, details)))
     })
 }
 
@@ -249,15 +283,16 @@ pub unsafe extern "C" fn zepto_subscriber_position(
     let Ok(out) = (unsafe { Out::clear(out, "out") }) else { return ZEPTO_E_INVALID };
     // SAFETY: guaranteed by the caller.
     let Some(handle) = (unsafe { subscriber.as_ref() }) else { return ZEPTO_E_INVALID };
-    handle.with_live(|subscriber| {
-        let put = out.put(zepto_text(subscriber.position().to_string()));
+    handle.with(|source, _| {
+        let put = source.position_after(usize::MAX).and_then(|text| out.put(text));
         put.map_or_else(|failure| failure.status, |()| ZEPTO_OK)
     })
 }
 
 /// Returns a descriptor for `epoll` or `poll`, or a negative status. When it is readable, call
-/// `zepto_subscriber_next` without a timeout until there is no event. The descriptor belongs to the
-/// subscriber: never read or close it. Since 1.8. [one thread at a time] [callback-safe]
+/// `zepto_subscriber_next` without a timeout until there is no event, or a replay is over. The
+/// descriptor belongs to the subscriber: never read or close it. Since 1.8.
+/// [one thread at a time] [callback-safe]
 ///
 /// # Safety
 /// `subscriber` must be a valid handle.
@@ -265,7 +300,7 @@ pub unsafe extern "C" fn zepto_subscriber_position(
 pub unsafe extern "C" fn zepto_subscriber_descriptor(subscriber: *mut zepto_subscriber) -> i32 {
     // SAFETY: guaranteed by the caller.
     let Some(handle) = (unsafe { subscriber.as_ref() }) else { return ZEPTO_E_INVALID };
-    handle.with_live(|subscriber| subscriber.descriptor().as_raw_fd())
+    handle.with(|source, _| source.descriptor().unwrap_or_else(|failure| failure.status))
 }
 
 /// Ends the sleep of `zepto_subscriber_next` in another thread, or else its next sleep. Since 1.8.
@@ -329,23 +364,21 @@ pub unsafe extern "C" fn zepto_subscribe_events(
         let out = out?;
         let take = take.ok_or_else(|| Failure::null("take"))?;
         // SAFETY: guaranteed by the caller.
-        let mut subscriber = unsafe { subscribe(shared, parsed, options) }?;
+        let subscriber = unsafe { subscribe(shared, parsed, options) }?;
         let waker = subscriber.waker();
         let run = move |user: User, is_ended: &dyn Fn() -> bool| {
             // SAFETY: the caller guarantees that `user` fits the function until it is dropped.
             let call = |event| unsafe { take(user.get(), &raw const event) };
             let mut details = zepto_event_details::default();
-            while !is_ended() {
+            let mut source = Source::Live(Box::new(subscriber));
+            while !is_ended()
+                && let Source::Live(subscriber) = &mut source
+            {
                 if let Some(event) = subscriber.wait(Duration::MAX) {
-                    call(zepto_event::of(
-                        event,
-                        subscriber.ticks(),
-                        Some(&subscriber),
-                        &mut details,
-                    ));
+                    call(zepto_event::of(event, &source, &mut details));
                 }
             }
-            call(zepto_event::ended(&subscriber, &mut details));
+            call(zepto_event::of(Event::Ended, &source, &mut details));
         };
         let listener = Listener::start(shared, user, user_drop, move || waker.wake(), run)?;
         out.put(zepto_subscription(listener))

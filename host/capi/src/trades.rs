@@ -9,6 +9,7 @@ use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::tick::zepto_tick;
 use ::zepto_client::market::{JoinOptions, MarketError, TradeOptions, TradePage, Trades};
+use ::zepto_client::subscriber::Position;
 use core::time::Duration;
 use std::sync::Arc;
 
@@ -32,6 +33,7 @@ extensible!(zepto_join_options = 32);
 /// Trades in order, and their quotes. Free them with `zepto_trades_free`.
 pub struct zepto_trades {
     page: TradePage,
+    pub(crate) position: Position,
     next_ns: u64,
     has_beginning: bool,
 }
@@ -68,8 +70,10 @@ async fn read(mut pages: Trades, limit: usize) -> Result<zepto_trades, MarketErr
         next = (from..page.trades.len()).find(|at| time_ns(*at) != time_ns(at - 1));
     }
     let next_ns = next.map_or(0, |at| page.trades[at].event_time_ns);
+    let position =
+        next.map_or_else(|| pages.position(), |at| pages.position_before(&page.trades[at]));
     page.truncate(next.unwrap_or(usize::MAX));
-    Ok(zepto_trades { page, next_ns, has_beginning: pages.has_beginning() })
+    Ok(zepto_trades { page, position, next_ns, has_beginning: pages.has_beginning() })
 }
 
 /// Returns trades, each with the best bid and ask from before its time. There are up to `limit`,

@@ -35,6 +35,8 @@ const SOURCES: &[&str] = &[
     "arrow",
     "scan",
     "scanner",
+    "position",
+    "live_book",
     "jobs",
     "snapshots",
     "journal",

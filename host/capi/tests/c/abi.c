@@ -251,6 +251,23 @@ static void test_invalid_arguments(void) {
   GIVES(ZEPTO_E_INVALID, zepto_node_open(str(""), &(zepto_node *){ 0 }, &error));
 }
 
+static void test_null_reads_and_live_books(void) {
+  zepto_text *text = (zepto_text *)1;
+  const struct ArrowArrayStream released = { .release = NULL };
+  EXPECT(zepto_scan_position(&released, &text) == ZEPTO_E_INVALID && text == NULL);
+  EXPECT(zepto_scanner_position(NULL, &text) == ZEPTO_E_INVALID);
+  EXPECT(zepto_book_position(NULL, &text) == ZEPTO_E_INVALID);
+  EXPECT(zepto_trades_position(NULL, NULL) == ZEPTO_E_INVALID);
+  const zepto_live_book *book = NULL;
+  zepto_quote quote = { .struct_size = sizeof quote };
+  size_t count = 1;
+  EXPECT(zepto_subscriber_book(NULL, 1, &book) == ZEPTO_E_INVALID);
+  EXPECT(zepto_event_book(NULL, 1, &book) == ZEPTO_E_INVALID && zepto_live_book_state(book) == 0);
+  EXPECT(zepto_live_book_quote(book, &quote) == ZEPTO_E_INVALID);
+  EXPECT(zepto_live_book_levels(book, ZEPTO_KIND_BID, NULL, 24, 0, &count) == ZEPTO_E_INVALID);
+  EXPECT(count == 0);
+}
+
 static void test_null_handles(void) {
   uint64_t n;
   EXPECT(zepto_client_free(NULL) == ZEPTO_OK && zepto_producer_free(NULL) == ZEPTO_OK);
@@ -1156,6 +1173,7 @@ int main(int argc, char **argv) {
     test_plugin_load(argv[2]);
     test_invalid_arguments();
     test_null_handles();
+    test_null_reads_and_live_books();
     test_ingest_and_queries();
     test_ids_of_other_clients();
     test_prices_and_texts();

@@ -4,7 +4,9 @@
 
 #include <atomic>
 #include <cstdlib>
+#include <future>
 #include <iostream>
+#include <poll.h>
 
 using namespace std::chrono_literals;
 
@@ -215,12 +217,109 @@ static void test_books_and_replays() {
     }
   }
   EXPECT(count == 50'007 && replayed.poll().value().kind == ZEPTO_EVENT_ENDED);
-  THROWS(ZEPTO_E_UNSUPPORTED, replayed.position());
+  EXPECT(client.replay_from(all, replayed.position()).wait(60s).value().kind == ZEPTO_EVENT_ENDED);
   THROWS(ZEPTO_E_INVALID, client.replay(all, -1));
   auto slow = client.replay({{"B"}, start + 4}, 1e-6);
   EXPECT(slow.wait(60s).value().count == 1 && !slow.poll() && !slow.wait(1ms));
   slow.wake();
   EXPECT(!slow.wait(1h));
+}
+
+// The times of the ticks before an event of this kind, as an event loop reads them.
+static std::string times(zepto::subscriber source, uint32_t until = ZEPTO_EVENT_CAUGHT_UP) {
+  pollfd readable{source.descriptor(), POLLIN, 0};
+  for (std::string got;;) {
+    EXPECT(poll(&readable, 1, 60'000) == 1);
+    while (const auto event = source.poll()) {
+      if (event->kind == until) return got;
+      EXPECT(event->kind == ZEPTO_EVENT_TICKS);
+      for (const zepto::tick &tick : *event) got += std::to_string(tick.event_time_ns - start);
+    }
+  }
+}
+
+static void put(zepto::producer &producer, const char *name, uint64_t time, uint8_t kind,
+                int64_t price = 0) {
+  zepto::tick tick{};
+  tick.symbol = producer.symbol(name);
+  tick.event_time_ns = start + time;
+  tick.kind = kind;
+  tick.price = price;
+  tick.size = 5;
+  EXPECT(producer.ingest_wait(tick, 60s) == zepto::ok && producer.flush(60s));
+}
+
+static void test_positions_of_reads(const zepto::client &client, zepto::producer &producer) {
+  for (const uint64_t time : {1u, 2u, 3u, 4u})
+    put(producer, time % 2 ? "A" : "B", time, ZEPTO_KIND_TRADE);
+  const zepto::selection a{{"A"}};
+  const std::string positions[] = {client.scan(a).position(), client.scan_ticks(a).position(),
+                                   client.book_with_position({"A"}).position,
+                                   client.trades_with_position({"A"}).position};
+  zepto::query one{"A"};
+  one.limit = 1;
+  const auto [page, after_page] = client.trades_with_position(one);
+  const std::string within = client.replay(all).wait(60s).value().position(1);
+  put(producer, "A", 0, ZEPTO_KIND_TRADE);
+  for (const std::string &at : positions) EXPECT(times(client.subscriber(a, {}, at)) == "0");
+  EXPECT(page.trades.size() == 1 && times(client.subscriber(a, {}, after_page)) == "30");
+  EXPECT(times(client.replay_from(all, within), ZEPTO_EVENT_ENDED) == "234");
+  EXPECT(times(client.replay_and_follow(all, {}, within)) == "2340");
+  EXPECT(times(client.replay_and_follow(all)) == "01234");
+  THROWS(ZEPTO_E_INVALID, client.replay_from(a, within));
+  {
+    std::promise<size_t> stored;
+    size_t count = 0;
+    const auto subscription = client.replay_and_follow_events(all, [&](const zepto::event &event) {
+      count += event.count;
+      if (event.kind == ZEPTO_EVENT_CAUGHT_UP) stored.set_value(count);
+    });
+    EXPECT(stored.get_future().get() == 5);
+  }
+  EXPECT(client.delete_ticks({{"B"}}) == 2);
+  THROWS(ZEPTO_E_GONE, client.replay_from(all, within));
+}
+
+static void test_live_books(const zepto::client &client, zepto::producer &producer) {
+  const zepto::selection which{{"L"}};
+  const uint32_t id = producer.symbol("L");
+  put(producer, "L", 1, ZEPTO_KIND_CLEAR);
+  put(producer, "L", 2, ZEPTO_KIND_BID, 99);
+  put(producer, "L", 3, ZEPTO_KIND_BID, 98);
+  auto books = client.live_books(which, ZEPTO_BOOK_LEVELS);
+  zepto_level top[4]{};
+  EXPECT(books.book(id).is_complete() && books.book(id).asks(top, 4) == 0 && !books.book(id + 1));
+  EXPECT(books.book(id).bids(top, 1) == 1 && top[0].price == 99 && top[1].struct_size == 0);
+  THROWS(ZEPTO_E_INVALID, books.book(id).bids(nullptr, 1));
+  {
+    std::promise<zepto_quote> seen;
+    const auto take = [&](const zepto::event &event) {
+      for (const zepto::tick &tick : event)
+        if (tick.kind == ZEPTO_KIND_ASK) seen.set_value(event.book(tick.symbol).quote());
+    };
+    const auto subscription = client.live_books_events(which, take, ZEPTO_BOOK_TOP);
+    put(producer, "L", 5, ZEPTO_KIND_ASK, 101);
+    const zepto_quote quote = seen.get_future().get();
+    EXPECT(quote.bid == 98 && quote.ask == 101);
+  }
+  EXPECT(books.wait(60s).value().book(id).asks(top, 4) == 1 && top[0].price == 101);
+  put(producer, "L", 4, ZEPTO_KIND_BID, 100);
+  EXPECT(books.wait(60s).value().book(id).state() == ZEPTO_LIVE_REBUILDING);
+  const zepto::event rebuilt = books.wait(60s).value();
+  EXPECT(rebuilt.kind == ZEPTO_EVENT_REBUILT && rebuilt.symbol == id);
+  EXPECT(books.book(id).is_complete() && books.book(id).bids(top, 4) == 3);
+  EXPECT(top[0].price == 100 && top[2].price == 98 && top[2].size == 5);
+  EXPECT(!client.replay(which).book(id) && !client.subscriber(which).book(id));
+  THROWS(ZEPTO_E_INVALID, client.live_books(which, 0, {/*past=*/true}));
+  THROWS(ZEPTO_E_UNSUPPORTED, client.live_books(which, 4));
+}
+
+static void test_from_stored_to_live() {
+  auto node = zepto::node::open(config("live"));
+  const auto client = node.client();
+  auto producer = client.producer();
+  test_positions_of_reads(client, producer);
+  test_live_books(client, producer);
 }
 
 // The preset finds this mistake, before any plugin is loaded.
@@ -238,5 +337,6 @@ int main(int argc, char **argv) {
   test_gaps(test_quiet_restart());
   test_scans_and_units();
   test_books_and_replays();
+  test_from_stored_to_live();
   test_presets(argv[2]);
 }
