@@ -140,8 +140,6 @@ impl Subscriber {
                     Some(Event::Denied(why)) => *failure = Some(ClientError::Denied(why)),
                     Some(Event::Failed(why)) => {
                         *failure = Some(ClientError::Failed(why));
-                        // A failed replay repeats this event without end.
-                        break;
                     }
                     Some(Event::Rebuilt(id)) => {
                         let name = subscriber.book(id).map(|live| live.name().to_owned());
@@ -229,7 +227,7 @@ impl Subscriber {
     fn take_ticks(&self) -> PyResult<Option<Batch>> {
         let State { past, names, ticks, failure, .. } = &mut *self.state()?;
         // Other symbols may never pause, so the failure does not wait for their ticks.
-        // A replay's failure does: it repeats, and would hold back ticks and position for good.
+        // A replay's failure does: no more ticks come, and held ones would block the position.
         let waits = past.may_replay && !ticks.is_empty();
         if let Some(error) = failure.take_if(|it| !(waits && matches!(it, ClientError::Failed(_))))
         {

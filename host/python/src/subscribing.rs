@@ -48,9 +48,10 @@ pub(crate) fn subscribe(
     let (wanted, is_joined) = options(py, connection, &filter, issues_symbols, saved.is_joined)?;
     let begun = connection.answer(py, |client| client.subscribers(wanted.clone(), &saved.all))?;
     let paced = |one| speed.into_iter().fold(one, zepto_client::Subscriber::at_speed);
-    let subscribers = begun.map_err(of_client)?.into_iter().map(paced).collect();
+    let subscribers = Vec::from_iter(begun.map_err(of_client)?.into_iter().map(paced));
+    let may_replay = subscribers.iter().any(zepto_client::Subscriber::is_replaying);
     let behind = if filter.start_ns.is_some() { wanted.len() } else { saved.all.len() };
-    Ok(Subscriber::new(subscribers, Past { behind, may_replay: position.is_some(), is_joined }))
+    Ok(Subscriber::new(subscribers, Past { behind, may_replay, is_joined }))
 }
 
 #[pyfunction]

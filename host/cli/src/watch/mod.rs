@@ -73,12 +73,13 @@ pub struct WatchArgs {
     /// is appended to a file is cut back to that position; a pipe gets the last ticks again
     #[arg(long, value_name = "FILE")]
     pub position_file: Option<PathBuf>,
-    /// Print the books instead, after each change. Say what they are built from where the ticks do
-    /// not
-    #[arg(long, value_enum, value_name = "TICKS", conflicts_with_all = ["csv", "from", "kinds", "position_file"])]
+    /// Print the books after each change instead; the value says what they are built from
+    #[arg(long, value_enum, value_name = "TICKS")]
+    #[arg(conflicts_with_all = ["csv", "from", "kinds", "position_file"])]
     pub book: Option<Option<BookName>>,
     /// Maximum number of levels on each side of a book [default: 10]
-    #[arg(long, value_name = "N", requires = "book", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", requires = "book")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     pub depth: Option<u32>,
     /// Print CSV
     #[arg(long, conflicts_with = "json")]
