@@ -203,7 +203,7 @@ fn restore_of_a_journal_without_names_doubles_no_tick_unless_told() {
     site.run(0, &["journal", "restore", "--all", dir]).code(1).reports(&["--with-unnamed"]);
     assert_eq!(ticks(&mut site), ROWS);
 
-    site.run(0, &["journal", "restore", "--all", "--with-unnamed", dir]).code(1).reports(&["#0"]);
+    site.run(0, &["journal", "restore", "--all", "--with-unnamed", dir]).code(1).reports(&["#1"]);
     assert_eq!(ticks(&mut site), 2 * ROWS);
 }
 

@@ -122,7 +122,6 @@ fn replay_goes_on_live_in_its_order_across_restarts_and_a_failover() {
     });
 
     program.site.end([2], Signal::KILL);
-    program.site.wait_calm();
     program.send(&names(0..12), 0..100);
 
     let rows = program.rows_after(&options, position);
