@@ -77,8 +77,9 @@ impl Origin {
 }
 
 pub(crate) fn other_selection() -> ClientError {
-    let text = "the position is of another selection; select at least its symbols, with the same \
-                table, kinds and start time, or begin without the position";
+    let text = "the position is of another selection; select the same symbols, table, kinds and \
+                start time, or begin without the position; names can be added to a position that \
+                this release has saved";
     impossible(text.into())
 }
 

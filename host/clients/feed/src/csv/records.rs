@@ -196,17 +196,14 @@ impl Records {
         let (mut result, taken, mut written, mut fields) =
             self.quoted.read_record(held, &mut self.text, &mut self.ends);
         if result == ReadRecordResult::InputEmpty && self.buffer.has_ended() {
-            // An empty input ends the record even within quotation marks, which suits a cut line.
-            // Over several lines, that would hide rows in one field, so only the end of a line is
-            // added.
-            let end: &[u8] = if held.trim_ascii_end().contains(&b'\n') { b"\n" } else { b"" };
+            // An empty input tells the reader that this was all.
             let (last, _, more, ends) =
-                self.quoted.read_record(end, &mut self.text[written..], &mut self.ends[fields..]);
+                self.quoted.read_record(b"", &mut self.text[written..], &mut self.ends[fields..]);
             result = last;
             written += more;
             fields += ends;
         }
-        let is_unclosed = taken > CSV_LINE_BYTES_MAX || self.buffer.has_ended();
+        let is_unclosed = taken > CSV_LINE_BYTES_MAX;
         match result {
             ReadRecordResult::InputEmpty if !is_unclosed => return Next::More,
             ReadRecordResult::Record | ReadRecordResult::End => {}
@@ -215,7 +212,12 @@ impl Records {
         }
         let is_cut = held[..taken].last() != Some(&b'\n');
         let line = self.lines + 1;
-        self.lines += memchr_iter(b'\n', &held[..taken]).count() as u64 + u64::from(is_cut);
+        let line_ends = memchr_iter(b'\n', &held[..taken]).count() as u64;
+        if (line_ends > 1 || taken == held.len()) && has_open_quote(&held[..taken], self.separator)
+        {
+            return Next::Unclosed(line);
+        }
+        self.lines += line_ends + u64::from(is_cut);
         self.last_bytes = taken;
         self.buffer.take(taken);
         self.fields.clear();
@@ -270,6 +272,29 @@ impl Records {
 /// A line ends at its LF, as plain ones do; the CR of a CRLF is removed from the last field.
 fn reader(separator: u8) -> Reader {
     ReaderBuilder::new().delimiter(separator).terminator(Terminator::Any(b'\n')).build()
+}
+
+/// Whether a quoted field never ends, or spans lines and has text behind its last mark. That mark
+/// then opens a field of a later row. `csv-core` accepts both, and so would hide rows in the field.
+fn has_open_quote(record: &[u8], separator: u8) -> bool {
+    let mut bytes = record.iter().copied().peekable();
+    while bytes.peek().is_some() {
+        let mut spans_lines = false;
+        if bytes.next_if_eq(&b'"').is_some() {
+            loop {
+                match bytes.next() {
+                    None => return true,
+                    Some(b'"') if bytes.next_if_eq(&b'"').is_none() => break,
+                    Some(byte) => spans_lines |= byte == b'\n',
+                }
+            }
+        }
+        let mut rest = bytes.by_ref().take_while(|byte| *byte != separator);
+        if rest.any(|byte| spans_lines && !byte.is_ascii_whitespace()) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Spreadsheets write an empty row as separators alone.
@@ -357,11 +382,15 @@ mod tests {
     }
 
     #[test]
-    fn unclosed_quote_near_the_end_hides_no_row() {
-        for input in ["a,\"b\nc,d\n", "a,\"b\nc,d"] {
-            assert_eq!(records(input.as_bytes(), 99), [(1, fields(&["unclosed"]))]);
+    fn unclosed_quote_hides_no_row() {
+        for rest in ["", "\n", "\nc,d", "\nc,d\n", "\nc,\"d\"\ne,f\n", "\nc,\"\"\n"] {
+            let found = records(format!("a,\"b{rest}").as_bytes(), 99);
+            assert_eq!(found, [(1, fields(&["unclosed"]))], "{rest:?}");
         }
-        assert_eq!(records(b"a,\"b\nc\"", 99), [(1, fields(&["a", "b\nc"]))]);
+        for end in ["", "\n", " \r\n"] {
+            let found = records(format!("5\",\"a\"x,\"b\n\"\"c\"{end}").as_bytes(), 99);
+            assert_eq!(found, [(1, fields(&["5\"", "ax", "b\n\"c"]))], "{end:?}");
+        }
     }
 
     proptest! {
