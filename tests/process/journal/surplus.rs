@@ -208,6 +208,36 @@ fn restore_of_a_journal_without_names_doubles_no_tick_unless_told() {
 }
 
 #[test]
+fn grown_file_is_fed_beside_deletions_and_revives_no_row() {
+    let mut site = Site::small(1).started();
+    feed(&site, ROWS);
+    let mut deleted = 0;
+    for round in 0..8 {
+        let rows = ROWS + 100 * round;
+        if round % 2 == 1 {
+            // After a loss, the feed compares the rows.
+            site.end([0], Signal::KILL);
+            site.back_up(0, "journal");
+            site.start([0]);
+            site.wait_calm();
+            feed(&site, rows - 50);
+            site.end([0], Signal::TERM);
+            site.put_back(0, "journal");
+            site.start([0]);
+            site.wait_calm();
+        }
+        let feeding = site.feed(&file(&site, rows));
+        for symbol in 6 * round..6 * (round + 1) {
+            let end = (data::START_NS + 1_000).to_string();
+            let command = ["delete", &format!("S{symbol}"), "--to", &end, "--yes", "--json"];
+            deleted += site.run(0, &command).code(0).json()["ticks"].as_u64().unwrap();
+        }
+        feeding.wait(LONG).code(0);
+        assert_eq!(ticks(&mut site), rows - deleted, "round {round}");
+    }
+}
+
+#[test]
 fn node_whose_symbols_have_other_ids_by_now_does_not_mix_them_up() {
     let mut site = Site::small(1).started();
     let [log, old, journal, away] =

@@ -28,6 +28,11 @@ impl Deleted {
         Self { selectors: selectors.into_iter().collect(), ..Self::default() }
     }
 
+    pub fn add(&mut self, selector: Selector) {
+        self.selectors.push(selector);
+        self.groups.clear();
+    }
+
     /// Whether any deletion selects the symbol, time and kind of `tick`.
     #[inline]
     pub fn covers(&mut self, tick: &Tick) -> bool {

@@ -9,7 +9,7 @@ use crate::inputs::Rows;
 use crate::overlap::record::{self, Mark};
 use crate::overlap::{Gate, Overlap};
 use crate::start::{self, Start, StartError};
-use crate::survey::{Reading, Survey};
+use crate::survey::{Reading, Survey, despite_deletions};
 use core::ops::RangeInclusive;
 use core::time::Duration;
 use zepto_client::blocking::Blocking;
@@ -154,6 +154,12 @@ impl<'a, 'b> Planner<'a, 'b> {
     }
 
     fn route(&self) -> Result<Route<'a>, StartError> {
+        let is_of_scan =
+            |error: &StartError| matches!(error, StartError::Overlap(why) if why.is_of_scan());
+        despite_deletions(self.cluster, is_of_scan, || self.try_route())
+    }
+
+    fn try_route(&self) -> Result<Route<'a>, StartError> {
         let Self { cluster, choices, start, .. } = self;
         if choices.overlap == Overlap::Replace {
             return self.unnumbered(Gate::open(*cluster), Some(Mark::Replacing));

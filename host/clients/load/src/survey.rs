@@ -20,6 +20,8 @@ use zepto_feed::{Feed, Row};
 
 /// So many rows at the beginning of a file show whether a version of it is stored.
 const BEGINNING_ROWS: u64 = 1 << 16;
+/// The most attempts of a read beside deletions.
+const READS_MAX: u32 = 16;
 
 /// A file, and the position that fits it.
 pub(crate) struct Survey<'a> {
@@ -67,6 +69,28 @@ pub(crate) fn deletions(cluster: Blocking<'_>) -> Result<KnownDeletions, ClientE
         Err(ClientError::Unsupported(_)) => Ok(KnownDeletions::default()),
         known => known,
     }
+}
+
+/// Repeats reads that fail while ticks are being deleted, because a deletion ends every scan of its
+/// ticks. `is_of_scan` tells whether an error may have that cause.
+pub(crate) fn despite_deletions<T, E>(
+    cluster: Blocking<'_>,
+    is_of_scan: fn(&E) -> bool,
+    mut read: impl FnMut() -> Result<T, E>,
+) -> Result<T, E> {
+    let mut known = None;
+    for _ in 1..READS_MAX {
+        let error = match read() {
+            Err(error) if is_of_scan(&error) => error,
+            done => return done,
+        };
+        let newest = deletions(cluster).ok().and_then(|all| Some(all.list.last()?.0));
+        if newest <= known {
+            return Err(error);
+        }
+        known = newest;
+    }
+    read()
 }
 
 impl<'a> Survey<'a> {
@@ -266,6 +290,7 @@ impl<'a> Survey<'a> {
             end: self.end(),
             deleted: self.deleted(|_| true),
             respected,
+            index: self.deletions.list.last().map_or(0, |(index, _)| *index),
         })
     }
 

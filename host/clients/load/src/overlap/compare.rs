@@ -6,6 +6,7 @@ use super::checksums::Checksums;
 use super::extent::Extent;
 use super::sorter::{Sorted, Sorter};
 use super::{Names, OverlapError, Passed, grown};
+use crate::survey::despite_deletions;
 use std::collections::BTreeMap;
 use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
@@ -112,10 +113,15 @@ impl Sides {
 
 /// A comparison that takes the ticks of an input.
 pub(crate) struct Comparison<'a> {
-    cluster: Blocking<'a>,
+    pub cluster: Blocking<'a>,
     equality: Equality,
     /// If set, only stored ticks in buckets with differing checksums are compared.
     pub within: Option<&'a Checksums>,
+    /// Whether a read is repeated after a deletion. The deleted ticks then count as missing, so the
+    /// caller must learn of new deletions after each read.
+    pub outlasts_deletions: bool,
+    /// Set whenever stored time ranges were read.
+    pub has_read: bool,
     /// By table and symbol index: the first and last stored event time, fetched before the input
     /// sent any tick of that symbol.
     bounds: Vec<Vec<Option<(u64, u64)>>>,
@@ -133,6 +139,8 @@ impl<'a> Comparison<'a> {
             cluster,
             equality,
             within: None,
+            outlasts_deletions: false,
+            has_read: false,
             bounds: Vec::new(),
             passed_ns: Passed::default(),
             held: Sorter::default(),
@@ -144,10 +152,14 @@ impl<'a> Comparison<'a> {
 
     /// Whether the event time of `tick` lies within the stored time range of its series.
     #[inline]
-    pub fn may_have(&mut self, names: Names<'_>, tick: &Tick) -> Result<bool, ClientError> {
+    pub fn may_have(&mut self, names: Names<'_>, tick: &Tick) -> Result<bool, OverlapError> {
         let bounds = grown(&mut self.bounds, tick.table.into());
         if bounds.len() <= tick.symbol as usize {
-            let stored = summaries_of(self.cluster, tick.table, &names.texts[bounds.len()..])?;
+            let new = &names.texts[bounds.len()..];
+            let stored = read(self.cluster, self.outlasts_deletions, || {
+                Ok(summaries_of(self.cluster, tick.table, new)?)
+            })?;
+            self.has_read = true;
             bounds.extend(stored.map(|it| it.first_time_ns.zip(it.last_time_ns)));
         }
         let has = |(first_ns, last_ns)| (first_ns..=last_ns).contains(&tick.event_time_ns);
@@ -187,8 +199,18 @@ impl<'a> Comparison<'a> {
         names: Names<'_>,
         mut give: impl FnMut(&Tick, bool) -> Result<(), OverlapError>,
     ) -> Result<u64, OverlapError> {
-        let Self { cluster, equality, within, bounds, passed_ns, held, books, extent, mut sides } =
-            self;
+        let Self {
+            cluster,
+            equality,
+            within,
+            bounds,
+            passed_ns,
+            held,
+            books,
+            extent,
+            mut sides,
+            ..
+        } = self;
         let indexes: BTreeMap<u32, usize> = names.ids.iter().copied().zip(0..).collect();
         let is_between = |tick: &Tick, index: usize| {
             let last_ns = bounds[usize::from(tick.table)][index].map(|(_, last_ns)| last_ns);
@@ -196,13 +218,18 @@ impl<'a> Comparison<'a> {
                 && Some(tick.event_time_ns) <= last_ns
         };
         let mut others = 0;
-        extent.scan(cluster, names.texts, |tick| {
-            let is_of_other_book = BookKind::of(tick).is_some_and(|kind| books.excludes(kind));
-            if is_of_other_book || within.is_some_and(|sums| !sums.differ_at(tick)) {
-                return Ok(());
-            }
-            others += u64::from(indexes.get(&tick.symbol).is_some_and(|at| is_between(tick, *at)));
-            sides.stored.push(equality.key(tick, 0))
+        read(cluster, self.outlasts_deletions, || {
+            others = 0;
+            sides.stored = Sorter::default();
+            extent.scan(cluster, names.texts, |tick| {
+                let is_of_other_book = BookKind::of(tick).is_some_and(|kind| books.excludes(kind));
+                if is_of_other_book || within.is_some_and(|sums| !sums.differ_at(tick)) {
+                    return Ok(());
+                }
+                others +=
+                    u64::from(indexes.get(&tick.symbol).is_some_and(|at| is_between(tick, *at)));
+                sides.stored.push(equality.key(tick, 0))
+            })
         })?;
         let mut missing = equality.missing(sides, || cluster.check())?;
         let mut held = held.finish()?;
@@ -222,6 +249,18 @@ impl<'a> Comparison<'a> {
             give(&tick, is_stored)?;
         }
         Ok(others)
+    }
+}
+
+fn read<T>(
+    cluster: Blocking<'_>,
+    outlasts_deletions: bool,
+    mut once: impl FnMut() -> Result<T, OverlapError>,
+) -> Result<T, OverlapError> {
+    if outlasts_deletions {
+        despite_deletions(cluster, OverlapError::is_of_scan, once)
+    } else {
+        once()
     }
 }
 

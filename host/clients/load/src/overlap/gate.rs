@@ -14,6 +14,7 @@ use super::replace::Coverage;
 use super::retention::Room;
 use super::{Counts, Names, OverlapError, Passed, Replacement, record, review};
 use crate::deleted::Deleted;
+use crate::survey::deletions;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,6 +39,23 @@ pub(crate) struct FedBefore {
     pub deleted: Deleted,
     /// The deletions whose rows stay out even in a partition that has lost ticks.
     pub respected: Deleted,
+    /// The log index of the newest of these deletions.
+    pub index: u64,
+}
+
+impl FedBefore {
+    /// Respects the deletions since the survey, whose rows a later read has found missing.
+    #[cold]
+    fn follow_deletions(&mut self, cluster: Blocking<'_>) -> Result<(), ClientError> {
+        for (index, selector) in deletions(cluster)?.list {
+            if index > self.index {
+                self.index = index;
+                self.deleted.add(selector.clone());
+                self.respected.add(selector);
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Which ticks a gate sends. All modes but the first compare the input with the stored ticks.
@@ -118,7 +136,8 @@ impl<'a> Gate<'a> {
     /// Lets only those ticks through that the cluster lacks.
     pub(crate) fn skip_stored(&mut self, cluster: Blocking<'a>) {
         let room = self.note_failure(Room::new(cluster)).filter(Room::is_limited);
-        self.comparison = Some(Comparison::new(cluster, Equality::Market));
+        let comparison = self.comparison.insert(Comparison::new(cluster, Equality::Market));
+        comparison.outlasts_deletions = self.fed_before.is_some();
         self.mode = Mode::SkipStored { room };
     }
 
@@ -287,6 +306,11 @@ impl<'a> Gate<'a> {
             if comparison.holds(names, tick)? {
                 return Ok(());
             }
+            if let Some(before) = &mut self.fed_before
+                && core::mem::take(&mut comparison.has_read)
+            {
+                before.follow_deletions(comparison.cluster)?;
+            }
             return self.take_missing(sending, names, tick);
         }
         self.take_by_number(sending, names, tick)
@@ -383,7 +407,11 @@ impl<'a> Gate<'a> {
     ) -> Result<(), OverlapError> {
         self.check();
         let Some(comparison) = self.comparison.take() else { return Ok(()) };
+        let mut unasked = Some(comparison.cluster);
         comparison.finish(names, |tick, is_stored| {
+            if let (Some(cluster), Some(before)) = (unasked.take(), &mut self.fed_before) {
+                before.follow_deletions(cluster)?;
+            }
             self.counts.stored_before += u64::from(is_stored);
             self.footprint.quoted.add_compared(tick)?;
             if is_stored { Ok(()) } else { self.take_missing(sending, names, tick) }

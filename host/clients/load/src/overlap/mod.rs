@@ -171,6 +171,13 @@ pub enum OverlapError {
     },
 }
 
+impl OverlapError {
+    /// Whether a scan may have ended because its ticks are gone.
+    pub(crate) fn is_of_scan(&self) -> bool {
+        matches!(self, Self::Cluster(ClientError::Failed(_)))
+    }
+}
+
 /// The symbols of an input so far.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Names<'a> {
