@@ -238,6 +238,27 @@ fn grown_file_is_fed_beside_deletions_and_revives_no_row() {
 }
 
 #[test]
+fn restore_beside_deletions_revives_no_tick() {
+    let mut site = Site::small(1).started();
+    feed(&site, 10 * ROWS);
+    site.end([0], Signal::TERM);
+    let copy = site.back_up(0, "");
+    site.start([0]);
+    site.wait_calm();
+
+    let at = &site.nodes[0].address;
+    let restoring =
+        site.spawn(&["journal", "restore", "--all", copy.to_str().unwrap(), "--at", at]);
+    for symbol in 0..5 {
+        site.run(0, &["delete", &format!("S{symbol}"), "--yes"]).code(0);
+    }
+
+    let ended = restoring.wait(LONG);
+    assert!(ended.status.success() || ended.stderr.contains("deleted since the scan began"));
+    assert_eq!(ticks(&mut site), 9 * ROWS);
+}
+
+#[test]
 fn node_whose_symbols_have_other_ids_by_now_does_not_mix_them_up() {
     let mut site = Site::small(1).started();
     let [log, old, journal, away] =

@@ -61,7 +61,7 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
         return Err(Failure::failed(&doing, text));
     }
     cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
-    let deletions = if with_deleted { Ok(Default::default()) } else { client.deletions().await };
+    let deletions = if with_deleted { Ok(None) } else { client.deletions().await.map(Some) };
     let deletions = cluster.explain(WHAT, deletions)?;
     let scope = RestoreScope { has_current: all, is_own, has_unnamed: with_unnamed };
     let work = tokio::task::spawn_blocking(move || {

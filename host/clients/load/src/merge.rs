@@ -57,6 +57,8 @@ pub struct Merge<'a> {
     cluster: Blocking<'a>,
     sending: Sending<'a>,
     deletions: KnownDeletions,
+    /// Whether deletions that happen during the merge are respected, too.
+    follows_deletions: bool,
     /// The log index up to which the source has applied deletions, if that is known.
     applied_index: Option<u64>,
     /// The deletions after `applied_index`; all of them if it is unknown.
@@ -70,14 +72,16 @@ pub struct Merge<'a> {
 }
 
 impl<'a> Merge<'a> {
-    /// A merge that leaves out the ticks of these deletions.
-    pub fn new(client: &'a Client, deletions: KnownDeletions, gauges: &'a Gauges) -> Self {
+    /// A merge that leaves out the ticks of these deletions and later ones. With `None`, it
+    /// sends deleted ticks, too.
+    pub fn new(client: &'a Client, deletions: Option<KnownDeletions>, gauges: &'a Gauges) -> Self {
         let sending =
             Sending::new(client.producer(ProducerOptions::default()), None, (0, 0), gauges);
         Self {
             cluster: Blocking { client, gauges },
             sending,
-            deletions,
+            follows_deletions: deletions.is_some(),
+            deletions: deletions.unwrap_or_default(),
             applied_index: None,
             later: Deleted::default(),
             has_rest: false,
@@ -155,6 +159,16 @@ impl<'a> Merge<'a> {
         Ok(())
     }
 
+    /// Learns of new deletions, whose ticks a comparison may have found missing.
+    fn follow_deletions(&mut self) -> Result<(), ClientError> {
+        let known = self.deletions.list.last().map_or(0, |(index, _)| *index);
+        self.deletions = crate::survey::deletions(self.cluster)?;
+        for (_, selector) in self.deletions.list.iter().filter(|(index, _)| *index > known) {
+            self.later.add(selector.clone());
+        }
+        Ok(())
+    }
+
     fn send_batch(&mut self) -> Result<(), MergeError> {
         let names = core::mem::take(&mut self.names);
         let ticks = core::mem::take(&mut self.ticks);
@@ -166,6 +180,9 @@ impl<'a> Merge<'a> {
         let names = Names { texts: &names, ids: &ids };
         let missing = missing(self.cluster, names, ticks)?;
         self.merged.present += (count - missing.len()) as u64;
+        if self.follows_deletions && !missing.is_empty() {
+            self.follow_deletions()?;
+        }
         let mut room = Room::new(self.cluster)?;
         for (sequence, tick) in (0..).zip(missing) {
             match (self.later.takes(&names.resolve(&tick)), self.applied_index) {
