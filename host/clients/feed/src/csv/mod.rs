@@ -129,6 +129,9 @@ impl Reader for Csv {
                 rows.account.refuse(Place::Line(line), Fault::LineTooLong, start)
             }
             Next::Unclosed(line) => {
+                if self.records.is_in_cut_line() && self.growth.holds_back(line) {
+                    return Ok(Step::End);
+                }
                 return Err(FeedError::Unclosed { file: rows.account.file.clone(), line });
             }
             Next::End => return Ok(Step::End),

@@ -118,6 +118,11 @@ impl Records {
         end.or(is_whole.then_some(held.len())).map(|end| &held[..end])
     }
 
+    /// Whether all that is left of the input is a line without an end.
+    pub(super) fn is_in_cut_line(&self) -> bool {
+        self.buffer.has_ended() && memchr(b'\n', self.buffer.held()).is_none()
+    }
+
     /// Takes bytes that are no record.
     pub(super) fn pass(&mut self, bytes: usize) {
         self.buffer.take(bytes);
