@@ -7,7 +7,7 @@
 use crate::packing::{Window, pack, unpack};
 use serde::{Deserialize, Serialize};
 use zepto_core::limits::CHUNK_TICKS_MAX;
-use zepto_store::with_new_instructions;
+use zepto_store::with_modern_cpu;
 
 /// About how many values are sampled to find the usual value or step.
 const SAMPLES: usize = 16;
@@ -45,7 +45,7 @@ impl Codec {
     /// Appends a column of 1 to [`CHUNK_TICKS_MAX`] values: delta-encoded if `STEPS` is set, or as
     /// they are.
     pub fn encode<const STEPS: bool>(&mut self, values: &[u64], out: &mut Vec<u8>) -> Option<()> {
-        with_new_instructions(
+        with_modern_cpu(
             #[inline(always)]
             || self.write::<STEPS>(values, out),
         )
@@ -108,7 +108,7 @@ impl Codec {
     /// Fills `values` from the column at the start of `bytes`, and advances `bytes` past the
     /// column.
     pub fn decode(&mut self, bytes: &mut &[u8], values: &mut [u64]) -> Option<()> {
-        with_new_instructions(
+        with_modern_cpu(
             #[inline(always)]
             || self.read(bytes, values),
         )

@@ -5,7 +5,7 @@ use crate::outline::extremes;
 use core::ops::Range;
 use zepto_core::Tick;
 use zepto_core::limits::CHUNK_TICKS_MAX;
-use zepto_store::{SeriesRows, with_new_instructions};
+use zepto_store::{SeriesRows, with_modern_cpu};
 
 /// A series that fills a quarter of a chunk gets chunks of its own, because only a chunk of one
 /// series has a summary.
@@ -90,7 +90,7 @@ impl Encoder {
             .columns(sequences)
             .flat_map(|it| it.columns.event_times_ns.chunks(self.ticks_max))
         {
-            let (low, high) = with_new_instructions(
+            let (low, high) = with_modern_cpu(
                 #[inline(always)]
                 || extremes(times),
             );

@@ -6,7 +6,7 @@ use zepto_core::kinds::KindSet;
 use zepto_core::{Kind, slot};
 use zepto_store::cold::{Bounds, Outline};
 use zepto_store::query::{Aggregate, Edge, Summary};
-use zepto_store::with_new_instructions;
+use zepto_store::with_modern_cpu;
 
 /// The lowest and the highest value.
 #[inline(always)]
@@ -17,7 +17,7 @@ pub(crate) fn extremes(values: &[u64]) -> (u64, u64) {
 impl Chunk {
     /// The outline; `None` without ticks.
     pub fn outline(&self) -> Option<Outline> {
-        with_new_instructions(
+        with_modern_cpu(
             #[inline(always)]
             || self.sum_up(),
         )

@@ -33,7 +33,7 @@ pub fn names<'a, W: Write + Send>(
             names.len() - 1
         });
         match rows.last_mut() {
-            // Tables of the same symbol follow each other.
+            // A symbol has a series in each table, and consecutive ones make one run.
             Some((last, count)) if *last == index => *count += more,
             _ => rows.push((index, more)),
         }
@@ -95,7 +95,8 @@ fn put_varint(bytes: &mut Vec<u8>, mut value: usize) {
     bytes.push(value as u8);
 }
 
-/// Appends a column: so many values in plain encoding, and the index and rows of each run.
+/// Appends a column from its dictionary, whose values are encoded already, and from its runs: each
+/// has an index into the dictionary, and a number of rows.
 fn append<W: Write + Send>(
     group: &mut SerializedRowGroupWriter<'_, W>,
     column: ColumnDescPtr,

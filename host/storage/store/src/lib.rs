@@ -51,7 +51,7 @@ pub use read::extent::Extent;
 pub use read::load::{Load, SAVED_TICK_BYTES};
 pub use read::reader::StoreReader;
 pub use read::search::{ReadAhead, Search};
-pub use read::vectors::with_new_instructions;
+pub use read::vectors::with_modern_cpu;
 pub use write::copy::PartitionCopy;
 pub use write::delete::{Removed, RowFilter};
 pub use write::lifecycle::ClosedPartition;

@@ -45,7 +45,7 @@ pub(super) fn start(
         is_pipe: source.total_bytes.is_none(),
         may_have_commas: separator != b',',
         has_apostrophes: layout.header.is(exported::HEADER, "side,id"),
-        has_late_times: false,
+        has_times_after_2262: false,
     };
     let mut rows = Rows::new(source.file.clone(), layout, options, input)?;
     (0..titles).for_each(|_| rows.account.notes.count("line of text above the header or the rows"));

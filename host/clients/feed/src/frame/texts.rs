@@ -1,4 +1,5 @@
-//! Dictionary-encodes string arrays. The fast path needs indexes that are stable across batches.
+//! Dictionary-encodes string arrays. A text keeps its index across batches, so that the reader of
+//! rows looks up each symbol or kind only once.
 
 use std::hash::{BuildHasher as _, Hasher as _};
 

@@ -37,7 +37,7 @@ const NULL_FOLDER: &str = "__HIVE_DEFAULT_PARTITION__";
 /// Reads the footer. `path` is where the file is, if anywhere.
 ///
 /// # Errors
-/// Every [`FeedError`] that says "Nothing was read", and those of reading.
+/// The file cannot be read, or its schema or compression is refused before the first row.
 pub(super) fn start(
     mut source: Source,
     path: Option<&Path>,
@@ -65,8 +65,9 @@ pub(super) fn start(
     let layout = typed::layout(names, &meanings, options).map_err(refused)?;
     let read = typed::choose(&layout, &meanings, &mut columns).map_err(refused)?;
     read.iter().try_for_each(|index| check_compression(&file, *index)).map_err(refused)?;
-    let has_late_times = file.metadata().file_metadata().created_by() == Some("zepto");
-    let rows = Rows::new(name, layout, options, Input { has_late_times, ..Input::default() })?;
+    let has_times_after_2262 = file.metadata().file_metadata().created_by() == Some("zepto");
+    let rows =
+        Rows::new(name, layout, options, Input { has_times_after_2262, ..Input::default() })?;
     let batch = Batch::new(columns);
     let parquet =
         Parquet { file, stored: stored.into(), read, batch, chunks: Vec::new(), group: 0, left: 0 };

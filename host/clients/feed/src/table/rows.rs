@@ -33,7 +33,7 @@ pub(crate) struct Input {
     /// Whether symbols are spelled as in the CSV of an export.
     pub(crate) has_apostrophes: bool,
     /// Whether negative timestamps are times after 2262, as in the files of a snapshot.
-    pub(crate) has_late_times: bool,
+    pub(crate) has_times_after_2262: bool,
 }
 
 /// Makes rows of records.

@@ -45,8 +45,8 @@ pub(super) struct Times {
     has_compact_clock: bool,
     /// Whether zepto exported the file, so that its timestamps need no plausibility check.
     is_exported: bool,
-    /// As [`Input::has_late_times`].
-    has_late_times: bool,
+    /// As [`Input::has_times_after_2262`].
+    has_times_after_2262: bool,
     /// An integer that converts to at least this time is a complete timestamp. Smaller values take
     /// the slow path, because they may be times of day or need other columns.
     plain_from_ns: u64,
@@ -86,7 +86,7 @@ impl Times {
             zone_text: Vec::new(),
             has_compact_clock,
             is_exported: layout.exported.is_some() && !layout.is_strict,
-            has_late_times: input.has_late_times,
+            has_times_after_2262: input.has_times_after_2262,
             plain_from_ns: match (has_more, has_date) {
                 (true, _) => UNKNOWN_NS,
                 (_, true) => CLOCKS_END_NS,
@@ -143,7 +143,7 @@ impl Times {
         let is_plain = self.columns.nanos.is_none();
         let is_usual = time_ns > 0 && time_unit::is_nanoseconds(time_ns.cast_unsigned());
         let is_whole =
-            self.is_exported && (time_ns >= 0 || self.has_late_times) || is_plain && is_usual;
+            self.is_exported && (time_ns >= 0 || self.has_times_after_2262) || is_plain && is_usual;
         (is_whole && (is_utc || self.is_utc)).then_some(time_ns.cast_unsigned())
     }
 

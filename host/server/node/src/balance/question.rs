@@ -41,8 +41,8 @@ impl Occasion {
     }
 }
 
-/// The request for a plan. `with_waiting` adds the moves that have a time and have not begun to
-/// those that have.
+/// The request for a plan. `placed` is the log index of the placement. The request lists the
+/// running moves, and with `with_waiting` also those that are scheduled for later.
 pub(super) fn question<'a>(
     placement: &'a Placement,
     placed: u64,

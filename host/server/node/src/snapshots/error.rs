@@ -48,23 +48,25 @@ pub(super) enum Stop {
         "retention needs the memory that the snapshot holds; raise --memory, or lower [retention]"
     )]
     Memory,
-    #[error("{base}: its disk has less than {mib} MiB left{}; {FREE_SPACE}", purpose(*ticks))]
+    #[error("{base}: its disk has less than {mib} MiB left{}; {FREE_SPACE}", ticks_left_clause(*ticks))]
     Space { base: PathBuf, mib: u64, ticks: u64 },
     #[error("{0}")]
     WriterFailed(String),
 }
 
-fn purpose(ticks: u64) -> String {
+fn ticks_left_clause(ticks: u64) -> String {
     if ticks > 0 { format!(", too little for {ticks} more ticks") } else { String::new() }
 }
 
 /// Why a member has not answered a request about snapshots.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NoAnswer {
+    /// The member is this node, and has failed to carry out the request.
     #[error("{0}")]
     Local(String),
     #[error("it did not answer in time")]
     Late,
+    /// The answer is of another kind than the request.
     #[error("it gave another answer")]
     Unexpected,
     #[error(transparent)]

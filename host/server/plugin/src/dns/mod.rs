@@ -89,7 +89,8 @@ fn read_setting(path: &str) -> Result<Vec<u8>, Failed> {
     }
 }
 
-/// Returns all records of a name, at least one.
+/// Returns all records of a name, at least one. The plugin may then resolve the targets of SRV
+/// records, too.
 ///
 /// # Errors
 /// Why there are none.

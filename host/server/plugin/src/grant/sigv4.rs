@@ -30,7 +30,7 @@ enum Source {
     Role(Role),
 }
 
-/// A role that is assumed with a token, as pods do.
+/// An AWS role that the node assumes with a web identity token, such as that of a Kubernetes pod.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Role {
     /// Its name at AWS.
@@ -45,7 +45,7 @@ pub struct Role {
 pub enum Identity {
     /// A key.
     Key(Credentials),
-    /// A token, for which the service of a role gives a key.
+    /// A token, which STS exchanges for a key of the role.
     Token(Role, String),
 }
 

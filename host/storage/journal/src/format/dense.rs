@@ -5,7 +5,7 @@
 //! the lowest four bits. Before the first record of a block, all words are zero.
 
 use zepto_core::slot::Slot;
-use zepto_store::with_new_instructions;
+use zepto_store::with_modern_cpu;
 
 /// The most bytes of a record.
 pub(crate) const RECORD_BYTES_MAX: usize = 4 + size_of::<Slot>();
@@ -14,7 +14,7 @@ type Window = [u8; RECORD_BYTES_MAX];
 
 /// Writes records to a buffer with [`RECORD_BYTES_MAX`] for each, and returns the bytes used.
 pub(crate) fn encode(records: &[Slot], bytes: &mut [u8]) -> usize {
-    with_new_instructions(
+    with_modern_cpu(
         #[inline(always)]
         || encode_each(records, bytes),
     )

@@ -39,8 +39,8 @@ impl Store {
         self.shared.budget.arena().adopt(&memory.0);
     }
 
-    /// The work for a second thread. A store works without a preparer, and wakes only the first one
-    /// that runs.
+    /// The work for a second thread. It is optional: without it, the writer takes the page faults
+    /// itself. Only one thread may run a preparer, since the store wakes no other.
     pub fn preparer(&self) -> Preparer {
         Preparer(Arc::clone(&self.shared.budget))
     }
@@ -50,8 +50,8 @@ impl Preparer {
     /// Prepares memory whenever the writer asks for it, and parks this thread in between. To end
     /// it, set `stop` and unpark the thread. The pages come from the NUMA node of this thread.
     ///
-    /// Series and caches are on the heap. A store that [is prefaulted](Store::adopt) returns as
-    /// much to the system as they take, and so stays within its limit.
+    /// Series and caches are on the heap. A store that [is prefaulted](Store::adopt) releases as
+    /// much of its unused memory as they take, and so stays within its limit.
     pub fn run(self, stop: &AtomicBool, is_prefaulted: bool) {
         let arena = self.0.arena();
         arena.wake_when_short(thread::current());

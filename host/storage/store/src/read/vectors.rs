@@ -70,7 +70,7 @@ fn versions() -> impl Iterator<Item = Version> {
 /// Runs code with the instructions that processors have had since 2015, if this one has them. That
 /// reaches only what is inlined, so mark the closure and all that it calls `#[inline(always)]`.
 #[inline(always)]
-pub fn with_new_instructions<T>(code: impl FnOnce() -> T) -> T {
+pub fn with_modern_cpu<T>(code: impl FnOnce() -> T) -> T {
     #[cfg(target_arch = "x86_64")]
     {
         #[target_feature(enable = "avx2,bmi1,bmi2,lzcnt")]

@@ -1,4 +1,4 @@
-//! The open lanes of a node with UCX, for its status and metrics.
+//! The open lanes of a node that uses UCX, also those that go over TCP, for its status and metrics.
 
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use zepto_core::lock::Lock;
@@ -40,7 +40,7 @@ impl LaneList {
         Listed(entry)
     }
 
-    /// The lanes, with the ways of their slots; `None` is TCP.
+    /// The lanes, each with the way in which UCX carries its ticks; `None` is TCP.
     pub fn all(&self) -> Vec<(Role, Option<Way>)> {
         let describe = |entry: Arc<Entry>| (entry.role.clone(), entry.way.get().copied());
         self.0.locked().iter().filter_map(Weak::upgrade).map(describe).collect()
@@ -58,6 +58,7 @@ impl Listed {
     }
 }
 
+/// A lane owns its supervisors, so this one stays listed until the lane is dropped.
 impl Supervisor for Listed {
     fn has_ended(&self) -> bool {
         false
