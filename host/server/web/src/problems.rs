@@ -47,9 +47,9 @@ pub(crate) fn of_members(
     all
 }
 
-/// A failure of the last job to balance the nodes. The newest job comes first.
+/// A failure of the last job to balance the nodes.
 pub(crate) fn of_jobs(all: &JobsReport, placement: &Placement) -> Option<Value> {
-    let last = all.jobs.iter().find(|job| job.kind == "balance")?;
+    let last = all.failed_balancing()?;
     let text = format!(
         "the nodes are not balanced, because moves have failed ({}); try them again with \
          `zepto-host rebalance resume`",

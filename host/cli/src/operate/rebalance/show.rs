@@ -35,11 +35,9 @@ const PLAN_HOLDS: &str = "nothing moves: a plan holds until nodes, weights or pi
 const AWAITS_RETRY: &str = "moves have failed, as `zepto-host rebalance history` shows; they are \
     tried again ten minutes later, or with `zepto-host rebalance resume`\n";
 
-/// Why no job runs although nodes lack their share. `history` has the oldest job first.
-fn why_uneven(history: &[JobReport]) -> &'static str {
-    let last = history.iter().rfind(|job| matches!(&*job.kind, "balance" | "plan" | "undo"));
-    let has_failed = last.is_some_and(|job| job.kind == "balance" && job.failed > 0);
-    if has_failed { AWAITS_RETRY } else { PLAN_HOLDS }
+/// Why no job runs although nodes lack their share.
+fn why_uneven(history: &JobsReport) -> &'static str {
+    if history.failed_balancing().is_some() { AWAITS_RETRY } else { PLAN_HOLDS }
 }
 
 pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
@@ -72,7 +70,7 @@ pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
         (_, true, 0) => "every node has its share\n",
         (true, ..) => "paused; `zepto-host rebalance resume` continues\n",
         (false, true, _) if !undecided.is_empty() || !suspended.is_empty() => "nothing moves\n",
-        (false, true, _) => why_uneven(&jobs(cluster, true).await?.jobs),
+        (false, true, _) => why_uneven(&jobs(cluster, true).await?),
         (false, ..) if report.jobs.iter().all(only_waits) => "moves wait for their time\n",
         (false, ..) => "partitions are moving\n",
     };
@@ -171,7 +169,11 @@ mod tests {
 
     #[test]
     fn failed_moves_are_named_until_a_plan_follows() {
-        assert_eq!(why_uneven(&[ended("balance", 9), ended("refill", 0)]), AWAITS_RETRY);
-        assert_eq!(why_uneven(&[ended("balance", 9), ended("plan", 0)]), PLAN_HOLDS);
+        let failure_and = |kind| JobsReport {
+            jobs: vec![ended("balance", 9), ended(kind, 0)],
+            ..JobsReport::default()
+        };
+        assert_eq!(why_uneven(&failure_and("refill")), AWAITS_RETRY);
+        assert_eq!(why_uneven(&failure_and("plan")), PLAN_HOLDS);
     }
 }

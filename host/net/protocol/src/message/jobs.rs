@@ -87,6 +87,16 @@ pub struct JobReport {
     pub left_s: Option<u64>,
 }
 
+impl JobsReport {
+    /// The last job that was to balance the nodes, if moves of it have failed, and no plan of an
+    /// operator has followed.
+    pub fn failed_balancing(&self) -> Option<&JobReport> {
+        let places = |job: &&JobReport| matches!(&*job.kind, "balance" | "plan" | "undo");
+        let last = self.jobs.iter().filter(places).max_by_key(|job| job.id)?;
+        (last.kind == "balance" && last.failed > 0).then_some(last)
+    }
+}
+
 impl JobReport {
     /// Whether it moves everything away from nodes that leave.
     pub fn is_leave(&self) -> bool {
