@@ -11,7 +11,7 @@ use zepto_client::query::Series;
 use zepto_client::scan::{Selection, Symbols};
 use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Tick};
 use zepto_core::hash::mix;
-use zepto_market::Builder;
+use zepto_market::{Builder, Follower};
 
 type Figures = Result<Vec<(&'static str, f64)>, Box<dyn Error>>;
 
@@ -123,12 +123,17 @@ async fn book(client: &Client, count: u64) -> Figures {
     let built = builder.end(u64::MAX, &mut |_| ())?;
     let in_memory = begun.elapsed();
     let begun = now();
+    let mut live = Follower::default();
+    ticks.iter().try_for_each(|tick| live.add(tick).map(drop))?;
+    let followed = begun.elapsed();
+    let begun = now();
     let size = plain_book(&ticks);
     let plain = begun.elapsed();
     let begun = now();
     let read = client.book(Series { table: BOOK, .."S0".into() }, ..u64::MAX, None).await?;
-    let times = [("memory", in_memory), ("plain", plain), ("seconds", begun.elapsed())];
-    for book in [built, read] {
+    let times =
+        [("memory", in_memory), ("live", followed), ("plain", plain), ("seconds", begun.elapsed())];
+    for book in [&built, live.book(), &read] {
         assert_eq!(book.bids().chain(book.asks()).map(|level| level.size).sum::<u128>(), size);
     }
     Ok(times.map(|(name, time)| (name, time.as_secs_f64())).to_vec())
