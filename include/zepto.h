@@ -345,6 +345,9 @@
 // Nodes differ in their identities, or one cannot use a file for access. Since 1.16.
 #define ZEPTO_PROBLEM_ACCESS 18
 
+// New producers wait, because a shard or their identity has too many. Since 1.17.
+#define ZEPTO_PROBLEM_WAITING_PRODUCERS 19
+
 // Select all symbols of the table, instead of names or a prefix. Since 1.8.
 #define ZEPTO_SELECT_ALL_SYMBOLS 1
 
@@ -506,6 +509,9 @@ typedef struct zepto_node zepto_node;
 
 // A producer. Free it with `zepto_producer_free`.
 typedef struct zepto_producer zepto_producer;
+
+// The names of producers with their positions. Free them with `zepto_producer_names_free`.
+typedef struct zepto_producer_names zepto_producer_names;
 
 // Quotes in order of time. Free them with `zepto_quotes_free`.
 typedef struct zepto_quotes zepto_quotes;
@@ -1163,9 +1169,10 @@ zepto_status zepto_symbols(struct zepto_producer *producer,
 // moment in different units, such as microseconds and nanoseconds. Ticks may stay in this process
 // until the next `zepto_poll`, so call it often, and always while there are no ticks to send.
 //
-// Only an id that this client has not heard of makes it wait: another client may have been given
-// it, so it asks the cluster, for at most 50 ms. Without an answer the tick is taken, and is
-// refused later if the id was never issued.
+// It allocates nothing, unless it is repeated after `ZEPTO_E_BUSY` without a `zepto_poll`: then it
+// polls itself. Only an id that this client has not heard of makes it wait: another client may
+// have been given it, so it asks the cluster, for at most 50 ms. Without an answer the tick is
+// taken, and is refused later if the id was never issued.
 // [owner's thread] [callback-safe]
 //
 // Requirements:
@@ -1320,6 +1327,23 @@ zepto_status zepto_producer_open_named(const struct zepto_client *client,
                                        struct zepto_producer **out,
                                        struct zepto_error **error);
 
+// As `zepto_producer_open_named`, for a source whose positions start again, such as an exchange on
+// each trading day. `session` rises with each new start, as the date 20270104 does. In a later
+// session than the name has, the position is 0 and all ticks are new. That ends the earlier session
+// for good, so send all of it first. An earlier session is refused. A name without sessions is in
+// session 0. Since 1.17. [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_producer_open_named`.
+ZEPTO_API
+zepto_status zepto_producer_open_session(const struct zepto_client *client,
+                                         struct zepto_str name,
+                                         uint64_t session,
+                                         const struct zepto_producer_options *options,
+                                         uint64_t timeout_ns,
+                                         struct zepto_producer **out,
+                                         struct zepto_error **error);
+
 // Returns the position that the cluster has kept, or 0 for a new name. All ticks before it are on
 // the disks. `ended`, which may be NULL, receives 0 or the reason why the producer has ended:
 // open it again, unless that is `ZEPTO_REFUSAL_FENCED` or `ZEPTO_REFUSAL_MISMATCH`. Since 1.11.
@@ -1351,6 +1375,53 @@ zepto_status zepto_producer_mark(struct zepto_producer *producer,
 // `producer` must be a valid handle, `error` NULL or writable.
 ZEPTO_API
 zepto_status zepto_producer_commit(struct zepto_producer *producer,
+                                   uint64_t timeout_ns,
+                                   struct zepto_error **error);
+
+// Returns the names of producers, in order. A `timeout_ns` of 0 is 10 seconds. Since 1.17.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `out` writable, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_producer_names_list(const struct zepto_client *client,
+                                       uint64_t timeout_ns,
+                                       struct zepto_producer_names **out,
+                                       struct zepto_error **error);
+
+// Returns the number of names; 0 for NULL. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `names` must be NULL or a valid handle.
+ZEPTO_API size_t zepto_producer_names_count(const struct zepto_producer_names *names);
+
+// Returns the name at index `place`, from 0, which is valid until `names` is freed. `session` and
+// `position`, which may be NULL, receive where its next producer would continue. Beyond the end,
+// they are empty and 0. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `names` must be NULL or a valid handle, `session` and `position` NULL or writable.
+ZEPTO_API
+struct zepto_str zepto_producer_names_at(const struct zepto_producer_names *names,
+                                         size_t place,
+                                         uint64_t *session,
+                                         uint64_t *position);
+
+// Frees names. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `names` must be NULL or a valid handle, and must not be used afterwards.
+ZEPTO_API void zepto_producer_names_free(struct zepto_producer_names *names);
+
+// Forgets a name, and fences its producer. Its ticks stay. The next producer with the name begins
+// at position 0, and all its ticks count as new. Returns `ZEPTO_E_NOT_FOUND` for an unknown name.
+// A `timeout_ns` of 0 is 10 seconds. Since 1.17. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `name` readable, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_producer_forget(const struct zepto_client *client,
+                                   struct zepto_str name,
                                    uint64_t timeout_ns,
                                    struct zepto_error **error);
 

@@ -522,6 +522,13 @@ struct named_symbol {
   uint32_t id;
 };
 
+// A name of a producer, and where its next producer would continue.
+struct producer_name {
+  std::string name;
+  uint64_t session;
+  uint64_t position;
+};
+
 struct named_tick {
   std::string name;
   zepto_tick tick;
@@ -845,6 +852,31 @@ class client {
     detail::call(zepto_producer_open_named, handle_.get(), detail::str(name), &o,
                  detail::ns(within), &handle);
     return zepto::producer(handle);
+  }
+  // The same for a source whose positions start again.  `session` rises with each new start, as
+  // the date 20270104 does.  A later session begins at position 0, and ends the earlier one.
+  zepto::producer session_producer(std::string_view name, uint64_t session,
+                                   const producer_options &options = {},
+                                   nanoseconds within = std::chrono::minutes(1)) const {
+    const zepto_producer_options o = options.raw();
+    zepto_producer *handle = nullptr;
+    detail::call(zepto_producer_open_session, handle_.get(), detail::str(name), session, &o,
+                 detail::ns(within), &handle);
+    return zepto::producer(handle);
+  }
+  [[nodiscard]] std::vector<producer_name> producer_names(nanoseconds timeout = {}) const {
+    zepto_producer_names *handle = nullptr;
+    detail::call(zepto_producer_names_list, raw(), detail::ns_or_default(timeout), &handle);
+    const detail::owned<zepto_producer_names, zepto_producer_names_free> names(handle);
+    std::vector<producer_name> all(zepto_producer_names_count(handle));
+    for (size_t i = 0; i < all.size(); i++)
+      all[i].name =
+          detail::view(zepto_producer_names_at(handle, i, &all[i].session, &all[i].position));
+    return all;
+  }
+  // Frees a name, and fences its producer.  Its ticks stay.  Throws for an unknown name.
+  void forget_producer(std::string_view name, nanoseconds timeout = {}) const {
+    detail::call(zepto_producer_forget, raw(), detail::str(name), detail::ns_or_default(timeout));
   }
 
   zepto::members members() const {

@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use zepto_tests::harness::{Host, LONG, Process, SOON, skipped, system};
+use zepto_tests::harness::{Host, LONG, Process, SOON, Site, skipped, system};
 
 fn guest(directory: &Path) -> PathBuf {
     build(directory, "c++", "host/capi/tests/c/guest.cpp", &["-O0", "-g0"])
@@ -42,6 +42,30 @@ fn open_waits_for_a_starting_node_until_ctrl_c() {
     let waiting = open();
     let _node = Host::start("a", &data, &[], &["--listen", &address, "--copies", "1"]);
     waiting.wait(LONG).code(0);
+}
+
+#[test]
+fn ingest_allocates_nothing_from_its_first_tick_through_a_failover() {
+    let mut site = Site::small(3).started();
+    let ingest = build(site.path(), "c++", "host/capi/tests/c/ingest.cpp", &["-O0", "-g0"]);
+    let ways = [["shm", "64"], ["shm", "0"], ["tcp", "64"], ["tcp", "0"]];
+    let mut programs = ways
+        .map(|[transport, window]| program(&ingest, &[&site.nodes[0].address, transport, window]));
+    programs.iter().for_each(|program| program.wait_for("sending", LONG));
+    site.end([2], Signal::KILL);
+    site.start([2]);
+    site.wait_calm();
+    programs.iter_mut().for_each(Process::close_stdin);
+    let results = programs.map(|program| program.wait(LONG).code(0).json());
+    let counts = |name: &str| results.each_ref().map(|it| it[name].as_u64().expect("a number"));
+    assert_eq!(counts("allocations"), [0; 4]);
+    assert_eq!(site.summary(0).unwrap()["total_ticks"], counts("ticks").iter().sum::<u64>());
+}
+
+#[test]
+fn program_has_one_name_for_all_days_and_can_forget_it() {
+    let directory = tempfile::tempdir().expect("a directory");
+    runs(&guest(directory.path()), &["names", &directory.path().to_string_lossy()]);
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub fn wait_newest(runtime: &Runtime, client: &Client) {
     }
 }
 
-fn trade(symbol: u32, event_time_ns: u64) -> Tick {
+pub fn trade(symbol: u32, event_time_ns: u64) -> Tick {
     Tick { event_time_ns, symbol, kind: Kind::TRADE, price: 1, size: 1, ..Tick::default() }
 }
 
@@ -42,6 +42,11 @@ pub fn send(producer: &mut TickProducer, symbol: u32, times: impl IntoIterator<I
         assert!(producer.wait(SOON) > 0, "{:?}", producer.account());
     }
     assert_eq!(producer.account().settled, producer.account().accepted);
+}
+
+/// Ends a producer as a crash would, so that it keeps its place. Its last tick is not published.
+pub fn abandon(mut producer: TickProducer, symbol: u32) {
+    producer.ingest(&trade(symbol, 0)).expect("room");
 }
 
 fn resident_kib(node: &Host, field: &str) -> u64 {
@@ -107,10 +112,9 @@ fn producer_beyond_the_limit_of_lanes_waits_and_disturbs_no_other() {
     late.ingest(&trade(symbol, 2)).expect("room");
     assert_eq!(late.wait(Duration::from_millis(500)), 0);
     all.pop();
-    // It has a lane now, but the shard remembers as many producers for ten minutes.
-    assert!(late.wait(SOON) > 0 && late.account().refused_total() == 1, "{:?}", late.account());
+    send(&mut late, symbol, []);
     send(&mut all[0], symbol, [3]);
-    assert_eq!(node.ticks(), LANES_PER_SHARD_MAX as u64 + 1);
+    assert_eq!(node.ticks(), LANES_PER_SHARD_MAX as u64 + 2);
 }
 
 fn sockets(node: &Host) -> usize {
@@ -220,7 +224,9 @@ fn replica_has_room_for_the_producers_of_all_owners() {
     let ids = runtime.block_on(client.intern(&names, SOON)).unwrap();
     let send_one = |(time, id): (u64, &u32)| {
         let options = ProducerOptions { lane_slots: 64, ..ProducerOptions::default() };
-        send(&mut client.producer(options), *id, [time]);
+        let mut producer = client.producer(options);
+        send(&mut producer, *id, [time]);
+        abandon(producer, *id);
     };
     (1..=PRODUCERS).zip(ids.iter().cycle()).for_each(send_one);
     site.end(site.all(), Signal::KILL);

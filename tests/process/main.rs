@@ -33,6 +33,7 @@ mod nights;
 mod operator;
 mod overlap;
 mod packaged;
+mod places;
 mod plugins;
 mod positions;
 mod producers;

@@ -42,6 +42,12 @@ impl Program {
         self.open(Durability::Replicated).expect("a producer")
     }
 
+    fn in_session(&self, session: u64) -> Result<TickProducer, ClientError> {
+        let level = Durability::Replicated;
+        let opening = self.client.named_producer_in_session("itch", session, level, <_>::default());
+        self.runtime.block_on(opening)
+    }
+
     fn send(&self, producer: &mut TickProducer, rows: impl IntoIterator<Item = u64>) {
         for row in rows {
             let symbol = self.ids[(row % SYMBOLS) as usize];
@@ -125,10 +131,48 @@ fn second_producer_with_a_name_fences_the_first_and_doubles_nothing() {
     program.commit(&mut program.named(), 400);
     assert_rows(&mut site, 400);
     let listed = site.run(0, &["producers", "--json"]).code(0).json();
-    assert_eq!(listed, json!({"producers": [{"name": "itch", "position": 400}]}));
+    assert_eq!(
+        listed,
+        json!({"producers": [{"name": "itch", "position": 400, "session": 0, "identity": null}]})
+    );
     site.run(0, &["producers", "--forget", "itch"]).code(0);
     site.run(0, &["producers", "--forget", "itch"]).code(1).reports(&["no producer is called"]);
     assert_eq!(program.named().position(), 0);
+}
+
+#[test]
+fn next_session_starts_at_zero_and_replays_only_its_own_ticks() {
+    let mut site = Site::small(3).started();
+    let program = Program::new(&site);
+    let mut monday = program.in_session(1).expect("a producer");
+    program.commit(&mut monday, 100);
+    program.send(&mut monday, 100..300);
+    assert_eq!(monday.flush(LONG).settled, 300);
+
+    let mut tuesday = program.in_session(2).expect("a producer");
+    assert_eq!(tuesday.position(), 0);
+    program.send(&mut tuesday, 300..350);
+    tuesday.mark(50).expect("a mark");
+    tuesday.commit(LONG).expect("a commit");
+    program.send(&mut tuesday, 350..400);
+    assert_eq!(tuesday.flush(LONG).settled, 100);
+    program.send(&mut monday, 900..901);
+    assert_eq!(monday.flush(LONG).refused, [(Refusal::Fenced, 1)].into());
+
+    site.end(site.all(), Signal::KILL);
+    site.start(site.all());
+    for earlier in [0, 1] {
+        let error = program.in_session(earlier).err().expect("a refusal").to_string();
+        assert!(error.contains("has begun session 2"), "{error}");
+    }
+    let mut again = program.in_session(2).expect("a producer");
+    assert_eq!(again.position(), 50);
+    program.send(&mut again, 350..500);
+    again.mark(200).expect("a mark");
+    again.commit(LONG).expect("a commit");
+    assert_rows(&mut site, 500);
+    let listed = site.run(0, &["producers"]).code(0).stdout;
+    assert_eq!(listed, "itch: position 200 in session 2\n");
 }
 
 #[test]

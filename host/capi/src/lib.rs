@@ -30,6 +30,7 @@ pub mod position;
 pub mod price;
 pub mod problem;
 pub mod producer;
+pub mod producer_names;
 pub mod query;
 pub mod refusal;
 mod request;

@@ -26,11 +26,33 @@ pub unsafe extern "C" fn zepto_producer_open_named(
     out: *mut *mut zepto_producer,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    unsafe { zepto_producer_open_session(client, name, 0, options, timeout_ns, out, error) }
+}
+
+/// As `zepto_producer_open_named`, for a source whose positions start again, such as an exchange on
+/// each trading day. `session` rises with each new start, as the date 20270104 does. In a later
+/// session than the name has, the position is 0 and all ticks are new. That ends the earlier session
+/// for good, so send all of it first. An earlier session is refused. A name without sessions is in
+/// session 0. Since 1.17. [any thread] [not callback-safe]
+///
+/// # Safety
+/// Same as `zepto_producer_open_named`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_producer_open_session(
+    client: *const zepto_client,
+    name: zepto_str,
+    session: u64,
+    options: *const zepto_producer_options,
+    timeout_ns: u64,
+    out: *mut *mut zepto_producer,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
     let named = async |client: &Client, level, options| {
         // SAFETY: guaranteed by the caller.
         let name = unsafe { name.read("name") }?;
         let client = client.within(Duration::from_nanos(timeout_ns));
-        Ok(client.named_producer(name, level, options).await?)
+        Ok(client.named_producer_in_session(name, session, level, options).await?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { open(client, options, out, error, named) }

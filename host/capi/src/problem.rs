@@ -45,6 +45,8 @@ pub const ZEPTO_PROBLEM_MANY_SYMBOLS: u32 = 16;
 pub const ZEPTO_PROBLEM_PAUSED_RETENTION: u32 = 17;
 /// Nodes differ in their identities, or one cannot use a file for access. Since 1.16.
 pub const ZEPTO_PROBLEM_ACCESS: u32 = 18;
+/// New producers wait, because a shard or their identity has too many. Since 1.17.
+pub const ZEPTO_PROBLEM_WAITING_PRODUCERS: u32 = 19;
 
 /// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
 /// `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
@@ -107,6 +109,7 @@ mod tests {
             (ManySymbols, ZEPTO_PROBLEM_MANY_SYMBOLS),
             (PausedRetention, ZEPTO_PROBLEM_PAUSED_RETENTION),
             (Access, ZEPTO_PROBLEM_ACCESS),
+            (WaitingProducers, ZEPTO_PROBLEM_WAITING_PRODUCERS),
         ];
         for (kind, number) in kinds {
             assert_eq!(kind as u32, number, "{kind:?}");

@@ -285,9 +285,10 @@ pub unsafe extern "C" fn zepto_symbols(
 /// moment in different units, such as microseconds and nanoseconds. Ticks may stay in this process
 /// until the next `zepto_poll`, so call it often, and always while there are no ticks to send.
 ///
-/// Only an id that this client has not heard of makes it wait: another client may have been given
-/// it, so it asks the cluster, for at most 50 ms. Without an answer the tick is taken, and is
-/// refused later if the id was never issued.
+/// It allocates nothing, unless it is repeated after `ZEPTO_E_BUSY` without a `zepto_poll`: then it
+/// polls itself. Only an id that this client has not heard of makes it wait: another client may
+/// have been given it, so it asks the cluster, for at most 50 ms. Without an answer the tick is
+/// taken, and is refused later if the id was never issued.
 /// [owner's thread] [callback-safe]
 ///
 /// # Safety

@@ -18,6 +18,7 @@ const SOURCES: &[&str] = &[
     "account",
     "refusal",
     "named",
+    "producer_names",
     "members",
     "watch",
     "query",

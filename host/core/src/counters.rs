@@ -35,13 +35,14 @@ macro_rules! counters {
         pub struct $name:ident {
             $(
                 $(#[doc = $doc:literal])*
+                $(#[serde($serde:meta)])?
                 pub $field:ident: $type:ty $(= $kind:ident $metric:literal)?,
             )*
         }
     ) => {
         $(#[$meta])*
         pub struct $name {
-            $($(#[doc = $doc])* pub $field: $type,)*
+            $($(#[doc = $doc])* $(#[serde($serde)])? pub $field: $type,)*
         }
 
         impl $name {
@@ -103,5 +104,9 @@ counters! {
         pub rows_copied: u64 = Counter "zepto_fill_ticks_sent",
         /// Lanes to replicas that broke; unconfirmed ticks are sent again
         pub broken_lanes: u64 = Counter "zepto_replica_lanes_broken",
+        /// Producers that wait, because the shard or their identity has too many
+        // Released programs fix the bytes of this struct, so the number has a request of its own.
+        #[serde(skip)]
+        pub waiting_producers: u64 = Gauge "zepto_producers_waiting",
     }
 }

@@ -149,10 +149,12 @@ pub const SHM_HANDSHAKES_MAX: usize = 16;
 pub const SHARD_COMMANDS_MAX: usize = 1024;
 /// Producers that one lane may carry.
 pub const PRODUCERS_PER_LANE_MAX: u32 = 256;
-/// Producers that send to one shard, or have done so lately.
+/// Producers that send to one shard, or have left it lately without closing.
 pub const PRODUCERS_PER_SHARD_MAX: usize = 1024;
 /// Producers whose sequences one shard remembers. A replica has those of all its owners.
-pub const REMEMBERED_PRODUCERS_MAX: usize = 8 * PRODUCERS_PER_SHARD_MAX;
+pub const REMEMBERED_PRODUCERS_MAX: usize = 64 * PRODUCERS_PER_SHARD_MAX;
+/// The same in a cluster of [`Version::ACTIVITY`](crate::version::Version).
+pub const OLD_REMEMBERED_PRODUCERS_MAX: usize = 8 * PRODUCERS_PER_SHARD_MAX;
 /// Names of producers. Shards never forget these producers.
 pub const PRODUCER_NAMES_MAX: usize = PRODUCERS_PER_SHARD_MAX / 2;
 /// Bytes of such a name.

@@ -5,6 +5,7 @@
 //! | record | flags | words |
 //! |---|---|---|
 //! | bind producer | 1 | 0: producer index, 1: producer id |
+//! | close producer | 1 | the same, and 2: one |
 //! | bind partition | 2 | 0: partition, 1: epoch, 2: next sequence |
 //! | begin fill | 3 | 0: partition, 1: epoch, 2: next sequence, 4: unsettled, 5: keep and from |
 //! | | | 6: one if earlier ticks are fetched, 7: then the last deletion |
@@ -59,6 +60,16 @@ pub enum Control {
         /// The producer's index in this lane.
         index: u32,
         /// The producer.
+        producer: ProducerId,
+    },
+    /// The producer with this index has an answer for each of its ticks, and will send none of them
+    /// again. So the receiver may forget its sequences at once, and the index is free. An older
+    /// program reads this record as [`Self::BindProducer`].
+    CloseProducer {
+        /// The producer's index in this lane.
+        index: u32,
+        /// The id that makes the record harmless for an older program: the producer's own to an
+        /// owner, and zero to a replica.
         producer: ProducerId,
     },
     /// The following ticks of this partition have this epoch and are numbered from `next`.
@@ -244,6 +255,9 @@ pub const fn producer_word(index: u32, sequence_low: u32) -> u64 {
 /// The type of the record, if this version does not know it.
 pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
     match (slot[HEAD] >> FLAGS_SHIFT) as u8 {
+        BIND_PRODUCER if slot[2] == 1 => {
+            Ok(Control::CloseProducer { index: slot[0] as u32, producer: ProducerId(slot[1]) })
+        }
         BIND_PRODUCER => {
             Ok(Control::BindProducer { index: slot[0] as u32, producer: ProducerId(slot[1]) })
         }
@@ -310,6 +324,9 @@ impl Control {
             Self::BindProducer { index, producer } => {
                 (BIND_PRODUCER, [index as u64, producer.0, 0, 0, 0])
             }
+            Self::CloseProducer { index, producer } => {
+                (BIND_PRODUCER, [index as u64, producer.0, 1, 0, 0])
+            }
             Self::BindPartition { partition, epoch, next } => {
                 (BIND_PARTITION, [partition.0 as u64, epoch.0, next, 0, 0])
             }
@@ -353,6 +370,7 @@ impl Control {
     pub const fn partition(&self) -> Option<PartitionId> {
         match *self {
             Self::BindProducer { .. }
+            | Self::CloseProducer { .. }
             | Self::Room { .. }
             | Self::Sync
             | Self::SyncApart
@@ -479,6 +497,7 @@ mod tests {
     fn control_records_survive_round_trip() {
         for record in [
             Control::BindProducer { index: 7, producer: ProducerId(u64::MAX) },
+            Control::CloseProducer { index: 7, producer: ProducerId(u64::MAX) },
             Control::BindPartition {
                 partition: PartitionId(65_535),
                 epoch: Epoch(3),

@@ -319,7 +319,7 @@ async fn feed_all(
         let mut tally = Tally::new();
         let rows_per_s = plan.map(|plan| plan.rows_per_s);
         let target = Target { table: TABLE, rows_per_s, ..Target::default() };
-        let pumped =
+        let pump::Finished { pumped, .. } =
             pump::pump(producer, &mut *feed, target, &mut Gate::default(), &gauges, &mut |sent| {
                 tally.add(sent.names, sent.rows);
                 if let Some(outage) = &outage {

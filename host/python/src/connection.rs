@@ -15,6 +15,7 @@ use zepto_arrow::{LateTimes, answers};
 use zepto_client::query;
 use zepto_client::scan::{self, ColumnSet};
 use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret, admin};
+use zepto_console::feed::SpareProducer;
 use zepto_core::version::Version;
 
 /// The timeout of a user who gives none.
@@ -29,6 +30,8 @@ const RAISED_WITHIN: Duration = Duration::from_secs(3);
 
 #[pyclass(frozen)]
 pub(crate) struct Connection {
+    /// The producer of the last write. It is dropped first, while its client still runs.
+    pub(crate) spare: ProcessLocal<SpareProducer>,
     watchdog: ProcessLocal<Watchdog>,
     timeout: Duration,
 }
@@ -121,7 +124,7 @@ impl Connection {
         let connect = || Client::connect(options.clone(), timeout);
         let client = call(py, retry(timeout, is_silent, connect))?;
         let watchdog = ProcessLocal::new(Watchdog { client: client.within(timeout), limit });
-        Ok(Self { watchdog, timeout })
+        Ok(Self { spare: ProcessLocal::new(SpareProducer::default()), watchdog, timeout })
     }
 
     /// The addresses of the members that run.
@@ -136,6 +139,15 @@ impl Connection {
         let client = self.client()?;
         let report = call(py, retry(self.timeout, is_unavailable, || client.report()))?;
         serde_json::to_string(&report).map_err(failed)
+    }
+
+    fn producers(&self, py: Python<'_>) -> PyResult<String> {
+        serde_json::to_string(&self.ask(py, Client::producer_names)?).map_err(failed)
+    }
+
+    fn forget_producer(&self, py: Python<'_>, name: &str) -> PyResult<bool> {
+        self.reach(py)?;
+        call(py, self.client()?.forget_producer(name))
     }
 
     fn check_gaps(&self, py: Python<'_>, filter: Filter) -> PyResult<GapCheck> {

@@ -155,10 +155,11 @@ impl Writing {
     fn begin(
         py: Python<'_>,
         connection: &Connection,
-        WritePlan { plan, is_dry }: WritePlan,
+        WritePlan { mut plan, is_dry }: WritePlan,
         inputs: impl FnOnce(&Plan, &Shared) -> Result<Vec<Input>, WriteFailure> + Send + 'static,
     ) -> PyResult<Self> {
         connection.reach(py)?;
+        plan.spare = connection.spare.get()?.clone();
         let watchdog = connection.watchdog()?.clone();
         let shared = Arc::<Shared>::default();
         let (done, is_done) = watch::channel(false);

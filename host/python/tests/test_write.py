@@ -332,3 +332,17 @@ def test_name_hides_a_prefix_only_while_it_has_ticks(db):
     db.delete("ES*")
     assert 0 < len(db.ticks("ES*").to_pandas()) == 100 - named
     assert len(db.sql("from ticks where symbol = 'ES*'").to_pandas()) == 0
+
+
+def test_small_writes_share_one_producer(db):
+    def write(numbers):
+        for number in numbers:
+            frame = {"time": [START_NS + number], "symbol": ["A"], "price": [1.0], "size": [1]}
+            assert db.write(frame).stored == 1
+
+    def control_records():
+        return sum(it["slots_taken"] - it["appended"] for it in db.status()["shards"])
+
+    write(range(1100))
+    assert len(db.ticks("A").to_pandas()) == 1100
+    assert control_records() < 100

@@ -663,6 +663,26 @@ class Client:
         """
         return dict(json.loads(self._session.connection().status()))
 
+    def producers(self) -> list[dict[str, Any]]:
+        """The named producers of C, C++ and Rust programs, in the order of their names.
+
+        Each has a `name`, a `position`, its `session`, and an `identity` or None.
+
+        >>> db.producers()
+        []
+        """
+        return list(json.loads(self._session.connection().producers()))
+
+    def forget_producer(self, name: str) -> bool:
+        """Frees the name of a producer, and fences it. Returns whether the name was known.
+
+        Its ticks stay. All ticks of the next producer with the name count as new.
+
+        >>> db.forget_producer("itch")
+        False
+        """
+        return self._session.connection().forget_producer(name)
+
     def close(self) -> None:
         """Ends the connection, subscriptions and replays. Its `Ticks` can no longer be read."""
         self._session.close()

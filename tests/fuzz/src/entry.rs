@@ -148,6 +148,15 @@ fn journal_steps() -> Vec<Command> {
         },
         Command::Writer {
             holder: 7,
+            step: WriterStep::TakeInSession {
+                scope: Scope::Name("a".into()),
+                seen: Epoch(1),
+                session: 2,
+            },
+        },
+        Command::Writer { holder: 7, step: WriterStep::HandOver { identity: "b".into() } },
+        Command::Writer {
+            holder: 7,
             step: WriterStep::Keep { position: 9, numbers: [(PartitionId(1), 3)].into() },
         },
         Command::Claim { id: zepto_core::ProducerId(7), identity: "a".into() },

@@ -10,6 +10,7 @@ use zepto_client::message::{
     DeployRequest, HistoryRequest, LanePurpose, LaneRequest, Operation, PluginRequest, ReadRequest,
     Request, Role, SnapshotRequest, decode, encode,
 };
+use zepto_cluster::topology::writers::WriterStep;
 use zepto_core::limits::{CLIENTS_MAX, DIRECT_CONNECTIONS_MAX, LANES_PER_SHARD_MAX};
 use zepto_core::{Incarnation, NodeId};
 use zepto_protocol::lane::DIRECT_QUERIES;
@@ -21,16 +22,17 @@ use zepto_tests::harness::{SOON, Site, eventually};
 const TABLE: [&str; 6] = [
     "Ping Leader Version Status Commit SecondCluster Recovery Placement PlacementNews Gaps Emptied \
      Retention Journal History.Status Balance Jobs Outlook Plugins Loads Snapshot.List Whoami \
-     Activity News",
+     Activity News WaitingProducers",
     "Query Intern Deletions DeletionsAfter Gaps.OfSeries Read.Ends Read.PartialEnds Read.Step \
      Read.Subscribe Read.Find Read.Names Read.List ReadAt",
-    "FeedPositions KeepFeedPosition Sync Writers Writer OpenLane.Producer OpenLane.SyncedProducer",
+    "FeedPositions KeepFeedPosition Sync Writers Writer ProducerNames OpenLane.Producer \
+     OpenLane.SyncedProducer",
     "Delete DeleteBelow DecideAlone Verify MakePlan History.Keep History.Discard Deploy.Report \
      Snapshot.Delete Snapshot.MayRestore Snapshot.CancelReturn Operate.Drain Operate.Remove \
      Operate.Pin Operate.Unpin Operate.Weight Operate.Zone Operate.Recover Operate.CancelDrain \
      Operate.Balance Operate.Apply Operate.CancelJob Operate.UndoJob Operate.LimitBalancing \
      Operate.CreateSnapshot Operate.CancelSnapshot Operate.Copies Operate.JournalOn \
-     Operate.ClearLosses Operate.NoteRestore Operate.HistoryOn",
+     Operate.ClearLosses Operate.NoteRestore Operate.HistoryOn Writer.HandOver",
     "Plugin.Reload Plugin.Confirm Deploy.Upload Deploy.Begin Operate.SnapshotElsewhere",
     "Bootstrap Join Consensus HashAt SilenceOf SubQuery RestrictedStep OfferLane Copies SyncNode \
      Cut Fetch Contents NoteSecondCluster History.Tables Deploy.Fetch OpenLane.Replica \
@@ -48,6 +50,7 @@ fn row_of(request: &Request) -> String {
             "SnapshotElsewhere".into()
         }
         Request::Gaps { series: Some(_) } => "OfSeries".into(),
+        Request::Writer(_, inner @ WriterStep::HandOver { .. }) => word(inner),
         Request::Operate(inner) => word(inner),
         Request::Snapshot(inner) => word(inner),
         Request::History(inner) => word(inner),

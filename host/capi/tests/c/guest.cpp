@@ -1,5 +1,6 @@
-// Tests that the library leaves signals and locks to the program, and waits for nodes that start.
-//   guest signals DIRECTORY | guest locks DIRECTORY | guest open ADDRESS
+// Tests that the library leaves signals and locks to the program, waits for nodes that start, and
+// lets it manage the names of its producers.
+//   guest signals|locks|names DIRECTORY | guest open ADDRESS
 #include "zepto.hpp"
 
 #include <signal.h>
@@ -116,8 +117,27 @@ static void test_open(const std::string &address) {
   zepto::log_to_nobody();
 }
 
+static void test_names(const std::string &directory) {
+  auto node = zepto::node::open(config(directory + "/node"));
+  const auto client = node.client();
+  for (uint64_t day = 1; day <= 30; day++) {
+    auto producer = client.session_producer("channel", day);
+    EXPECT(producer.position() == 0 && producer.mark(100 + day) == zepto::ok);
+    producer.commit(60s);
+  }
+  const auto names = client.producer_names();
+  EXPECT(names.size() == 1 && names[0].name == "channel");
+  EXPECT(names[0].session == 30 && names[0].position == 130);
+  client.forget_producer("channel");
+  EXPECT(client.producer_names().empty());
+  EXPECT(zepto_producer_forget(client.raw(), {"channel", 7}, 0, nullptr) == ZEPTO_E_NOT_FOUND);
+}
+
 int main(int argc, char **argv) {
   EXPECT(argc == 3);
   const std::string test = argv[1];
-  (test == "signals" ? test_signals : test == "locks" ? test_locks : test_open)(argv[2]);
+  if (test == "signals") test_signals(argv[2]);
+  else if (test == "locks") test_locks(argv[2]);
+  else if (test == "names") test_names(argv[2]);
+  else test_open(argv[2]);
 }

@@ -122,6 +122,7 @@ impl FeedArgs {
                 .map_err(of_feed)?,
             again: self.again,
             is_once: false,
+            outnumbers_positions: false,
             first_row: self.rows_from,
             skip_rows: self.skip_rows,
         });

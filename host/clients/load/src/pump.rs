@@ -124,6 +124,14 @@ impl Pumped {
     }
 }
 
+/// What [`pump`] returns.
+pub struct Finished {
+    /// What happened to the rows.
+    pub pumped: Pumped,
+    /// The producer, which may be able to [send another input](TickProducer::begin_again).
+    pub producer: TickProducer,
+}
+
 /// Sends the whole feed and waits until every row is acknowledged or refused; with a journal, also
 /// until the rows are synced. Call it on a thread that may block, not in a Tokio task. `sent` is
 /// called with each batch, in order. Nothing here is generic, so that the loop is compiled in this
@@ -135,7 +143,7 @@ pub fn pump(
     gate: &mut Gate<'_>,
     gauges: &Gauges,
     sent: &mut dyn FnMut(Sent<'_>),
-) -> Pumped {
+) -> Finished {
     if target.from.is_none() && !gate.has_record() {
         feed.forgo_positions();
     }
@@ -143,7 +151,10 @@ pub fn pump(
     let rows = (target.first_row, target.skip_rows);
     let mut sending = Sending::new(producer, target.from, rows, gauges);
     if let Err(error) = gate.begin(&mut sending) {
-        return Pumped::nothing(0, Err(error.into()));
+        return Finished {
+            pumped: Pumped::nothing(0, Err(error.into())),
+            producer: sending.producer,
+        };
     }
     let mut pump = Pump { sending, target, rows: 0, ids: Vec::new(), tags: Vec::new() };
     let mut first_batch_at = None;
@@ -172,7 +183,8 @@ pub fn pump(
     let elapsed = sending.producer.now().since(first_batch_at.unwrap_or(started));
     let account = sending.producer.account();
     let not_sent = sending.producer.never_sent();
-    Pumped { account, not_sent, ids, rows, elapsed, end }
+    let pumped = Pumped { account, not_sent, ids, rows, elapsed, end };
+    Finished { pumped, producer: sending.producer }
 }
 
 /// Converts row `number` of an input to a tick for a [`Gate`]. `tag` identifies the row's exchange.

@@ -37,6 +37,9 @@ pub struct Choices {
     /// since it was fed is then refused. An input whose position the cluster may have dropped is
     /// compared with the stored ticks.
     pub is_once: bool,
+    /// Whether there are more inputs than the cluster keeps positions. A repeated command then finds
+    /// none of them, so each input without a position is looked for among the stored ticks.
+    pub outnumbers_positions: bool,
     /// The number of the next input's first row.
     pub first_row: u64,
     /// Rows at the beginning of the next input that are not sent.
@@ -183,6 +186,13 @@ impl<'a, 'b> Planner<'a, 'b> {
                     Err(StartError::Forgotten)
                 }
             }
+            None if start.may_be_forgotten && choices.outnumbers_positions => {
+                if can_scan()? {
+                    self.one_of_many()
+                } else {
+                    Err(StartError::Forgotten)
+                }
+            }
             None if start.of_same_path.is_some() && can_scan()? && self.is_corrected()? => {
                 self.changed(Gate::open(*cluster))
             }
@@ -190,14 +200,31 @@ impl<'a, 'b> Planner<'a, 'b> {
                 self.changed(Gate::open(*cluster))
             }
             Some(from) if can_scan()? => self.continued(from),
-            from => {
-                let mut gate = Gate::open(*cluster);
-                if start.kept.is_empty() && !choices.again {
-                    gate.note_first_feed();
-                }
-                Ok(self.numbered(self.open()?, gate, from.unwrap_or_else(|| self.new_feed())))
-            }
+            from => self.unchecked(from),
         }
+    }
+
+    /// The route by numbers, without a look at the stored ticks.
+    fn unchecked(&self, from: Option<FeedPosition>) -> Result<Route<'a>, StartError> {
+        let mut gate = Gate::open(self.cluster);
+        if self.start.kept.is_empty() && !self.choices.again {
+            gate.note_first_feed();
+        }
+        Ok(self.numbered(self.open()?, gate, from.unwrap_or_else(|| self.new_feed())))
+    }
+
+    /// The route of a file whose position the other files of its command may have pushed out. It
+    /// goes by comparison if any of its rows may have been stored.
+    fn one_of_many(&self) -> Result<Route<'a>, StartError> {
+        let view = self.cluster.client.view();
+        let survey = Survey::new(self.cluster, &view, self.new_feed(), self.choices.first_row)?;
+        if survey.has_stored_rows(&mut *self.open()?)?
+            || survey.count_perhaps_deleted(&mut *self.open()?)? > 0
+        {
+            let route = self.changed(Gate::open(self.cluster))?;
+            return Ok(Route { earlier: Earlier::Forgotten, ..route });
+        }
+        self.unchecked(None)
     }
 
     /// The route of a file that fits a saved position: by numbers if a survey confirms them, and

@@ -328,6 +328,26 @@ impl<'a> Survey<'a> {
         Ok(has_stored_beginning || stored.len() > 1 && 2 * stored.len() > examined)
     }
 
+    /// Whether the cluster has rows of the file, from a feed that may have been interrupted.
+    ///
+    /// A file may begin with trades that equal the last ones of the file before it. So stored rows
+    /// of its first time count only if they are most of the file.
+    pub fn has_stored_rows(&self, feed: &mut dyn Feed) -> Result<bool, OverlapError> {
+        let mut rows = 0u64;
+        let mut first_ns = u64::MAX;
+        let mut stored = 0u64;
+        let mut last_stored_ns = 0;
+        self.compare(feed, u64::MAX, Equality::Market, &mut |tick, is_stored| {
+            rows += 1;
+            first_ns = first_ns.min(tick.event_time_ns);
+            if is_stored {
+                stored += 1;
+                last_stored_ns = last_stored_ns.max(tick.event_time_ns);
+            }
+        })?;
+        Ok(last_stored_ns > first_ns || 2 * stored > rows)
+    }
+
     /// For an input that the cluster may have forgotten: counts the rows that it lacks, and that a
     /// deletion may have taken.
     pub fn count_perhaps_deleted(&self, feed: &mut dyn Feed) -> Result<u64, OverlapError> {

@@ -142,16 +142,7 @@ impl Topology {
                 self.claim(epoch, *id, identity).map(|()| Vec::new())
             }
             Command::Writer { holder, step } => {
-                self.writers.apply(epoch, *holder, step, placement)?;
-                if version.checks_named_producers() {
-                    Arc::make_mut(&mut placement.unkept).follow(
-                        epoch,
-                        *holder,
-                        step,
-                        &self.writers,
-                    );
-                }
-                Ok(Vec::new())
+                self.step_writer(epoch, *holder, step).map(|()| Vec::new())
             }
             Command::Balance { balancing } => {
                 self.set_balancing(epoch, *balancing);

@@ -1,4 +1,5 @@
-//! To which identity a feed, a named producer or a lease belongs: the first one that has used it.
+//! To which identity a feed, a named producer or a lease belongs: the first one that has used it,
+//! unless an operator has handed it to another.
 
 use super::{Refused, Topology};
 use serde::{Deserialize, Serialize};
@@ -20,14 +21,33 @@ impl Claims {
     pub fn identity(&self, id: ProducerId) -> Option<&str> {
         self.0.get(&id).map(|(_, identity)| identity.as_str())
     }
+
+    /// Gives an id to an identity, whoever had it.
+    pub(super) fn assign(&mut self, now: Epoch, id: ProducerId, to: &str) -> Result<(), Refused> {
+        check_name(to)?;
+        self.0.insert(id, (now, to.into()));
+        Ok(())
+    }
+
+    /// Gives the id `heir` to the identity that has `id`, if any.
+    pub(super) fn inherit(&mut self, id: ProducerId, heir: ProducerId) {
+        if let Some(claim) = self.0.get(&id).cloned() {
+            self.0.insert(heir, claim);
+        }
+    }
+}
+
+fn check_name(identity: &str) -> Result<(), Refused> {
+    if (1..=IDENTITY_NAME_BYTES_MAX).contains(&identity.len()) {
+        return Ok(());
+    }
+    let why = format!("the name of an identity has 1 to {IDENTITY_NAME_BYTES_MAX} bytes");
+    Err(Refused::Invalid(why))
 }
 
 impl Topology {
     pub(super) fn claim(&mut self, now: Epoch, id: ProducerId, by: &str) -> Result<(), Refused> {
-        if !(1..=IDENTITY_NAME_BYTES_MAX).contains(&by.len()) {
-            let why = format!("the name of an identity has 1 to {IDENTITY_NAME_BYTES_MAX} bytes");
-            return Err(Refused::Invalid(why));
-        }
+        check_name(by)?;
         let Claims(all) = &mut self.claims;
         all.entry(id).or_insert_with(|| (now, by.into()));
         if all.len() > PRUNE_ABOVE {
@@ -49,7 +69,7 @@ mod tests {
         let mut topology = Topology::empty();
         topology.claim(Epoch(1), ProducerId(1), "first").unwrap();
         let take = WriterStep::Take { scope: Scope::Name("itch".into()), seen: Epoch(0) };
-        topology.writers.apply(Epoch(2), 1, &take, &mut topology.placement).unwrap();
+        topology.step_writer(Epoch(2), 1, &take).unwrap();
         for id in 1..3 * PRUNE_ABOVE as u64 {
             topology.claim(Epoch(2 + id), ProducerId(id), "second").unwrap();
         }

@@ -246,7 +246,7 @@ impl Command {
             | Self::CancelJob { .. }
             | Self::LimitBalancing { .. } => Version::JOBS,
             Self::Snapshot(_) => Version::SNAPSHOTS,
-            Self::Writer { .. } => Version::WRITERS,
+            Self::Writer { step, .. } => step.since(),
             Self::Claim { .. } => Version::ROLES,
             Self::AutoRestore(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,

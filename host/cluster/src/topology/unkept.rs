@@ -42,7 +42,7 @@ impl Unkept {
         step: &WriterStep,
         writers: &Writers,
     ) {
-        if *step == WriterStep::End {
+        if step.changes_tokens() {
             self.0.retain(|producer, _| writers.iter().any(|it| it.producer == *producer));
         }
         let Some((writer, _)) = writers.get(holder).filter(|(it, _)| it.scope.is_name()) else {

@@ -3,8 +3,11 @@
 //!
 //! The index of the entry that admits a writer is its fencing token. Its lanes begin with the
 //! token, and owners take their ticks only while the view has it.
+//!
+//! The position of a name counts within a *session*, such as a trading day. A later session starts
+//! at position zero under a new producer id, so none of its ticks can pass for a replayed one.
 
-use super::{Placement, Refused};
+use super::{Placement, Refused, Topology};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,6 +16,7 @@ use zepto_core::limits::{
     FIRST_SEQUENCE_MAX, POSITION_NUMBERS_MAX, PRODUCER_NAME_BYTES_MAX, PRODUCER_NAMES_MAX,
     TABLES_MAX,
 };
+use zepto_core::version::Version;
 
 /// The valid tokens, each with the id of its producer.
 pub type Tokens = BTreeMap<Epoch, ProducerId>;
@@ -76,6 +80,17 @@ pub struct Writer {
     pub position: u64,
 }
 
+/// The holder of a name, with what the log keeps beside it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedWriter {
+    /// The holder.
+    pub writer: Writer,
+    /// The session in which its position counts.
+    pub session: u64,
+    /// The identity that has the name, if any.
+    pub identity: Option<String>,
+}
+
 /// By partition: the sequence of a producer's last tick before its position.
 pub type Numbers = BTreeMap<PartitionId, u64>;
 
@@ -100,33 +115,89 @@ pub enum WriterStep {
     },
     /// Ends a lease, or forgets a name.
     End,
+    /// As [`Self::Take`], which takes a name in session zero. An earlier session than the name has
+    /// is refused.
+    TakeInSession {
+        /// The name.
+        scope: Scope,
+        /// As for [`Self::Take`].
+        seen: Epoch,
+        /// The session.
+        session: u64,
+    },
+    /// Gives the holder's name to another identity.
+    HandOver {
+        /// The name of that identity.
+        identity: String,
+    },
+}
+
+/// What a step takes.
+#[derive(Clone, Copy, Debug)]
+pub struct Taking<'a> {
+    /// The scope.
+    pub scope: &'a Scope,
+    /// See [`WriterStep::Take`].
+    pub seen: Epoch,
+    /// The session of a name; zero for a lease.
+    pub session: u64,
 }
 
 impl WriterStep {
     /// Whether shards need a new view after this step.
     pub fn changes_tokens(&self) -> bool {
-        matches!(self, Self::Take { .. } | Self::End)
+        self.taking().is_some() || *self == Self::End
+    }
+
+    /// What the step takes, if anything.
+    pub fn taking(&self) -> Option<Taking<'_>> {
+        match *self {
+            Self::Take { ref scope, seen } => Some(Taking { scope, seen, session: 0 }),
+            Self::TakeInSession { ref scope, seen, session } => {
+                Some(Taking { scope, seen, session })
+            }
+            Self::Renew | Self::Keep { .. } | Self::End | Self::HandOver { .. } => None,
+        }
+    }
+
+    /// The first version that knows this step.
+    pub fn since(&self) -> Version {
+        match self {
+            Self::Take { .. } | Self::Renew | Self::Keep { .. } | Self::End => Version::WRITERS,
+            Self::TakeInSession { .. } | Self::HandOver { .. } => Version::CHECKS,
+        }
     }
 }
 
 /// All writers, in the order of their tokens.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Writers(Vec<(Writer, Numbers)>);
+pub struct Writers {
+    all: Vec<(Writer, Numbers)>,
+    /// The sessions above zero, by the id of their producer. A snapshot of the log has them apart,
+    /// because released programs fix the bytes of the rest.
+    #[serde(skip)]
+    pub sessions: BTreeMap<ProducerId, u64>,
+}
 
 impl Writers {
     /// The writers.
     pub fn iter(&self) -> impl Iterator<Item = &Writer> {
-        self.0.iter().map(|(writer, _)| writer)
+        self.all.iter().map(|(writer, _)| writer)
     }
 
     /// A holder, unless it has ended or was fenced.
     pub fn get(&self, holder: u64) -> Option<&(Writer, Numbers)> {
-        self.0.iter().find(|(writer, _)| writer.holder == holder)
+        self.all.iter().find(|(writer, _)| writer.holder == holder)
     }
 
     /// The last holder of a scope.
     pub fn of_scope(&self, scope: &Scope) -> Option<&(Writer, Numbers)> {
-        self.0.iter().find(|(writer, _)| writer.scope == *scope)
+        self.all.iter().find(|(writer, _)| writer.scope == *scope)
+    }
+
+    /// The session in which a writer's position counts.
+    pub fn session(&self, writer: &Writer) -> u64 {
+        self.sessions.get(&writer.producer).copied().unwrap_or(0)
     }
 
     /// The valid fencing tokens, which shards get with the view.
@@ -143,12 +214,12 @@ impl Writers {
         if !tokens.chain([placement.index.saturating_add(1)]).is_sorted_by(|a, b| a < b) {
             return Err(Refused::Invalid("the tokens of writers are out of order".into()));
         }
-        self.0.iter().try_for_each(|(writer, numbers)| {
+        self.all.iter().try_for_each(|(writer, numbers)| {
             writer.scope.check().and_then(|()| check_numbers(numbers, placement))
         })
     }
 
-    pub(super) fn apply(
+    fn apply(
         &mut self,
         epoch: Epoch,
         holder: u64,
@@ -156,13 +227,18 @@ impl Writers {
         placement: &mut Placement,
     ) -> Result<(), Refused> {
         let place = self.iter().position(|writer| writer.holder == holder);
+        if let Some(taking) = step.taking().filter(|_| place.is_none()) {
+            self.take(epoch, holder, taking)?;
+        }
         match (step, place) {
-            (WriterStep::Take { scope, seen }, None) => self.take(epoch, holder, scope, *seen)?,
-            (WriterStep::Renew, Some(at)) => self.0[at].0.renewed = epoch,
+            (WriterStep::Renew, Some(at)) => self.all[at].0.renewed = epoch,
             (WriterStep::Keep { position, numbers }, Some(at)) => {
                 self.keep(at, *position, numbers, placement)?;
             }
-            (WriterStep::End, Some(at)) => drop(self.0.remove(at)),
+            (WriterStep::End, Some(at)) => {
+                let (ended, _) = self.all.remove(at);
+                self.sessions.remove(&ended.producer);
+            }
             _ => {}
         }
         if step.changes_tokens() {
@@ -171,14 +247,19 @@ impl Writers {
         Ok(())
     }
 
-    fn take(
-        &mut self,
-        token: Epoch,
-        holder: u64,
-        scope: &Scope,
-        seen: Epoch,
-    ) -> Result<(), Refused> {
+    fn take(&mut self, token: Epoch, holder: u64, taking: Taking<'_>) -> Result<(), Refused> {
+        let Taking { scope, seen, session } = taking;
         scope.check()?;
+        let current = self.of_scope(scope).map_or(0, |(writer, _)| self.session(writer));
+        if session < current {
+            return Err(Refused::Invalid(format!(
+                "the producer has begun session {current}, so session {session} is over; open it \
+                 in session {current} or a later one"
+            )));
+        }
+        if session > 0 && !scope.is_name() {
+            return Err(Refused::Invalid("only a named producer has sessions".into()));
+        }
         if self.iter().any(|other| other.scope.excludes(scope) && other.renewed > seen) {
             return Ok(());
         }
@@ -190,13 +271,22 @@ impl Writers {
                  ones with `zepto-host producers --forget NAME`"
             )));
         }
-        let earlier = self.0.extract_if(.., |(other, _)| other.scope.excludes(scope)).last();
-        let (producer, position, numbers) = match earlier {
-            Some((earlier, numbers)) => (earlier.producer, earlier.position, numbers),
-            None => (ProducerId(holder), 0, Numbers::new()),
-        };
+        let earlier = self.all.extract_if(.., |(other, _)| other.scope.excludes(scope)).last();
         let scope = scope.clone();
-        self.0.push((Writer { scope, holder, token, renewed: token, producer, position }, numbers));
+        let producer = ProducerId(holder);
+        let first = Writer { scope, holder, token, renewed: token, producer, position: 0 };
+        match earlier {
+            Some((Writer { producer, position, .. }, numbers)) if session == current => {
+                self.all.push((Writer { producer, position, ..first }, numbers));
+            }
+            _ => {
+                if let Some((ended, _)) = earlier {
+                    self.sessions.remove(&ended.producer);
+                }
+                self.sessions.extend((session > 0).then_some((producer, session)));
+                self.all.push((first, Numbers::new()));
+            }
+        }
         Ok(())
     }
 
@@ -210,8 +300,8 @@ impl Writers {
         placement: &Placement,
     ) -> Result<(), Refused> {
         check_numbers(changed, placement)?;
-        let total: usize = self.0.iter().map(|(_, numbers)| numbers.len()).sum();
-        let (writer, numbers) = &mut self.0[at];
+        let total: usize = self.all.iter().map(|(_, numbers)| numbers.len()).sum();
+        let (writer, numbers) = &mut self.all[at];
         if total + changed.keys().filter(|it| !numbers.contains_key(it)).count()
             > POSITION_NUMBERS_MAX
         {
@@ -230,6 +320,43 @@ impl Writers {
     }
 }
 
+impl Topology {
+    /// The holders of all names.
+    pub fn named_writers(&self) -> impl Iterator<Item = NamedWriter> {
+        self.writers.iter().filter(|writer| writer.scope.is_name()).map(|writer| NamedWriter {
+            writer: writer.clone(),
+            session: self.writers.session(writer),
+            identity: self.claims.identity(writer.producer).map(str::to_owned),
+        })
+    }
+
+    /// Applies the step of a writer, and keeps what the log knows about its producer up to date.
+    pub(super) fn step_writer(
+        &mut self,
+        epoch: Epoch,
+        holder: u64,
+        step: &WriterStep,
+    ) -> Result<(), Refused> {
+        let earlier = step.taking().and_then(|taking| self.writers.of_scope(taking.scope));
+        let earlier = earlier.map(|(writer, _)| writer.producer);
+        self.writers.apply(epoch, holder, step, &mut self.placement)?;
+        if self.version.checks_named_producers() {
+            Arc::make_mut(&mut self.placement.unkept).follow(epoch, holder, step, &self.writers);
+        }
+        let named = self.writers.get(holder).filter(|(writer, _)| writer.scope.is_name());
+        let Some(producer) = named.map(|(writer, _)| writer.producer) else { return Ok(()) };
+        match (step, earlier) {
+            (WriterStep::HandOver { identity }, _) => self.claims.assign(epoch, producer, identity),
+            // A name stays with its identity, also if an operator begins its next session.
+            (WriterStep::TakeInSession { .. }, Some(earlier)) => {
+                self.claims.inherit(earlier, producer);
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
 fn check_numbers(numbers: &Numbers, placement: &Placement) -> Result<(), Refused> {
     match numbers
         .iter()
@@ -245,7 +372,7 @@ fn check_numbers(numbers: &Numbers, placement: &Placement) -> Result<(), Refused
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::topology::{Applied, Command, Topology};
+    use crate::topology::{Applied, Command};
 
     struct Log(Topology);
 
@@ -293,7 +420,7 @@ mod tests {
     #[test]
     fn unkept_ticks_are_younger_than_the_position_before_unless_they_may_be_replayed() {
         let mut log = Log::new();
-        log.0.version = zepto_core::version::Version::NEWEST;
+        log.0.version = Version::NEWEST;
         let mut since_after = |holder, step| {
             log.step(holder, step).unwrap();
             log.0.placement.unkept.since(ProducerId(7)).0
@@ -326,5 +453,38 @@ mod tests {
         }
         assert!(log.step(9_000, name("new", 0)).is_err());
         assert_eq!(log.step(9_000, name("3", 100)), Ok(Some(0)));
+    }
+
+    fn in_session(session: u64) -> WriterStep {
+        WriterStep::TakeInSession { scope: Scope::Name("a".into()), seen: Epoch(99), session }
+    }
+
+    #[test]
+    fn later_session_starts_at_zero_under_a_new_id_and_ends_earlier_ones() {
+        let mut log = Log::new();
+        log.0.version = Version::NEWEST;
+        assert_eq!(log.step(7, in_session(1)), Ok(Some(0)));
+        assert_eq!(log.step(7, keep(20, 0)), Ok(Some(20)));
+        assert_eq!(log.step(8, in_session(1)), Ok(Some(20)));
+        assert_eq!(log.step(9, in_session(2)), Ok(Some(0)));
+        assert_eq!(log.step(8, keep(30, 0)), Ok(None));
+        assert!(log.step(10, in_session(1)).is_err() && log.step(10, name("a", 99)).is_err());
+        assert_eq!(Vec::from_iter(log.0.placement.tokens.values()), [&ProducerId(9)]);
+        assert_eq!(log.0.writers.get(9).unwrap().1, Numbers::new());
+        assert_eq!(log.step(9, WriterStep::End), Ok(None));
+        assert_eq!(log.0.writers, Writers::default());
+    }
+
+    #[test]
+    fn name_stays_with_the_identity_that_it_was_handed_to() {
+        let mut log = Log::new();
+        log.0.version = Version::NEWEST;
+        log.0.claim(Epoch(1), ProducerId(7), "old").unwrap();
+        log.step(7, in_session(1)).unwrap();
+        log.step(7, WriterStep::HandOver { identity: "new".into() }).unwrap();
+        log.0.claim(Epoch(4), ProducerId(8), "operator").unwrap();
+        log.step(8, in_session(2)).unwrap();
+        assert_eq!(log.0.claims.identity(ProducerId(8)), Some("new"));
+        assert!(log.step(8, WriterStep::HandOver { identity: String::new() }).is_err());
     }
 }

@@ -13,7 +13,7 @@ use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCERS_PER_SHARD_MAX};
 use zepto_feed::{Feed, FeedError, Flag};
 use zepto_load::inputs::{self, Input};
 use zepto_load::overlap::{Counts, Gate, Overlap, OverlapError, Replacement};
-use zepto_load::pump::{self, BATCH_ROWS, Pumped, SendError, Target};
+use zepto_load::pump::{self, BATCH_ROWS, Finished, Pumped, SendError, Sent, Target};
 use zepto_load::retention::Watch;
 use zepto_load::route::{Choices, Earlier, Route};
 use zepto_load::start::StartError;
@@ -24,12 +24,15 @@ use crate::overlap::{FlagConflict, WAITS_FOR_LEASE, check_again, warnings};
 use crate::pumped::unacknowledged;
 use outcome::HALF_REPLACED;
 pub use outcome::{Outcome, unfinished};
+pub use spare::SpareProducer;
 
 mod names;
 mod outcome;
 mod retention;
+mod spare;
 
-/// Each file has a producer, and a replacement must not run out of them half-way.
+/// Each file has a producer, and a replacement must not run out of them half-way. Nodes of earlier
+/// releases keep the place of each for ten minutes.
 const REPLACING_FILES_MAX: usize = PRODUCERS_PER_SHARD_MAX / 2;
 
 /// How inputs are read and sent.
@@ -42,6 +45,8 @@ pub struct Plan {
     /// Whether the rows after an error are still read, to count them as not sent. It is for an
     /// input that is in memory anyway, such as a data frame.
     pub counts_rest: bool,
+    /// Sends the inputs that need no id of their own. Plans of one client may share it.
+    pub spare: SpareProducer,
     /// With `--overlap replace`: begun by the first input, and finished by the last one.
     replacement: Option<Replacement>,
     /// Keeps other commands from comparing or replacing ticks of the table meanwhile.
@@ -64,6 +69,7 @@ impl Plan {
             choices,
             durability: Durability::default(),
             counts_rest: false,
+            spare: SpareProducer::default(),
             replacement: None,
             lease: None,
         })
@@ -72,19 +78,6 @@ impl Plan {
     /// The files that some paths stand for. The beginning of each is checked.
     pub fn inputs(&self, paths: &[PathBuf], say: &impl Fn(String)) -> Result<Vec<Input>, Failure> {
         let files = inputs::files(paths).map_err(unreadable)?;
-        if files.len() > FEED_POSITIONS_MAX
-            && !self.choices.again
-            && self.choices.overlap == Overlap::Append
-        {
-            let [files, most] = [files.len(), FEED_POSITIONS_MAX].map(|n| format::count(n as u64));
-            let why = format!(
-                "there are {files} files, and the cluster remembers {most}, so a repetition would \
-                 store rows twice; add {}, or {} to send all rows",
-                Flag::With("overlap", "skip"),
-                Flag::On("again")
-            );
-            return Err(Failure::Failed(why));
-        }
         if files.len() > REPLACING_FILES_MAX && self.choices.overlap == Overlap::Replace {
             let why = format!(
                 "at most {REPLACING_FILES_MAX} files replace together; feed a part of them at a time"
@@ -105,6 +98,7 @@ impl Plan {
         later: &[Input],
         say: &impl Fn(String),
     ) -> Result<Outcome, Failure> {
+        self.choices.outnumbers_positions |= later.len() >= FEED_POSITIONS_MAX;
         let sent = self.send_input(cluster, input, later, say);
         let is_complete = |it: &Outcome| is_acknowledged(&it.pumped) && it.closed.is_ok();
         let keeps_lease = !later.is_empty()
@@ -145,11 +139,15 @@ impl Plan {
             }
             None => Pumped::nothing(from.map_or(0, |from| from.rows), Ok(())),
             Some(producer) => {
-                pump::pump(producer, &mut *feed, target, &mut gate, cluster.gauges, &mut |sent| {
+                let mut note = |sent: Sent<'_>| {
                     if watch.note(sent.rows) && reports_early {
                         retention::report(&watch, say);
                     }
-                })
+                };
+                let Finished { pumped, producer } =
+                    pump::pump(producer, &mut *feed, target, &mut gate, cluster.gauges, &mut note);
+                self.spare.keep(producer, self.durability);
+                pumped
             }
         };
         let mut closed = Ok(());
@@ -277,6 +275,12 @@ impl Plan {
         client: &Client,
         feed: Option<FeedPosition>,
     ) -> Result<TickProducer, ClientError> {
+        if feed.is_none()
+            && self.lease.is_none()
+            && let Some(producer) = self.spare.take(self.durability)
+        {
+            return Ok(producer);
+        }
         let level = match self.durability {
             // A row that is lost with its owner is never sent again, and no sync would notice it.
             Durability::Memory if client.has_journal().await? => Durability::Replicated,

@@ -132,6 +132,12 @@ impl Version {
         self >= Self::ACTIVITY
     }
 
+    /// Whether lanes and journals may have as many producers as
+    /// [`REMEMBERED_PRODUCERS_MAX`](crate::limits::REMEMBERED_PRODUCERS_MAX).
+    pub fn remembers_most_producers(self) -> bool {
+        self >= Self::CHECKS
+    }
+
     /// Whether the partitions of a paused or cancelled job get a new epoch.
     pub fn fences_stopped_moves(self) -> bool {
         self >= Self::CHECKS

@@ -72,7 +72,8 @@ impl Version {
     /// replicas remember more producers than one owner takes.
     pub const ACTIVITY: Self = Self(25);
     /// Since this version, a pause fences the moves that owners are about to begin, and nodes tell
-    /// what is left of a snapshot and of the ticks of a named producer.
+    /// what is left of a snapshot and of the ticks of a named producer. Such a producer has
+    /// sessions.
     pub const CHECKS: Self = Self(26);
     /// The newest version that this program knows.
     pub const NEWEST: Self = Self::CHECKS;

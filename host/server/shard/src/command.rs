@@ -64,8 +64,8 @@ pub enum ShardCommand<T: Transport> {
     FillWithPages,
     /// All members can report syncs apart from writes.
     SyncApart,
-    /// All members remember the producers of several owners.
-    RememberMoreProducers,
+    /// All members remember this many producers, so a replica has room for those of several owners.
+    RememberProducers(usize),
     /// Lets the shard stop polling idle producer lanes until their producers signal.
     RestLanes,
     /// Wakes the resting (unpolled) lanes that their supervisors have ended, so that the shard
@@ -197,7 +197,7 @@ impl<T: Transport> Shard<T> {
             ShardCommand::AskForRoom => self.send_lanes.begin_asking(),
             ShardCommand::FillWithPages => self.send_lanes.pages = Some(self.fetcher.size),
             ShardCommand::SyncApart => self.send_lanes.sync = Control::SyncApart,
-            ShardCommand::RememberMoreProducers => self.ledger.producers_mut().widen(),
+            ShardCommand::RememberProducers(count) => self.ledger.producers_mut().widen(count),
             ShardCommand::RestLanes => self.ingest_lanes.may_rest = true,
             ShardCommand::RouseLanes => self.ingest_lanes.rouse_ended(),
             ShardCommand::Thaw(partitions) => self.ledger.thaw(&partitions),

@@ -5,6 +5,7 @@
 
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::Arc;
+use zepto_core::dedupe::IdentityKey;
 use zepto_core::slot::{self, Slot};
 use zepto_core::{ProducerId, Refusal};
 
@@ -20,6 +21,9 @@ pub trait Rights: Send {
 
     /// Whether the client may send ticks under this producer id.
     fn has_producer(&self, producer: ProducerId) -> bool;
+
+    /// The identity whose share of a shard's producers the client uses.
+    fn identity(&self) -> IdentityKey;
 
     /// Takes note of a tick that is refused; returns the reason that the client understands.
     fn deny(&mut self) -> Refusal;

@@ -254,7 +254,9 @@ impl<T: Transport> Shard<T> {
                 .all()
                 .flat_map(IngestLane::bound)
                 .for_each(|at| active[at as usize] = true);
-            self.send_lanes.lanes.iter_mut().for_each(|lane| lane.keep_producers(&active));
+            for lane in &mut self.send_lanes.lanes {
+                lane.keep_producers(&active, self.ledger.producers(), now);
+            }
         }
     }
 
@@ -313,6 +315,7 @@ impl<T: Transport> Shard<T> {
             || !self.fetcher.is_idle()
             || !self.fetcher.unchecked().is_empty()
             || self.subscribers.holds_ticks()
+            || self.ingest_lanes.waiting_producers() > 0
         {
             EXPIRE_EVERY
         } else {
@@ -364,6 +367,7 @@ impl<T: Transport> Shard<T> {
     pub fn counters(&self) -> ShardCounters {
         let mut counters = ShardCounters {
             lanes: self.ingest_lanes.count() as u64,
+            waiting_producers: self.ingest_lanes.waiting_producers() as u64,
             view_index: self.view_index(),
             ..*self.ledger.counters()
         };

@@ -2,28 +2,18 @@
 
 use super::status::joined;
 use super::{ProblemKind, Report};
-use crate::message::{MemberStatus, Request, Response, Role};
-use core::time::Duration;
-use futures_util::future::join_all;
-use zepto_cluster::topology::MemberState;
-use zepto_protocol::{AskError, ask};
+use crate::message::{Request, Response, Role};
+use zepto_protocol::AskError;
 use zepto_rpc::Peers;
-
-/// Timeout for asking a member about its access file. Short, because the answer is optional.
-const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
 impl Report {
     /// Asks the members about their access files, certificates and audit logs, and appends any
     /// problem found to the report's existing problem.
     #[doc(hidden)]
     pub async fn add_access(&mut self, peers: &Peers) {
-        let runs = |it: &&MemberStatus| it.state != MemberState::Dead && !it.suspect;
-        let members = Vec::from_iter(self.status.members.iter().filter(runs));
-        let request = Request::Whoami(Role::Monitor);
-        let asked = members.iter().map(|it| ask(peers, &it.address, &request, TOLD_WITHIN));
         let mut first = None;
         let mut text = None;
-        for (MemberStatus { name, .. }, told) in members.iter().zip(join_all(asked).await) {
+        for (name, told) in self.ask_members(peers, &Request::Whoami(Role::Monitor)).await {
             match told {
                 Ok(Response::Whoami(told)) => {
                     let (other, digest) = first.get_or_insert_with(|| (name, told.digest.clone()));

@@ -31,6 +31,7 @@ mod offline;
 mod plan;
 mod plugins;
 mod problem;
+mod producers;
 mod recovery;
 mod shortage;
 mod snapshots;

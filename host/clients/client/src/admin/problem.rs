@@ -62,6 +62,8 @@ pub enum ProblemKind {
     /// The members' access files differ, or a member cannot use its access file, a certificate or
     /// its audit log.
     Access = 18,
+    /// New producers wait, because a shard or their identity has too many.
+    WaitingProducers = 19,
 }
 
 impl ProblemKind {

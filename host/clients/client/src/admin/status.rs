@@ -14,12 +14,13 @@ use tokio::time::Instant;
 use zepto_cluster::recovery::disks::DiskReport;
 use zepto_cluster::topology::{Balancing, MemberState, Placement};
 use zepto_core::version::Version;
+use zepto_protocol::{AskError, ask};
 use zepto_rpc::Peers;
 
 /// How long to wait for the cluster version to rise once all members support a newer one.
 const RAISED_WITHIN: Duration = Duration::from_secs(5);
-/// Timeout for a member's version or commit. Short, because the answer is optional.
-const PROGRAM_WITHIN: Duration = Duration::from_secs(1);
+/// Timeout for an answer that a report can do without, such as a member's version or commit.
+const OPTIONAL_WITHIN: Duration = Duration::from_secs(1);
 /// The version of all programs that do not know [`Request::Commit`].
 const WITHOUT_COMMIT: &str = "0.1.0";
 
@@ -105,6 +106,21 @@ impl Report {
             worse.or_else(|| self.uploads.problem()).or_else(|| Problem::of_symbols(&self.status));
     }
 
+    /// The answer of each running member, with its name. Each has a second, because a report can do
+    /// without it.
+    pub(super) async fn ask_members(
+        &self,
+        peers: &Peers,
+        request: &Request,
+    ) -> Vec<(&str, Result<Response, AskError>)> {
+        let running = self.status.members.iter();
+        let running = running.filter(|it| it.state != MemberState::Dead && !it.suspect);
+        let asked = running.map(|MemberStatus { name, address, .. }| async move {
+            (name.as_str(), ask(peers, address, request, OPTIONAL_WITHIN).await)
+        });
+        join_all(asked).await
+    }
+
     /// Puts a second cluster, if there is one, before any other problem.
     pub fn add_second_cluster(&mut self, found: Option<SecondCluster>) {
         self.problem =
@@ -156,6 +172,7 @@ impl Client {
             let found = answer!(response, Response::SecondCluster(found) => found)?;
             report.add_second_cluster(found.map(|found| *found));
         }
+        report.add_waiting_producers(&self.inner.peers).await;
         if self.inner.seeds.secret.is_some() {
             report.add_access(&self.inner.peers).await;
         }
@@ -164,7 +181,7 @@ impl Client {
 
     /// The commit of a member's program, if that member is the one that answers, and knows it.
     async fn commit_of(&self, status: &Status) -> Option<String> {
-        match self.within(PROGRAM_WITHIN).ask(Request::Commit).await {
+        match self.within(OPTIONAL_WITHIN).ask(Request::Commit).await {
             Ok(Response::Commit { node, commit }) if node == status.node => commit,
             _ => None,
         }
@@ -182,7 +199,7 @@ impl Client {
         } else if member.state == MemberState::Dead {
             None
         } else {
-            let own = self.status_at(&member.address, PROGRAM_WITHIN).await.ok();
+            let own = self.status_at(&member.address, OPTIONAL_WITHIN).await.ok();
             // Another node may have the address by now.
             own.filter(|own| own.name == member.name).map(|own| own.version)
         };

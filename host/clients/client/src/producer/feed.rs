@@ -35,6 +35,8 @@ pub(super) struct Feed {
     found: u64,
     /// Why a row was refused.
     refused: Option<Refusal>,
+    /// The rows of the last position that the cluster has kept for this producer.
+    kept_rows: Option<u64>,
 }
 
 impl Feed {
@@ -65,7 +67,15 @@ impl<L: Lanes> Producer<L> {
         self.ids = vec![from.feed];
         self.refuse_offline();
         let begun = Arc::clone(&self.installed);
-        self.feed = Some(Feed { from, begun, passed: 0, repeated: 0, found: 0, refused: None });
+        self.feed = Some(Feed {
+            from,
+            begun,
+            passed: 0,
+            repeated: 0,
+            found: 0,
+            refused: None,
+            kept_rows: None,
+        });
         self.update_fast_path();
     }
 
@@ -123,6 +133,19 @@ impl<L: Lanes> Producer<L> {
         let feed = self.feed.as_ref().filter(|feed| feed.check().is_ok() && self.is_final())?;
         let rows = feed.from.rows + feed.found + self.account.accepted - feed.repeated;
         Some(FeedPosition { bytes, checksum, rows, since: feed.since(), ..feed.from })
+    }
+
+    /// Notes that the cluster has kept a position of this feed.
+    pub(crate) fn note_kept(&mut self, position: &FeedPosition) {
+        if let Some(feed) = &mut self.feed {
+            feed.kept_rows = Some(position.rows);
+        }
+    }
+
+    /// Whether the kept position covers all rows, so that no later producer sends one again.
+    pub(super) fn is_feed_kept(&self) -> bool {
+        let kept_rows = self.feed.as_ref().and_then(|feed| feed.kept_rows);
+        self.feed_position(0, 0).is_some_and(|position| Some(position.rows) == kept_rows)
     }
 
     /// Ends a feed, because a row was refused.

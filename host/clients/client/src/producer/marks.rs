@@ -138,6 +138,7 @@ impl<L: Lanes> Producer<L> {
     /// get.
     #[cold]
     fn begin_position(&mut self) {
+        self.sort_backlog();
         let Some(marks) = &mut self.marks else { return };
         let mut numbers: Vec<u64> = self.streams.iter().map(|stream| stream.sequence).collect();
         for (partition, parked) in &self.parked {

@@ -18,6 +18,7 @@
 //! * *numbering cannot continue*, because an owner has lost acknowledged ticks or their numbers,
 //!   or a lane broke before it had settled numbers that would be used again: the partition
 //!   continues under a new producer id, from one. So no number ever means two ticks.
+//! * *the producer ends*: it closes if every tick has its answer, and owners may forget it at once.
 //! * *a symbol id is newer than all that the producer knows*: see `unconfirmed`.
 //! * *the ticks are the rows of a feed*: see `feed`, and `marks` if the producer has a name.
 //!
@@ -28,6 +29,7 @@ mod account;
 pub(crate) mod connect;
 pub(crate) mod durability;
 mod feed;
+mod ingest;
 #[doc(hidden)]
 pub mod lease;
 mod marks;
@@ -59,12 +61,12 @@ use std::sync::Arc;
 use tickets::Tickets;
 use window::Window;
 use zepto_cluster::topology::writers::WriterStep;
-use zepto_cluster::view::{Destination, OFFLINE, View};
+use zepto_cluster::view::{Destination, View};
 use zepto_core::defect::Defect;
 use zepto_core::limits::PARKED_TICKS_MAX;
-use zepto_core::slot::{self, AsSlot, Slot};
+use zepto_core::slot::{self, Slot};
 use zepto_core::time::Nanos;
-use zepto_core::{Epoch, Incarnation, Kind, PartitionId, ProducerId, Refusal};
+use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Refusal};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::Opened;
 
@@ -191,7 +193,9 @@ pub struct Producer<L: Lanes> {
     streams: Vec<Stream>,
     /// Stopped partitions, with their waiting ticks.
     parked: BTreeMap<PartitionId, Parked>,
-    /// The number of ticks in `parked`.
+    /// Ticks for stopped partitions that were taken since the last poll. It never has to grow.
+    backlog: Vec<Waiting>,
+    /// The number of ticks in `parked` and `backlog`.
     parked_count: usize,
     /// While a lane is polled: partitions that it refused for now, with the first refused index.
     postponed: BTreeMap<PartitionId, u64>,
@@ -209,6 +213,8 @@ pub struct Producer<L: Lanes> {
     sends_whole_input: bool,
     /// The time of the last poll.
     now: Nanos,
+    /// The number of polls so far.
+    polls: u64,
     account: Account,
     observer: Option<Observer>,
     tickets: Option<Tickets>,
@@ -231,6 +237,7 @@ impl<L: Lanes> Producer<L> {
             lane_of: vec![NO_LANE; installed_destinations],
             streams: vec![Stream::STOPPED; partitions],
             parked: BTreeMap::new(),
+            backlog: Vec::with_capacity(PARKED_TICKS_MAX),
             parked_count: 0,
             postponed: BTreeMap::new(),
             symbols: 0,
@@ -241,6 +248,7 @@ impl<L: Lanes> Producer<L> {
             token: None,
             sends_whole_input: false,
             now: Nanos(0),
+            polls: 0,
             account: Account::default(),
             observer: None,
             tickets: None,
@@ -293,121 +301,6 @@ impl<L: Lanes> Producer<L> {
         self.update_fast_path();
     }
 
-    /// Takes one tick: routes it, numbers it, and writes it into the lane to its owner. Ignores its
-    /// `sequence`. Returns at once.
-    ///
-    /// # Errors
-    /// Why the tick was not taken. It may be offered again.
-    #[inline(always)]
-    pub fn ingest<T: AsSlot>(&mut self, tick: &T) -> Result<(), IngestError> {
-        if self.ingest_now(tick) { Ok(()) } else { self.ingest_slowly(tick) }
-    }
-
-    /// Takes one tick if the lane is open and has room. Otherwise nothing happens: call
-    /// [`Self::ingest`], which takes the tick or returns the reason. It calls no function, so a
-    /// small function that inlines it needs no stack frame.
-    #[inline(always)]
-    pub fn ingest_now<T: AsSlot>(&mut self, tick: &T) -> bool {
-        let (table, symbol) = tick.series();
-        if symbol >= self.fast_symbols || tick.kind() == Kind::CONTROL {
-            return false;
-        }
-        let partition = self.installed.partition(table, symbol);
-        let Some(stream) = self.streams.get_mut(partition.0 as usize) else { return false };
-        let Some(Some(window)) = self.windows.get_mut(stream.lane as usize) else {
-            return false;
-        };
-        let taken = window.push_plainly(stream.next_word(), &tick.as_slot());
-        if taken {
-            stream.sequence += 1;
-            self.account.accepted += 1;
-        }
-        taken
-    }
-
-    /// Numbers a tick and writes it into the lane of its partition; `None` if there is no lane.
-    #[inline(always)]
-    fn push<T: AsSlot>(
-        &mut self,
-        tick: &T,
-        partition: PartitionId,
-    ) -> Option<Result<(), IngestError>> {
-        let stream = &mut self.streams[partition.0 as usize];
-        let window = self.windows.get_mut(stream.lane as usize)?.as_mut()?;
-        let mut slot = tick.as_slot();
-        slot[0] = stream.next_word();
-        let Ok(index) = window.push(&slot) else { return Some(Err(IngestError::Busy)) };
-        stream.sequence += 1;
-        self.account.accepted += 1;
-        if let Some(tickets) = &mut self.tickets {
-            tickets.issue(self.account.accepted);
-            window.set_ticket(index, self.account.accepted);
-        }
-        Some(Ok(()))
-    }
-
-    #[cold]
-    #[inline(never)]
-    fn ingest_slowly<T: AsSlot>(&mut self, tick: &T) -> Result<(), IngestError> {
-        self.feed.as_ref().map_or(Ok(()), Feed::check)?;
-        self.take(tick)
-    }
-
-    fn take<T: AsSlot>(&mut self, tick: &T) -> Result<(), IngestError> {
-        let (table, symbol) = tick.series();
-        if symbol >= self.symbols {
-            return Err(IngestError::UnknownSymbol);
-        }
-        if tick.kind() == Kind::CONTROL {
-            return Err(IngestError::Malformed);
-        }
-        let partition = self.installed.partition(table, symbol);
-        if let Some(Ok(())) = self.push(tick, partition) {
-            return Ok(());
-        }
-        if self.streams[partition.0 as usize].lane != NO_LANE {
-            // The lane was full when its acknowledgements were last read.
-            self.publish();
-            self.poll(self.now);
-        }
-        self.ended().map_or(Ok(()), |reason| Err(IngestError::Refused(reason)))?;
-        self.install();
-        // The first view from the log has more partitions than the empty one before it.
-        let partition = self.installed.partition(table, symbol);
-        // Push again before parking: the calls above may have given the partition a lane, and later
-        // ticks would overtake one that is parked beside an open lane.
-        if let Some(pushed) = self.push(tick, partition) {
-            return pushed;
-        }
-        self.park(partition, tick.as_slot())
-    }
-
-    /// Takes a tick that cannot be sent yet.
-    fn park(&mut self, partition: PartitionId, slot: Slot) -> Result<(), IngestError> {
-        if self.lanes.are_symbols_void() {
-            return Err(IngestError::Offline);
-        }
-        if self.installed.destination(partition) == OFFLINE {
-            if self.sends_whole_input || self.installed.index() == 0 {
-                return Err(IngestError::Offline);
-            }
-            self.account.parked_for = Some(Refusal::Offline);
-        }
-        if self.parked_count >= PARKED_TICKS_MAX {
-            self.poll(self.now);
-            return Err(IngestError::Busy);
-        }
-        self.parked_count += 1;
-        self.account.accepted += 1;
-        let ticket = self.account.accepted;
-        if let Some(tickets) = &mut self.tickets {
-            tickets.issue(ticket);
-        }
-        let waiting = Waiting { slot, ticket };
-        self.parked.entry(partition).or_default().fresh.push_back(waiting);
-        Ok(())
-    }
-
     /// Publishes the ticks that were written to the lanes.
     pub fn publish(&mut self) {
         self.windows.iter_mut().flatten().for_each(Window::publish);
@@ -417,6 +310,8 @@ impl<L: Lanes> Producer<L> {
     /// ticks. Returns how many ticks were settled, refused or sent. `now` is any monotonic clock.
     pub fn poll(&mut self, now: Nanos) -> u64 {
         self.now = now;
+        self.polls += 1;
+        self.sort_backlog();
         if self.lanes.are_symbols_void() {
             return self.stop_sending();
         }
@@ -495,20 +390,29 @@ impl<L: Lanes> Producer<L> {
         self.windows.iter().flatten().for_each(Window::check);
         assert!(self.postponed.is_empty(), "postponed ticks are left in a lane");
         let parked: usize = self.parked.values().map(|it| it.sent.len() + it.fresh.len()).sum();
-        assert_eq!(self.parked_count, parked, "parked ticks are miscounted");
+        assert_eq!(self.parked_count, parked + self.backlog.len(), "parked ticks are miscounted");
         let account = self.account();
         assert!(account.is_conserved(), "{account:?}");
     }
 
     /// Number of parked ticks that were never in a lane, and so are certainly not stored.
     pub fn never_sent(&self) -> u64 {
-        self.parked.values().map(|parked| parked.fresh.len() as u64).sum()
+        let fresh: usize = self.parked.values().map(|parked| parked.fresh.len()).sum();
+        (fresh + self.backlog.len()) as u64
     }
 
     /// Whether every accepted tick is acknowledged or refused.
     pub fn is_final(&self) -> bool {
         self.parked_count == 0
             && self.windows.iter().flatten().all(|window| window.in_flight() == 0)
+    }
+
+    /// Lets the owners give this producer's places to others, unless it or a successor with its id
+    /// may still send a tick again. The producer must take no further tick.
+    pub fn close(&mut self) {
+        if self.is_final() && (self.feed.is_none() || self.is_feed_kept()) {
+            self.windows.iter_mut().flatten().for_each(|window| window.close(&self.ids));
+        }
     }
 
     /// The view that the producer routes by.
@@ -526,6 +430,7 @@ impl<L: Lanes> Producer<L> {
             return 0;
         }
         let view = Arc::clone(view);
+        self.sort_backlog();
         if self.streams.len() != view.partitions() {
             // The first real view: nothing was sent under the empty one.
             self.streams = vec![Stream::STOPPED; view.partitions()];

@@ -1,26 +1,38 @@
 //! Producers with a name, which store each tick once also across a crash of their program.
 
-use crate::connection::ask::{TRY_PAUSES, impossible};
+use crate::connection::ask::{LOG_TRY, TRY_PAUSES, answer, if_supported, impossible};
+use crate::message::{Request, Response};
 use crate::producer::IngestError;
 use crate::real::random;
 use crate::{Client, ClientError, Durability, ProducerOptions, Refusal, TickProducer};
 use core::time::Duration;
 use tokio::time::{Instant, sleep};
 use zepto_cluster::topology::Placement;
-use zepto_cluster::topology::writers::{Scope, Writer, WriterStep};
-use zepto_core::version::Version;
+use zepto_cluster::topology::writers::{NamedWriter, Scope, WriterStep};
+use zepto_core::Epoch;
 
 /// Time after which a position that is not kept yet causes a warning.
 const WARN_AFTER: Duration = Duration::from_secs(60);
 
 /// A name that the cluster knows.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 #[non_exhaustive]
 pub struct ProducerName {
     /// The name.
     pub name: String,
     /// The position at which its next producer would continue.
     pub position: u64,
+    /// The session in which the position counts; zero for a name without sessions.
+    pub session: u64,
+    /// The identity that has the name; `None` if only holders of the cluster secret have used it.
+    pub identity: Option<String>,
+}
+
+impl ProducerName {
+    fn of(NamedWriter { writer, session, identity }: NamedWriter) -> Option<Self> {
+        let Scope::Name(name) = writer.scope else { return None };
+        Some(Self { name, position: writer.position, session, identity })
+    }
 }
 
 impl Client {
@@ -56,6 +68,24 @@ impl Client {
         durability: Durability,
         options: ProducerOptions,
     ) -> Result<TickProducer, ClientError> {
+        self.named_producer_in_session(name, 0, durability, options).await
+    }
+
+    /// As [`Self::named_producer`], for a source whose positions start again, such as an exchange
+    /// on each trading day. `session` rises with each new start, as the date `20270104` does. In a
+    /// later session than the name has, the position is zero and all ticks are new. That ends the
+    /// earlier session for good, so send all of it first: [`Self::producer_names`] tells how far it
+    /// got. A name without sessions is in session zero.
+    ///
+    /// # Errors
+    /// As for [`Self::named_producer`]. An earlier session than the name has is refused.
+    pub async fn named_producer_in_session(
+        &self,
+        name: &str,
+        session: u64,
+        durability: Durability,
+        options: ProducerOptions,
+    ) -> Result<TickProducer, ClientError> {
         if durability == Durability::Memory || options.feed.is_some() || self.given.is_some() {
             return Err(impossible(
                 "a producer with a name needs the durability \"replicated\" or \"synced\", no \
@@ -68,16 +98,19 @@ impl Client {
         let left = || until.saturating_duration_since(Instant::now());
         patient.update_view(left()).await?;
         self.check_journal("a producer with a name").await?;
-        self.allow_time_for(Version::WRITERS).await?;
+        let scope = Scope::Name(name.into());
+        let take = |seen| match session {
+            0 => WriterStep::Take { scope: scope.clone(), seen },
+            _ => WriterStep::TakeInSession { scope: scope.clone(), seen, session },
+        };
+        self.allow_time_for(take(Epoch(0)).since()).await?;
         // A partition that gets its first owner later would seem to have lost ticks.
         let is_placed = |now: &Placement| now.assignments.iter().all(|it| it.owner().is_some());
         self.wait_until("an owner for each partition", left(), is_placed).await?;
-        let scope = Scope::Name(name.into());
         let holder = random();
         let (writer, numbers) = loop {
             let seen = patient.held_at(&scope, until).await?.unwrap_or_default();
-            let take = WriterStep::Take { scope: scope.clone(), seen };
-            if let Some(held) = patient.step(holder, take, until).await? {
+            if let Some(held) = patient.step(holder, take(seen), until).await? {
                 break held;
             }
         };
@@ -92,12 +125,16 @@ impl Client {
     /// # Errors
     /// The control log cannot be reached, or a node runs an older program.
     pub async fn producer_names(&self) -> Result<Vec<ProducerName>, ClientError> {
-        let named = |Writer { scope, position, .. }| match scope {
-            Scope::Name(name) => Some(ProducerName { name, position }),
-            Scope::Lease(_) => None,
+        let until = Instant::now() + self.timeout;
+        let all = match if_supported(self.ask_again(&Request::ProducerNames, LOG_TRY, until).await)?
+        {
+            Some(response) => answer!(response, Response::ProducerNames(all) => all)?,
+            None => {
+                let plain = |writer| NamedWriter { writer, session: 0, identity: None };
+                self.writers(until).await?.into_iter().map(plain).collect()
+            }
         };
-        let writers = self.writers(Instant::now() + self.timeout).await?;
-        let mut names: Vec<_> = writers.into_iter().filter_map(named).collect();
+        let mut names: Vec<_> = all.into_iter().filter_map(ProducerName::of).collect();
         names.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(names)
     }
@@ -108,11 +145,38 @@ impl Client {
     /// # Errors
     /// As for [`Self::producer_names`].
     pub async fn forget_producer(&self, name: &str) -> Result<bool, ClientError> {
+        self.step_name(name, WriterStep::End).await
+    }
+
+    /// Gives a name with its position to another identity, which needs the role operator. A running
+    /// producer of the earlier identity keeps no further position, and the next one fences it.
+    /// Returns whether the name was known.
+    ///
+    /// # Errors
+    /// As for [`Self::producer_names`].
+    pub async fn hand_over_producer(
+        &self,
+        name: &str,
+        identity: &str,
+    ) -> Result<bool, ClientError> {
+        self.step_name(name, WriterStep::HandOver { identity: identity.into() }).await
+    }
+
+    /// Carries out a step for whoever holds a name. Returns whether anybody did.
+    async fn step_name(&self, name: &str, step: WriterStep) -> Result<bool, ClientError> {
         let scope = Scope::Name(name.into());
         let until = Instant::now() + self.timeout;
-        let writers = self.writers(until).await?;
-        let Some(writer) = writers.iter().find(|it| it.scope == scope) else { return Ok(false) };
-        self.step(writer.holder, WriterStep::End, until).await.map(|_| true)
+        loop {
+            let writers = self.writers(until).await?;
+            let Some(writer) = writers.iter().find(|it| it.scope == scope) else {
+                return Ok(false);
+            };
+            // The step of an earlier holder changes nothing. Only `End` leaves no holder itself.
+            let held = self.step(writer.holder, step.clone(), until).await?;
+            if held.is_some() || step == WriterStep::End {
+                return Ok(true);
+            }
+        }
     }
 
     /// Repeats a step until the log has decided. Returns the position that it has then.

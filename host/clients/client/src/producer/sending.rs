@@ -486,7 +486,7 @@ impl<'a> Sending<'a> {
         let kept = self.producer.wait_unless(keep, || self.gauges.is_abandoned());
         self.unkept_position = kept.is_err().then_some(position);
         match kept {
-            Ok(()) => {}
+            Ok(()) => self.producer.producer.note_kept(&position),
             Err(error) if position.rows == 0 => self.first_position_error = Some(error.to_string()),
             Err(error) => {
                 let rows = position.rows;
@@ -505,7 +505,9 @@ impl<'a> Sending<'a> {
         let keep = move |client: Client| async move {
             client.patient().keep_feed_position(&position, STALLED_AFTER.max(client.timeout)).await
         };
-        self.ask_or(SendError::NotKept, keep)
+        self.ask_or(SendError::NotKept, keep)?;
+        self.producer.producer.note_kept(&position);
+        Ok(())
     }
 
     /// Checks that the cluster has kept the first position. Without it, a later sender of the same
@@ -524,9 +526,7 @@ impl<'a> Sending<'a> {
     /// [`SendError::Replaced`] or [`SendError::Unknown`].
     pub fn check_alone(&mut self) -> Result<(), SendError> {
         let Some(own) = self.from else { return Ok(()) };
-        let kept =
-            self.ask(|client| async move { client.patient().feed_positions(STALLED_AFTER).await });
-        let mut kept = kept.map_err(|error| SendError::Unknown(error.to_string()))?;
+        let mut kept = self.kept_positions()?;
         kept.retain(|other| (other.table, other.first_row) == (own.table, own.first_row));
         if kept.first().is_none_or(|it| it.feed == own.feed) && kept.iter().all(|it| it.rows == 0) {
             return Ok(());
@@ -538,6 +538,26 @@ impl<'a> Sending<'a> {
             Ok(()) => Err(SendError::Replaced { row: self.row }),
             Err(error) => Err(SendError::Unknown(error.to_string())),
         }
+    }
+
+    /// Before the first row of a continued input: gives way to a sender that has got further since
+    /// the position was read. That one may have closed, so owners may not recognise its rows.
+    ///
+    /// # Errors
+    /// [`SendError::Replaced`] or [`SendError::Unknown`].
+    pub fn check_not_overtaken(&mut self) -> Result<(), SendError> {
+        let Some(own) = self.from else { return Ok(()) };
+        if self.kept_positions()?.iter().any(|it| it.feed == own.feed && it.rows > own.rows) {
+            self.from = None;
+            return Err(SendError::Replaced { row: self.row });
+        }
+        Ok(())
+    }
+
+    fn kept_positions(&mut self) -> Result<Vec<FeedPosition>, SendError> {
+        let kept =
+            self.ask(|client| async move { client.patient().feed_positions(STALLED_AFTER).await });
+        kept.map_err(|error| SendError::Unknown(error.to_string()))
     }
 
     /// Starts to wait for acknowledgements. The time that reading took does not count.

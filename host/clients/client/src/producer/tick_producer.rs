@@ -50,15 +50,27 @@ impl Default for ProducerOptions {
 }
 
 /// An idempotent producer, for one thread at a time. Dropping it abandons unsettled ticks.
+/// Without such ticks, it frees its places in the nodes at once, and otherwise after ten minutes.
 pub struct TickProducer {
     pub(crate) producer: Producer<Connector>,
     client: Client,
     pub(crate) waiting: Waiting,
+    /// The producer's number of polls when it was last busy.
+    busy_at: Option<u64>,
+}
+
+impl Drop for TickProducer {
+    fn drop(&mut self) {
+        // A panic may have left the windows half changed.
+        if !std::thread::panicking() {
+            self.producer.close();
+        }
+    }
 }
 
 impl TickProducer {
     pub(crate) fn new(producer: Producer<Connector>, client: Client, env: Real) -> Self {
-        let mut ticks = Self { producer, client, waiting: Waiting::new(env) };
+        let mut ticks = Self { producer, client, waiting: Waiting::new(env), busy_at: None };
         ticks.producer.know_symbols(ticks.client.symbols());
         ticks
     }
@@ -126,6 +138,28 @@ impl TickProducer {
         self.wait_for(async move { client.sync().await })
     }
 
+    /// Begins a new account, so that the producer can send another input over its open lanes.
+    /// Returns `false` if only a new producer is sure to get its ticks accepted: this one has
+    /// unsettled or refused ticks, or its lanes or their owners have changed.
+    #[doc(hidden)]
+    pub fn begin_again(&mut self) -> bool {
+        let lanes = |it: &Producer<Connector>| it.windows.iter().flatten().count();
+        let lanes_before = lanes(&self.producer);
+        let view_before = self.view().index();
+        self.poll();
+        let account = self.account();
+        let is_plain = self.producer.feed.is_none()
+            && self.producer.token.is_none()
+            && self.producer.tickets.is_none();
+        let is_unchanged =
+            lanes(&self.producer) == lanes_before && self.view().index() == view_before;
+        let can = is_plain && is_unchanged && account.settled == account.accepted;
+        if can {
+            self.producer.account = Account::default();
+        }
+        can
+    }
+
     pub(crate) fn client(&self) -> &Client {
         &self.client
     }
@@ -187,8 +221,7 @@ impl TickProducer {
         tick.series().1 != 0 && self.producer.ingest_now(tick)
     }
 
-    /// The slow path. It reads acknowledgements, so that a caller that only retries gets room in
-    /// the end, and learns of symbols that were issued meanwhile.
+    /// The slow path. It learns of symbols that were issued meanwhile.
     #[cold]
     #[inline(never)]
     fn ingest_slowly<T: AsSlot>(&mut self, tick: &T) -> Result<(), IngestError> {
@@ -199,7 +232,8 @@ impl TickProducer {
                 if !self.producer.is_asking() && self.ask_for_symbol(&slot, SYMBOL_WITHIN) {
                     return self.offer(&slot);
                 }
-                self.producer.ingest_unconfirmed(&slot)
+                let taken = self.producer.ingest_unconfirmed(&slot);
+                self.poll_if_stuck(taken)
             }
             other => other,
         }
@@ -221,18 +255,22 @@ impl TickProducer {
 
     /// Takes a tick whose symbol id this client knows.
     fn offer(&mut self, slot: &Slot) -> Result<(), IngestError> {
-        let taken = self.producer.ingest(slot);
-        match taken {
-            Err(IngestError::Busy) => {
-                self.poll();
-                taken
-            }
-            Err(IngestError::UnknownSymbol) => {
-                self.producer.know_symbols(self.client.symbols());
-                self.producer.ingest(slot)
-            }
-            other => other,
+        let mut taken = self.producer.ingest(slot);
+        if taken == Err(IngestError::UnknownSymbol) {
+            self.producer.know_symbols(self.client.symbols());
+            taken = self.producer.ingest(slot);
         }
+        self.poll_if_stuck(taken)
+    }
+
+    /// Polls for a caller that is turned away twice without polling in between, so that it gets
+    /// room in the end. No other caller pays for a poll in `ingest`.
+    fn poll_if_stuck(&mut self, taken: Result<(), IngestError>) -> Result<(), IngestError> {
+        let polls = self.producer.polls;
+        if taken == Err(IngestError::Busy) && self.busy_at.replace(polls) == Some(polls) {
+            self.poll();
+        }
+        taken
     }
 
     /// Takes a tick, and waits if necessary: for room, and for the cluster to tell whether it has

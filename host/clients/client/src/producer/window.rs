@@ -98,6 +98,17 @@ impl<T: Transport> Window<T> {
         Ok(())
     }
 
+    /// Tells the receiver that no tick will be sent again. In a full lane, the remaining ids go
+    /// unclosed, and expire like those of a producer that has crashed.
+    pub fn close(&mut self, ids: &[ProducerId]) {
+        for (index, &producer) in (0..self.introduced).zip(ids) {
+            if self.control(Control::CloseProducer { index, producer }).is_err() {
+                break;
+            }
+        }
+        self.publish();
+    }
+
     /// Writes a control record.
     pub fn control(&mut self, record: Control) -> Result<(), Full> {
         let index = self.push(&record.slot())?;
@@ -183,6 +194,11 @@ impl<T: Transport> Window<T> {
         Ok(cursors)
     }
 
+    /// Reads the positions, unless refusals or an error need the work of [`Self::poll`].
+    pub fn poll_acknowledgements(&mut self) -> Option<Cursors> {
+        self.sender.poll().ok().filter(|_| !self.sender.has_refusals())
+    }
+
     /// Releases settled slots, once all refused ticks among them are excluded. Reports every
     /// acknowledged tick to `observer` and `tickets`, and returns the number of these ticks.
     pub fn release(
@@ -207,8 +223,7 @@ impl<T: Transport> Window<T> {
                 }
             }
         }
-        let kept = self.excluded.split_off(&cursors.settled);
-        let excluded = core::mem::replace(&mut self.excluded, kept).len() as u64;
+        let excluded = self.excluded.extract_if(..cursors.settled, |_| true).count() as u64;
         self.sender.release(cursors.settled);
         cursors.settled - before - excluded
     }

@@ -282,6 +282,9 @@ impl<'a> Gate<'a> {
         self.check();
         let Some(view) = &self.view else { return Ok(()) };
         sending.rely_on(view.clone());
+        if !self.is_first_feed {
+            sending.check_not_overtaken()?;
+        }
         let passes_rows =
             self.stored.end > sending.row() || self.stored.further.iter().any(|rows| *rows > 0);
         if passes_rows { sending.check_position() } else { Ok(()) }

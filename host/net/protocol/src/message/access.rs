@@ -125,7 +125,8 @@ impl Request {
     pub fn access(&self) -> Access {
         match (self, self.role()) {
             (Self::Intern { .. } | Self::Writer(..), _) => Access::Write,
-            (Self::FeedPositions | Self::Writers | Self::HashAt(_) | Self::ReadAt(..), _)
+            (Self::FeedPositions | Self::Writers | Self::ProducerNames, _)
+            | (Self::HashAt(_) | Self::ReadAt(..), _)
             | (Self::Delete(super::DeleteRequest { is_dry: true, .. }), _)
             | (Self::Deploy(DeployRequest::Report { .. }), _)
             | (_, Role::Monitor | Role::Reader) => Access::Read,
@@ -145,6 +146,7 @@ impl Request {
             | Self::Commit
             | Self::SecondCluster
             | Self::Activity
+            | Self::WaitingProducers
             | Self::Recovery
             | Self::Placement { .. }
             | Self::PlacementNews { .. }
@@ -169,11 +171,12 @@ impl Request {
             | Self::Gaps { .. }
             // For a reader, `Intern` only looks names up, and issues no ids.
             | Self::Intern { .. } => Role::Reader,
-            Self::Writer(_, WriterStep::Take { scope: Scope::Lease(None), .. }) => Role::Operator,
+            Self::Writer(_, WriterStep::Take { scope: Scope::Lease(None), .. } | WriterStep::HandOver { .. }) => Role::Operator,
             Self::FeedPositions
             | Self::KeepFeedPosition(_)
             | Self::Sync
             | Self::Writers
+            | Self::ProducerNames
             | Self::Writer(..) => Role::Producer,
             Self::Delete(_)
             | Self::DeleteBelow(_)

@@ -53,7 +53,7 @@ pub use zepto_store::Retention;
 use encoding::bounded_names;
 use serde::{Deserialize, Serialize};
 use zepto_cluster::topology::deletions::Deletion;
-use zepto_cluster::topology::writers::{Numbers, Writer, WriterStep};
+use zepto_cluster::topology::writers::{NamedWriter, Numbers, Writer, WriterStep};
 use zepto_cluster::topology::{Balancing, FeedPosition, Placement};
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress};
 use zepto_core::fetch::{Fetch, NoPage, Page};
@@ -235,6 +235,10 @@ pub enum Request {
     ProducerNumbers(zepto_core::ProducerId),
     /// Like [`Request::PlacementNews`], but forks that the client does not know come first.
     News(NewsRequest),
+    /// The names of producers.
+    ProducerNames,
+    /// How many producers wait for a place in the shards of the node.
+    WaitingProducers,
 }
 
 impl Request {
@@ -243,12 +247,16 @@ impl Request {
         match self {
             Self::Version => Version::IN_LOG,
             Self::FeedPositions | Self::KeepFeedPosition(_) => Version::FEED_POSITIONS,
-            Self::Writers | Self::Writer(..) => Version::WRITERS,
+            Self::Writers => Version::WRITERS,
+            Self::Writer(_, step) => step.since(),
             Self::Verify { .. } | Self::Fetch(_) => Version::CHUNKS,
             Self::History(_) => Version::HISTORY,
             Self::Whoami(_) | Self::RestrictedStep(_) => Version::ROLES,
             Self::Activity => Version::ACTIVITY,
-            Self::ProducerNumbers(_) | Self::News(_) => Version::CHECKS,
+            Self::ProducerNumbers(_)
+            | Self::News(_)
+            | Self::ProducerNames
+            | Self::WaitingProducers => Version::CHECKS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
             | Self::Copies
@@ -473,6 +481,10 @@ pub enum Response {
     ProducerNumbers(Numbers),
     /// To [`Request::News`].
     Forks(Forks),
+    /// To [`Request::ProducerNames`].
+    ProducerNames(Vec<NamedWriter>),
+    /// To [`Request::WaitingProducers`].
+    WaitingProducers(u64),
 }
 
 /// A command of an operator about plugins.

@@ -625,6 +625,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_roles(),
             of_activity(),
             of_checks(),
+            of_sessions(),
         ])
         .collect()
 }
@@ -817,6 +818,25 @@ fn of_checks() -> (Vec<Request>, Vec<Response>) {
     )
 }
 
+fn of_sessions() -> (Vec<Request>, Vec<Response>) {
+    use zepto_cluster::topology::writers::{NamedWriter, Scope, Writer, WriterStep};
+    let scope = Scope::Name("a".into());
+    let take = WriterStep::TakeInSession { scope: scope.clone(), seen: Epoch(3), session: 300 };
+    let producer = ProducerId(9);
+    let writer =
+        Writer { scope, holder: 7, token: Epoch(3), renewed: Epoch(4), producer, position: 5 };
+    let named = NamedWriter { writer, session: 300, identity: Some("b".into()) };
+    (
+        vec![
+            Request::Writer(7, take),
+            Request::Writer(7, WriterStep::HandOver { identity: "b".into() }),
+            Request::ProducerNames,
+            Request::WaitingProducers,
+        ],
+        vec![Response::ProducerNames(vec![named]), Response::WaitingProducers(300)],
+    )
+}
+
 fn of_writers() -> (Vec<Request>, Vec<Response>) {
     use zepto_cluster::topology::writers::{Scope, Writer, WriterStep};
     let numbers = || [(PARTITION, 6)].into();
@@ -872,8 +892,8 @@ fn requests_keep_their_access() {
         group(Access::Read),
         "Activity Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps \
          HashAt HistoryStatus Jobs Journal Leader Loads News Outlook Ping Placement PlacementNews \
-         Plugins Query Read ReadAt \
-         Recovery Retention SecondCluster SnapshotList Status Version Whoami Writers"
+         Plugins ProducerNames Query Read ReadAt \
+         Recovery Retention SecondCluster SnapshotList Status Version WaitingProducers Whoami Writers"
     );
     assert_eq!(
         group(Access::Write),

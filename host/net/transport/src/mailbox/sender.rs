@@ -235,6 +235,11 @@ impl<T: Transport> Sender<T> {
         Ok(self.seen)
     }
 
+    /// Whether the last [`poll`](Sender::poll) found refusals that are not read yet.
+    pub fn has_refusals(&self) -> bool {
+        self.refusals_read != self.refusals_seen
+    }
+
     /// Returns the next refusal that the last [`poll`](Sender::poll) found, in the order in which
     /// the receiver made them. The refused slots can be read until they are released.
     ///

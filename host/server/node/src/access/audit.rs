@@ -260,14 +260,24 @@ impl Caller {
         Err(refusal)
     }
 
+    /// The name that a writer holds, if any.
+    fn producer_name(&self, holder: u64) -> Option<String> {
+        self.state()?.with_topology(|all| match &all.writers.get(holder)?.0.scope {
+            Scope::Name(name) => Some(name.clone()),
+            Scope::Lease(_) => None,
+        })
+    }
+
     /// The name and the arguments of a request that changes something.
     fn command(&self, request: &Request) -> Option<(String, Value)> {
         let arguments = match request {
             Request::Writer(holder, WriterStep::End) => {
-                let writer =
-                    self.state()?.with_topology(|all| Some(all.writers.get(*holder)?.0.clone()))?;
-                let Scope::Name(name) = writer.scope else { return None };
+                let name = self.producer_name(*holder)?;
                 return Some(("forget-producer".into(), json!({ "name": name })));
+            }
+            Request::Writer(holder, WriterStep::HandOver { identity }) => {
+                let arguments = json!({ "name": self.producer_name(*holder)?, "to": identity });
+                return Some(("hand-over-producer".into(), arguments));
             }
             Request::Snapshot(SnapshotRequest::MayRestore { name, path, .. }) => {
                 return Some(("snapshot-restore".into(), json!({ "name": name, "path": path })));

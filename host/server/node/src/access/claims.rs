@@ -10,14 +10,17 @@ use crate::service::refusal::{catch_up, committed, refused};
 use core::time::Duration;
 use tokio::time::{Instant, sleep};
 use zepto_cluster::topology::Topology;
-use zepto_cluster::topology::writers::{Scope, WriterStep};
+use zepto_cluster::topology::writers::{NamedWriter, Scope, Taking, WriterStep};
 use zepto_control::{Command, ControlLog};
+use zepto_core::limits::PRODUCER_NAMES_MAX;
 use zepto_core::{Epoch, ProducerId, Refusal};
 use zepto_protocol::message::{Request, Role};
 use zepto_rpc::HandlerError;
 
 /// Time for the holder of a lease to renew it, before another identity gets it.
 const RENEW_WITHIN: Duration = Duration::from_secs(3);
+/// The share of the names of producers that one identity can take.
+const NAMES_OF_IDENTITY_MAX: usize = PRODUCER_NAMES_MAX / 2;
 
 impl Caller {
     /// The other identity that has claimed an id, if any. Claims do not bind operators.
@@ -43,6 +46,13 @@ impl Caller {
         if !state.version().knows_roles() {
             return Ok(());
         }
+        if state.with_topology(|all| self.lacks_room_for_name(request, all)) {
+            let right = format!(
+                "room for more than {NAMES_OF_IDENTITY_MAX} names of producers; forget old ones"
+            );
+            let denial = self.deny(&name_of(request), &right);
+            return Err(refused(Refusal::LimitReached, &denial.text));
+        }
         for id in state.with_topology(|all| ids(request, all)) {
             if state.with_topology(|all| all.claims.identity(id).is_none()) {
                 let claim = Command::Claim { id, identity: self.identity().name.clone() };
@@ -55,7 +65,11 @@ impl Caller {
                 return Err(self.deny(&name_of(request), &right).into());
             }
         }
-        if let Request::Writer(_, WriterStep::Take { scope, seen }) = request {
+        if let Request::Writer(
+            _,
+            WriterStep::Take { scope, seen } | WriterStep::TakeInSession { scope, seen, .. },
+        ) = request
+        {
             // Capping `seen` makes the log spare a holder that arrives or renews after this check.
             *seen = Epoch(index).min(*seen);
             let holders: Vec<_> = state.with_topology(|all| {
@@ -72,6 +86,18 @@ impl Caller {
         }
         Ok(())
     }
+
+    /// Whether a request takes a new name, although this identity has its share of them.
+    fn lacks_room_for_name(&self, request: &Request, topology: &Topology) -> bool {
+        let Request::Writer(_, step) = request else { return false };
+        let is_new_name = |Taking { scope, .. }| {
+            matches!(scope, Scope::Name(_)) && topology.writers.of_scope(scope).is_none()
+        };
+        let is_own = |named: &NamedWriter| named.identity.as_ref() == Some(&self.identity().name);
+        self.role() < Role::Operator
+            && step.taking().is_some_and(is_new_name)
+            && topology.named_writers().filter(is_own).count() >= NAMES_OF_IDENTITY_MAX
+    }
 }
 
 /// The ids that a request changes.
@@ -83,9 +109,9 @@ fn ids(request: &Request, Topology { feeds, writers, .. }: &Topology) -> Vec<Pro
         }
         Request::Writer(holder, step) => {
             let mut named = writers.iter().filter(|it| matches!(it.scope, Scope::Name(_)));
-            let named = named.find(|it| match step {
-                WriterStep::Take { scope, .. } => it.scope == *scope,
-                _ => it.holder == *holder,
+            let named = named.find(|it| match step.taking() {
+                Some(Taking { scope, .. }) => it.scope == *scope,
+                None => it.holder == *holder,
             });
             named.map(|it| it.producer).into_iter().chain([ProducerId(*holder)]).collect()
         }

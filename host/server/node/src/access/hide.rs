@@ -80,6 +80,9 @@ impl Caller {
                 }
                 concerns(&mut it.selector)
             }),
+            Response::ProducerNames(all) => {
+                all.retain(|it| self.rival(it.writer.producer).is_none())
+            }
             Response::Writers(all) => all.retain(|it| {
                 matches!(it.scope, Scope::Lease(_)) || self.rival(it.producer).is_none()
             }),

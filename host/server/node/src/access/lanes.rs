@@ -6,6 +6,8 @@ use crate::service::symbols;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use zepto_core::dedupe::IdentityKey;
+use zepto_core::hash::digest;
 use zepto_core::limits::{
     CLIENTS_MAX, DIRECT_CONNECTIONS_MAX, LANES_PER_SHARD_MAX, QUERIES_MAX,
     SUBSCRIBERS_PER_SHARD_MAX,
@@ -167,6 +169,10 @@ impl Rights for LaneRights {
 
     fn has_producer(&self, producer: ProducerId) -> bool {
         self.caller.rival(producer).is_none()
+    }
+
+    fn identity(&self) -> IdentityKey {
+        IdentityKey(digest(self.caller.identity().name.as_bytes()))
     }
 
     fn deny(&mut self) -> Refusal {

@@ -32,6 +32,7 @@ impl Observer {
         report.add_history(self.storage.history_status());
         report.add_disks(&joined.log.state().view().placement().reported_disks());
         report.add_second_cluster(self.second_cluster.get());
+        report.add_waiting_producers(&self.local.peers).await;
         if self.local.secret.is_some() {
             report.add_access(&self.local.peers).await;
         }

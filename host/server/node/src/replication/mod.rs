@@ -31,6 +31,7 @@ use zepto_cluster::view::Destination;
 use zepto_control::{Command as LogCommand, ControlLog, Outcome, Reason};
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
+use zepto_core::limits::{OLD_REMEMBERED_PRODUCERS_MAX, REMEMBERED_PRODUCERS_MAX};
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
@@ -53,13 +54,17 @@ struct Feature {
     command: fn() -> AgentCommand,
 }
 
-const FEATURES: [Feature; 4] = [
+const FEATURES: [Feature; 5] = [
     Feature { is_known: Version::keeps_returns, command: || ShardCommand::AskForRoom },
     Feature { is_known: Version::has_chunks, command: || ShardCommand::FillWithPages },
     Feature { is_known: Version::has_lean_lanes, command: || ShardCommand::SyncApart },
     Feature {
         is_known: Version::remembers_more_producers,
-        command: || ShardCommand::RememberMoreProducers,
+        command: || ShardCommand::RememberProducers(OLD_REMEMBERED_PRODUCERS_MAX),
+    },
+    Feature {
+        is_known: Version::remembers_most_producers,
+        command: || ShardCommand::RememberProducers(REMEMBERED_PRODUCERS_MAX),
     },
 ];
 

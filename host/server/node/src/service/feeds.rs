@@ -6,7 +6,7 @@ use crate::log::Log;
 use crate::service::refusal::{catch_up, committed, refused};
 use core::time::Duration;
 use tokio::time::Instant;
-use zepto_cluster::topology::writers::{Numbers, Scope, WriterStep};
+use zepto_cluster::topology::writers::{Numbers, Scope, Taking, WriterStep};
 use zepto_cluster::topology::{FeedPosition, Topology};
 use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
@@ -65,6 +65,13 @@ pub(crate) async fn writers(log: &Log, within: Duration) -> Result<Response, Han
     Ok(older.unwrap_or_else(|| Response::Writers(all())))
 }
 
+/// All names that were taken before the call.
+pub(crate) async fn names(log: &Log, within: Duration) -> Result<Response, HandlerError> {
+    let older = older_cluster(log, within, Version::keeps_writers).await?;
+    let all = || log.state().with_topology(|topology| topology.named_writers().collect());
+    Ok(older.unwrap_or_else(|| Response::ProducerNames(all())))
+}
+
 /// Commits the step by which a client takes, renews or gives up a producer name or the lease on a
 /// table, or saves its position. Answers with what `holder` holds afterwards; after a `Take` also
 /// with its last sequence number in each partition.
@@ -77,18 +84,19 @@ pub(crate) async fn step(
 ) -> Result<Response, HandlerError> {
     let log = &joined.log;
     let state = joined.log.state();
-    if !state.version().keeps_writers()
-        && let Some(older) = older_cluster(log, sync::left(until), Version::keeps_writers).await?
+    let knows_step = |version| version >= step.since();
+    if !knows_step(state.version())
+        && let Some(older) = older_cluster(log, sync::left(until), knows_step).await?
     {
         return Ok(older);
     }
     if matches!(step, WriterStep::Keep { .. }) {
         sync::cluster(joined, peers, until).await?;
     }
-    if let WriterStep::Take { scope: Scope::Name(name), .. } = &step {
-        super::lost_position::check(joined, peers, name, until).await?;
+    if let Some(Taking { scope: Scope::Name(name), session, .. }) = step.taking() {
+        super::lost_position::check(joined, peers, name, session, until).await?;
     }
-    let takes = matches!(step, WriterStep::Take { .. });
+    let takes = step.taking().is_some();
     let index = committed(log.propose(Command::Writer { holder, step }, sync::left(until)).await)?;
     let applied = state.wait_for(index, sync::left(until)).await;
     applied.map_err(|error| HandlerError::Unknown(error.to_string()))?;
@@ -109,7 +117,7 @@ pub(crate) async fn step(
 async fn older_cluster(
     log: &Log,
     within: Duration,
-    is_enough: fn(Version) -> bool,
+    is_enough: impl Fn(Version) -> bool,
 ) -> Result<Option<Response>, HandlerError> {
     catch_up(log, within).await?;
     let cluster = log.state().version();

@@ -10,7 +10,7 @@ use futures_util::future::try_join_all;
 use tokio::time::Instant;
 use zepto_cluster::recovery::losses::Loss;
 use zepto_cluster::topology::writers::{Numbers, Scope};
-use zepto_cluster::topology::{Member, Placement};
+use zepto_cluster::topology::{Member, Placement, Topology};
 use zepto_control::ControlLog;
 use zepto_core::text::counted;
 use zepto_core::{PartitionId, ProducerId, Refusal};
@@ -20,17 +20,21 @@ use zepto_rpc::{HandlerError, Peers};
 use zepto_shard::ShardCommand;
 
 /// Refuses a name if a loss on record has taken ticks from before its position. Losses from before
-/// its last holder were checked when that holder took the name.
+/// its last holder were checked when that holder took the name. Another session does not
+/// continue at that position.
 pub(super) async fn check(
     joined: &Joined,
     peers: &Peers,
     name: &str,
+    session: u64,
     until: Instant,
 ) -> Result<(), HandlerError> {
     catch_up(&joined.log, left(until)).await?;
     let state = joined.log.state();
     let scope = Scope::Name(name.into());
-    let held = state.with_topology(|topology| topology.writers.of_scope(&scope).cloned());
+    let held = state.with_topology(|Topology { writers, .. }| {
+        writers.of_scope(&scope).filter(|(writer, _)| writers.session(writer) == session).cloned()
+    });
     let Some((writer, mut at_risk)) = held else { return Ok(()) };
     let view = state.view();
     let placement = view.placement();

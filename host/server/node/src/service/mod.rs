@@ -184,6 +184,11 @@ impl Service {
             )),
             Request::FeedPositions => feeds::positions(log()?, left).await?,
             Request::Writers => feeds::writers(log()?, left).await?,
+            Request::ProducerNames => feeds::names(log()?, left).await?,
+            Request::WaitingProducers => {
+                let waiting = joined()?.shards.iter().map(|it| it.counters().waiting_producers);
+                Response::WaitingProducers(waiting.sum())
+            }
             Request::Balance => {
                 let placement = Box::new(log()?.state().view().placement().clone());
                 Response::Balance { balancing: log()?.state().balancing(), placement }

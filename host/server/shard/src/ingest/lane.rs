@@ -11,11 +11,11 @@ use crate::terms::{IngestLaneTerms, LaneEnd};
 use std::collections::BTreeSet;
 use std::task::Waker;
 use zepto_cluster::view::View;
-use zepto_core::limits::{FIRST_SEQUENCE_MAX, LANE_BATCH, PRODUCERS_PER_LANE_MAX};
+use zepto_core::limits::LANE_BATCH;
 use zepto_core::settle::Settling;
-use zepto_core::slot::{self, Control, Slot};
+use zepto_core::slot::{self, Slot};
 use zepto_core::time::Nanos;
-use zepto_core::{Epoch, PartitionId, ProducerId, Refusal};
+use zepto_core::{Epoch, PartitionId, Refusal};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
 
@@ -31,12 +31,12 @@ pub(crate) struct IngestLane<X: Transport> {
     taken_before: u64,
     lane: LaneReceiver<X>,
     terms: IngestLaneTerms,
-    guard: Option<Guard>,
+    pub(super) guard: Option<Guard>,
     /// Why all further ticks of the lane are refused. Set once the client has used a producer id
     /// that it has no right to, or has resent ticks that were not found in the store.
-    denial: Option<Refusal>,
+    pub(super) denial: Option<Refusal>,
     /// The bound producers, by the index that their ticks carry in this lane.
-    bound: Vec<Option<Bound>>,
+    pub(super) bound: Vec<Option<Bound>>,
     settling: Settling,
     recheck: Option<Recheck>,
     /// Partitions with stored ticks that did not become readable, because their copies changed
@@ -44,12 +44,14 @@ pub(crate) struct IngestLane<X: Transport> {
     /// Otherwise a later writer that compares its rows would miss them, and store them twice.
     hidden: BTreeSet<PartitionId>,
     /// The fencing token with which the lane began, if its writer has a name or a lease.
-    token: Option<Epoch>,
+    pub(super) token: Option<Epoch>,
     /// Set once the lane takes no more ticks. It keeps the bound producers, to unbind them when the
     /// lane ends.
-    fenced: Option<Vec<Option<Bound>>>,
+    pub(super) fenced: Option<Vec<Option<Bound>>>,
     /// Set once the lane has bound a named producer.
-    replay: Option<Box<Replay>>,
+    pub(super) replay: Option<Box<Replay>>,
+    /// While a new producer has no place in the shard: when to look for one again.
+    pub(super) next_search: Option<Nanos>,
 }
 
 /// Slots to check again before anything settles: this shard may no longer own their partitions, or
@@ -82,10 +84,10 @@ pub(crate) struct Progress {
 }
 
 /// What happened to a slot.
-enum Step {
+pub(super) enum Step {
     Done,
-    /// Try again later: the view is old, a comparison runs, or the lane of a replica or the list of
-    /// refusals is full.
+    /// Try again later: the view is old, a comparison runs, or the lane of a replica, the list of
+    /// refusals or the table of producers is full.
     Wait,
 }
 
@@ -110,6 +112,7 @@ impl<X: Transport> IngestLane<X> {
             token: None,
             fenced: None,
             replay: None,
+            next_search: None,
         }
     }
 
@@ -124,6 +127,7 @@ impl<X: Transport> IngestLane<X> {
     fn fence(&mut self) {
         self.fenced.get_or_insert_default().append(&mut self.bound);
         self.replay = None;
+        self.next_search = None;
     }
 
     /// Gives the node the comparison that the lane waits for.
@@ -153,7 +157,8 @@ impl<X: Transport> IngestLane<X> {
     pub fn rest_if_quiet(&mut self, rouse: impl FnOnce(u32) -> Waker) -> bool {
         let before = core::mem::replace(&mut self.taken_before, self.lane.consumed());
         let is_done = self.settling.is_empty() && self.hidden.is_empty() && self.recheck.is_none();
-        before == self.taken_before && is_done && self.lane.rest(|| rouse(self.number))
+        let is_quiet = before == self.taken_before && !self.awaits_place();
+        is_quiet && is_done && self.lane.rest(|| rouse(self.number))
     }
 
     /// Whether the lane may have work that nobody wakes the shard for.
@@ -203,7 +208,7 @@ impl<X: Transport> IngestLane<X> {
             };
         }
         // Earlier slots are refused before later ones: their sender relies on the order.
-        if !self.continue_recheck(ledger) {
+        if !self.continue_recheck(ledger) || self.next_search.is_some_and(|due| now < due) {
             return Ok(0);
         }
         if ledger.holds_up_new_ticks() || (self.terms.is_synced && ledger.journal().is_none()) {
@@ -423,60 +428,6 @@ impl<X: Transport> IngestLane<X> {
             send_lanes.count_refused(partition);
         }
         step
-    }
-
-    #[cold]
-    fn execute(&mut self, slot: &Slot, ledger: &mut Ledger, now: Nanos) -> Result<Step, LaneEnd> {
-        match slot::control_of(slot) {
-            Ok(_) if self.fenced.is_some() => {}
-            Ok(Control::Token(token)) if self.bound.is_empty() => {
-                let Some(view) = ledger.view().filter(|view| view.index() >= token.0) else {
-                    // No tick is taken yet, so a sender that has left needs no answer.
-                    return if self.lane.is_left() { Err(LaneEnd::HungUp) } else { Ok(Step::Wait) };
-                };
-                self.token = Some(token);
-                self.install(view);
-            }
-            Ok(Control::BindProducer { index, producer }) if index < PRODUCERS_PER_LANE_MAX => {
-                self.bind(index as usize, producer, ledger, now);
-            }
-            Ok(Control::Continue { index, partition, last, since })
-                if last <= FIRST_SEQUENCE_MAX =>
-            {
-                if let Some(bound) = self.bound.get(index as usize).copied().flatten() {
-                    ledger.continue_producer(partition, bound, last, since);
-                }
-            }
-            _ => return Err(LaneEnd::BadControl),
-        }
-        Ok(Step::Done)
-    }
-
-    fn bind(&mut self, index: usize, producer: ProducerId, ledger: &mut Ledger, now: Nanos) {
-        if self.bound.len() <= index {
-            self.bound.resize(index + 1, None);
-        }
-        if let Some(old) = self.bound[index] {
-            ledger.producers_mut().unbind(old.index, now);
-        }
-        if let Some(guard) = self.guard.as_mut().filter(|it| !it.rights.has_producer(producer)) {
-            self.bound[index] = None;
-            self.denial = Some(guard.rights.deny());
-            return;
-        }
-        // If there is no room for the producer, its ticks are refused with `UnknownProducer`.
-        self.bound[index] = ledger.producers_mut().bind(producer, now).ok().and_then(|index| {
-            ledger
-                .producers_mut()
-                .get_mut(index)?
-                .begin_session(self.token.unwrap_or_default(), self.number);
-            Some(Bound { index, lane: self.number })
-        });
-        if let Some(view) = ledger.view().cloned() {
-            ledger.introduce(producer, view.placement());
-            let named = self.token.and_then(|token| view.placement().tokens.get(&token));
-            self.replay = (named == Some(&producer)).then(|| Replay::new(producer).into());
-        }
     }
 
     /// Settles a batch at once, or notes what it waits for.

@@ -3,6 +3,7 @@
 //! A round visits every lane that is awake. If there are many lanes, idle lanes *rest*: they are
 //! not polled until their producers signal, which costs such a producer one system call.
 
+mod binding;
 pub(crate) mod lane;
 mod replay;
 
@@ -59,6 +60,11 @@ impl<T: Transport> IngestLanes<T> {
 
     pub fn all(&self) -> impl Iterator<Item = &IngestLane<T>> {
         self.awake.iter().chain(self.resting.values())
+    }
+
+    /// The number of lanes whose producers wait for a place. None of them rests.
+    pub fn waiting_producers(&self) -> usize {
+        self.awake.iter().filter(|lane| lane.awaits_place()).count()
     }
 
     pub fn install(&mut self, view: &View) {

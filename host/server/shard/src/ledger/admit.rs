@@ -122,6 +122,11 @@ impl Ledger {
         owned.map(|partition| (partition, self.producers.last_of(producer, partition))).collect()
     }
 
+    /// Whether the node is stopping.
+    pub fn is_draining(&self) -> bool {
+        self.draining
+    }
+
     /// Refuses every tick from now on.
     pub fn drain(&mut self) {
         self.draining = true;

@@ -84,8 +84,10 @@ mod tests {
     use super::super::tests::{P, row, with_role};
     use super::*;
     use crate::ledger::role::PartitionRole;
-    use zepto_core::Epoch;
+    use zepto_core::dedupe::Producers;
     use zepto_core::slot::BeginFill;
+    use zepto_core::time::Nanos;
+    use zepto_core::{Epoch, ProducerId};
 
     /// Runs one step of a fill, and checks the invariants.
     fn step<T>(ledger: &mut Ledger, step: impl FnOnce(&mut CopyWriter<'_>) -> T) -> T {
@@ -132,6 +134,19 @@ mod tests {
         });
         step(&mut ledger, |copy| copy.end_fill(2, 3)).unwrap();
         assert_eq!(ledger.store.next_sequence(P), Some(4));
+    }
+
+    #[test]
+    fn producer_that_gets_a_place_during_a_fill_inherits_no_sequence() {
+        let (mut ledger, _) = with_role(PartitionRole::Filling);
+        ledger.producers = Producers::new(1);
+        let place = ledger.producers.bind_replicated(ProducerId(7), Nanos(0)).unwrap();
+        step(&mut ledger, |copy| copy.begin_fill(&lane(1), fill_below(1))).unwrap();
+        step(&mut ledger, |copy| copy.accepted(1, Some(place), 5)).unwrap();
+        ledger.producers.close(place, Nanos(0));
+        assert_eq!(ledger.producers.bind_replicated(ProducerId(8), Nanos(0)), Ok(place));
+        step(&mut ledger, |copy| copy.end_fill(1, 0)).unwrap();
+        assert_eq!(ledger.producers.last_of(ProducerId(8), P), 0);
     }
 
     /// The first repair after a switch is refused if the replica already has a later view.

@@ -11,6 +11,7 @@ use super::{Ledger, refusal};
 use crate::replicate::incoming::{IncomingCopy, LapStart, Pages};
 use crate::terms::LaneOrigin;
 use std::collections::BTreeMap;
+use zepto_core::ProducerId;
 use zepto_core::dedupe::advance;
 use zepto_core::defect::Defect;
 use zepto_core::limits::FIRST_SEQUENCE_MAX;
@@ -189,12 +190,12 @@ impl CopyWriter<'_> {
     pub fn accepted(&mut self, lane: u32, producer: Option<u32>, last: u64) -> Result<(), Refusal> {
         let partition = self.partition;
         self.ledger.check_filled_by(partition, lane)?;
-        let producer = producer.ok_or(Refusal::UnknownProducer)?;
-        if Defect::DedupeAheadOfContent.planted()
-            && let Some(sequences) = self.ledger.producers.get_mut(producer)
-        {
+        let sequences = producer.and_then(|index| self.ledger.producers.get_mut(index));
+        let sequences = sequences.ok_or(Refusal::UnknownProducer)?;
+        if Defect::DedupeAheadOfContent.planted() {
             sequences.accept(partition, last);
         }
+        let producer = sequences.producer();
         if let Some(fill) = self.fill_mut() {
             fill.accepted.insert(producer, last);
         }
@@ -204,6 +205,8 @@ impl CopyWriter<'_> {
     /// Buffers a new tick of a copy that is being filled, until the earlier ticks have arrived.
     pub fn hold(&mut self, slot: &Slot, producer: u32) -> Result<(), Refusal> {
         let partition = self.partition;
+        let producer = self.ledger.producers.get_mut(producer);
+        let producer = producer.ok_or(Refusal::UnknownProducer)?.producer();
         let mut row = *slot;
         row[0] = self.fill().map_or(0, |fill| fill.next);
         if !self.ledger.partitions.hold(partition, row) {
@@ -350,13 +353,15 @@ impl CopyWriter<'_> {
     }
 
     /// Takes over the last sequences of the producers, now that the copy has their ticks.
-    fn adopt_producers(&mut self, accepted: BTreeMap<u32, u64>) {
+    fn adopt_producers(&mut self, accepted: BTreeMap<ProducerId, u64>) {
         let partition = self.partition;
-        for (index, last) in accepted {
+        for (producer, last) in accepted {
+            // A producer may have closed and been forgotten meanwhile.
+            let Some(index) = self.ledger.producers.index_of(producer) else { continue };
             let Some(sequences) = self.ledger.producers.get_mut(index) else { continue };
             sequences.accept(partition, last);
             if let Some(journal) = &mut self.ledger.journal {
-                journal.introduce(index, sequences.producer());
+                journal.introduce(index, producer);
                 journal.record(Record::Accepted { index, partition, last });
             }
         }

@@ -4,8 +4,8 @@
 //! rows have arrived. So a copy counts from its first tick on, however much there is to fill.
 
 use std::collections::BTreeMap;
-use zepto_core::Refusal;
 use zepto_core::slot::{self, Slot};
+use zepto_core::{ProducerId, Refusal};
 
 /// A copy that is being filled or repaired.
 #[derive(Debug)]
@@ -24,9 +24,10 @@ pub(crate) struct IncomingCopy {
     pub rows: u64,
     /// Ticks that wait; the first word is the sequence.
     pub waiting: Vec<Slot>,
-    /// Last sequences of producers, by the shard's index. They apply once the copy is complete:
-    /// before that, a resent tick that the copy lacks could pass for a duplicate.
-    pub accepted: BTreeMap<u32, u64>,
+    /// Last sequences of producers. They apply once the copy is complete: before that, a resent
+    /// tick that the copy lacks could pass for a duplicate. The key is not the shard's index, which
+    /// another producer may have by then.
+    pub accepted: BTreeMap<ProducerId, u64>,
     /// By table and symbol: the owner has dropped the ticks below this sequence, and some of them
     /// may wait here. This applies once the copy is complete, too.
     pub expired: BTreeMap<(u16, u32), u64>,

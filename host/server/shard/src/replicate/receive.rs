@@ -337,6 +337,12 @@ impl<X: Transport> ReceiveLane<X> {
             Control::BindProducer { index, producer } => {
                 self.bind_producer(index, producer, ledger, now)?
             }
+            Control::CloseProducer { index, .. } => {
+                if let Some(closed) = self.take_producer(index) {
+                    ledger.producers_mut().close(closed, now);
+                }
+                Step::Done
+            }
             Control::BindPartition { partition, epoch, next } => {
                 self.asked.confirmation = true;
                 self.bind(partition, epoch, next, ledger)
@@ -395,9 +401,11 @@ impl<X: Transport> ReceiveLane<X> {
         if self.producers.len() <= place {
             self.producers.resize(place + 1, UNBOUND);
         }
-        let old = core::mem::replace(&mut self.producers[place], UNBOUND);
-        if old != UNBOUND {
-            ledger.producers_mut().unbind(old, now);
+        match self.take_producer(index) {
+            Some(old) if producer == NO_PRODUCER => ledger.producers_mut().unbind(old, now),
+            // An owner gives an index to another producer only when it has forgotten the old one.
+            Some(old) => ledger.producers_mut().close(old, now),
+            None => {}
         }
         if producer == NO_PRODUCER {
             return Ok(Step::Done);
@@ -409,6 +417,12 @@ impl<X: Transport> ReceiveLane<X> {
             }
             Err(reason) => Step::Refuse(reason),
         })
+    }
+
+    /// Frees an index of the lane, and returns the shard's index of the producer that had it.
+    fn take_producer(&mut self, index: u32) -> Option<u32> {
+        let old = core::mem::replace(self.producers.get_mut(index as usize)?, UNBOUND);
+        (old != UNBOUND).then_some(old)
     }
 
     /// Applies a record of a fill to its copy, if the fence still accepts the partition.

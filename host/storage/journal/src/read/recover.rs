@@ -18,7 +18,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use zepto_core::dedupe::Producers;
-use zepto_core::limits::{PRODUCERS_PER_SHARD_MAX, REMEMBERED_PRODUCERS_MAX};
+use zepto_core::limits::{
+    OLD_REMEMBERED_PRODUCERS_MAX, PRODUCERS_PER_SHARD_MAX, REMEMBERED_PRODUCERS_MAX,
+};
 use zepto_store::Store;
 
 /// What is in the folder of a journal. Reading it changes no file.
@@ -238,11 +240,12 @@ fn merge(all: &mut Producers, more: Producers) {
         *all = more;
         return;
     }
-    // The cluster version is not known here. The higher limit is safe only if a stream exceeds the
+    // The cluster version is not known here. A higher limit is safe only if a stream exceeds the
     // lower one already.
-    let has_more = all.len().max(more.len()) > PRODUCERS_PER_SHARD_MAX;
-    let mut indexes =
-        0..if has_more { REMEMBERED_PRODUCERS_MAX } else { PRODUCERS_PER_SHARD_MAX } as u32;
+    let most = all.len().max(more.len());
+    let old_limits = [PRODUCERS_PER_SHARD_MAX, OLD_REMEMBERED_PRODUCERS_MAX];
+    let limit = old_limits.into_iter().find(|limit| most <= *limit);
+    let mut indexes = 0..limit.unwrap_or(REMEMBERED_PRODUCERS_MAX) as u32;
     for (_, sequences) in more.by_age().into_iter().rev() {
         let producer = sequences.producer();
         let target = match all.index_of(producer) {

@@ -133,6 +133,17 @@ fn forks_survive_a_snapshot() {
 }
 
 #[test]
+fn sessions_survive_a_snapshot() {
+    use zepto_cluster::topology::writers::{Scope, WriterStep};
+    let scope = Scope::Name("itch".into());
+    let step = WriterStep::TakeInSession { scope, seen: zepto_core::Epoch(0), session: 9 };
+    let before = with_journal_after([Command::Upgrade { version: Version::CHECKS }]);
+    let topology = after(before, [Command::Writer { holder: 7, step }]);
+    let back = decode(&encode(&topology).unwrap()).unwrap();
+    assert_eq!(Vec::from_iter(back.named_writers().map(|named| named.session)), [9]);
+}
+
+#[test]
 fn bytes_of_history_are_stable() {
     let keep = HistoryStep::Keep(Keep::default(), Keep::default().with(Some(2), Some(5)));
     let steps = [HistoryStep::On, keep, HistoryStep::Restart(NodeId(1), Incarnation(3))];

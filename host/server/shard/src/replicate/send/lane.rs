@@ -9,8 +9,10 @@ use crate::replicate::send::backfill::Backfill;
 use crate::replicate::send::replica_memory::Room;
 use std::collections::BTreeSet;
 use zepto_cluster::view::Destination;
+use zepto_core::dedupe::Producers;
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Control, Slot};
+use zepto_core::time::Nanos;
 use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Refusal};
 use zepto_transport::mailbox::{Cursors, LaneSender, Opened};
 use zepto_transport::{LaneError, Transport};
@@ -276,16 +278,25 @@ impl<T: Transport> SendLane<T> {
 
     /// Frees the indexes of inactive producers, as far as there is room. The replica cannot forget
     /// a producer while a lane knows it. Nothing is freed while a backfill is being sent, because
-    /// the replica tracks that copy's producers by these indexes.
-    pub fn keep_producers(&mut self, active: &[bool]) {
+    /// the replica adopts that copy's sequences only at its end.
+    pub fn keep_producers(&mut self, active: &[bool], producers: &Producers, now: Nanos) {
         if self.backfill.has_unsent() {
             return;
         }
         let before = self.head();
         for index in (0..self.producers.len() as u32).filter(|index| !active[*index as usize]) {
-            if self.has_slot() {
-                self.introduce(index, NO_PRODUCER);
+            let known = self.producers[index as usize];
+            if known == NO_PRODUCER || !self.has_slot() {
+                continue;
             }
+            self.producers[index as usize] = NO_PRODUCER;
+            let is_forgotten = producers.index_of(known) != Some(index);
+            let record = if is_forgotten || producers.has_closed(index, now) {
+                Control::CloseProducer { index, producer: NO_PRODUCER }
+            } else {
+                Control::BindProducer { index, producer: NO_PRODUCER }
+            };
+            self.push(&record.slot());
         }
         if self.head() > before {
             self.publish();

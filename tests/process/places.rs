@@ -1,0 +1,187 @@
+//! Producers come and go without end, and each has a place in a shard only while it needs one.
+
+use crate::access::{add, options, protect};
+use crate::lanes::{abandon, connect, send, trade, wait_newest};
+use core::time::Duration;
+use rustix::process::Signal;
+use std::fmt::Write as _;
+use std::path::PathBuf;
+use tokio::runtime::Runtime;
+use zepto_client::{Client, ClientError, ClientOptions, ProducerOptions, Refusal, TickProducer};
+use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCER_NAMES_MAX, PRODUCERS_PER_SHARD_MAX};
+use zepto_tests::harness::{LONG, SOON, Site, eventually};
+
+const PLACES: u64 = PRODUCERS_PER_SHARD_MAX as u64;
+
+/// A client of one identity, and the ids of its symbols.
+struct Desk {
+    client: Client,
+    symbols: Vec<u32>,
+    runtime: Runtime,
+}
+
+impl Desk {
+    fn new(options: ClientOptions) -> Self {
+        let (runtime, client) = connect(options);
+        wait_newest(&runtime, &client);
+        let names = Vec::from_iter((0..32).map(|number| format!("S{number}")));
+        let symbols = runtime.block_on(client.intern(&names, SOON)).expect("ids");
+        Self { client, symbols, runtime }
+    }
+
+    fn producer(&self) -> TickProducer {
+        self.client.producer(ProducerOptions { lane_slots: 64, ..ProducerOptions::default() })
+    }
+
+    /// A producer whose only tick is acknowledged.
+    fn write(&self, number: u64) -> TickProducer {
+        let mut producer = self.producer();
+        send(&mut producer, self.symbols[number as usize % self.symbols.len()], [number + 1]);
+        producer
+    }
+
+    fn named(&self, name: &str) -> Result<TickProducer, ClientError> {
+        let opening = self.client.named_producer(name, Default::default(), Default::default());
+        self.runtime.block_on(opening)
+    }
+}
+
+fn one_shard_each(nodes: usize) -> Site {
+    Site::small(nodes).with_config("shards = 1\n")
+}
+
+/// A node with the identities `one` and `two`, which are producers.
+fn firm() -> Site {
+    let mut site = one_shard_each(1);
+    protect(&mut site);
+    add(&site, "one", "producer");
+    add(&site, "two", "producer");
+    site.started()
+}
+
+#[track_caller]
+fn assert_stored(site: &mut Site, ticks: u64) {
+    site.wait_calm();
+    assert_eq!(site.summary(0).expect("a summary")["total_ticks"], ticks);
+}
+
+#[test]
+fn closed_producers_make_room_for_others() {
+    let mut site = one_shard_each(1).started();
+    for shared_memory in [true, false] {
+        let desk = Desk::new(ClientOptions { shared_memory, ..options(&site, "") });
+        (0..PLACES + 100).for_each(|number| drop(desk.write(number)));
+    }
+    assert_stored(&mut site, 2 * (PLACES + 100));
+}
+
+#[test]
+fn producer_that_stays_keeps_its_numbers_while_thousands_close_and_copies_move() {
+    const WRITES: u64 = 4 * PLACES;
+    let mut site = one_shard_each(3).started();
+    let desk = Desk::new(options(&site, ""));
+    let mut staying = desk.producer();
+    let mut send_to_all = |time| {
+        for symbol in &desk.symbols {
+            staying.ingest_wait(&trade(*symbol, time), LONG).expect("room");
+        }
+        let account = staying.flush(LONG);
+        assert_eq!(account.settled, account.accepted, "{account:?}");
+    };
+    send_to_all(1);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for copies in ["3", "2", "3"] {
+                site.run(0, &["copies", copies]).code(0);
+                site.wait_calm();
+            }
+        });
+        (0..WRITES).for_each(|number| drop(desk.write(number)));
+    });
+    site.end([2], Signal::KILL);
+    site.start([2]);
+    send_to_all(2);
+    assert_stored(&mut site, WRITES + 2 * desk.symbols.len() as u64);
+}
+
+#[test]
+fn identity_without_a_place_waits_and_shows_in_status_while_others_write() {
+    let mut site = firm();
+    let [one, two] = ["one", "two"].map(|name| Desk::new(options(&site, name)));
+    let last = one.write(0);
+    (1..PLACES / 2)
+        .for_each(|number| abandon(one.write(number), one.symbols[number as usize % 32]));
+
+    let mut waiting = one.producer();
+    waiting.ingest(&trade(one.symbols[0], 1)).expect("room");
+    let problem = eventually("the status names the producer", SOON, || {
+        assert_eq!(waiting.wait(Duration::from_millis(100)), 0);
+        site.status(0).map(|status| status["problem"].clone()).filter(|it| !it.is_null())
+    });
+    assert_eq!(problem["kind"], "waiting_producers");
+    drop(two.write(0));
+
+    drop(last);
+    send(&mut waiting, one.symbols[0], []);
+    site.until("no problem", |site| site.status(0).filter(|status| status["problem"].is_null()));
+    assert_stored(&mut site, PLACES / 2 + 2);
+}
+
+#[test]
+fn identity_gets_half_of_the_names_and_an_operator_hands_one_over() {
+    let site = firm();
+    let [one, two] = ["one", "two"].map(|name| Desk::new(options(&site, name)));
+    let mut first = one.named("itch").expect("a name");
+    first.mark(7).expect("a mark");
+    first.commit(LONG).expect("a commit");
+    for number in 1..PRODUCER_NAMES_MAX / 2 {
+        one.named(&number.to_string()).expect("a name");
+    }
+    let refused = one.named("more").err();
+    assert!(matches!(refused, Some(ClientError::Refused { reason: Refusal::LimitReached, .. })));
+    two.named("more").expect("a name");
+
+    assert!(matches!(two.named("itch"), Err(ClientError::Denied(_))));
+    let taken = two.runtime.block_on(two.client.hand_over_producer("itch", "two"));
+    assert!(matches!(taken, Err(ClientError::Denied(_))), "{taken:?}");
+    site.run(0, &["producers", "--hand-over", "itch", "--identity", "two"]).code(0);
+    assert_eq!(two.named("itch").expect("its name now").position(), 7);
+    assert!(matches!(one.named("itch"), Err(ClientError::Denied(_))));
+    let listed = site.run(0, &["producers"]).code(0).stdout;
+    assert!(listed.contains("itch: position 7, of identity two\n"), "{listed}");
+}
+
+/// A folder with a file for each day. The file of day `n` has `1 + n % 3` trades.
+fn daily_files(site: &Site, days: u64) -> PathBuf {
+    let folder = site.path().join("days");
+    std::fs::create_dir(&folder).expect("a folder");
+    for day in 0..days {
+        let mut text = String::from("ts_ns,symbol,kind,price,size\n");
+        for row in 0..=day % 3 {
+            let time_s = 1_000_000_000 + day * 86_400 + row;
+            writeln!(text, "{time_s}000000000,ES,trade,{},1", 4_000 + day).expect("a text");
+        }
+        std::fs::write(folder.join(format!("{day:05}.csv")), text).expect("a file");
+    }
+    folder
+}
+
+#[track_caller]
+fn assert_fed_once(days: u64) {
+    let mut site = one_shard_each(1).started();
+    let folder = daily_files(&site, days);
+    for _ in 0..2 {
+        site.feed(&folder).wait(20 * LONG).code(0);
+        assert_stored(&mut site, (0..days).map(|day| 1 + day % 3).sum());
+    }
+}
+
+#[test]
+fn folder_with_more_files_than_places_is_stored_once() {
+    assert_fed_once(PLACES + 50);
+}
+
+#[test]
+fn folder_with_more_files_than_positions_is_stored_once() {
+    assert_fed_once(FEED_POSITIONS_MAX as u64 + 50);
+}
