@@ -244,6 +244,26 @@ fn syncs_at_the_same_time_all_report_a_loss() {
 }
 
 #[test]
+fn syncs_do_not_hold_up_the_stop_of_a_node() {
+    let mut site = Site::small(3).started();
+    let program = Program::new(&site);
+    for node in site.all() {
+        let asked = program.client.at(&site.nodes[node].address).within(LONG);
+        // The node refuses these once it stops, so their results say nothing.
+        let syncing = Vec::from_iter((0..8).map(|_| {
+            let asked = asked.clone();
+            program.runtime.spawn(async move { while asked.sync().await.is_ok() {} })
+        }));
+        site.end([node], Signal::TERM);
+        syncing.iter().for_each(|task| task.abort());
+        let log = site.nodes[node].log();
+        assert!(!log.contains("drain timeout"), "{log}");
+        site.start([node]);
+        site.wait_calm();
+    }
+}
+
+#[test]
 fn sync_fails_at_a_cluster_that_was_founded_again() {
     let mut site = Site::small(1).started();
     let program = Program::new(&site);

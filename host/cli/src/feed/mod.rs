@@ -22,7 +22,7 @@ use zepto_console::secret::SecretArgs;
 use zepto_console::signal::Signals;
 use zepto_feed::Options;
 use zepto_load::inputs::Input;
-use zepto_load::pump::Gauges;
+use zepto_load::pump::{Gauges, PumpError};
 use zepto_load::route::Choices;
 
 mod preview;
@@ -195,7 +195,11 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
             (_, 1) => format!("{}\n", sent.sentence()),
             _ => format!("{}: {}\n", sent.name, sent.sentence()),
         })?;
-        sent.check(&client).await.map_err(of_feed)?;
+        // The error about a malformed file names it already.
+        let lacks_name = count > 1 && !matches!(sent.pumped.end, Err(PumpError::Feed(_)));
+        let named =
+            |failure: Failure| if lacks_name { failure.during(&sent.name) } else { failure };
+        sent.check(&client).await.map_err(named).map_err(of_feed)?;
         done += bytes;
     }
     Ok(())

@@ -25,6 +25,7 @@ pub(crate) use lanes::{Permit, Use, guard_receiver, guard_sender, is_crowding};
 
 use crate::config::Config;
 use crate::context::Joined;
+use crate::service::refusal::refused;
 use crate::start_error::StartError;
 use arc_swap::ArcSwap;
 use audit::Audit;
@@ -39,10 +40,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};
+use zepto_core::Refusal;
 use zepto_core::lock::Lock;
 use zepto_protocol::message::{Restriction, Role, Whoami};
 use zepto_rpc::secure::{Certificates, Key};
-use zepto_rpc::{ClusterSecret, KeyId};
+use zepto_rpc::{ClusterSecret, HandlerError, KeyId};
 use zepto_shard::ShardCommand;
 
 /// Time between two reads of the files, and between two checks of the logins.
@@ -112,6 +114,21 @@ fn read(path: &Path, known: &Directory) -> Result<Option<Directory>, AccessError
     let changed = |text| (known.text.as_ref() != Some(&text)).then(|| Directory::parse(text));
     text.and_then(|text| changed(text).transpose())
         .map_err(|source| AccessError::File { path: path.into(), source })
+}
+
+/// Refuses the name of an identity that the access file lacks, as after a typing error.
+pub(crate) async fn check_known(
+    access: Option<&Arc<Access>>,
+    name: &str,
+) -> Result<(), HandlerError> {
+    if let Some(access) = access {
+        access.reload().await;
+        if access.directory.load().file.identities.contains_key(name) {
+            return Ok(());
+        }
+    }
+    let why = format!("there is no identity {name:?}; add it with `zepto-host access add` first");
+    Err(refused(Refusal::Malformed, &why))
 }
 
 /// The identity of every client at a node that checks no roles.

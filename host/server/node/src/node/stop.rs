@@ -79,6 +79,9 @@ pub(super) async fn run(node: Node, interrupt: BoxFuture<'static, ()>) -> StopRe
         member.persist(&storage, abandoned.as_mut(), patience).await;
         left = member.leave().await;
     }
+    if service.has_left.set(()).is_err() {
+        tracing::warn!("the node has stopped twice");
+    }
     let drain = finish_requests(&service.local, server, patience).await;
     end_threads(tasks, &storage).await;
 

@@ -33,10 +33,12 @@ use crate::shards::retention;
 use crate::snapshots::Snapshots;
 use crate::storage::Storage;
 use crate::transport::{IncomingLanes, LaneKind};
+use core::time::Duration;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
-use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::sync::{Notify, SetOnce};
+use tokio::time::{Instant, sleep};
+use zepto_cluster::topology::writers::WriterStep;
 use zepto_control::ControlLog;
 use zepto_core::limits::CHANGES_MAX;
 use zepto_core::version::Version;
@@ -48,6 +50,9 @@ use zepto_rpc::{
     Admission, Handler, HandlerError, Hello, HelloRefusal, Identity, KeyId, LaneSink, OfferedLane,
     PeerInfo, Welcome,
 };
+
+/// Time for a sync to end after its node has left the cluster.
+const LAST_SYNC_WITHIN: Duration = Duration::from_secs(1);
 
 /// The parts of a node that exist once it is a member.
 pub(crate) struct Parts {
@@ -70,6 +75,8 @@ pub(crate) struct Service {
     pub deployer: OnceLock<Arc<Deployer>>,
     /// Set once the node is a member.
     pub parts: OnceLock<Parts>,
+    /// Set once a stopping node has left the cluster, so that its log gets no further entries.
+    pub has_left: SetOnce<()>,
     placements: PlacementAnswers,
 }
 
@@ -83,6 +90,7 @@ impl Service {
             joining: Joining::default(),
             deployer: OnceLock::new(),
             parts: OnceLock::new(),
+            has_left: SetOnce::new(),
             placements: PlacementAnswers::default(),
         }
     }
@@ -111,6 +119,29 @@ impl Service {
     /// Identifies a peer like [`Self::caller`], and checks that it may open the lane.
     fn opener(&self, peer: &PeerInfo, lane: &LaneKind) -> Result<Option<Caller>, Rejection> {
         self.caller(peer)?.map(|caller| caller.check_lane(lane).map(|()| caller)).transpose()
+    }
+
+    /// As [`Self::answer`], but sends a sync to another node once this one has left. It would wait
+    /// for the log until its deadline, and hold up both its caller and the stop.
+    async fn answer_unless_left(
+        &self,
+        request: Request,
+        caller: Option<&Caller>,
+        deadline: Instant,
+    ) -> Result<Vec<u8>, HandlerError> {
+        let is_sync = matches!(
+            request,
+            Request::Sync | Request::SyncNode { .. } | Request::Writer(_, WriterStep::Keep { .. })
+        );
+        let has_left = async {
+            self.has_left.wait().await;
+            sleep(LAST_SYNC_WITHIN).await;
+        };
+        tokio::select! {
+            biased;
+            answer = self.answer(request, caller, deadline) => answer,
+            () = has_left, if is_sync => Err(refused(Refusal::Draining, "the node is stopping")),
+        }
     }
 
     /// The encoded answer to a request that its caller may send.
@@ -219,6 +250,9 @@ impl Service {
                 feeds::keep(joined()?, peers, position, deadline).await?
             }
             Request::Writer(holder, step) => {
+                if let WriterStep::HandOver { identity } = &step {
+                    access::check_known(local.access.as_ref(), identity).await?;
+                }
                 feeds::step(joined()?, peers, holder, step, deadline).await?
             }
             Request::Sync => {
@@ -379,7 +413,7 @@ impl Handler for Service {
     ) -> Result<Vec<u8>, HandlerError> {
         let request = message::decode(&request).map_err(malformed)?;
         let caller = self.caller(&peer)?;
-        let answer = |request| self.answer(request, caller.as_ref(), deadline);
+        let answer = |request| self.answer_unless_left(request, caller.as_ref(), deadline);
         match &caller {
             Some(caller) => caller.call(request, deadline, answer).await,
             None => answer(request).await,
