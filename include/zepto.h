@@ -1329,9 +1329,9 @@ zepto_status zepto_producer_open_named(const struct zepto_client *client,
 
 // As `zepto_producer_open_named`, for a source whose positions start again, such as an exchange on
 // each trading day. `session` rises with each new start, as the date 20270104 does. In a later
-// session than the name has, the position is 0 and all ticks are new. That ends the earlier session
-// for good, so send all of it first. An earlier session is refused. A name without sessions is in
-// session 0. Since 1.17. [any thread] [not callback-safe]
+// session than the name has, the position is 0 and all ticks are new. That ends the earlier
+// session for good, so send all of it first. An earlier session is refused. A name without
+// sessions is in session 0. Since 1.17. [any thread] [not callback-safe]
 //
 // Requirements:
 // Same as `zepto_producer_open_named`.

@@ -12,6 +12,7 @@ use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCER_NAMES_MAX, PRODUCERS_PER_S
 use zepto_tests::harness::{LONG, SOON, Site, eventually};
 
 const PLACES: u64 = PRODUCERS_PER_SHARD_MAX as u64;
+const SYMBOLS: u64 = 32;
 
 /// A client of one identity, and the ids of its symbols.
 struct Desk {
@@ -24,7 +25,7 @@ impl Desk {
     fn new(options: ClientOptions) -> Self {
         let (runtime, client) = connect(options);
         wait_newest(&runtime, &client);
-        let names = Vec::from_iter((0..32).map(|number| format!("S{number}")));
+        let names = Vec::from_iter((0..SYMBOLS).map(|number| format!("S{number}")));
         let symbols = runtime.block_on(client.intern(&names, SOON)).expect("ids");
         Self { client, symbols, runtime }
     }
@@ -38,6 +39,16 @@ impl Desk {
         let mut producer = self.producer();
         send(&mut producer, self.symbols[number as usize % self.symbols.len()], [number + 1]);
         producer
+    }
+
+    /// Sends a tick of each symbol, and so to every owner.
+    #[track_caller]
+    fn write_to_all(&self, producer: &mut TickProducer, time: u64) {
+        for symbol in &self.symbols {
+            producer.ingest_wait(&trade(*symbol, time), LONG).expect("room");
+        }
+        let account = producer.flush(LONG);
+        assert_eq!(account.settled, account.accepted, "{account:?}");
     }
 
     fn named(&self, name: &str) -> Result<TickProducer, ClientError> {
@@ -65,30 +76,24 @@ fn assert_stored(site: &mut Site, ticks: u64) {
     assert_eq!(site.summary(0).expect("a summary")["total_ticks"], ticks);
 }
 
+/// Each node owns some partitions and replicates the others, so it knows each producer twice.
 #[test]
 fn closed_producers_make_room_for_others() {
-    let mut site = one_shard_each(1).started();
+    let mut site = one_shard_each(2).started();
     for shared_memory in [true, false] {
         let desk = Desk::new(ClientOptions { shared_memory, ..options(&site, "") });
-        (0..PLACES + 100).for_each(|number| drop(desk.write(number)));
+        (0..PLACES + 100).for_each(|time| desk.write_to_all(&mut desk.producer(), time + 1));
     }
-    assert_stored(&mut site, 2 * (PLACES + 100));
+    assert_stored(&mut site, 2 * (PLACES + 100) * SYMBOLS);
 }
 
 #[test]
 fn producer_that_stays_keeps_its_numbers_while_thousands_close_and_copies_move() {
-    const WRITES: u64 = 4 * PLACES;
+    const WRITES: u64 = 2 * PLACES;
     let mut site = one_shard_each(3).started();
     let desk = Desk::new(options(&site, ""));
     let mut staying = desk.producer();
-    let mut send_to_all = |time| {
-        for symbol in &desk.symbols {
-            staying.ingest_wait(&trade(*symbol, time), LONG).expect("room");
-        }
-        let account = staying.flush(LONG);
-        assert_eq!(account.settled, account.accepted, "{account:?}");
-    };
-    send_to_all(1);
+    desk.write_to_all(&mut staying, 1);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for copies in ["3", "2", "3"] {
@@ -96,12 +101,12 @@ fn producer_that_stays_keeps_its_numbers_while_thousands_close_and_copies_move()
                 site.wait_calm();
             }
         });
-        (0..WRITES).for_each(|number| drop(desk.write(number)));
+        (0..WRITES).for_each(|time| desk.write_to_all(&mut desk.producer(), time + 1));
     });
     site.end([2], Signal::KILL);
     site.start([2]);
-    send_to_all(2);
-    assert_stored(&mut site, WRITES + 2 * desk.symbols.len() as u64);
+    desk.write_to_all(&mut staying, 2);
+    assert_stored(&mut site, (WRITES + 2) * SYMBOLS);
 }
 
 #[test]
@@ -144,7 +149,9 @@ fn identity_gets_half_of_the_names_and_an_operator_hands_one_over() {
     assert!(matches!(two.named("itch"), Err(ClientError::Denied(_))));
     let taken = two.runtime.block_on(two.client.hand_over_producer("itch", "two"));
     assert!(matches!(taken, Err(ClientError::Denied(_))), "{taken:?}");
-    site.run(0, &["producers", "--hand-over", "itch", "--identity", "two"]).code(0);
+    let hand_over = |to| site.run(0, &["producers", "--hand-over", "itch", "--identity", to]);
+    hand_over("tow").code(1).reports(&["no identity \"tow\""]);
+    hand_over("two").code(0);
     assert_eq!(two.named("itch").expect("its name now").position(), 7);
     assert!(matches!(one.named("itch"), Err(ClientError::Denied(_))));
     let listed = site.run(0, &["producers"]).code(0).stdout;

@@ -343,6 +343,7 @@ def test_small_writes_share_one_producer(db):
     def control_records():
         return sum(it["slots_taken"] - it["appended"] for it in db.status()["shards"])
 
+    before = control_records()
     write(range(1100))
     assert len(db.ticks("A").to_pandas()) == 1100
-    assert control_records() < 100
+    assert control_records() - before < 100

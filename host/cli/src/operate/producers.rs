@@ -9,13 +9,15 @@ use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 
 const WHAT: &str = "producers";
 
-/// Show the named producers and how far each got in its source, or forget or hand over one
+/// Show the named producers, or forget or hand over one
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
   zepto-host producers --at localhost:9000
   zepto-host producers --forget itch-2026-03-02      its source will never be sent again
   zepto-host producers --hand-over itch --identity equities
+
+A position tells how far a producer has got in its source.
 
 The ticks of a forgotten producer stay. If it runs, its next ticks are refused. A new producer
 with the name begins at position 0, and all its ticks count as new.

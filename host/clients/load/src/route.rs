@@ -37,8 +37,8 @@ pub struct Choices {
     /// since it was fed is then refused. An input whose position the cluster may have dropped is
     /// compared with the stored ticks.
     pub is_once: bool,
-    /// Whether there are more inputs than the cluster keeps positions. A repeated command then finds
-    /// none of them, so each input without a position is looked for among the stored ticks.
+    /// Whether there are more inputs than the cluster keeps positions. A repeated command then
+    /// finds none of them, so each input without a position is looked for among the stored ticks.
     pub outnumbers_positions: bool,
     /// The number of the next input's first row.
     pub first_row: u64,

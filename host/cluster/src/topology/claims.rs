@@ -22,17 +22,17 @@ impl Claims {
         self.0.get(&id).map(|(_, identity)| identity.as_str())
     }
 
-    /// Gives an id to an identity, whoever had it.
+    /// Gives an id to an identity, also if another one has it.
     pub(super) fn assign(&mut self, now: Epoch, id: ProducerId, to: &str) -> Result<(), Refused> {
         check_name(to)?;
         self.0.insert(id, (now, to.into()));
         Ok(())
     }
 
-    /// Gives the id `heir` to the identity that has `id`, if any.
-    pub(super) fn inherit(&mut self, id: ProducerId, heir: ProducerId) {
+    /// Gives the id `successor` to the identity that has `id`, if any.
+    pub(super) fn inherit(&mut self, id: ProducerId, successor: ProducerId) {
         if let Some(claim) = self.0.get(&id).cloned() {
-            self.0.insert(heir, claim);
+            self.0.insert(successor, claim);
         }
     }
 }

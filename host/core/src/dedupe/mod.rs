@@ -90,7 +90,7 @@ impl Sequences {
     /// Notes that a lane introduced the producer. Lanes are numbered in the order of opening. Slots
     /// that still arrive over an older lane, which the producer has given up, no longer count, not
     /// even an introduction. A lane with a later token is newer than all others.
-    pub fn begin_session(&mut self, token: Epoch, lane: u32) {
+    pub fn adopt_lane(&mut self, token: Epoch, lane: u32) {
         (self.token, self.lane) = (self.token, self.lane).max((token, lane));
     }
 

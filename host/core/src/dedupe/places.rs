@@ -6,7 +6,7 @@
 //! |---|---|
 //! | has a lane here, its own or that of an owner | yes |
 //! | has a name | always |
-//! | has lost a lane without closing | for [`Producers::IDLE`], in which it reconnects or fails over |
+//! | has lost a lane without closing | for [`Producers::IDLE`], in which it may return |
 //! | has closed, or is only known from the journal | until a newcomer needs it |
 //!
 //! Closing gives up only the claim of the lane that says so. Example: a feed closes, and a second
@@ -35,7 +35,7 @@ pub(super) struct Usage {
     lanes: u32,
     /// Until then, the producer may return after a lane that ended without closing.
     awaited_until: Nanos,
-    /// Whether its last lane has closed it.
+    /// Whether the lane that let it go last has closed it.
     has_closed: bool,
     /// Whether the place has not been used since the journal was read.
     is_replayed: bool,
@@ -44,9 +44,9 @@ pub(super) struct Usage {
 /// From where a shard knows a producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
-    /// From an owner or from the journal.
+    /// Only from an owner or from the journal, or it has closed its own lane.
     Copied,
-    /// It has sent to this shard itself, perhaps as an identity that has only a share of the places.
+    /// It sends to this shard itself, perhaps as an identity that has only a share of the places.
     Direct(Option<IdentityKey>),
 }
 
@@ -148,6 +148,7 @@ impl Producers {
         let index = self.bind_within(self.max.max(self.capacity / 2), producer, now)?;
         if let Some(usage) = self.usage_mut(index) {
             usage.source = Source::Direct(identity);
+            usage.has_closed = false;
         }
         Ok(index)
     }
@@ -224,8 +225,17 @@ impl Producers {
         }
     }
 
-    /// Unbinds a producer from a lane whose ticks it will not send again.
+    /// Unbinds a producer from its own lane, whose ticks it will not send again. It no longer
+    /// counts against the limit of [`Self::bind`], although lanes of owners may still know it.
     pub fn close(&mut self, index: u32, now: Nanos) {
+        self.close_replicated(index, now);
+        if let Some(usage) = self.usage_mut(index) {
+            usage.source = Source::Copied;
+        }
+    }
+
+    /// Unbinds a producer from the lane of an owner that expects none of its ticks again.
+    pub fn close_replicated(&mut self, index: u32, now: Nanos) {
         if let Some(usage) = self.usage_mut(index) {
             usage.see(now);
             usage.lanes = usage.lanes.saturating_sub(1);
@@ -233,10 +243,16 @@ impl Producers {
         }
     }
 
-    /// Whether a producer has closed, and no other lane claims its place.
-    pub fn has_closed(&self, index: u32, now: Nanos) -> bool {
-        let known = self.slots.get(index as usize).and_then(Option::as_ref);
-        known.is_some_and(|one| one.usage.has_closed && one.usage.is_idle(now))
+    /// Whether a producer without a lane of its own may still send this shard a tick again, so that
+    /// its replicas have to remember it.
+    ///
+    /// One that has closed is not expected, even while the lane of another owner knows it. Two
+    /// shards that replicate each other would otherwise each wait for the other to let it go.
+    pub fn is_expected(&self, producer: ProducerId, now: Nanos) -> bool {
+        let known = self.index_of(producer).and_then(|index| self.slots[index as usize].as_ref());
+        known.is_some_and(|Sequences { usage, .. }| {
+            now < usage.awaited_until || usage.lanes > 0 && !usage.has_closed
+        })
     }
 
     fn usage_mut(&mut self, index: u32) -> Option<&mut Usage> {
@@ -389,9 +405,19 @@ mod tests {
         let index = producers.bind_replicated(ProducerId(1), NOW).unwrap();
         producers.bind_replicated(ProducerId(1), NOW).unwrap();
         producers.unbind(index, NOW);
-        producers.close(index, NOW);
-        assert!(!producers.has_closed(index, NOW));
+        producers.close_replicated(index, NOW);
+        assert!(producers.is_expected(ProducerId(1), NOW));
         assert_eq!(producers.bind(ProducerId(2), NOW), Err(Refusal::LimitReached));
+    }
+
+    #[test]
+    fn closed_producer_is_over_although_another_owner_still_knows_it() {
+        let mut producers = Producers::new(1);
+        producers.widen(REMEMBERED_PRODUCERS_MAX);
+        producers.bind_replicated(ProducerId(1), NOW).unwrap();
+        come_and_close(&mut producers, 1);
+        assert!(!producers.is_expected(ProducerId(1), NOW));
+        assert!(producers.bind(ProducerId(2), NOW).is_ok());
     }
 
     #[test]

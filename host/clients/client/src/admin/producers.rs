@@ -20,8 +20,8 @@ impl Report {
         let text = (!waiting.is_empty()).then(|| {
             format!(
                 "producers wait for a place ({waiting}): a shard takes {}, and half as many of one \
-                 identity; one that ends with unacknowledged ticks keeps its place for ten \
-                 minutes, so flush and free producers, or reuse them",
+                 identity; one that crashes, or ends with unacknowledged ticks, keeps its place \
+                 for ten minutes; flush and free producers, or reuse them",
                 text::count(PRODUCERS_PER_SHARD_MAX as u64)
             )
         });

@@ -162,7 +162,7 @@ impl Client {
         self.step_name(name, WriterStep::HandOver { identity: identity.into() }).await
     }
 
-    /// Carries out a step for whoever holds a name. Returns whether anybody did.
+    /// Carries out a step for the holder of a name. Returns whether there was one.
     async fn step_name(&self, name: &str, step: WriterStep) -> Result<bool, ClientError> {
         let scope = Scope::Name(name.into());
         let until = Instant::now() + self.timeout;

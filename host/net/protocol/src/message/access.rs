@@ -171,7 +171,8 @@ impl Request {
             | Self::Gaps { .. }
             // For a reader, `Intern` only looks names up, and issues no ids.
             | Self::Intern { .. } => Role::Reader,
-            Self::Writer(_, WriterStep::Take { scope: Scope::Lease(None), .. } | WriterStep::HandOver { .. }) => Role::Operator,
+            Self::Writer(_, WriterStep::Take { scope: Scope::Lease(None), .. })
+            | Self::Writer(_, WriterStep::HandOver { .. }) => Role::Operator,
             Self::FeedPositions
             | Self::KeepFeedPosition(_)
             | Self::Sync

@@ -48,13 +48,13 @@ pub(super) enum Stop {
         "retention needs the memory that the snapshot holds; raise --memory, or lower [retention]"
     )]
     Memory,
-    #[error("{base}: its disk has less than {mib} MiB left{}; {FREE_SPACE}", ticks_left_clause(*ticks))]
+    #[error("{base}: its disk has less than {mib} MiB left{}; {FREE_SPACE}", shortfall(*ticks))]
     Space { base: PathBuf, mib: u64, ticks: u64 },
     #[error("{0}")]
     WriterFailed(String),
 }
 
-fn ticks_left_clause(ticks: u64) -> String {
+fn shortfall(ticks: u64) -> String {
     if ticks > 0 { format!(", too little for {ticks} more ticks") } else { String::new() }
 }
 

@@ -82,7 +82,7 @@ impl<X: Transport> IngestLane<X> {
         };
         self.next_search = None;
         if let Some(sequences) = ledger.producers_mut().get_mut(place) {
-            sequences.begin_session(self.token.unwrap_or_default(), self.number);
+            sequences.adopt_lane(self.token.unwrap_or_default(), self.number);
         }
         self.bound[index] = Some(Bound { index: place, lane: self.number });
         if let Some(view) = ledger.view().cloned() {

@@ -143,7 +143,7 @@ mod tests {
         let place = ledger.producers.bind_replicated(ProducerId(7), Nanos(0)).unwrap();
         step(&mut ledger, |copy| copy.begin_fill(&lane(1), fill_below(1))).unwrap();
         step(&mut ledger, |copy| copy.accepted(1, Some(place), 5)).unwrap();
-        ledger.producers.close(place, Nanos(0));
+        ledger.producers.close_replicated(place, Nanos(0));
         assert_eq!(ledger.producers.bind_replicated(ProducerId(8), Nanos(0)), Ok(place));
         step(&mut ledger, |copy| copy.end_fill(1, 0)).unwrap();
         assert_eq!(ledger.producers.last_of(ProducerId(8), P), 0);

@@ -33,7 +33,7 @@ impl Ledger {
     /// Refuses the ticks of a producer in all its lanes.
     fn silence(&mut self, producer: ProducerId) {
         let known = self.producers.index_of(producer).and_then(|at| self.producers.get_mut(at));
-        known.into_iter().for_each(|known| known.begin_session(Epoch(u64::MAX), u32::MAX));
+        known.into_iter().for_each(|known| known.adopt_lane(Epoch(u64::MAX), u32::MAX));
     }
 
     /// Raises a feed's last tick number in each owned partition to the number restored from

@@ -339,7 +339,7 @@ impl<X: Transport> ReceiveLane<X> {
             }
             Control::CloseProducer { index, .. } => {
                 if let Some(closed) = self.take_producer(index) {
-                    ledger.producers_mut().close(closed, now);
+                    ledger.producers_mut().close_replicated(closed, now);
                 }
                 Step::Done
             }
@@ -404,7 +404,7 @@ impl<X: Transport> ReceiveLane<X> {
         match self.take_producer(index) {
             Some(old) if producer == NO_PRODUCER => ledger.producers_mut().unbind(old, now),
             // An owner gives an index to another producer only when it has forgotten the old one.
-            Some(old) => ledger.producers_mut().close(old, now),
+            Some(old) => ledger.producers_mut().close_replicated(old, now),
             None => {}
         }
         if producer == NO_PRODUCER {

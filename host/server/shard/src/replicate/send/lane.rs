@@ -277,25 +277,24 @@ impl<T: Transport> SendLane<T> {
     }
 
     /// Frees the indexes of inactive producers, as far as there is room. The replica cannot forget
-    /// a producer while a lane knows it. Nothing is freed while a backfill is being sent, because
-    /// the replica adopts that copy's sequences only at its end.
+    /// a producer while a lane knows it. While a backfill is being sent, only producers that will
+    /// not return are freed, because the replica adopts that copy's sequences only at its end.
     pub fn keep_producers(&mut self, active: &[bool], producers: &Producers, now: Nanos) {
-        if self.backfill.has_unsent() {
-            return;
-        }
+        let is_filling = self.backfill.has_unsent();
         let before = self.head();
         for index in (0..self.producers.len() as u32).filter(|index| !active[*index as usize]) {
             let known = self.producers[index as usize];
             if known == NO_PRODUCER || !self.has_slot() {
                 continue;
             }
-            self.producers[index as usize] = NO_PRODUCER;
-            let is_forgotten = producers.index_of(known) != Some(index);
-            let record = if is_forgotten || producers.has_closed(index, now) {
+            let record = if !producers.is_expected(known, now) {
                 Control::CloseProducer { index, producer: NO_PRODUCER }
+            } else if is_filling {
+                continue;
             } else {
                 Control::BindProducer { index, producer: NO_PRODUCER }
             };
+            self.producers[index as usize] = NO_PRODUCER;
             self.push(&record.slot());
         }
         if self.head() > before {
