@@ -249,11 +249,19 @@ fn syncs_do_not_hold_up_the_stop_of_a_node() {
     let program = Program::new(&site);
     for node in site.all() {
         let asked = program.client.at(&site.nodes[node].address).within(LONG);
-        // The node refuses these once it stops, so their results say nothing.
-        let syncing = Vec::from_iter((0..8).map(|_| {
-            let asked = asked.clone();
-            program.runtime.spawn(async move { while asked.sync().await.is_ok() {} })
-        }));
+        let other = program.client.at(&site.nodes[(node + 1) % 3].address);
+        // The log grows meanwhile, so a sync has entries to wait for. Calls fail during the stop.
+        let keep_busy = |asked: Client, other: Client| async move {
+            loop {
+                let position = other.new_feed(0, 1);
+                let answers = tokio::join!(asked.sync(), other.keep_feed_position(&position, SOON));
+                if !matches!(answers, (Ok(_), Ok(()))) {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+            }
+        };
+        let syncing =
+            [(); 8].map(|()| program.runtime.spawn(keep_busy(asked.clone(), other.clone())));
         site.end([node], Signal::TERM);
         syncing.iter().for_each(|task| task.abort());
         let log = site.nodes[node].log();
