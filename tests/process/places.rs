@@ -7,9 +7,12 @@ use rustix::process::Signal;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use tokio::runtime::Runtime;
-use zepto_client::{Client, ClientError, ClientOptions, ProducerOptions, Refusal, TickProducer};
+use zepto_client::sending::{Gauges, SendError, Sending};
+use zepto_client::{
+    Client, ClientError, ClientOptions, FeedPosition, ProducerOptions, Refusal, TickProducer,
+};
 use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCER_NAMES_MAX, PRODUCERS_PER_SHARD_MAX};
-use zepto_tests::harness::{LONG, SOON, Site, eventually};
+use zepto_tests::harness::{LONG, SOON, Site, eventually, pause};
 
 const PLACES: u64 = PRODUCERS_PER_SHARD_MAX as u64;
 const SYMBOLS: u64 = 32;
@@ -49,6 +52,20 @@ impl Desk {
         }
         let account = producer.flush(LONG);
         assert_eq!(account.settled, account.accepted, "{account:?}");
+    }
+
+    fn sender<'a>(&self, from: FeedPosition, gauges: &'a Gauges) -> Sending<'a> {
+        let options = ProducerOptions { feed: Some(from), ..ProducerOptions::default() };
+        Sending::new(self.client.producer(options), Some(from), (0, 0), gauges)
+    }
+
+    /// The sender of a file with one row. It has taken the row, but has not opened a lane yet.
+    fn begin_file<'a>(&self, from: FeedPosition, gauges: &'a Gauges) -> Sending<'a> {
+        let mut sending = self.sender(from, gauges);
+        sending.keep_position(1, 1);
+        sending.check_known().expect("a position");
+        sending.take(&trade(self.symbols[0], from.first_row)).expect("room");
+        sending
     }
 
     fn named(&self, name: &str) -> Result<TickProducer, ClientError> {
@@ -158,6 +175,33 @@ fn identity_gets_half_of_the_names_and_an_operator_hands_one_over() {
     assert!(listed.contains("itch: position 7, of identity two\n"), "{listed}");
 }
 
+/// As with Ctrl-Z, the same command in another terminal, and `fg`.
+#[test]
+fn feed_that_stood_still_stores_no_row_again_that_another_has_sent() {
+    let mut site = one_shard_each(1).started();
+    let desk = Desk::new(options(&site, ""));
+    let gauges = Gauges::default();
+    let [shared, own] = [1, 2].map(|first_row| desk.client.new_feed(0, first_row));
+    let [mut overtaken, mut unchecked, mut alone] =
+        [shared, shared, own].map(|from| desk.begin_file(from, &gauges));
+    let mut other = desk.begin_file(shared, &gauges);
+    other.settle(LONG).expect("an acknowledgement");
+    other.keep_position(1, 1);
+    drop(other);
+    (0..PLACES).for_each(|number| drop(desk.write(number)));
+    pause(Duration::from_secs(3));
+
+    assert!(matches!(overtaken.settle(LONG), Err(SendError::Replaced { .. })));
+    assert_eq!(overtaken.producer.never_sent(), 1);
+    assert!(matches!(unchecked.check_alone(), Err(SendError::Replaced { .. })));
+    let late = desk.sender(shared, &gauges).check_not_overtaken();
+    assert!(matches!(late, Err(SendError::Replaced { .. })), "{late:?}");
+    let kept = desk.runtime.block_on(desk.client.feed_positions(LONG)).expect("positions");
+    assert!(kept.iter().any(|it| it.first_row == 1 && it.rows == 1), "{kept:?}");
+    alone.settle(LONG).expect("an acknowledgement");
+    assert_stored(&mut site, PLACES + 2);
+}
+
 /// A folder with a file for each day. The file of day `n` has `1 + n % 3` trades.
 fn daily_files(site: &Site, days: u64) -> PathBuf {
     let folder = site.path().join("days");
@@ -186,6 +230,19 @@ fn assert_fed_once(days: u64) {
 #[test]
 fn folder_with_more_files_than_places_is_stored_once() {
     assert_fed_once(PLACES + 50);
+}
+
+#[test]
+fn folder_with_more_files_than_places_replaces_its_days() {
+    const DAYS: u64 = PLACES + 50;
+    let mut site = one_shard_each(1).started();
+    let folder = daily_files(&site, DAYS);
+    let last = folder.join(format!("{:05}.csv", DAYS - 1));
+    for file in [folder.join("00000.csv"), last.clone(), last] {
+        site.feed_with(&file, &["--again"]).wait(LONG).code(0);
+    }
+    site.feed_with(&folder, &["--overlap", "replace"]).wait(20 * LONG).code(0);
+    assert_stored(&mut site, (0..DAYS).map(|day| 1 + day % 3).sum());
 }
 
 #[test]

@@ -25,8 +25,8 @@ pub async fn explain_refusals(
         }
         Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::UnknownProducer) => {
             Err(Failure::Failed(format!(
-                "{text}; if over a thousand files or producers have begun within ten minutes, wait \
-                 that long and repeat the command"
+                "{text}; repeat the command; if a node runs 0.2.0 or earlier, and over a thousand \
+                 files or producers have begun, wait ten minutes first"
             )))
         }
         Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::Fenced) => {

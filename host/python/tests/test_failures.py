@@ -1,7 +1,9 @@
 """Nodes die, fill up and lose ticks, and the caller knows."""
 
+import itertools
 import pickle
 import subprocess
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -114,6 +116,30 @@ def test_calls_wait_for_a_silent_node_until_their_timeout(cluster):
             with pytest.raises(zepto_client.UnavailableError):
                 call()
     assert [it.exception() for it in waiting] == [None] * len(calls)
+
+
+@pytest.mark.filterwarnings("ignore:the frame was not checked")
+def test_small_writes_outlast_restarts_of_the_only_node(cluster):
+    cluster.start()
+    (node,) = cluster.nodes
+    db = zepto_client.connect(node.address, timeout=900)
+    numbers, is_over = itertools.count(1), threading.Event()
+
+    def write(once):
+        while not is_over.is_set():
+            db.write(one(price=[next(numbers)]), once=once)
+
+    with ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write, once) for once in (False, True) * 2]
+        try:
+            for _ in range(8):
+                time.sleep(0.5)
+                node.kill()
+                node.start()
+        finally:
+            is_over.set()
+    assert [it.exception() for it in writers] == [None] * len(writers)
+    assert sorted(db.ticks().to_polars()["price"]) == list(range(1, next(numbers)))
 
 
 @pytest.mark.filterwarnings("ignore:the frame was not checked")

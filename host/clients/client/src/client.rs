@@ -174,7 +174,9 @@ impl Client {
     }
 
     /// The same client, for calls that must outlast a restart of all nodes.
-    pub(crate) fn patient(&self) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn patient(&self) -> Self {
         Self { is_patient: true, ..self.clone() }
     }
 

@@ -103,6 +103,7 @@ pub(crate) async fn find(
     table: u16,
     again: bool,
 ) -> Result<Start, StartError> {
+    let client = &client.patient();
     let kept = client.feed_positions(POSITIONS_WITHIN).await.map_err(StartError::Positions)?;
     if options.direction.is_none() {
         let forward = crate::inputs::forward(options);

@@ -435,9 +435,8 @@ impl<'a> Survey<'a> {
                 break;
             }
             if let new @ [_, ..] = &feed.names()[reading.ids.len()..] {
-                reading
-                    .ids
-                    .extend(self.cluster.wait(self.cluster.client.intern(new, STALLED_AFTER))?);
+                let client = self.cluster.client.patient();
+                reading.ids.extend(self.cluster.wait(client.intern(new, STALLED_AFTER))?);
             }
             let names = Names { texts: feed.names(), ids: &reading.ids };
             let exchanges = feed.exchanges();

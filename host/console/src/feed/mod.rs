@@ -8,8 +8,9 @@ use std::path::PathBuf;
 use tokio::runtime::Handle;
 use zepto_client::blocking::Blocking;
 use zepto_client::lease::Lease;
-use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
+use zepto_client::{ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCERS_PER_SHARD_MAX};
+use zepto_core::version::Version;
 use zepto_feed::{Feed, FeedError, Flag};
 use zepto_load::inputs::{self, Input};
 use zepto_load::overlap::{Counts, Gate, Overlap, OverlapError, Replacement};
@@ -31,9 +32,9 @@ mod outcome;
 mod retention;
 mod spare;
 
-/// Each file has a producer, and a replacement must not run out of them half-way. Nodes of earlier
-/// releases keep the place of each for ten minutes.
-const REPLACING_FILES_MAX: usize = PRODUCERS_PER_SHARD_MAX / 2;
+/// The most files that replace together in a cluster of an earlier release. Its nodes keep the
+/// place of each file's producer for ten minutes, and a replacement must not run out half-way.
+const OLD_REPLACING_FILES_MAX: usize = PRODUCERS_PER_SHARD_MAX / 2;
 
 /// How inputs are read and sent.
 #[derive(Debug)]
@@ -78,12 +79,6 @@ impl Plan {
     /// The files that some paths stand for. The beginning of each is checked.
     pub fn inputs(&self, paths: &[PathBuf], say: &impl Fn(String)) -> Result<Vec<Input>, Failure> {
         let files = inputs::files(paths).map_err(unreadable)?;
-        if files.len() > REPLACING_FILES_MAX && self.choices.overlap == Overlap::Replace {
-            let why = format!(
-                "at most {REPLACING_FILES_MAX} files replace together; feed a part of them at a time"
-            );
-            return Err(Failure::Failed(why));
-        }
         let empty = |error| say(format!("{error}; going on with the other files"));
         inputs::check(files, &self.choices, empty).map_err(unreadable)
     }
@@ -221,6 +216,7 @@ impl Plan {
             Overlap::Skip | Overlap::Replace => self.acquire_lease(cluster, say)?,
         }
         if self.choices.overlap == Overlap::Replace && self.replacement.is_none() {
+            check_replacing_files(cluster, 1 + later.len())?;
             let all = [&input].into_iter().chain(later);
             self.replacement = Some(Replacement::by_inputs(cluster, all, &self.choices)?);
         }
@@ -230,7 +226,7 @@ impl Plan {
             self.acquire_lease(cluster, say)?;
             route.gate.begin_now(cluster);
         }
-        let open = || cluster.wait(self.producer(cluster.client, route.from));
+        let open = || self.producer(cluster, route.from);
         let producer = (!route.is_complete).then(open).transpose();
         Ok((route, if cluster.gauges.is_stopped() { None } else { producer? }))
     }
@@ -270,9 +266,9 @@ impl Plan {
         Ok(())
     }
 
-    async fn producer(
+    fn producer(
         &self,
-        client: &Client,
+        cluster @ Blocking { client, .. }: Blocking<'_>,
         feed: Option<FeedPosition>,
     ) -> Result<TickProducer, ClientError> {
         if feed.is_none()
@@ -283,14 +279,28 @@ impl Plan {
         }
         let level = match self.durability {
             // A row that is lost with its owner is never sent again, and no sync would notice it.
-            Durability::Memory if client.has_journal().await? => Durability::Replicated,
+            Durability::Memory if cluster.persist(|| client.has_journal())? => {
+                Durability::Replicated
+            }
             level => level,
         };
         let options = ProducerOptions { feed, ..Default::default() };
-        let mut producer = client.producer_for(level, options).await?;
+        let mut producer = cluster.persist(|| client.producer_for(level, options))?;
         self.lease.iter().for_each(|lease| lease.bind(&mut producer));
         Ok(producer)
     }
+}
+
+/// Fails if the cluster is too old for a replacement with so many files.
+fn check_replacing_files(cluster: Blocking<'_>, files: usize) -> Result<(), ClientError> {
+    let version = || cluster.client.allow_time_for(Version::CHECKS);
+    if files > OLD_REPLACING_FILES_MAX && cluster.persist(version)? < Version::CHECKS {
+        return Err(ClientError::Unsupported(format!(
+            "at most {OLD_REPLACING_FILES_MAX} files replace together until all nodes are \
+             upgraded; feed a part of them at a time"
+        )));
+    }
+    Ok(())
 }
 
 /// The failure of the input `name`, of which no row was sent.

@@ -247,13 +247,17 @@ impl Client {
     }
 
     /// Gives the cluster a moment to reach a version: it is raised shortly after the cluster is
-    /// founded, and after its last node is upgraded. An older cluster then refuses the request.
-    pub(crate) async fn allow_time_for(&self, version: Version) -> Result<(), ClientError> {
+    /// founded, and after its last node is upgraded. Returns the version that it has then.
+    #[doc(hidden)]
+    pub async fn allow_time_for(&self, version: Version) -> Result<Version, ClientError> {
         let until = Instant::now() + RAISED_WITHIN.min(self.timeout / 2);
-        while self.cluster_version().await? < version && Instant::now() < until {
+        loop {
+            let reached = self.cluster_version().await?;
+            if reached >= version || Instant::now() >= until {
+                return Ok(reached);
+            }
             tokio::time::sleep(TRY_PAUSES.first).await;
         }
-        Ok(())
     }
 
     /// The address of the leader of the control log, if the member knows one.

@@ -194,6 +194,11 @@ impl Client {
         self.repeat(until, || self.ask_any(request, each, until)).await
     }
 
+    /// Whether this handle takes an error for temporary.
+    pub(crate) fn may_pass(&self, error: &ClientError) -> bool {
+        error.is_transient() || self.is_patient && is_down(error)
+    }
+
     /// Repeats calls while their error may be temporary. No attempt begins after `until`.
     pub(crate) async fn repeat<T, F: Future<Output = Result<T, ClientError>>>(
         &self,
@@ -205,10 +210,7 @@ impl Client {
             let asked = calls().await;
             let left = until.saturating_duration_since(Instant::now());
             match asked {
-                Err(error)
-                    if (error.is_transient() || self.is_patient && is_down(&error))
-                        && left > TRY_PAUSES.first =>
-                {
+                Err(error) if self.may_pass(&error) && left > TRY_PAUSES.first => {
                     tracing::debug!(%error, "asking again");
                     tokio::time::sleep(TRY_PAUSES.pause(failures, random()).min(left / 2)).await;
                     failures += 1;

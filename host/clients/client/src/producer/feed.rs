@@ -142,6 +142,11 @@ impl<L: Lanes> Producer<L> {
         }
     }
 
+    /// Whether the cluster has kept any position of this producer.
+    pub(crate) fn has_kept_position(&self) -> bool {
+        self.feed.as_ref().is_some_and(|feed| feed.kept_rows.is_some())
+    }
+
     /// Whether the kept position covers all rows, so that no later producer sends one again.
     pub(super) fn is_feed_kept(&self) -> bool {
         let kept_rows = self.feed.as_ref().and_then(|feed| feed.kept_rows);

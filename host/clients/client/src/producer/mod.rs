@@ -20,7 +20,7 @@
 //!   continues under a new producer id, from one. So no number ever means two ticks.
 //! * *the producer ends*: it closes if every tick has its answer, and owners may forget it at once.
 //! * *a symbol id is newer than all that the producer knows*: see `unconfirmed`.
-//! * *the ticks are the rows of a feed*: see `feed`, and `marks` if the producer has a name.
+//! * *the ticks are the rows of a feed*: see `feed`, `pauses`, and for a named producer `marks`.
 //!
 //! One thread owns the producer. It never blocks and never reads a clock; the client adds
 //! deadlines.
@@ -35,6 +35,7 @@ pub mod lease;
 mod marks;
 pub(crate) mod named;
 mod parked;
+mod pauses;
 pub(crate) mod positions;
 mod refused;
 mod resend;
@@ -56,6 +57,7 @@ use core::time::Duration;
 use feed::Feed;
 use marks::Marks;
 use parked::{LanePosition, Parked, Waiting};
+use pauses::Pauses;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tickets::Tickets;
@@ -207,6 +209,8 @@ pub struct Producer<L: Lanes> {
     symbols_asked_at: Option<u64>,
     feed: Option<Feed>,
     marks: Option<Box<Marks>>,
+    /// Only for a feed whose caller checks it after each pause.
+    pauses: Option<Pauses>,
     /// The fencing token with which lanes begin.
     token: Option<Epoch>,
     /// Whether the caller would rather fail than wait for a partition, or go on after a loss.
@@ -245,6 +249,7 @@ impl<L: Lanes> Producer<L> {
             symbols_asked_at: None,
             feed: None,
             marks: None,
+            pauses: None,
             token: None,
             sends_whole_input: false,
             now: Nanos(0),
@@ -309,7 +314,7 @@ impl<L: Lanes> Producer<L> {
     /// Reads acknowledgements and refusals, installs a new view and new lanes, and sends waiting
     /// ticks. Returns how many ticks were settled, refused or sent. `now` is any monotonic clock.
     pub fn poll(&mut self, now: Nanos) -> u64 {
-        self.now = now;
+        self.advance_to(now);
         self.polls += 1;
         self.sort_backlog();
         if self.lanes.are_symbols_void() {
@@ -317,7 +322,9 @@ impl<L: Lanes> Producer<L> {
         }
         let mut work = self.install();
         let settled = self.account.settled;
-        work += self.take_lanes();
+        if self.unchecked_pauses().is_none() {
+            work += self.take_lanes();
+        }
         work += self.confirm_symbols();
         for index in 0..self.windows.len() {
             work += self.poll_lane(index);

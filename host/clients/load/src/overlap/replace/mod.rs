@@ -104,9 +104,8 @@ impl Planner {
             return Err(OverlapError::NoRowInTimes);
         }
         let stored = Stored { cluster, cut: &cut };
-        let mut receipts = Coverage::default();
-        self.outlines.iter().flat_map(Outline::receipts).for_each(|one| receipts.add(one));
-        let mut deleted = Coverage::default();
+        let receipts = Coverage::new(self.outlines.iter().flat_map(Outline::receipts).collect());
+        let mut deleted = Vec::new();
         let mut narrowed = Vec::new();
         for mut outline in self.outlines {
             let period = match &self.stated {
@@ -124,7 +123,7 @@ impl Planner {
                 narrowed.push(Narrowed { input: outline.input, times: period.times });
             }
         }
-        let deleted = Arc::new(deleted);
+        let deleted = Arc::new(Coverage::new(deleted));
         Ok(Replacement { cut, deleted, narrowed, positions: Vec::new(), rows_left: self.rows })
     }
 }

@@ -262,7 +262,7 @@ impl Outline {
     }
 
     /// Adds the deletions of a period.
-    pub fn cover(&self, period: &Period, deleted: &mut Coverage) -> Result<(), OverlapError> {
+    pub fn cover(&self, period: &Period, deleted: &mut Vec<Selection>) -> Result<(), OverlapError> {
         let (first_ns, last_ns) = period.times.clone().into_inner();
         // The orders of a snapshot must be stored after its clear, so they cannot stay without it.
         if let Some(order) = self.oldest_order.as_ref().filter(|order| order.time_ns < first_ns) {
@@ -279,13 +279,13 @@ impl Outline {
                 let mut from_ns = first_ns;
                 for to_ns in holes.range(first_ns..=last_ns).chain([&all.times.to_ns]) {
                     if from_ns < *to_ns {
-                        deleted.add(of(vec![name.clone()]).during(from_ns..*to_ns));
+                        deleted.push(of(vec![name.clone()]).during(from_ns..*to_ns));
                     }
                     from_ns = to_ns.saturating_add(1);
                 }
             }
             if !without_holes.is_empty() {
-                deleted.add(of(without_holes));
+                deleted.push(of(without_holes));
             }
         }
         Ok(())

@@ -8,7 +8,6 @@ use super::coverage::names_of;
 use super::stored::Stored;
 use crate::overlap::books::BookKinds;
 use crate::overlap::{OverlapError, grown};
-use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 use zepto_client::market::{BookKind, effective_ns};
 use zepto_client::scan::{ColumnSet, Selection, Symbols};
@@ -39,8 +38,9 @@ impl InputBooks {
 pub(super) struct Scope {
     /// By table.
     books: Vec<BTreeMap<String, BookKinds>>,
-    /// For each input: when its ticks take effect.
-    times: Vec<RangeInclusive<u64>>,
+    /// When the ticks of the inputs take effect: the last time of each span by its first one. No
+    /// two spans overlap.
+    times: BTreeMap<u64, u64>,
 }
 
 impl Scope {
@@ -51,7 +51,24 @@ impl Scope {
                 grown(&mut self.books, table).entry(name.clone()).or_default().merge(kinds);
             }
         }
-        self.times.extend(input.times.map(|(first_ns, last_ns)| first_ns..=last_ns));
+        if let Some((first_ns, last_ns)) = input.times {
+            self.add_times(first_ns, last_ns);
+        }
+    }
+
+    fn add_times(&mut self, mut first_ns: u64, mut last_ns: u64) {
+        while let Some((&from_ns, &to_ns)) = self.times.range(..=last_ns).next_back()
+            && to_ns >= first_ns
+        {
+            self.times.remove(&from_ns);
+            first_ns = first_ns.min(from_ns);
+            last_ns = last_ns.max(to_ns);
+        }
+        self.times.insert(first_ns, last_ns);
+    }
+
+    fn has_time(&self, time_ns: u64) -> bool {
+        self.times.range(..=time_ns).next_back().is_some_and(|(_, last_ns)| *last_ns >= time_ns)
     }
 
     /// Looks at the stored ticks that would be deleted.
@@ -71,14 +88,13 @@ impl Scope {
     }
 
     fn check_tick(&self, name: &str, stored: &Tick) -> Result<(), OverlapError> {
-        let has_time = |time_ns| self.times.iter().any(|times| times.contains(&time_ns));
         if BookKind::of(stored) == Some(BookKind::Levels)
             && self.kinds(stored.table, name).excludes(BookKind::Levels)
         {
             return Err(OverlapError::ReplacesLevels(name.into()));
         }
         // With the legacy rules, only the receive time may tell the day of a snapshot.
-        if has_time(effective_ns(stored)) || has_time(stored.receive_time_ns) {
+        if self.has_time(effective_ns(stored)) || self.has_time(stored.receive_time_ns) {
             Ok(())
         } else {
             Err(OverlapError::ReplacesOtherDay(name.into()))
