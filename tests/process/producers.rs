@@ -7,6 +7,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use std::io::Write;
 use tokio::runtime::Runtime;
+use zepto_client::message::Request;
 use zepto_client::producer::IngestError;
 use zepto_client::{
     Client, ClientError, ClientOptions, Durability, Kind, ProducerOptions, Refusal, Tick,
@@ -269,6 +270,22 @@ fn syncs_do_not_hold_up_the_stop_of_a_node() {
         site.start([node]);
         site.wait_calm();
     }
+}
+
+#[test]
+fn client_that_waits_for_news_does_not_hold_up_the_stop_of_a_node() {
+    let mut site = Site::small(1).started();
+    let runtime = Runtime::new().expect("a runtime");
+    let address = site.nodes[0].address.clone();
+    let waiting = runtime.spawn(async move {
+        let request = Request::PlacementNews { after: u64::MAX, wait_ms: u32::MAX };
+        zepto_client::ask_once(&address, None, &request, LONG).await
+    });
+    pause(Duration::from_secs(1));
+    site.end([0], Signal::TERM);
+    assert!(runtime.block_on(waiting).expect("no panic").is_err());
+    let log = site.nodes[0].log();
+    assert!(!log.contains("drain timeout"), "{log}");
 }
 
 #[test]

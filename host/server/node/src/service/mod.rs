@@ -54,6 +54,20 @@ use zepto_rpc::{
 /// Time for a sync to end after its node has left the cluster.
 const LAST_SYNC_WITHIN: Duration = Duration::from_secs(1);
 
+/// The time that a request has after its node has left, if it may wait long for entries of the log.
+fn time_after_leaving(request: &Request) -> Option<Duration> {
+    match request {
+        Request::Placement { .. } | Request::PlacementNews { .. } | Request::News(_) => {
+            Some(Duration::ZERO)
+        }
+        Request::Sync
+        | Request::SyncNode { .. }
+        | Request::KeepFeedPosition(_)
+        | Request::Writer(..) => Some(LAST_SYNC_WITHIN),
+        _ => None,
+    }
+}
+
 /// The parts of a node that exist once it is a member.
 pub(crate) struct Parts {
     pub joined: Joined,
@@ -121,26 +135,26 @@ impl Service {
         self.caller(peer)?.map(|caller| caller.check_lane(lane).map(|()| caller)).transpose()
     }
 
-    /// As [`Self::answer`], but sends a sync to another node once this one has left. It would wait
-    /// for the log until its deadline, and hold up both its caller and the stop.
+    /// As [`Self::answer`], but once this node has left, it sends the caller of a request that
+    /// waits for the log to another node. The request would otherwise wait until its deadline, and
+    /// hold up both its caller and the stop.
     async fn answer_unless_left(
         &self,
         request: Request,
         caller: Option<&Caller>,
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
-        let is_sync = matches!(
-            request,
-            Request::Sync | Request::SyncNode { .. } | Request::Writer(_, WriterStep::Keep { .. })
-        );
+        let time_to_end = time_after_leaving(&request);
         let has_left = async {
             self.has_left.wait().await;
-            sleep(LAST_SYNC_WITHIN).await;
+            sleep(time_to_end.unwrap_or_default()).await;
         };
         tokio::select! {
             biased;
             answer = self.answer(request, caller, deadline) => answer,
-            () = has_left, if is_sync => Err(refused(Refusal::Draining, "the node is stopping")),
+            () = has_left, if time_to_end.is_some() => {
+                Err(refused(Refusal::Draining, "the node is stopping"))
+            }
         }
     }
 
