@@ -14,6 +14,7 @@ mod journals;
 mod nights;
 mod operations;
 mod operator;
+mod producers;
 mod retention;
 mod subscriber;
 mod surroundings;

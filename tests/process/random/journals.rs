@@ -32,6 +32,7 @@ pub const SLIPS: &[Operation] = &[
     row("correct", 1, always, super::corrections::correct),
     row("clock-jump", 1, |o| o.site.has_history, surroundings::clock_jump),
     row("narrowed-key", 1, |o| o.has_roles, surroundings::narrowed_key),
+    row("producers", 1, always, super::producers::come_and_go),
 ];
 
 /// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.
