@@ -10,14 +10,14 @@ import statistics
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import chdb.session
 import duckdb
 import polars as pl
+from nodes import node
 
 Figures = dict[str, float]
 Job = Callable[[], Figures]
@@ -26,20 +26,6 @@ KINDS = {"trades": 1, "bids": 2, "asks": 3}
 JOIN = """select sum(coalesce(b.price, 0) + coalesce(a.price, 0)) from trades t
     asof left join bids b on t.key = b.key and t.time > b.time
     asof left join asks a on t.key = a.key and t.time > a.time"""
-
-
-@contextmanager
-def node(folder: Path) -> Iterator[str]:
-    """The address of a node with a journal, all of whose ticks fit its memory."""
-    flags = ["--listen=127.0.0.1:0", "--memory=4GiB", "--announce", "--exit-with-stdin"]
-    command, pipe = [os.environ["ZEPTO_HOST"], "run", "--data-dir=node", *flags], subprocess.PIPE
-    with (
-        open(folder / "log", "w") as log,
-        subprocess.Popen(command, cwd=folder, stdin=pipe, stdout=pipe, stderr=log) as process,
-    ):
-        assert process.stdout
-        yield json.loads(process.stdout.readline())["address"]
-        process.terminate()
 
 
 def timed(call: Callable[[], Any]) -> Job:
@@ -97,7 +83,8 @@ def main() -> None:
     parser.add_argument("--ticks", type=int, default=10_000_000)
     parser.add_argument("--rounds", type=int, default=5)
     args = parser.parse_args()
-    with tempfile.TemporaryDirectory() as name, node(folder := Path(name)) as address:
+    with tempfile.TemporaryDirectory() as name, node(folder := Path(name)) as running:
+        address = running.address
 
         def ours(job: str, ticks: int = args.ticks) -> Job:
             command = [args.desk, address, job, str(ticks)]

@@ -22,6 +22,7 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.csv
+from nodes import node
 
 SYMBOL = "um:BTCUSDT"
 QUERY_RUNS = 3
@@ -59,16 +60,8 @@ def with_sql(write: Callable[[], object], ask: Callable[[str], pa.Table], bar: l
 def zepto(journal: str, ticks: pa.Table, folder: Path, program: str = "") -> Iterator[Store]:
     import zepto_client
 
-    flags = (
-        f"run --listen 127.0.0.1:0 --memory 4GiB --journal {journal} --announce --exit-with-stdin"
-    )
-    command, pipe = [program or os.environ["ZEPTO_HOST"], *flags.split()], subprocess.PIPE
-    with (
-        open(folder / "log", "w") as log,
-        subprocess.Popen(command, cwd=folder, stdin=pipe, stdout=pipe, stderr=log) as node,
-    ):
-        assert node.stdout
-        db = zepto_client.connect(json.loads(node.stdout.readline())["address"], progress=False)
+    with node(folder, f"--journal={journal}", program=program) as running:
+        db = zepto_client.connect(running.address, progress=False)
         yield Store(
             lambda: db.write(ticks),
             lambda: db.ticks(SYMBOL, columns=ticks.column_names).to_arrow(),
@@ -76,7 +69,6 @@ def zepto(journal: str, ticks: pa.Table, folder: Path, program: str = "") -> Ite
             lambda: db.ohlcv(SYMBOL, "1m").to_arrow(),
             between=lambda *times: db.ticks(SYMBOL, *times, columns=ticks.column_names).to_arrow(),
         )
-        node.terminate()
 
 
 @contextmanager
