@@ -202,6 +202,26 @@ fn feed_that_stood_still_stores_no_row_again_that_another_has_sent() {
     assert_stored(&mut site, PLACES + 2);
 }
 
+/// The pause is longer than the deadlines of the requests that it interrupts.
+#[test]
+fn suspended_feeds_without_a_rival_finish() {
+    const DAYS: u64 = 60;
+    let mut site = one_shard_each(1).started();
+    let folder = daily_files(&site, DAYS);
+    let tables = Vec::from_iter((0..6).map(|table: u16| table.to_string()));
+    let feed = |table: &String| site.feed_with(&folder, &["--table", table]);
+    let feeds = Vec::from_iter(tables.iter().map(feed));
+    for table in &tables {
+        let summary = || site.run(0, &["query", "summary", "--json", "--table", table]).json();
+        eventually("the feed has begun", LONG, || (summary()["total_ticks"] != 0).then_some(()));
+    }
+    feeds.iter().for_each(|feed| feed.signal(Signal::STOP));
+    pause(Duration::from_secs(12));
+    feeds.iter().for_each(|feed| feed.signal(Signal::CONT));
+    feeds.into_iter().for_each(|feed| drop(feed.wait(LONG).code(0)));
+    assert_stored(&mut site, (0..DAYS).map(|day| 1 + day % 3).sum());
+}
+
 /// A folder with a file for each day. The file of day `n` has `1 + n % 3` trades.
 fn daily_files(site: &Site, days: u64) -> PathBuf {
     let folder = site.path().join("days");

@@ -1,6 +1,6 @@
 //! A client, and its calls that have one answer.
 
-use crate::errors::{self, UnknownOutcomeError, failed, invalid, is_unavailable};
+use crate::errors::{self, UnknownOutcomeError, failed, invalid, is_unavailable, may_return};
 use crate::position::text_of;
 use crate::runtime::{ProcessLocal, call, wait};
 use crate::scan::encode;
@@ -79,7 +79,7 @@ impl Connection {
         question: impl Fn(&'a Client) -> F + Sync,
     ) -> PyResult<Result<T, ClientError>> {
         let client = self.client()?;
-        let answer = retry(self.timeout, is_unavailable, || question(client));
+        let answer = retry(self.timeout, may_return, || question(client));
         wait(py, self.watchdog()?.guard(answer))
     }
 
@@ -137,7 +137,7 @@ impl Connection {
     fn status(&self, py: Python<'_>) -> PyResult<String> {
         // Without the watchdog: the report is what tells of silent nodes.
         let client = self.client()?;
-        let report = call(py, retry(self.timeout, is_unavailable, || client.report()))?;
+        let report = call(py, retry(self.timeout, may_return, || client.report()))?;
         serde_json::to_string(&report).map_err(failed)
     }
 
@@ -172,7 +172,7 @@ impl Connection {
         within_s: f64,
     ) -> PyResult<Option<Vec<(u32, String)>>> {
         let client = self.client()?;
-        let names = retry(self.timeout, is_unavailable, || client.symbol_names(&ids));
+        let names = retry(self.timeout, may_return, || client.symbol_names(&ids));
         let names = async { tokio::time::timeout(seconds(within_s), names).await.ok().transpose() };
         let Some(names) = call(py, names)? else { return Ok(None) };
         let named = |(id, name): (u32, Option<String>)| {

@@ -33,6 +33,11 @@ pub(crate) fn is_unavailable(error: &ClientError) -> bool {
     }
 }
 
+/// Whether a call should wait for a node that is unavailable or stopping.
+pub(crate) fn may_return(error: &ClientError) -> bool {
+    is_unavailable(error) || matches!(error, ClientError::Refused { reason: Refusal::Draining, .. })
+}
+
 pub(crate) fn of_client(error: ClientError) -> PyErr {
     use ClientError::{Denied, Refused, Unreachable, Unsupported};
     let text = error.to_string();

@@ -41,6 +41,11 @@ class Node:
         with self.process:
             self.process.kill()
 
+    def stop(self):
+        with self.process:
+            self.process.terminate()
+            self.process.wait()
+
     @contextmanager
     def frozen(self):
         self.process.send_signal(signal.SIGSTOP)

@@ -132,9 +132,9 @@ def test_small_writes_outlast_restarts_of_the_only_node(cluster):
     with ThreadPoolExecutor() as pool:
         writers = [pool.submit(write, once) for once in (False, True) * 2]
         try:
-            for _ in range(8):
+            for end in (node.kill, node.stop, node.stop) * 4:
                 time.sleep(0.5)
-                node.kill()
+                end()
                 node.start()
         finally:
             is_over.set()

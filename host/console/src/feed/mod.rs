@@ -9,8 +9,7 @@ use tokio::runtime::Handle;
 use zepto_client::blocking::Blocking;
 use zepto_client::lease::Lease;
 use zepto_client::{ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
-use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCERS_PER_SHARD_MAX};
-use zepto_core::version::Version;
+use zepto_core::limits::FEED_POSITIONS_MAX;
 use zepto_feed::{Feed, FeedError, Flag};
 use zepto_load::inputs::{self, Input};
 use zepto_load::overlap::{Counts, Gate, Overlap, OverlapError, Replacement};
@@ -31,10 +30,6 @@ mod names;
 mod outcome;
 mod retention;
 mod spare;
-
-/// The most files that replace together in a cluster of an earlier release. Its nodes keep the
-/// place of each file's producer for ten minutes, and a replacement must not run out half-way.
-const OLD_REPLACING_FILES_MAX: usize = PRODUCERS_PER_SHARD_MAX / 2;
 
 /// How inputs are read and sent.
 #[derive(Debug)]
@@ -216,7 +211,6 @@ impl Plan {
             Overlap::Skip | Overlap::Replace => self.acquire_lease(cluster, say)?,
         }
         if self.choices.overlap == Overlap::Replace && self.replacement.is_none() {
-            check_replacing_files(cluster, 1 + later.len())?;
             let all = [&input].into_iter().chain(later);
             self.replacement = Some(Replacement::by_inputs(cluster, all, &self.choices)?);
         }
@@ -289,18 +283,6 @@ impl Plan {
         self.lease.iter().for_each(|lease| lease.bind(&mut producer));
         Ok(producer)
     }
-}
-
-/// Fails if the cluster is too old for a replacement with so many files.
-fn check_replacing_files(cluster: Blocking<'_>, files: usize) -> Result<(), ClientError> {
-    let version = || cluster.client.allow_time_for(Version::CHECKS);
-    if files > OLD_REPLACING_FILES_MAX && cluster.persist(version)? < Version::CHECKS {
-        return Err(ClientError::Unsupported(format!(
-            "at most {OLD_REPLACING_FILES_MAX} files replace together until all nodes are \
-             upgraded; feed a part of them at a time"
-        )));
-    }
-    Ok(())
 }
 
 /// The failure of the input `name`, of which no row was sent.

@@ -5,10 +5,11 @@ use crate::client::{Client, Inner};
 use crate::connection::placement::ANSWER_WITHIN;
 use crate::message::{Request, Response};
 use crate::real::random;
+use core::pin::pin;
 use core::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use zepto_cluster::topology::{Member, MemberState};
 use zepto_cluster::view::View;
 use zepto_core::lock::Lock;
@@ -21,6 +22,8 @@ use zepto_rpc::Backoff;
 pub(crate) const LOG_TRY: Duration = Duration::from_millis(700);
 /// Remaining time below which no other member is asked.
 const TIME_FOR_ANOTHER: Duration = Duration::from_millis(200);
+/// A patient call wakes so often. If it wakes much later, the process has stood still.
+const WAKE_EVERY: Duration = Duration::from_millis(500);
 /// Pauses between attempts.
 pub(crate) const TRY_PAUSES: Backoff =
     Backoff { first: Duration::from_millis(50), longest: Duration::from_secs(1) };
@@ -191,7 +194,7 @@ impl Client {
         each: Duration,
         until: Instant,
     ) -> Result<Response, ClientError> {
-        self.repeat(until, || self.ask_any(request, each, until)).await
+        self.repeat_until(until, |until| self.ask_any(request, each, until)).await
     }
 
     /// Whether this handle takes an error for temporary.
@@ -199,15 +202,36 @@ impl Client {
         error.is_transient() || self.is_patient && is_down(error)
     }
 
-    /// Repeats calls while their error may be temporary. No attempt begins after `until`.
+    /// Repeats calls while their error may be temporary. No attempt begins after `until`. A patient
+    /// handle postpones that by the time for which the process has stood still.
     pub(crate) async fn repeat<T, F: Future<Output = Result<T, ClientError>>>(
         &self,
         until: Instant,
         calls: impl Fn() -> F,
     ) -> Result<T, ClientError> {
+        self.repeat_until(until, |_| calls()).await
+    }
+
+    /// As [`Self::repeat`], for calls that take the current deadline.
+    async fn repeat_until<T, F: Future<Output = Result<T, ClientError>>>(
+        &self,
+        mut until: Instant,
+        calls: impl Fn(Instant) -> F,
+    ) -> Result<T, ClientError> {
         let mut failures = 0;
         loop {
-            let asked = calls().await;
+            let mut attempt = pin!(calls(until));
+            let asked = loop {
+                if !self.is_patient {
+                    break attempt.await;
+                }
+                let begun = Instant::now();
+                let ended = timeout(WAKE_EVERY, &mut attempt).await;
+                until += begun.elapsed().saturating_sub(2 * WAKE_EVERY);
+                if let Ok(asked) = ended {
+                    break asked;
+                }
+            };
             let left = until.saturating_duration_since(Instant::now());
             match asked {
                 Err(error) if self.may_pass(&error) && left > TRY_PAUSES.first => {

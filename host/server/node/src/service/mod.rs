@@ -43,7 +43,9 @@ use zepto_control::ControlLog;
 use zepto_core::limits::CHANGES_MAX;
 use zepto_core::version::Version;
 use zepto_core::{NodeId, Refusal};
-use zepto_protocol::message::{self, MessageError, PluginList, Request, Response, Role};
+use zepto_protocol::message::{
+    self, JournalState, MessageError, PluginList, Request, Response, Role,
+};
 use zepto_rpc::Rejection;
 use zepto_rpc::secure::Key;
 use zepto_rpc::{
@@ -223,7 +225,14 @@ impl Service {
             Request::Deletions => delete::known(log()?, left).await?,
             Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
-            Request::Journal => Response::Journal(Box::new(self.observer.journal_status())),
+            Request::Journal => {
+                let status = self.observer.journal_status();
+                // Only a member knows that the cluster has no journal.
+                if status.state == JournalState::Off {
+                    joined()?;
+                }
+                Response::Journal(Box::new(status))
+            }
             Request::Verify { begins } => Response::Verification(Box::new(
                 self.storage.journal.verify(joined()?, begins).await?,
             )),

@@ -48,6 +48,8 @@ pub struct Sending<'a> {
     /// cluster only if this is set.
     from: Option<FeedPosition>,
     gauges: &'a Gauges,
+    /// The number of the input's first row. The files of a command share one numbering.
+    first_row: u64,
     row: u64,
     /// Rows below this are not sent.
     first_sent_row: u64,
@@ -89,6 +91,7 @@ impl<'a> Sending<'a> {
             producer,
             from,
             gauges,
+            first_row: first,
             row: first,
             first_sent_row,
             progress,
@@ -102,6 +105,11 @@ impl<'a> Sending<'a> {
     #[inline]
     pub fn row(&self) -> u64 {
         self.row
+    }
+
+    /// The place of the next row within its input, for errors.
+    fn row_of_input(&self) -> u64 {
+        self.row.saturating_sub(self.first_row)
     }
 
     /// Sends the next row, or only counts it if an earlier feed has stored it.
@@ -126,7 +134,7 @@ impl<'a> Sending<'a> {
     pub fn pass_found(&mut self, tick: &Tick) -> Result<(), SendError> {
         self.producer
             .pass_found(tick)
-            .map_err(|error| SendError::Ingest { row: self.row, error })?;
+            .map_err(|error| SendError::Ingest { row: self.row_of_input(), error })?;
         self.row += 1;
         Ok(())
     }
@@ -199,7 +207,7 @@ impl<'a> Sending<'a> {
                 Err(next) => error = next,
             }
         }
-        let row = self.row;
+        let row = self.row_of_input();
         Err(match error {
             IngestError::Offline => {
                 let view = self.producer.view();

@@ -9,11 +9,13 @@ use crate::producer::KEEP_EVERY;
 use crate::producer::pauses::GAP_MAX;
 use crate::{Client, ClientError, FeedPosition};
 use core::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use zepto_core::time::Nanos;
 
 /// Time for the control log to keep a position that the sender can do without.
 const KEEP_WITHIN: Duration = Duration::from_secs(5);
+/// Time after its deadline in which a request may still end with an error of its own.
+const GRACE: Duration = Duration::from_millis(100);
 
 /// A position that the cluster was asked to keep.
 pub(super) struct Offer {
@@ -81,8 +83,12 @@ impl Sending<'_> {
     /// overwrite the position of another sender.
     fn try_to_keep(&mut self, client: Client, position: FeedPosition) -> Result<(), ClientError> {
         let until = Instant::now() + GAP_MAX;
-        let left = move || until.saturating_duration_since(Instant::now());
-        let keep = async move { client.keep_feed_position(&position, left()).await };
+        let keep = async move {
+            let left = until.saturating_duration_since(Instant::now());
+            // A patient client would ask again after a pause.
+            let kept = timeout_at(until + GRACE, client.keep_feed_position(&position, left)).await;
+            kept.unwrap_or_else(|_| Err(ClientError::Unknown("no answer in time".into())))
+        };
         self.producer.wait_unless(keep, || self.gauges.is_abandoned())?;
         self.producer.producer.note_kept(&position);
         Ok(())
@@ -133,12 +139,12 @@ impl Sending<'_> {
         self.from = None;
         // The other sender may have continued this very position.
         if kept.iter().any(|it| it.feed == own.feed && it.rows > 0) {
-            return Err(SendError::Replaced { row: self.row });
+            return Err(SendError::Replaced { row: self.row_of_input() });
         }
         // Withdraw this position, so that a repeated command continues the other sender's.
         let of_no_input = FeedPosition { first_row: 0, ..own };
         match self.producer.keep_feed_position(&of_no_input, KEEP_WITHIN) {
-            Ok(()) => Err(SendError::Replaced { row: self.row }),
+            Ok(()) => Err(SendError::Replaced { row: self.row_of_input() }),
             Err(error) => Err(SendError::Unknown(error.to_string())),
         }
     }
@@ -153,8 +159,8 @@ impl Sending<'_> {
         let own = self.offer.as_ref().map_or(from, |offer| offer.position);
         let was_kept = self.producer.producer.has_kept_position();
         let error = match self.kept_positions()?.iter().find(|it| it.feed == own.feed) {
-            Some(kept) if kept.rows > own.rows => SendError::Replaced { row: self.row },
-            None if was_kept => SendError::Forgotten { row: self.row },
+            Some(kept) if kept.rows > own.rows => SendError::Replaced { row: self.row_of_input() },
+            None if was_kept => SendError::Forgotten { row: self.row_of_input() },
             _ => return Ok(()),
         };
         self.from = None;
@@ -166,7 +172,7 @@ impl Sending<'_> {
         // The check may be followed by another pause, or be interrupted by one.
         while let Some(pauses) = self.producer.producer.unchecked_pauses() {
             if self.from.is_none() {
-                return Err(SendError::Replaced { row: self.row });
+                return Err(SendError::Replaced { row: self.row_of_input() });
             }
             self.check_not_overtaken()?;
             self.producer.producer.note_checked(pauses);
