@@ -30,7 +30,7 @@ fn send(producer: &mut TickProducer, symbols: &[u32], numbers: Range<u64>) {
 /// A named producer ends with ticks after its position. Others come and go while a node is killed,
 /// perhaps more than a shard remembers. Then the named one continues, and begins its next session.
 pub fn come_and_go(o: &mut Operator) {
-    let (runtime, client) = connect(access::options(&o.site, ""));
+    let (runtime, client) = connect(access::options(&o.site, "root"));
     let client = client.within(LONG);
     let names = Vec::from_iter((0..SYMBOLS).map(|number| format!("P{number}")));
     let symbols = runtime.block_on(client.intern(&names, LONG)).expect("ids");
