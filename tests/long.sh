@@ -5,7 +5,8 @@
 valgrind_tests=(valgrind_finds_no_error_in_feed)
 toolchain_tests=(go_runs rust_for_wasi_runs new_plugins_in_rust_work)
 server_tests=(every_snapshot_reaches_the_bucket alerts_follow_the_uploads)
-cluster_tests=(thirty_nodes_are_killed distant_machines_fail_over folder_with_more_files_than_positions)
+cluster_tests=(thirty_nodes_are_killed distant_machines_fail_over folder_with_more_files_than_positions
+    folder_with_more_files_than_places_replaces)
 skips=()
 for name in "${valgrind_tests[@]}" "${toolchain_tests[@]}" "${server_tests[@]}" "${cluster_tests[@]}"; do skips+=(--skip "$name"); done
 # It needs the modules of `compare_plugins`.
