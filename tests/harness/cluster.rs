@@ -1,7 +1,7 @@
 //! Clusters of nodes on this machine, started as the README does.
 
 use super::process::{Ended, Process, zepto_host};
-use super::{Host, LONG, SOON, eventually};
+use super::{Host, LONG, eventually};
 use core::time::Duration;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
@@ -134,9 +134,12 @@ impl Cluster {
 
 /// Waits until a node sees this many active members, each with a fair share of the partitions,
 /// every partition with all its copies, and enough voters to lose one.
+///
+/// Copies are filled at a low priority. On a busy machine, those of ten million ticks take up to a
+/// minute.
 #[track_caller]
 pub fn wait_balanced(node: &Host, members: usize) {
-    eventually(&format!("{} sees {members} members with partitions", node.name), SOON, || {
+    eventually(&format!("{} sees {members} members with partitions", node.name), LONG, || {
         let status = node.status();
         let votes = status["log"]["voters"].as_u64()?;
         let is_settled = status["short_of_copies"] == 0 && status["moving"] == 0;
