@@ -44,6 +44,7 @@ mod repairing;
 mod replace;
 mod restarts;
 mod retention;
+mod rivals;
 mod secret;
 mod short_answers;
 mod shutdown;

@@ -4,7 +4,7 @@ use crate::producer::sending::{Gauges, STALLED_AFTER};
 use crate::{Client, ClientError};
 use core::pin::pin;
 use core::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// Time between two checks whether to stop.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -46,7 +46,7 @@ impl Blocking<'_> {
         &self,
         calls: impl AsyncFn() -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
-        let until = Instant::now() + STALLED_AFTER.max(self.client.timeout);
-        self.wait(self.client.patient().repeat(until, || calls()))
+        let client = self.client.within(STALLED_AFTER.max(self.client.timeout));
+        self.wait(client.persist(|| calls()))
     }
 }

@@ -242,7 +242,7 @@ impl Pump<'_> {
         loop {
             rows.clear();
             self.pace(*first_batch_at)?;
-            let read = feed.next_batch(&mut rows, batch_rows);
+            let read = feed.next_batch(&mut rows, self.next_batch_rows(batch_rows));
             gate.add_rows_read(rows.len() as u64);
             self.intern_new_names(feed)?;
             first_batch_at.get_or_insert(self.sending.producer.now());
@@ -276,6 +276,15 @@ impl Pump<'_> {
                 }
                 _ => {}
             }
+        }
+    }
+
+    /// The size of the next batch. One ends at the position where the feed continues, so that no
+    /// later row is sent before a new position covers its bytes.
+    fn next_batch_rows(&self, most: usize) -> usize {
+        match self.target.from.map_or(0, |from| from.rows.saturating_sub(self.rows)) {
+            0 => most,
+            left => left.min(most as u64) as usize,
         }
     }
 

@@ -8,7 +8,7 @@
 use crate::inputs::Rows;
 use crate::overlap::record::{self, Mark};
 use crate::overlap::{Gate, Overlap};
-use crate::start::{self, Start, StartError};
+use crate::start::{self, POSITIONS_WITHIN, Start, StartError};
 use crate::survey::{Reading, Survey, despite_deletions};
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -208,7 +208,7 @@ impl<'a, 'b> Planner<'a, 'b> {
     fn unchecked(&self, from: Option<FeedPosition>) -> Result<Route<'a>, StartError> {
         let mut gate = Gate::open(self.cluster);
         if self.start.kept.is_empty() && !self.choices.again {
-            gate.note_first_feed();
+            gate.note_new_id();
         }
         Ok(self.numbered(self.open()?, gate, from.unwrap_or_else(|| self.new_feed())))
     }
@@ -269,6 +269,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         }
         if record::is_record(&from) {
             from.feed = self.new_feed().feed;
+            gate.note_new_id();
         } else if has_more && from.rows > 0 && (start.kept.len() == 1 || start.needs_tagged_copy) {
             // The file may be a month that begins with the file of a day. This feed overwrites the
             // day's position, so a copy is kept for that file.
@@ -321,6 +322,9 @@ impl<'a, 'b> Planner<'a, 'b> {
 
     fn numbered(&self, feed: Box<dyn Feed>, mut gate: Gate<'a>, from: FeedPosition) -> Route<'a> {
         gate.continue_at(&from, self.choices.first_row);
+        if !self.choices.again {
+            gate.rely_on_positions(self.start.known.clone());
+        }
         let earlier = if from.rows > 0 { Earlier::Stored(from.rows) } else { Earlier::Nothing };
         let is_inside_line = self.start.is_inside_line;
         Route { from: Some(from), earlier, is_inside_line, ..Route::new(feed, gate) }
@@ -337,7 +341,18 @@ impl<'a, 'b> Planner<'a, 'b> {
         let first = earlier.min_by_key(|kept| kept.since).unwrap_or(&unlisted);
         let view = self.cluster.client.view();
         gate.suspect_deletions(Survey::new(self.cluster, &view, *first, 0)?.deleted_since());
-        self.compared(gate, Earlier::Changed)
+        let route = self.compared(gate, Earlier::Changed)?;
+        self.check_none_appends()?;
+        Ok(route)
+    }
+
+    /// The stored rows that have led to a comparison may be those of a command that has just begun
+    /// to append the file. It holds no lease, so both would send the other rows.
+    fn check_none_appends(&self) -> Result<(), StartError> {
+        let kept = self.cluster.persist(|| self.cluster.client.feed_positions(POSITIONS_WITHIN))?;
+        let own = self.new_feed();
+        let appends = |other| self.start.known.is_rival(&own, other) && !record::is_record(other);
+        if kept.iter().any(appends) { Err(StartError::Overtaken) } else { Ok(()) }
     }
 
     fn compared(&self, mut gate: Gate<'a>, earlier: Earlier) -> Result<Route<'a>, StartError> {

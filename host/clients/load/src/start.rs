@@ -4,12 +4,13 @@ use crate::overlap::OverlapError;
 use crate::overlap::record::{Mark, is_record};
 use crate::path_tag::PathTag;
 use core::time::Duration;
+use zepto_client::sending::KnownPositions;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_core::limits::FEED_POSITIONS_MAX;
 use zepto_feed::{Direction, FeedError, Flag, Options, Origin, Position};
 
 /// Time for the control log to tell the positions of feeds.
-const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
+pub(crate) const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
 /// Once the cluster keeps this many positions, a moved file gets no extra position for its new
 /// path. Otherwise the first files of a moved folder would evict the positions of the last files.
 const CROWDED: usize = FEED_POSITIONS_MAX / 2;
@@ -19,6 +20,8 @@ const CROWDED: usize = FEED_POSITIONS_MAX / 2;
 pub(crate) struct Start {
     /// The checksum of its first row; zero if it has none.
     pub first_row: u64,
+    /// The positions of all files.
+    pub known: KnownPositions,
     /// The positions of all files that begin with this row.
     pub kept: Vec<FeedPosition>,
     /// `kept` is empty, but the cluster may have dropped a position to make room.
@@ -57,6 +60,9 @@ pub enum StartError {
     /// The file cannot be compared with the stored ticks.
     #[error(transparent)]
     Overlap(#[from] OverlapError),
+    /// Another command has begun to append the input while this one was reading it.
+    #[error("another feed of the same file has taken over; run this one again when that has ended")]
+    Overtaken,
     /// A replacement of the same input was interrupted.
     #[error(
         "a replacement with these rows was interrupted, so old and new ticks may be stored side by \
@@ -105,25 +111,27 @@ pub(crate) async fn find(
 ) -> Result<Start, StartError> {
     let client = &client.patient();
     let kept = client.feed_positions(POSITIONS_WITHIN).await.map_err(StartError::Positions)?;
+    let known = KnownPositions::new(kept);
     if options.direction.is_none() {
         let forward = crate::inputs::forward(options);
-        let start = find_among(client, &kept, file, &forward, table, again).await?;
+        let start = find_among(client, &known, file, &forward, table, again).await?;
         // An interrupted feed may have stored rows beyond its first position, too.
         if start.from.is_some() {
             return Ok(start);
         }
     }
-    find_among(client, &kept, file, options, table, again).await
+    find_among(client, &known, file, options, table, again).await
 }
 
 async fn find_among(
     client: &Client,
-    all: &[FeedPosition],
+    known: &KnownPositions,
     file: &dyn Origin,
     options: &Options,
     table: u16,
     again: bool,
 ) -> Result<Start, StartError> {
+    let all = known.all();
     let first_row = file.first_row(options)?;
     let is_of_file =
         |kept: &&FeedPosition| kept.table == table && Some(kept.first_row) == first_row;
@@ -151,6 +159,7 @@ async fn find_among(
         may_be_unlisted: tag.is_some() && is_crowded && !again,
         of_same_path: of_same_path.filter(|_| !again),
         first_row,
+        known: known.clone(),
         kept,
         may_be_forgotten,
         from,

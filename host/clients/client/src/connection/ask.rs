@@ -202,6 +202,14 @@ impl Client {
         error.is_transient() || self.is_patient && is_down(error)
     }
 
+    /// Repeats calls for the timeout of this handle, also while nodes are down or starting.
+    pub(crate) async fn persist<T, F: Future<Output = Result<T, ClientError>>>(
+        &self,
+        calls: impl Fn() -> F,
+    ) -> Result<T, ClientError> {
+        self.patient().repeat(Instant::now() + self.timeout, calls).await
+    }
+
     /// Repeats calls while their error may be temporary. No attempt begins after `until`. A patient
     /// handle postpones that by the time for which the process has stood still.
     pub(crate) async fn repeat<T, F: Future<Output = Result<T, ClientError>>>(

@@ -7,7 +7,6 @@ use crate::connection::ask::{answer, if_supported};
 use crate::message::{Gaps, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;
-use tokio::time::Instant;
 
 /// Polling interval while an automatic restore runs.
 const ASK_EVERY: Duration = Duration::from_millis(100);
@@ -79,8 +78,7 @@ impl Client {
     /// Waits until no automatic restore runs, because ticks sent meanwhile could duplicate restored
     /// ones. Calls `waiting` once if a restore is running.
     pub async fn wait_for_return(&self, waiting: impl FnOnce(&Gaps)) -> Result<(), ClientError> {
-        let patient = self.patient();
-        let ask = || patient.repeat(Instant::now() + self.timeout, || self.known_gaps(None));
+        let ask = || self.persist(|| self.known_gaps(None));
         let mut gaps = ask().await?;
         if gaps.returning > 0 {
             waiting(&gaps);

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_client::blocking::Blocking;
 use zepto_client::scan::{Cut, Selection};
-use zepto_client::sending::{STALLED_AFTER, SendError, Sending};
+use zepto_client::sending::{KnownPositions, STALLED_AFTER, SendError, Sending};
 use zepto_client::{ClientError, FeedPosition};
 use zepto_cluster::view::View;
 use zepto_core::Tick;
@@ -112,9 +112,11 @@ pub struct Gate<'a> {
     suspected: Deleted,
     /// The position to keep at the end, if the sender keeps none.
     record: Option<FeedPosition>,
-    /// Whether the cluster had no position for the input. The feed must then check that no
-    /// concurrent command has begun to feed the same input.
-    is_first_feed: bool,
+    /// Whether the feed has an id that no kept position had. It must then check that no concurrent
+    /// command has begun to feed the same input.
+    has_new_id: bool,
+    /// The feed positions from which the route was chosen.
+    known: Option<KnownPositions>,
     /// The view in which the stored rows were examined. A later loss makes the findings void.
     view: Option<Arc<View>>,
     /// Separates the older ticks from those of the input. Without it, there is no review.
@@ -217,14 +219,19 @@ impl<'a> Gate<'a> {
         }
     }
 
-    /// Notes that the cluster knows no feed of the input.
-    pub(crate) fn note_first_feed(&mut self) {
-        self.is_first_feed = true;
+    /// See [`Sending::rely_on_positions`].
+    pub(crate) fn rely_on_positions(&mut self, known: KnownPositions) {
+        self.known = Some(known);
     }
 
-    /// After a position was kept: a first feed checks once that no other has begun beside it.
+    /// Notes that the feed does not continue under the id of an earlier one.
+    pub(crate) fn note_new_id(&mut self) {
+        self.has_new_id = true;
+    }
+
+    /// After a position was kept: a feed with a new id checks once that it has no rival.
     pub(crate) fn check_alone(&mut self, sending: &mut Sending<'_>) -> Result<(), SendError> {
-        if core::mem::take(&mut self.is_first_feed) { sending.check_alone() } else { Ok(()) }
+        if core::mem::take(&mut self.has_new_id) { sending.check_alone() } else { Ok(()) }
     }
 
     /// The counts so far.
@@ -255,7 +262,7 @@ impl<'a> Gate<'a> {
             debug_assert_eq!(self.counts.revived, 0, "revived rows without a comparison");
         } else {
             debug_assert!(self.stored.further.is_empty(), "a comparing gate passes rows by number");
-            debug_assert!(!self.is_first_feed, "a comparing gate begins a numbered feed");
+            debug_assert!(!self.has_new_id, "a comparing gate begins a numbered feed");
         }
         if !self.stored.further.is_empty() || self.fed_before.is_some() {
             debug_assert!(self.view.is_some(), "no view tells the partitions of stored rows");
@@ -282,7 +289,10 @@ impl<'a> Gate<'a> {
         self.check();
         let Some(view) = &self.view else { return Ok(()) };
         sending.rely_on(view.clone());
-        if !self.is_first_feed {
+        if let Some(known) = &self.known {
+            sending.rely_on_positions(known.clone());
+        }
+        if !self.has_new_id {
             sending.check_not_overtaken()?;
         }
         let passes_rows =

@@ -27,8 +27,8 @@ pub enum SendError {
     },
     /// After a pause, nothing shows that no other producer has sent the same input meanwhile.
     #[error(
-        "row {row} cannot be sent: this feed stood still, and the cluster has dropped its position \
-         meanwhile; run the same command again"
+        "row {row} cannot be sent: this feed stood still, and the cluster no longer knows whether \
+         another one has sent the file meanwhile; run the same command again"
     )]
     Forgotten {
         /// The row.

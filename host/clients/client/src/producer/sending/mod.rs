@@ -4,10 +4,12 @@
 
 mod error;
 mod gauges;
+mod known;
 mod position;
 
 pub use error::SendError;
 pub use gauges::Gauges;
+pub use known::KnownPositions;
 
 use crate::producer::{Account, IngestError};
 use crate::{Client, ClientError, FeedPosition, TickProducer};
@@ -16,7 +18,6 @@ use position::Offer;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 use zepto_cluster::view::View;
 use zepto_core::time::Nanos;
 use zepto_core::{Refusal, Tick, symbols};
@@ -56,6 +57,9 @@ pub struct Sending<'a> {
     progress: Progress,
     /// The last position that the cluster was asked to keep.
     offer: Option<Offer>,
+    /// The positions from which `from` was chosen. Without them, only senders with the same id
+    /// count as rivals.
+    known: Option<KnownPositions>,
     /// The view before the first row.
     start_view: Arc<View>,
     /// Whether the cluster is known to have a journal.
@@ -80,11 +84,9 @@ impl<'a> Sending<'a> {
         }
         let progress = Progress { settled: 0, at: now };
         let first_sent_row = first + from.map_or(skip, |from| from.rows);
-        let client = producer.client().patient();
-        let journal_request = async move {
-            let until = Instant::now() + client.timeout;
-            matches!(client.repeat(until, || client.has_journal()).await, Ok(true))
-        };
+        let client = producer.client().clone();
+        let journal_request =
+            async move { matches!(client.persist(|| client.has_journal()).await, Ok(true)) };
         let journal_request = producer.client().inner.runtime.spawn(journal_request);
         Self {
             start_view: Arc::clone(producer.view()),
@@ -96,6 +98,7 @@ impl<'a> Sending<'a> {
             first_sent_row,
             progress,
             offer: None,
+            known: None,
             has_journal: false,
             journal_request: Some(journal_request),
         }
@@ -295,14 +298,13 @@ impl<'a> Sending<'a> {
         Ok(self.has_journal)
     }
 
-    /// Repeats calls for the timeout of the client, while nodes are silent or start.
+    /// Waits for [`Client::persist`], as a part of a sync.
     fn persist<T: Send + 'static, F>(&mut self, calls: fn(Client) -> F) -> Result<T, SendError>
     where
         F: Future<Output = Result<T, ClientError>> + Send + 'static,
     {
         self.ask_or(SendError::NotSynced, |client| async move {
-            let until = Instant::now() + client.timeout;
-            client.patient().repeat(until, || calls(client.clone())).await
+            client.persist(|| calls(client.clone())).await
         })
     }
 

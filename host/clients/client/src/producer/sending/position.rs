@@ -4,7 +4,7 @@
 //! it soon after one sender has finished. So a sender reads the kept position before its first row,
 //! and again after each pause.
 
-use super::{STALLED_AFTER, SendError, Sending};
+use super::{KnownPositions, STALLED_AFTER, SendError, Sending};
 use crate::producer::KEEP_EVERY;
 use crate::producer::pauses::GAP_MAX;
 use crate::{Client, ClientError, FeedPosition};
@@ -25,6 +25,12 @@ pub(super) struct Offer {
 }
 
 impl Sending<'_> {
+    /// Names the positions from which the start of this feed was chosen. Others of its input are
+    /// then those of rivals.
+    pub fn rely_on_positions(&mut self, known: KnownPositions) {
+        self.known = Some(known);
+    }
+
     /// Whether the cluster should keep a position before the next rows are sent. There is nothing
     /// to keep before the position at which the input continues.
     pub fn is_keep_due(&self) -> bool {
@@ -62,7 +68,7 @@ impl Sending<'_> {
         let Some(position) = position else { return };
         let at = self.producer.now();
         // No row can be sent without the first position, so it waits for nodes that restart.
-        let is_first = position.rows == 0;
+        let is_first = self.offer.is_none();
         let client = self.producer.client();
         let within = if is_first { client.timeout } else { KEEP_WITHIN };
         let client = if is_first { client.patient() } else { client.clone() };
@@ -110,35 +116,47 @@ impl Sending<'_> {
         Ok(())
     }
 
-    /// Checks that the cluster has kept the first position. Without it, a later sender of the same
-    /// input would store all rows again.
+    /// Checks that the cluster has kept the first position of this sender. Without it, no other
+    /// sender of the same input would know which rows are on their way.
     ///
     /// # Errors
     /// [`SendError::Unknown`].
     pub fn check_known(&self) -> Result<(), SendError> {
         match &self.offer {
-            Some(Offer { position, kept: Err(error), .. }) if position.rows == 0 => {
+            // Another identity has the id of this feed. The owners deny its rows, too.
+            Some(Offer { position, kept: Err(ClientError::Denied(_)), .. })
+                if position.rows > 0 =>
+            {
+                Ok(())
+            }
+            Some(Offer { kept: Err(error), .. }) if !self.producer.producer.has_kept_position() => {
                 Err(SendError::Unknown(error.to_string()))
             }
             _ => Ok(()),
         }
     }
 
-    /// After the first position of a new input: gives way to a sender of the same input that has
-    /// begun a moment earlier. Each has its own id, so owners would store the rows of both.
+    /// After the first position of a new id: gives way to a sender of the same input that has
+    /// begun earlier. Each has its own id, so owners would store the rows of both.
     ///
     /// # Errors
-    /// [`SendError::Replaced`], or the control log does not answer.
+    /// [`SendError::Replaced`], [`SendError::Forgotten`], or the control log does not answer.
     pub fn check_alone(&mut self) -> Result<(), SendError> {
         let Some(own) = self.from else { return Ok(()) };
         let mut kept = self.kept_positions()?;
-        kept.retain(|other| (other.table, other.first_row) == (own.table, own.first_row));
-        if kept.first().is_none_or(|it| it.feed == own.feed) && kept.iter().all(|it| it.rows == 0) {
+        if self.may_miss_rivals(&kept) {
+            // This position stays, so that a repeated command looks for the rows after it.
+            self.from = None;
+            return Err(SendError::Forgotten { row: self.row_of_input() });
+        }
+        kept.retain(|other| other.feed == own.feed || self.is_rival(&own, other));
+        let is_earliest = kept.first().is_none_or(|it| it.feed == own.feed);
+        if is_earliest && kept.iter().all(|it| it.rows <= own.rows) {
             return Ok(());
         }
         self.from = None;
         // The other sender may have continued this very position.
-        if kept.iter().any(|it| it.feed == own.feed && it.rows > 0) {
+        if kept.iter().any(|it| it.feed == own.feed && it.rows > own.rows) {
             return Err(SendError::Replaced { row: self.row_of_input() });
         }
         // Withdraw this position, so that a repeated command continues the other sender's.
@@ -158,13 +176,32 @@ impl Sending<'_> {
         let Some(from) = self.from else { return Ok(()) };
         let own = self.offer.as_ref().map_or(from, |offer| offer.position);
         let was_kept = self.producer.producer.has_kept_position();
-        let error = match self.kept_positions()?.iter().find(|it| it.feed == own.feed) {
-            Some(kept) if kept.rows > own.rows => SendError::Replaced { row: self.row_of_input() },
-            None if was_kept => SendError::Forgotten { row: self.row_of_input() },
-            _ => return Ok(()),
+        let kept = self.kept_positions()?;
+        let is_listed = kept.iter().any(|it| it.feed == own.feed);
+        let overtakes = |other: &FeedPosition| {
+            let is_further = other.rows > own.rows;
+            // A rival that cannot see this sender's position will not give way.
+            other.feed == own.feed && is_further
+                || self.is_rival(&own, other) && (is_further || !is_listed)
+        };
+        let row = self.row_of_input();
+        let error = if kept.iter().any(overtakes) {
+            SendError::Replaced { row }
+        } else if !is_listed && (was_kept || self.may_miss_rivals(&kept)) {
+            SendError::Forgotten { row }
+        } else {
+            return Ok(());
         };
         self.from = None;
         Err(error)
+    }
+
+    fn is_rival(&self, own: &FeedPosition, other: &FeedPosition) -> bool {
+        self.known.as_ref().is_some_and(|known| known.is_rival(own, other))
+    }
+
+    fn may_miss_rivals(&self, kept: &[FeedPosition]) -> bool {
+        self.known.as_ref().is_some_and(|known| known.may_miss_rivals(kept))
     }
 
     /// Lets a producer that has paused open lanes again, unless another sender has overtaken it.

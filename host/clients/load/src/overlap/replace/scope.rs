@@ -101,3 +101,27 @@ impl Scope {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zepto_core::hash::mix;
+
+    #[test]
+    fn time_is_in_scope_exactly_if_an_input_spans_it() {
+        for seed in 0..200 {
+            let mut scope = Scope::default();
+            let mut spans = Vec::new();
+            for bits in (0..seed % 12).map(|number| mix(seed * 100 + number)) {
+                let first_ns = bits % 100;
+                let last_ns = first_ns + (bits >> 32) % 30;
+                scope.add_times(first_ns, last_ns);
+                spans.push(first_ns..=last_ns);
+            }
+            for time_ns in 0..140 {
+                let is_spanned = spans.iter().any(|span| span.contains(&time_ns));
+                assert_eq!(scope.has_time(time_ns), is_spanned, "{time_ns} in {spans:?}");
+            }
+        }
+    }
+}
