@@ -246,6 +246,7 @@ impl Connection {
         py: Python<'_>,
         filter: Filter,
         sequence: Option<u64>,
+        trade_id: Option<u64>,
         is_dry: bool,
     ) -> PyResult<u64> {
         let client = self.client()?.within(self.timeout.max(DELETE_WITHIN));
@@ -256,6 +257,7 @@ impl Connection {
         };
         let symbols = filter.kinds.into_iter().fold(symbols, admin::Symbols::of_kinds);
         let symbols = sequence.into_iter().fold(symbols, admin::Symbols::at_sequence);
+        let symbols = trade_id.into_iter().fold(symbols, admin::Symbols::with_trade_id);
         self.reach(py)?;
         let watchdog = self.watchdog()?;
         if is_dry {

@@ -633,6 +633,7 @@ class Client:
         *,
         kinds: Kinds | None = None,
         sequence: int | None = None,
+        trade_id: int | None = None,
         all_symbols: bool = False,
         dry_run: bool = False,
         timezone: Zone = "UTC",
@@ -641,7 +642,7 @@ class Client:
         """Deletes ticks for good, and returns their number. `dry_run` only counts them.
 
         It takes whole names, or `all_symbols`, and no prefixes. `kinds` spares the other kinds, and
-        `sequence` selects one tick of one symbol.
+        `sequence` or `trade_id` selects one tick of one symbol.
 
         >>> db.delete("ES", start="2024-07-01 13:31")
         1
@@ -652,8 +653,13 @@ class Client:
             raise InputError(
                 f"sequence={sequence!r}: give the sequence of a stored tick", argument="sequence"
             )
+        if trade_id is not None and (sequence is not None or not 0 <= trade_id < 2**64):
+            raise InputError(
+                f"trade_id={trade_id!r}: give the id of a stored trade, and no sequence",
+                argument="trade_id",
+            )
         selected = filter_of(symbols, start, end, kinds, timezone, table)
-        return self._session.connection().delete(selected, sequence, dry_run)
+        return self._session.connection().delete(selected, sequence, trade_id, dry_run)
 
     def status(self) -> dict[str, Any]:
         """What `zepto-host status --json` prints. `problem` is None if nothing is wrong.

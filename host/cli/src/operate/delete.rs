@@ -48,6 +48,9 @@ pub struct DeleteArgs {
     /// Only the tick of one symbol with this sequence, which `export` and `query range` show
     #[arg(long, value_name = "N", conflicts_with = "all_symbols")]
     pub sequence: Option<u64>,
+    /// Only the trade of one symbol with this id, which `query trades` shows
+    #[arg(long, value_name = "ID", conflicts_with_all = ["all_symbols", "sequence"])]
+    pub trade_id: Option<u64>,
     /// Delete the ticks for good; without it, they are only counted
     #[arg(long)]
     pub yes: bool,
@@ -68,15 +71,17 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let table = args.selection.table();
     let range = args.selection.nonempty_range("delete")?;
     let range = range.from_ns..range.to_ns;
-    if args.sequence.is_some() && args.symbols.len() > 1 {
-        return Err(Failure::Usage(
-            "delete: --sequence belongs to one symbol; name only that".into(),
-        ));
+    if args.sequence.or(args.trade_id).is_some() && args.symbols.len() > 1 {
+        let flag = if args.sequence.is_some() { "--sequence" } else { "--trade-id" };
+        return Err(Failure::Usage(format!(
+            "delete: {flag} belongs to one symbol; name only that"
+        )));
     }
     let symbols =
         if args.all_symbols { Symbols::all(table) } else { Symbols::named(table, args.symbols) };
     let symbols = symbols.of_kinds(args.kinds.selected());
     let symbols = args.sequence.into_iter().fold(symbols, Symbols::at_sequence);
+    let symbols = args.trade_id.into_iter().fold(symbols, Symbols::with_trade_id);
     let client = cluster.client()?.within(args.timeout);
     let answer = if args.yes {
         client.delete(symbols, range).await

@@ -1,4 +1,4 @@
-//! Deletes ticks by table, symbol, event time and kind, or one by its sequence.
+//! Deletes ticks by table, symbol, event time and kind, or one by its sequence or trade id.
 
 use crate::connection::ask::{answer, if_supported, impossible, mismatch};
 use crate::message::{DeleteRequest, Deleted, Request, Response};
@@ -12,7 +12,8 @@ use zepto_core::limits::DELETED_SYMBOLS_MAX;
 use zepto_core::symbols::for_cluster;
 use zepto_core::time_unit::{is_nanoseconds, nanoseconds};
 use zepto_core::version::Version;
-use zepto_core::{Refusal, Tick};
+use zepto_core::{Kind, Refusal, Tick};
+use zepto_market::word;
 
 /// Some or all symbols of one table. A name converts to that symbol of table 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +22,23 @@ pub struct Symbols {
     /// `None` for all.
     names: Option<Vec<String>>,
     kinds: KindSet,
-    sequence: Option<u64>,
+    single: Option<Single>,
+}
+
+/// How one tick of a symbol is named.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Single {
+    Sequence(u64),
+    TradeId(u64),
+}
+
+impl Single {
+    fn names(self, tick: &Tick) -> bool {
+        match self {
+            Self::Sequence(sequence) => tick.sequence == sequence,
+            Self::TradeId(id) => tick.kind == Kind::TRADE && word::id_of(tick) == Some(id),
+        }
+    }
 }
 
 impl Symbols {
@@ -32,7 +49,7 @@ impl Symbols {
 
     /// All symbols of the table.
     pub fn all(table: u16) -> Self {
-        Self { table, names: None, kinds: KindSet::ALL, sequence: None }
+        Self { table, names: None, kinds: KindSet::ALL, single: None }
     }
 
     /// Only their ticks of these kinds.
@@ -44,7 +61,14 @@ impl Symbols {
     /// Only the tick with this sequence. Exactly one symbol must be named.
     #[must_use]
     pub fn at_sequence(self, sequence: u64) -> Self {
-        Self { sequence: Some(sequence), ..self }
+        Self { single: Some(Single::Sequence(sequence)), ..self }
+    }
+
+    /// Only the trade to which its source has given this id. Exactly one symbol must be named. Ids
+    /// may repeat across days and venues, so the deletion is refused if several trades have it.
+    #[must_use]
+    pub fn with_trade_id(self, id: u64) -> Self {
+        Self { single: Some(Single::TradeId(id)), ..self }
     }
 
     fn request(
@@ -52,11 +76,16 @@ impl Symbols {
         range: impl RangeBounds<u64>,
         is_dry: bool,
     ) -> Result<DeleteRequest, ClientError> {
-        let Self { table, names, sequence, .. } = self;
+        let Self { table, names, single, .. } = self;
         check_table(table)?;
         match names.as_ref().map(Vec::len) {
-            None | Some(2..) if sequence.is_some() => {
-                Err(impossible("a sequence belongs to one symbol; name exactly one".into()))
+            None | Some(2..) if single.is_some() => Err(impossible(
+                "a trade id or a sequence belongs to one symbol; name exactly one".into(),
+            )),
+            _ if matches!(single, Some(Single::TradeId(id)) if id > word::ID_MASK) => {
+                Err(impossible(
+                    "a trade keeps only an id below 2^48; name this one by its sequence".into(),
+                ))
             }
             Some(0) => Err(impossible("no symbol is named; name one, or select all".into())),
             Some(named) if named > DELETED_SYMBOLS_MAX => Err(impossible(format!(
@@ -173,7 +202,7 @@ impl Client {
             .clone()
             .request((range.start_bound().cloned(), range.end_bound().cloned()), is_dry)?;
         self.check_unit(&request).await?;
-        if symbols.kinds != KindSet::ALL || symbols.sequence.is_some() {
+        if symbols.kinds != KindSet::ALL || symbols.single.is_some() {
             let found = self.find_to_delete(None, symbols, range).await?.counted()?;
             return if is_dry { Ok(found.deleted) } else { self.delete_found(found).await };
         }
@@ -214,7 +243,7 @@ impl Client {
         symbols: Symbols,
         range: impl RangeBounds<u64>,
     ) -> Result<Found, ClientError> {
-        let Symbols { table, kinds, sequence, .. } = symbols;
+        let Symbols { table, kinds, single, .. } = symbols;
         let DeleteRequest { all_symbols, symbols: names, range: times, .. } =
             symbols.request(range, true)?;
         self.check_corrections().await?;
@@ -223,12 +252,13 @@ impl Client {
         let ids = (!all_symbols).then(|| Vec::from_iter(ids));
         let mut selector = Selector { kinds, ..Selector::new(table, ids, times.from_ns..=last_ns) };
         let symbols = if all_symbols { scan::Symbols::All } else { scan::Symbols::Named(names) };
-        let columns = if sequence.is_some() { ColumnSet::ALL } else { ColumnSet::SEQUENCE };
+        let columns = if single.is_some() { ColumnSet::ALL } else { ColumnSet::SEQUENCE };
         let mut scan =
             self.uncounted_scan(None, Selection { table, symbols, times, kinds, columns }).await?;
         let (cut, view) = scan.part_of(cut)?;
         let mut deleted = Deleted::default();
         let mut last_symbol = None;
+        let mut named_sequence = None;
         let unread = loop {
             let block = match scan.next_block().await {
                 Ok(Some(block)) => block,
@@ -239,20 +269,27 @@ impl Client {
                 }
                 Err(error) => return Err(error),
             };
-            for (_, tick) in block.ticks() {
+            for (_, tick) in
+                block.ticks().filter(|(_, tick)| single.is_none_or(|it| it.names(tick)))
+            {
                 let symbol = for_cluster(tick.symbol);
-                if sequence == Some(tick.sequence) {
+                if single.is_some() {
+                    if let Some(first) = named_sequence.replace(tick.sequence) {
+                        return Err(impossible(format!(
+                            "no ticks are deleted: several trades have this id, such as those with \
+                             the sequences {first} and {}; narrow the times, or name a sequence",
+                            tick.sequence
+                        )));
+                    }
                     selector = Selector::of_tick(&Tick { symbol, ..tick });
                 }
-                if sequence.is_none_or(|only| only == tick.sequence)
-                    && cut.has(view.partition(table, symbol), tick.sequence)
-                {
+                if cut.has(view.partition(table, symbol), tick.sequence) {
                     deleted.ticks += 1;
                     deleted.symbols += u64::from(last_symbol.replace(symbol) != Some(symbol));
                 }
             }
         };
-        let exists = sequence.is_none() || selector.single.is_some();
+        let exists = single.is_none() || selector.single.is_some();
         let ends = cut.ends.iter().filter(|end| end.sequence > 1);
         let ends = ends.map(|end| (end.partition, end.sequence)).collect();
         let ticks = if unread.is_some() { UNCOUNTED } else { deleted.ticks };
