@@ -235,6 +235,24 @@ fn deletion_is_refused_while_a_partition_is_offline() {
     assert_rows(&mut site, 1_000);
 }
 
+#[test]
+fn trade_id_deletes_one_trade_or_none() {
+    let site = Site::small(1).started();
+    let lines = ["1,A,10,7", "2,A,11,8", "3,A,12,7", "4,B,13,8", "5,A,14,"];
+    let lines = lines.map(|line| format!("{}{line},1,x\n", START_NS / 10)).concat();
+    let file = site.path().join("trades.csv");
+    std::fs::write(&file, format!("ts_ns,symbol,price,id,size,note\n{lines}")).expect("a file");
+    site.feed(&file).wait(LONG).code(0).reports(&["ignored columns: `note`"]);
+    let refused = site.run(0, &["delete", "A", "--trade-id", "7", "--yes"]).code(1);
+    refused.reports(&["several trades have this id"]);
+    site.run(0, &["delete", "A", "B", "--trade-id", "8", "--yes"]).code(2);
+    assert_eq!(delete(&site, "A --trade-id 0 --yes")["ticks"], 0);
+    assert_eq!(delete(&site, "B --trade-id 8")["ticks"], 1);
+    assert_eq!(delete(&site, "A --trade-id 8 --yes")["ticks"], 1);
+    assert_eq!(delete(&site, &format!("A --trade-id 7 {} --yes", times(2..9)))["ticks"], 1);
+    assert_eq!(exported(&site), "1,A,trade,10 5,A,trade,14 4,B,trade,13");
+}
+
 /// A trade, a bid, and three trades of one time, of which two are equal.
 const MIXED: &str = "1,A,trade,10 2,A,bid,9 3,A,trade,99 3,A,trade,99 3,A,trade,11";
 

@@ -90,6 +90,23 @@ fn interrupt(site: &mut Site, file: &Path, more: &[&str], ticks: u64) {
 }
 
 #[test]
+fn file_that_is_fed_with_other_conditions_has_each_row_once() {
+    const ALL: &str =
+        "1,A,trade,10 2,B,trade,11 3,A,trade,12 4,C,trade,13 5,A,trade,99 6,A,trade,9";
+    let mut site = journaled(1, "");
+    let only_a = ["--where", "symbol=A"];
+    let file = rows(&site, "ticks", ALL);
+    interrupt(&mut site, &file, &only_a, 4);
+    assert_eq!(load(&site, ALL, &only_a), Counts { stored_before: 4, ..NONE });
+    assert_eq!(load(&site, ALL, &["--where", "symbol!=C"]).acked, 1);
+    assert_eq!(load(&site, ALL, &[]).acked, 1);
+    assert_eq!(load(&site, ALL, &["--where", "symbol=A,C"]), Counts { stored_before: 5, ..NONE });
+    assert_eq!(load(&site, ALL, &["--where", "symbol=Z"]), NONE);
+    load(&site, ALL, &[&only_a, &["--where", "price!=99"], REPLACE].concat());
+    assert_eq!(exported(&site), "1,A,trade,10 3,A,trade,12 6,A,trade,9 2,B,trade,11 4,C,trade,13");
+}
+
+#[test]
 fn append_warns_of_an_overlap_and_knows_each_file_again() {
     let site = Site::small(1).started();
     for day in [DAY_1, DAY_2] {

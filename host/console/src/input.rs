@@ -8,7 +8,10 @@ use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
 use thiserror::Error;
 use zepto_feed::decimal;
-use zepto_feed::{Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, Vendor};
+use zepto_feed::{
+    Clock, Column, Condition, Direction, EmptySide, KindName, OnBadRow, Options, Role, Unit, Vendor,
+};
+use zepto_store::query::KIND_NAMES;
 
 use crate::argument::parse_kind;
 
@@ -28,12 +31,21 @@ pub struct InputArgs {
     /// Columns that are not looked at, whatever their names say
     #[arg(long, value_name = "COLUMN", value_delimiter = ',', value_parser = parse_ignored)]
     pub ignore: Vec<Column>,
+    /// Read only the rows with one of these values, such as EX=N,P, or with none of them, such as
+    /// 'COND!=M,Q'; may be repeated. The other rows are counted
+    #[arg(long = "where", value_name = "COLUMN=VALUE")]
+    pub conditions: Vec<Condition>,
     /// Symbol of all rows
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub symbol: Option<String>,
     /// Kind of all rows: trade, bid, ask, fill, clear, other, or a number
     #[arg(long, value_name = "KIND", value_parser = parse_kind)]
     pub kind: Option<u8>,
+    /// What the values in the column of the kind mean, such as T=trade,B=bid,A=ask; quote stands
+    /// for a row that has only a bid and an ask
+    #[arg(long, value_name = "VALUE=KIND", value_delimiter = ',', value_parser = parse_kind_name)]
+    #[arg(conflicts_with = "kind")]
+    pub map_kinds: Vec<KindName>,
     /// Unit of the times: s, ms, us, ns, iso, or auto, which reads the unit from the
     /// size of each number [default: ns for a column ts_ns, auto for others]
     #[arg(long, value_name = "UNIT", value_parser = parse_unit)]
@@ -60,9 +72,12 @@ pub struct InputArgs {
     /// Whether the file begins with its oldest or its newest row [default: as its first rows show]
     #[arg(long, value_name = "forward|backward", value_parser = parse_direction)]
     pub order: Option<Direction>,
-    /// Value of 1 in the price column, such as 1e-9 or 0.01
-    #[arg(long, value_name = "SCALE", value_parser = parse_scale)]
-    pub price_scale: Option<u32>,
+    /// Value of 1 in the price column, such as 1e-9 or 0.01 for whole prices, or 1e6 for tiny ones
+    #[arg(long, value_name = "SCALE", value_parser = |text: &str| parse_scale(text, -9))]
+    pub price_scale: Option<i8>,
+    /// Value of 1 in the size columns, such as 100 for round lots, or 1e-6 for huge sizes
+    #[arg(long, value_name = "SCALE", value_parser = |text: &str| parse_scale(text, -18))]
+    pub size_scale: Option<i8>,
     /// Round prices and sizes with more than nine decimals instead of refusing them
     #[arg(long)]
     pub round: bool,
@@ -86,6 +101,8 @@ impl InputArgs {
             columns: self.columns.clone(),
             symbol: self.symbol.clone(),
             kind: self.kind,
+            kind_names: self.map_kinds.clone(),
+            conditions: self.conditions.clone(),
             ignored: self.ignore.clone(),
             time_unit: self.time_unit,
             time_format: self.time_format.clone(),
@@ -95,7 +112,8 @@ impl InputArgs {
             empty_side: self.empty_side,
             direction: self.order,
             may_grow: false,
-            price_decimals: self.price_scale,
+            price_exponent: self.price_scale,
+            size_exponent: self.size_scale.unwrap_or(0),
             round: self.round,
             vendor: self.vendor,
             clock: self.clock.unwrap_or_default(),
@@ -120,8 +138,10 @@ enum InputFlagError {
     EmptyColumn,
     #[error("write a name such as America/New_York or UTC, or an offset such as -05:00")]
     UnknownZone,
-    #[error("write a power of ten from 1e-9 to 1, such as 1e-9 or 0.01")]
-    InvalidScale,
+    #[error("write a power of ten from 1e{lowest} to 1e9, such as 1e-9, 0.01 or 100")]
+    InvalidScale { lowest: i8 },
+    #[error("write a value and its kind, such as T=trade")]
+    MalformedKindName,
 }
 
 /// The value with a name, or an error with all names.
@@ -137,6 +157,12 @@ fn parse_column(text: &str) -> Result<(Role, Column), InputFlagError> {
     let (role, column) = text.split_once('=').ok_or(InputFlagError::MalformedColumn)?;
     let role = Role::from_str(role).map_err(|error| InputFlagError::UnknownRole(error.into()))?;
     Ok((role, Column::from(column)))
+}
+
+fn parse_kind_name(text: &str) -> Result<KindName, InputFlagError> {
+    let (value, kind) = text.rsplit_once('=').ok_or(InputFlagError::MalformedKindName)?;
+    let kinds = Vec::from_iter(KIND_NAMES.into_iter().chain(["quote"]).map(|name| (name, name)));
+    Ok(KindName { value: value.trim().to_owned(), kind: named(kind.trim(), &kinds)? })
 }
 
 fn parse_ignored(text: &str) -> Result<Column, InputFlagError> {
@@ -167,11 +193,11 @@ fn parse_clock(text: &str) -> Result<Clock, InputFlagError> {
     named(text, &[(Clock::Event, "event"), (Clock::Receive, "recv")])
 }
 
-/// Parses `--price-scale` into a number of implied decimals: 0.01 gives 2.
-fn parse_scale(text: &str) -> Result<u32, InputFlagError> {
-    let units = decimal::parse_any(text.as_bytes(), false, false).ok();
-    let decimals = units.and_then(|units| (0..=9).find(|n| 10i128.pow(9 - n) == units));
-    decimals.ok_or(InputFlagError::InvalidScale)
+/// The exponent of a power of ten: 0.01 gives -2.
+fn parse_scale(text: &str, lowest: i8) -> Result<i8, InputFlagError> {
+    let divided = |exponent: &i8| decimal::parse_scaled(text.as_bytes(), false, false, -exponent);
+    let exponent = (lowest..=9).find(|exponent| divided(exponent) == Ok(1_000_000_000));
+    exponent.ok_or(InputFlagError::InvalidScale { lowest })
 }
 
 #[cfg(test)]
@@ -194,7 +220,7 @@ mod tests {
         let columns =
             [(Role::Time, Column::Named("When".into())), (Role::Price, Column::Number(3))];
         assert_eq!(options.columns, columns);
-        assert_eq!((options.price_decimals, options.kind), (Some(4), Some(4)));
+        assert_eq!((options.price_exponent, options.kind), (Some(-4), Some(4)));
         assert_eq!((options.vendor, options.clock), (Some(Vendor::Kraken), Clock::Receive));
         assert_eq!(options.on_bad_row, OnBadRow::Skip);
         for wrong in ["--columns price", "--columns cost=3", "--time-unit h", "--price-scale 3"] {

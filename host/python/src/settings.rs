@@ -51,6 +51,11 @@ impl Settings {
         options.keeps_first_word = true;
         options.may_grow = !self.complete;
         options.ignored = self.ignore.iter().map(|text| column(text)).collect();
+        for condition in &mut options.conditions {
+            if let Column::Number(number) = condition.column {
+                condition.column = column(&number.to_string());
+            }
+        }
         for (role, text) in &self.columns {
             let role = role.parse::<Role>().map_err(invalid("columns"))?;
             options.columns.push((role, column(text)));

@@ -286,6 +286,19 @@ def test_feed_continues_after_a_bad_line(db, tmp_path):
         db.feed(tmp_path / "none.csv")
 
 
+def test_rows_are_chosen_mapped_scaled_and_deleted_by_id(db):
+    frame = pd.DataFrame({"time": START_NS, "type": list("TTBT"), "id": range(4), 1: list("NPNN")})
+    frame = frame.assign(symbol="ES", price=5, size=[1, 2, 3, 4], note="x")
+    with pytest.warns(WriteWarning, match="1 x row whose column `1` is not `N`"):
+        written = db.write(frame, where="1=N", map_kinds="T=trade,B=bid", size_scale=100)
+    assert (written.stored, written.ignored_columns) == (3, ("note",))
+    assert db.delete("ES", trade_id=3) == 1
+    stored = db.ticks().to_pandas()
+    assert list(zip(stored["kind"], stored["size"], strict=True)) == [("trade", 100), ("bid", 300)]
+    with pytest.raises(InputError, match="COLUMN=VALUE"):
+        db.write(frame, where=["size>=2"])
+
+
 def test_every_flag_in_a_message_of_the_reader_is_an_argument():
     sources = "".join(file.read_text() for file in (TOP / "host/clients/feed/src").rglob("*.rs"))
     names = {it.replace("-", "_") for it in re.findall(r'Flag::\w+\("([a-z-]+)', sources)}

@@ -1,6 +1,6 @@
 """Results that are no tables."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
@@ -48,3 +48,5 @@ class Written:
     """Ticks that an earlier call has stored, and that are gone for another reason."""
     without_room: int = 0
     """Old ticks that were not sent, because retention would have dropped newer ones instead."""
+    ignored_columns: tuple[str, ...] = field(default=(), compare=False)
+    """The columns that were not read, apart from those of `ignore`."""

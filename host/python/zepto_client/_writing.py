@@ -26,10 +26,14 @@ class ReadOptions(TypedDict, total=False):
     """Columns whose names are not recognised: `{"time": "when", "size": None}`."""
     ignore: Names
     """Columns that are not looked at, whatever their names say."""
+    where: Names
+    """Conditions that a row must meet to be read: `["EX=N,P", "COND!=M"]`."""
     symbol: str
     """The symbol of all rows."""
     kind: str | int
     """The kind of all rows."""
+    map_kinds: str
+    """What the values in the column of the kind mean: `"T=trade,B=bid,A=ask"`."""
     timezone: Zone
     """The zone of times that have none."""
     time_unit: Literal["s", "ms", "us", "ns", "iso", "auto"]
@@ -47,7 +51,9 @@ class ReadOptions(TypedDict, total=False):
     depth: bool
     """Keep all levels of rows that have columns for several, not only the best."""
     price_scale: str | float
-    """The value of 1 in whole prices, such as 1e-4."""
+    """The value of 1 in whole prices, such as 1e-4, or a factor for tiny ones, such as 1e6."""
+    size_scale: str | float
+    """The value of 1 in sizes, such as 100 for round lots."""
     skip_bad: bool
     """Leave out malformed rows, such as those with NaN, and count them."""
     empty_side: Literal["gone", "unchanged"]
@@ -90,8 +96,10 @@ def settings_of(
             if value not in (True, False, None):
                 raise TypeError(f"{name}={value!r}: give True or False")
             flags += [flag] if value else []
-        elif value is not None and name not in ("columns", "ignore"):
+        elif value is not None and name not in ("columns", "ignore", "where"):
             flags.append(f"{flag}={value}")
+    if (where := options.get("where")) is not None:
+        flags += [f"--where={condition}" for condition in names("where", where)]
     named = options.get("columns") or {}
     if not isinstance(named, Mapping):
         raise TypeError(f"columns={named!r}: give a dict such as {{'time': 'when'}}")
@@ -149,4 +157,5 @@ def _written(texts: list[str]) -> Written:
         deleted_since=total("deleted_since"),
         missing=total("missing"),
         without_room=total("without_room"),
+        ignored_columns=tuple({name: None for it in outcomes for name in it["ignored_columns"]}),
     )

@@ -3,6 +3,7 @@
 //! Ticks go through shared memory to nodes on the same machine, and over RPC to others. Each tick
 //! carries its row number in the first user word, so that a range query shows which rows arrived.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
@@ -13,7 +14,7 @@ use crate::ucx::TransportArgs;
 use crate::{cluster, progress};
 use zepto_console::argument::{TableArgs, addresses};
 use zepto_console::failure::Failure;
-use zepto_console::feed::Plan;
+use zepto_console::feed::{Outcome, Plan};
 use zepto_console::format;
 use zepto_console::input::InputArgs;
 use zepto_console::overlap::OverlapArgs;
@@ -159,6 +160,18 @@ fn say(message: String) {
     eprintln!("zepto-host: {message}");
 }
 
+/// Names the ignored columns of a file, unless an earlier file of the command had them, too.
+fn report_ignored(sent: &Outcome, reported: &mut BTreeSet<String>) {
+    const SHOWN_MAX: usize = 20;
+    let mut columns = sent.feed.ignored_columns();
+    columns.retain(|name| reported.insert(name.clone()));
+    let more = if columns.len() > SHOWN_MAX { " and more" } else { "" };
+    columns.truncate(SHOWN_MAX);
+    if !columns.is_empty() {
+        say(format!("{}: ignored columns: `{}`{more}", sent.name, columns.join("`, `")));
+    }
+}
+
 async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     let doing = format!("feed to {}", args.to.join(", "));
@@ -167,6 +180,7 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
     let count = inputs.len();
     let total = inputs.iter().map(|input| input.length).sum();
     let mut done = 0;
+    let mut ignored = BTreeSet::new();
     let mut later = inputs.into_iter();
     while let Some(input) = later.next() {
         let number = count - later.len();
@@ -189,6 +203,7 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
         };
         let sent;
         (plan, later, sent) = progress::while_sending(&bar, message, &mut signals, send).await??;
+        report_ignored(&sent, &mut ignored);
         report_skipped(&*sent.feed);
         format::print(&match (args.json, count) {
             (true, _) => format!("{}\n", sent.json()),

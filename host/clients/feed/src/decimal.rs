@@ -96,6 +96,19 @@ pub fn parse_whole(text: &[u8]) -> Result<u64, DecimalFault> {
 /// See [`DecimalFault`].
 #[cold]
 pub fn parse_any(text: &[u8], comma: bool, round: bool) -> Result<i128, DecimalFault> {
+    parse_scaled(text, comma, round, 0)
+}
+
+/// As [`parse_any`], for the number times ten to the power of `scale`. Only the product is rounded.
+///
+/// # Errors
+/// See [`DecimalFault`].
+pub fn parse_scaled(
+    text: &[u8],
+    comma: bool,
+    round: bool,
+    scale: i8,
+) -> Result<i128, DecimalFault> {
     let (is_negative, text) = match text {
         [b'-', rest @ ..] => (true, rest),
         [b'+', rest @ ..] => (false, rest),
@@ -139,7 +152,7 @@ pub fn parse_any(text: &[u8], comma: bool, round: bool) -> Result<i128, DecimalF
     if !has_digits {
         return Err(DecimalFault::NotANumber);
     }
-    let shift = DECIMALS as i128 + exponent - decimals;
+    let shift = DECIMALS as i128 + i128::from(scale) + exponent - decimals;
     let power = |shift: i128| POWERS.get(usize::try_from(shift.abs()).ok()?).copied();
     let units = match power(shift) {
         _ if value == 0 => 0,

@@ -83,6 +83,11 @@ pub trait Format: Send {
         None
     }
 
+    /// As [`Feed::ignored_columns`].
+    fn ignored_columns(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// How the input is read.
     fn facts(&self) -> Vec<Fact>;
 }
@@ -200,6 +205,10 @@ impl<F: Format> Feed for FileFeed<F> {
 
     fn marks_cancelled_trades(&self) -> bool {
         self.format.marks_cancelled_trades()
+    }
+
+    fn ignored_columns(&self) -> Vec<String> {
+        self.format.ignored_columns()
     }
 
     fn facts(&self) -> Vec<Fact> {

@@ -14,6 +14,7 @@ use std::path::Path;
 mod archive;
 mod books;
 mod buffer;
+mod condition;
 pub mod csv;
 pub mod dbn;
 pub mod decimal;
@@ -37,6 +38,7 @@ mod position;
 mod source;
 mod table;
 
+pub use condition::{Condition, MalformedCondition};
 pub use error::{BadRow, Fault, FeedError, HeaderError, Place, Skipped, UnclearError};
 pub use exchanges::Exchanges;
 pub use file::Fact;
@@ -47,7 +49,8 @@ pub use generate::GeneratedFeed;
 pub use growth::{SETTLES_AFTER, Unfinished};
 pub use notes::Notes;
 pub use options::{
-    Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, UnknownRole, Vendor,
+    Clock, Column, Direction, EmptySide, KindName, OnBadRow, Options, Role, Unit, UnknownRole,
+    Vendor,
 };
 pub use origin::Origin;
 pub use pipe::PipeCopy;
@@ -188,6 +191,11 @@ pub trait Feed: Send {
     /// The last line, if it was left out; see [`Options::may_grow`].
     fn unfinished(&self) -> Option<Unfinished> {
         None
+    }
+
+    /// The columns that are not read, although the user has not asked to ignore them.
+    fn ignored_columns(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// How the feed is read, such as the columns that were recognised.

@@ -7,6 +7,7 @@ use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
 use zepto_core::time_unit::TimeUnit;
 
+use crate::Condition;
 use crate::flag::Flag;
 
 /// How to read a feed. The default recognises everything that it can.
@@ -18,10 +19,14 @@ pub struct Options {
     pub columns: Vec<(Role, Column)>,
     /// Columns that are not looked at, whatever their names say.
     pub ignored: Vec<Column>,
+    /// Only records that meet all of these are read. The others are counted in the notes.
+    pub conditions: Vec<Condition>,
     /// The symbol of every row.
     pub symbol: Option<String>,
     /// The kind of every row.
     pub kind: Option<u8>,
+    /// What the values of the kind's column mean, apart from the usual names.
+    pub kind_names: Vec<KindName>,
     /// The unit of times.
     pub time_unit: Option<Unit>,
     /// The form of times, as for `strptime`.
@@ -39,8 +44,11 @@ pub struct Options {
     pub direction: Option<Direction>,
     /// A last line without its end is left out if the file is open for writing, or grows.
     pub may_grow: bool,
-    /// Prices are whole numbers with so many implied decimals.
-    pub price_decimals: Option<u32>,
+    /// Prices are multiplied by ten to this power. A negative one stands for implied decimals, and
+    /// so applies only to whole numbers.
+    pub price_exponent: Option<i8>,
+    /// Sizes are multiplied by ten to this power.
+    pub size_exponent: i8,
     /// Prices and sizes with more than nine decimals are rounded rather than refused.
     pub round: bool,
     /// The vendor whose format a file has.
@@ -71,9 +79,18 @@ impl Options {
         if self.has_legacy_rules { 0 } else { 1 + u64::from(self.depth && may_have_levels) }
     }
 
+    /// Whether the rows may differ from those without these options, even if the first one does
+    /// not. The bytes of a file then do not show which rows an earlier feed has stored.
+    pub(super) fn rewrites_rows(&self) -> bool {
+        !self.conditions.is_empty()
+            || !self.kind_names.is_empty()
+            || self.size_exponent != 0
+            || self.price_exponent > Some(0)
+    }
+
     /// A flag that was given and has no meaning for DBN files.
     pub(super) fn for_columns_only(&self) -> Option<Flag<'static>> {
-        let Self { columns, symbol, kind, time_unit, price_decimals, .. } = self;
+        let Self { columns, symbol, kind, time_unit, price_exponent, .. } = self;
         let flags = [
             (!columns.is_empty(), Flag::Named("columns")),
             (!self.ignored.is_empty(), Flag::Named("ignore")),
@@ -84,10 +101,22 @@ impl Options {
             (symbol.is_some(), Flag::Named("symbol")),
             (kind.is_some(), Flag::Named("kind")),
             (time_unit.is_some(), Flag::Named("time-unit")),
-            (price_decimals.is_some(), Flag::Named("price-scale")),
+            (price_exponent.is_some(), Flag::Named("price-scale")),
+            (self.size_exponent != 0, Flag::Named("size-scale")),
+            (!self.conditions.is_empty(), Flag::Named("where")),
+            (!self.kind_names.is_empty(), Flag::Named("map-kinds")),
         ];
         flags.into_iter().find(|(is_given, _)| *is_given).map(|(_, flag)| flag)
     }
+}
+
+/// A file's own name for a kind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KindName {
+    /// The value in the column of the kind.
+    pub value: String,
+    /// The usual name of the kind, or `quote` for a record that only has a bid and an ask.
+    pub kind: &'static str,
 }
 
 /// What to do with a malformed line or record.

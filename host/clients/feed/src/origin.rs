@@ -77,7 +77,9 @@ fn furthest_of(
             found = found.into_iter().chain(earlier).max_by_key(|at| at.position);
         }
     }
-    let all = found.into_iter().chain(origin.furthest_in_bytes(&in_bytes)?);
+    let by_bytes =
+        if options.rewrites_rows() { None } else { origin.furthest_in_bytes(&in_bytes)? };
+    let all = found.into_iter().chain(by_bytes);
     Ok(all.map(|at| Found { position: at.position.toggled(reading), ..at }).collect())
 }
 

@@ -65,6 +65,7 @@ impl Outcome {
             "not_sent": pumped.not_sent + self.unread,
             "skipped": feed.skipped().total(),
             "unfinished_line": feed.unfinished().map(|last| last.line),
+            "ignored_columns": feed.ignored_columns(),
             "notes": feed.notes().counts(),
             "beyond_retention": retention::json(watch),
             "ticks_per_s": format::per_second(account.settled, pumped.elapsed),

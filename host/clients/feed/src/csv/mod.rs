@@ -40,7 +40,7 @@ pub(super) fn start(
 ) -> Result<FileFeed<Table<Csv>>, FeedError> {
     let mut records = Records::new();
     let Head { layout, separator, line, titles } = head::find(&mut records, &mut source, options)?;
-    let is_native = separator == b',' && layout.is_native();
+    let is_native = separator == b',' && layout.is_native() && !options.rewrites_rows();
     let input = Input {
         is_pipe: source.total_bytes.is_none(),
         may_have_commas: separator != b',',

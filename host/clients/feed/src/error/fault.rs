@@ -113,9 +113,11 @@ pub enum Fault {
     /// The kind is unknown.
     #[error(
         "kind is none of trade, bid, ask, fill, clear, other; add {} if all rows are trades, {} if \
-         such rows are no ticks, or {} if it is the side of a trade",
+         such rows are no ticks, {} if it is another name of a kind, or {} if it is the side of a \
+         trade",
         Flag::With("kind", "trade"),
         Flag::On("skip-bad"),
+        Flag::With("map-kinds", "VALUE=trade"),
         Flag::Columns(&[("side", "NAME")])
     )]
     KindUnknown,
@@ -194,7 +196,11 @@ pub enum Fault {
     #[error("size has more than 9 decimals; add {}", Flag::On("round"))]
     SizeTooFine,
     /// The size does not fit.
-    #[error("size is beyond 18,446,744,073.71, the largest that a tick can have")]
+    #[error(
+        "size is beyond 18,446,744,073.71, the largest that a tick can have; {} stores all sizes \
+         in millions",
+        Flag::With("size-scale", "1e-6")
+    )]
     SizeOverflow,
     /// The size is below zero.
     #[error("size is negative")]
@@ -253,6 +259,7 @@ impl Fault {
             PriceScaleUnclear,
             PriceTooFine,
             SizeTooFine,
+            SizeOverflow,
         ];
         advised.contains(&self)
             || matches!(self, TimeNotNanoseconds(why) if why != NotNanoseconds::TooEarly)

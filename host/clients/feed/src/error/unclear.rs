@@ -137,6 +137,19 @@ pub enum UnclearError {
         /// The other column.
         clock: String,
     },
+    /// The column that would give the sizes of trades seems to be a sum of them.
+    #[error(
+        "the column `{column}` keeps rising, so it seems to be a running total of volume, and not \
+         the size of a trade; name the sizes with {}, or add {} if there are none, or {} if these \
+         are sizes",
+        Flag::Columns(&[("size", "NAME")]),
+        Flag::Columns(&[("size", "none")]),
+        Flag::Columns(&[("size", .column)])
+    )]
+    RunningTotal {
+        /// The column.
+        column: String,
+    },
     /// No price has shown which of its two scales a file of Databento has.
     #[error("{}", Fault::PriceScaleUnclear)]
     PriceScale,

@@ -11,7 +11,6 @@ use zepto_store::query::NO_PRICE;
 use super::Rows;
 use super::column::{Cells, Column, Meaning, UNKNOWN};
 use super::layout::{Layout, Pair};
-use super::numbers::Scale;
 use super::times::UNKNOWN_NS;
 use crate::Row;
 use crate::books::Entry;
@@ -148,7 +147,7 @@ impl Batch {
     /// Produces up to `room` rows on the fast path. Stops at a record that needs [`Self::step`].
     #[inline(never)]
     pub(crate) fn run(&mut self, rows: &mut Rows, out: &mut Vec<Row>, room: usize) {
-        if self.keys.is_empty() || rows.numbers.scale != Scale::Plain {
+        if self.keys.is_empty() || rows.numbers.is_scaled() {
             return;
         }
         let Layout { event, quote, exported, details, .. } = rows.layout;

@@ -6,6 +6,7 @@ use zepto_store::query::KIND_NAMES;
 
 use super::{Bad, Record};
 use crate::error::Fault;
+use crate::options::KindName;
 
 /// Further values of a kind column that mean a trade. Some trade exports put the order type there.
 const TRADES: [&str; 4] = ["match", "last_match", "limit", "market"];
@@ -51,11 +52,12 @@ impl Kinds {
         record: &impl Record,
         side: Option<usize>,
         has_quote: bool,
+        names: &[KindName],
     ) -> Result<Option<(u8, u64)>, Bad> {
         let side = side.map(|column| record.text(column));
         Ok(Some(match self {
             Self::Column(column) | Self::Levels(column) => {
-                let field = record.text(column);
+                let field = usual_name(record.text(column), names);
                 let level = || level_of(field).filter(|_| self == Self::Levels(column));
                 let Some(kind) = kind_of(field).or_else(level) else {
                     if has_quote && field.eq_ignore_ascii_case(b"quote") {
@@ -137,6 +139,13 @@ impl Kinds {
             Self::Flags(_) => "quotes, and trades where the last price is new",
         }
     }
+}
+
+/// The value of a kind's column, or the kind that the user has given for it.
+#[inline(always)]
+pub(super) fn usual_name<'a>(value: &'a [u8], names: &[KindName]) -> &'a [u8] {
+    let name = names.iter().find(|name| name.value.as_bytes() == value);
+    name.map_or(value, |name| name.kind.as_bytes())
 }
 
 /// The side of the order that caused a trade: buy, sell or unknown, as in DBN.

@@ -11,6 +11,7 @@ use super::kinds::Kinds;
 use super::numbers::Scale;
 use super::search::Search;
 use super::{vendors, wide};
+use crate::condition::{Condition, Unmet};
 use crate::error::{HeaderError, clip};
 use crate::flag::Flag;
 use crate::options::{Clock, EmptySide, Options, Role, Unit, Vendor};
@@ -46,11 +47,21 @@ pub(super) struct TimeColumns {
     pub(super) zone: Option<usize>,
 }
 
+/// A condition of the user, applied to a file.
+#[derive(Clone, Debug)]
+pub(super) struct Filter {
+    pub(super) condition: Condition,
+    pub(super) column: usize,
+    /// The note that counts the records which do not meet it.
+    pub(super) note: String,
+}
+
 /// The columns of a file.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
     pub(crate) header: Header,
     pub(crate) vendor: Option<Vendor>,
+    pub(super) filters: Vec<Filter>,
     pub(super) time: TimeColumns,
     pub(super) received: Option<usize>,
     /// `None` if all rows have the same symbol.
@@ -69,6 +80,8 @@ pub(crate) struct Layout {
     pub(super) correction: Option<usize>,
     /// A trade or a changed level.
     pub(super) event: Option<Pair>,
+    /// The column of its size, if only a name such as `volume` has chosen that.
+    pub(super) possible_total: Option<usize>,
     /// The best bid and the best ask.
     pub(super) quote: Option<[Pair; 2]>,
     /// The further levels that are kept.
@@ -164,18 +177,24 @@ impl Layout {
         let has_details = details != Details::default() || is_current && in_path.is_some();
         let is_nanoseconds = header.plain(time.time) == NANOSECONDS;
         let unit = if is_nanoseconds { Unit::Nanoseconds } else { Unit::Auto };
-        let scale = match options.price_decimals {
-            Some(decimals) => Scale::Asked(decimals),
+        let scale = match options.price_exponent {
+            Some(exponent) => Scale::Asked(exponent),
             None if is_databento => Scale::Undecided,
             None => Scale::Plain,
         };
         let has_sizes = quote.is_some_and(|[bid, _]| bid.size.is_some());
         let empty_side = if has_sizes { EmptySide::Gone } else { EmptySide::Unchanged };
         let left = search.left().collect();
+        let is_size_guessed = vendor.is_none() && !search.is_said(Role::Size);
+        let size = event.and_then(|pair| pair.size);
+        let possible_total = size.filter(|at| is_size_guessed && header.plain(*at).contains("vol"));
+        // This comes last, so that a condition keeps no column from its other use.
+        let filters = filters(&mut search, options)?;
         let used = search.used;
         Ok(Self {
             header,
             vendor,
+            filters,
             time,
             received,
             symbol,
@@ -188,6 +207,7 @@ impl Layout {
             side,
             correction,
             event,
+            possible_total,
             quote,
             deeper,
             details,
@@ -282,6 +302,7 @@ impl Layout {
             .flatten()
             .chain(self.contract.iter().copied())
             .chain(self.details.labels())
+            .chain(self.filters.iter().map(|filter| filter.column))
     }
 
     /// The columns with the prices of the best bid and ask.
@@ -318,6 +339,16 @@ impl Layout {
         let pairs = self.event.iter().chain(levels);
         pairs.flat_map(|pair| [Some(pair.price), pair.size]).flatten()
     }
+}
+
+fn filters(search: &mut Search<'_>, options: &Options) -> Result<Vec<Filter>, HeaderError> {
+    let filter = |condition: &Condition| {
+        let column = search.column(&condition.column)?;
+        search.used.push(("where".to_owned(), column));
+        let note = format!("row whose column {}, left out", Unmet(condition));
+        Ok(Filter { condition: condition.clone(), column, note })
+    };
+    options.conditions.iter().map(filter).collect()
 }
 
 fn time(
@@ -411,6 +442,9 @@ fn kind(
     side: Option<usize>,
 ) -> Result<Option<Kinds>, HeaderError> {
     let column = search.find(Role::Kind)?;
+    if column.is_none() && !options.kind_names.is_empty() {
+        return Err(search.missing(Role::Kind));
+    }
     let update = side.filter(|_| search.vendor == Some(Vendor::Binance));
     let update = update.and_then(|side| Some((side, search.special("updatetype")?)));
     let found = match (options.kind, column, search.vendor) {

@@ -39,6 +39,7 @@ mod search;
 mod spill;
 mod symbols;
 mod times;
+mod totals;
 pub(crate) mod typed;
 mod vendors;
 mod wide;
@@ -89,6 +90,8 @@ pub(crate) trait Record {
 pub(crate) enum Bad {
     /// The value in this column is malformed.
     Value(Fault, usize),
+    /// The record does not meet the user's condition with this index.
+    Unwanted(usize),
     /// The feed ends, also if malformed rows are skipped.
     End(Box<FeedError>),
 }
@@ -224,7 +227,9 @@ impl<R: Reader> Format for Table<R> {
         // Options decide which rows are skipped and which sides of a quote changed, so the same
         // bytes may give other rows later. Such feeds use positions in rows instead.
         let Rows { options, layout, order, .. } = &self.rows;
-        let is_certain = options.on_bad_row == OnBadRow::Fail && layout.quote.is_none();
+        let is_certain = options.on_bad_row == OnBadRow::Fail
+            && layout.quote.is_none()
+            && !options.rewrites_rows();
         self.reader.position().filter(|_| is_certain && !order.is_backward())
     }
 
@@ -248,6 +253,12 @@ impl<R: Reader> Format for Table<R> {
 
     fn unfinished(&self) -> Option<Unfinished> {
         self.reader.growth()?.unfinished()
+    }
+
+    fn ignored_columns(&self) -> Vec<String> {
+        let layout = &self.rows.layout;
+        let unread = layout.left.iter().filter(|column| !layout.uses(**column));
+        unread.map(|column| layout.header.shown(*column)).collect()
     }
 
     fn facts(&self) -> Vec<Fact> {

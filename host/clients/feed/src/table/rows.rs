@@ -8,11 +8,12 @@ use zepto_store::query::NO_PRICE;
 
 use super::calendar::{self, Zone};
 use super::kinds::{self, Kinds};
-use super::layout::{Layout, Pair, TimeColumns};
+use super::layout::{Filter, Layout, Pair, TimeColumns};
 use super::numbers::{Numbers, Scale, UNDEFINED, UNDEFINED_SIZE};
 use super::order::{Order, Release};
 use super::symbols::Symbols;
 use super::times::Times;
+use super::totals::SizeSteps;
 use super::{Bad, FormatName, Record, facts, midnight};
 use crate::Row;
 use crate::books::{Books, Entry, Level};
@@ -49,6 +50,8 @@ pub(crate) struct Rows {
     pub(super) books: Books,
     /// The further levels of the record that is being read.
     levels: Vec<[Level; 2]>,
+    /// Watches the sizes of the held entries, if they may be a running total.
+    size_steps: SizeSteps,
     /// Whether the first record was compared with the layout.
     is_checked: bool,
     /// Whether a note says that dates may be wrong.
@@ -79,6 +82,9 @@ impl Rows {
             let flag = Flag::On("depth");
             account.notes.count(format!("file without numbered levels, read as without {flag}"));
         }
+        // A count of zero shows a condition with a mistyped value.
+        layout.filters.iter().for_each(|filter| account.notes.add(&filter.note, 0));
+        let is_last = |pair: Pair| layout.header.plain(pair.price).starts_with("last");
         let received = |time| TimeColumns { time, nanos: None, ..layout.time };
         Ok(Self {
             account,
@@ -88,10 +94,11 @@ impl Rows {
             received: layout
                 .received
                 .map(|time| Times::new(received(time), &layout, options, input)),
-            numbers: Numbers::new(layout.scale, options.round, input.may_have_commas),
+            numbers: Numbers::new(layout.scale, options, input.may_have_commas),
             symbols,
             books: Books::new(options),
             levels: Vec::new(),
+            size_steps: SizeSteps::new(layout.event.is_some_and(is_last)),
             is_checked: false,
             has_warned: false,
             layout,
@@ -102,6 +109,10 @@ impl Rows {
     /// direction of the file is unknown or backward.
     #[inline(always)]
     pub(crate) fn take(&mut self, record: &impl Record, out: &mut Vec<Row>) -> Result<Entry, Bad> {
+        let is_unmet = |it: &Filter| !it.condition.is_met_by(record.text(it.column));
+        if let Some(index) = self.layout.filters.iter().position(is_unmet) {
+            return Err(Bad::Unwanted(index));
+        }
         if !self.is_checked {
             self.check_first(record)?;
         }
@@ -171,9 +182,17 @@ impl Rows {
         if self.order.is_passing() {
             self.emit(entry, out)
         } else {
-            self.order.hold(*entry).map_err(|error| self.no_room(error))?
+            self.hold(entry)?
         }
         Ok(())
+    }
+
+    #[inline(never)]
+    fn hold(&mut self, entry: &Entry) -> Result<(), FeedError> {
+        if self.layout.possible_total.is_some() {
+            self.size_steps.count(entry);
+        }
+        self.order.hold(*entry).map_err(|error| self.no_room(error))
     }
 
     #[inline(always)]
@@ -187,6 +206,10 @@ impl Rows {
         self.levels.clear();
         let (fault, column) = match bad {
             Bad::Value(fault, column) => (fault, column),
+            Bad::Unwanted(index) => {
+                self.account.notes.add(&self.layout.filters[index].note, 1);
+                return Ok(());
+            }
             Bad::End(error) => return Err(*error),
         };
         let place = record.place();
@@ -331,7 +354,10 @@ impl Rows {
         if quote.is_some() && record.is_empty(price) && size.is_none_or(|at| record.is_empty(at)) {
             return Ok(false);
         }
-        let Some(found) = kind.read(record, side, quote.is_some())? else { return Ok(false) };
+        let Some(found) = kind.read(record, side, quote.is_some(), &self.options.kind_names)?
+        else {
+            return Ok(false);
+        };
         (row.kind, row.word) = found;
         let is_order = row.kind == Kind::OTHER && self.layout.details.databento.is_some();
         if (is_order || kinds::may_lack_price(row.kind, row.word))
@@ -342,7 +368,7 @@ impl Rows {
             row.flags = NO_PRICE;
             return Ok(true);
         }
-        row.price = self.numbers.price(record, price)?;
+        row.price = self.numbers.price(record, price, &mut self.account.notes)?;
         row.size = self.size(record, size)?;
         // Without flags, MetaTrader's zeros say that there was no trade.
         Ok(kind != Kinds::Flags(None) || row.price != 0 || row.size != 0)
@@ -350,7 +376,7 @@ impl Rows {
 
     #[inline(always)]
     fn size(&mut self, record: &impl Record, column: Option<usize>) -> Result<u64, Bad> {
-        column.map_or(Ok(0), |column| self.numbers.size(record, column))
+        column.map_or(Ok(0), |column| self.numbers.size(record, column, &mut self.account.notes))
     }
 
     /// Reads a record that zepto has written, which has all fields of a tick.
@@ -365,11 +391,12 @@ impl Rows {
         let byte = |column| record.whole(column).and_then(|number| u8::try_from(number).ok());
         row.kind = match self.layout.kind {
             Kinds::Column(column) => {
-                let number = byte(column).filter(|kind| *kind != Kind::CONTROL);
-                let kind = number.or_else(|| kinds::kind_of(record.text(column)));
+                let name = kinds::usual_name(record.text(column), &self.options.kind_names);
+                let number = || byte(column).filter(|kind| *kind != Kind::CONTROL);
+                let kind = kinds::kind_of(name).or_else(number);
                 kind.ok_or(Bad::Value(Fault::KindUnknown, column))?
             }
-            other => other.read(record, None, false)?.map_or(Kind::OTHER, |(kind, _)| kind),
+            other => other.read(record, None, false, &[])?.map_or(Kind::OTHER, |(kind, _)| kind),
         };
         row.flags = byte(flags).ok_or(Bad::Value(Fault::Flags, flags))?;
         let user = |column| match record.whole(column) {
@@ -380,7 +407,11 @@ impl Rows {
         row.word = user(word)?;
         row.size = self.size(record, size)?;
         let is_missing = row.flags & NO_PRICE != 0 && row.size == 0 && record.is_empty(price);
-        row.price = if is_missing { 0 } else { self.numbers.price(record, price)? };
+        row.price = if is_missing {
+            0
+        } else {
+            self.numbers.price(record, price, &mut self.account.notes)?
+        };
         Ok(true)
     }
 
@@ -423,7 +454,7 @@ impl Rows {
         }
         let size = pair.size.filter(|size| !record.is_empty(*size) || self.layout.is_strict);
         let size = self.size(record, size)?;
-        let price = self.numbers.price(record, pair.price)?;
+        let price = self.numbers.price(record, pair.price, &mut self.account.notes)?;
         // Some vendors write zeros for an empty side.
         Ok(Some((price != 0 || size != 0).then_some((price, size))))
     }
@@ -447,6 +478,12 @@ impl Rows {
     pub(super) fn release(&mut self, out: &mut Vec<Row>) -> Result<Release, FeedError> {
         if !self.order.is_sampling() && self.numbers.scale == Scale::Unproven {
             let reason = UnclearError::PriceScale;
+            return Err(self.account.unclear(Place::Line(0), reason));
+        }
+        if let Some(column) = self.layout.possible_total.filter(|_| !self.order.is_sampling())
+            && self.size_steps.show_total(self.order.is_backward())
+        {
+            let reason = UnclearError::RunningTotal { column: self.layout.header.shown(column) };
             return Err(self.account.unclear(Place::Line(0), reason));
         }
         if self.order.was_wrong() {

@@ -69,7 +69,8 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn column(&self, column: &Column) -> Result<usize, HeaderError> {
+    /// The one column that the user means.
+    pub(super) fn column(&self, column: &Column) -> Result<usize, HeaderError> {
         match *self.header.find(column) {
             [only] => Ok(only),
             [] => Err(HeaderError::NoSuchColumn {

@@ -10,12 +10,14 @@ use zepto_feed::{self as feed, Feed, FeedError, Options, Row, Vendor};
 use zepto_store::query::{KIND_NAMES, NO_PRICE};
 
 mod books;
+mod choices;
 mod databento;
 mod files;
 mod json;
 mod meaning;
 mod order;
 mod parquet;
+mod scales;
 mod times;
 mod variants;
 mod vendors;

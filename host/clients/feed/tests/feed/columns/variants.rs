@@ -297,7 +297,7 @@ fn options_name_columns_and_values() {
         symbol: Some("X Y".into()),
         kind: Some(Kind::FILL),
         time_unit: Some(Unit::Since1970(zepto_core::time_unit::TimeUnit::Seconds)),
-        price_decimals: Some(4),
+        price_exponent: Some(-4),
         ..Options::default()
     };
     let found = seen_with("when,price,p,n\n1735689600,9,118600,7\n", &options);

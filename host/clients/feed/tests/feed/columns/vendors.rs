@@ -167,7 +167,7 @@ fn databento_prices_beside_dates_show_their_scale() {
     assert_eq!(read('T', "5300250000000"), ["2024-08-09T00:00:00Z X trade 5300.25 0"]);
     // The future of the yen, or an index?
     refused(file('T', "6800000"), &Options::default(), "--price-scale 1e-9");
-    let scaled = Options { price_decimals: Some(9), ..Options::default() };
+    let scaled = Options { price_exponent: Some(-9), ..Options::default() };
     assert_eq!(lines(file('T', "6800000"), &scaled), ["2024-08-09T00:00:00Z X trade 0.0068 0"]);
     for price in ["", "9223372036854775807"] {
         assert_eq!(read('N', price), ["2024-08-09T00:00:00Z X other none"]);
