@@ -1,13 +1,13 @@
-//! Two commands feed the same file. One is suspended between its plan and its first row.
+//! Two commands feed the same file. One stands still while the other runs.
 
 use crate::access::options;
-use crate::lanes::{connect, wait_newest};
+use crate::lanes::{connect, trade, wait_newest};
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 use tokio::runtime::Runtime;
 use zepto_client::blocking::Blocking;
-use zepto_client::sending::{Gauges, SendError};
-use zepto_client::{Client, FeedPosition, ProducerOptions};
+use zepto_client::sending::{Gauges, SendError, Sending};
+use zepto_client::{Client, FeedPosition, ProducerOptions, Tick};
 use zepto_core::limits::FEED_POSITIONS_MAX;
 use zepto_feed::{Feed, FeedError, Options, Origin};
 use zepto_load::inputs::Rows;
@@ -109,12 +109,15 @@ fn grown_file_is_stored_once_however_both_commands_feed_it() {
 fn file_is_stored_once_although_its_position_was_pushed_out_meanwhile() {
     let desk = Desk::new();
     let files = [desk.write("new", 1..=ALL_ROWS), desk.grown("grown", &["--overlap", "skip"])];
+    let forgotten = desk.grown("forgotten", &[]);
     let suspended = files.each_ref().map(|file| desk.plan(file));
     files.iter().for_each(|file| desk.feed(file, &[]));
     desk.crowd(FEED_POSITIONS_MAX);
     let ends = suspended.map(|route| desk.send(route, |_| ()));
     files.iter().for_each(|file| desk.feed(file, &[]));
-    assert_eq!(desk.stored(), 2 * ALL_ROWS);
+    // Its rows have the numbers of a later file in a command.
+    desk.feed(&forgotten, &["--rows-from", "7"]);
+    assert_eq!(desk.stored(), 3 * ALL_ROWS);
     for end in ends {
         assert!(matches!(end, Err(PumpError::Send(SendError::Forgotten { .. }))), "{end:?}");
     }
@@ -122,7 +125,7 @@ fn file_is_stored_once_although_its_position_was_pushed_out_meanwhile() {
     let alone = desk.plan(&desk.write("alone", 1..=ALL_ROWS));
     desk.crowd(10);
     desk.send(alone, |_| ()).expect("a few other files disturb no feed");
-    assert_eq!(desk.stored(), 3 * ALL_ROWS);
+    assert_eq!(desk.stored(), 4 * ALL_ROWS);
 }
 
 /// The owner knows the number of the edited row, and would take it for a duplicate.
@@ -170,4 +173,27 @@ fn feed_does_not_compare_a_file_that_another_has_begun_to_append() {
     assert!(matches!(refused, Some(StartError::Overtaken)), "{refused:?}");
     desk.feed(&file, &[]);
     assert_eq!(desk.stored(), ALL_ROWS);
+}
+
+#[test]
+fn feed_that_compares_an_edited_file_ends_the_feed_of_its_old_version() {
+    let desk = Desk::new();
+    for (done, overlap) in (0..).zip(["append", "skip", "replace"]) {
+        let from = desk.plan(&desk.write(overlap, 1..=10)).from.expect("a position");
+        let producer =
+            desk.client.producer(ProducerOptions { feed: Some(from), ..Default::default() });
+        let mut old = Sending::new(producer, Some(from), (0, 0), &desk.gauges);
+        let symbol = old.symbols(&[overlap.into()], LONG).expect("an id")[0];
+        let mut send = |row: u64| {
+            let price = (row as i64 + 1) * 1_000_000_000;
+            old.take(&Tick { price, size: 1_000_000_000, ..trade(symbol, START_NS + row) })?;
+            old.settle(LONG).map(|()| old.producer.account().settled)
+        };
+        // The position fits no version of the file.
+        desk.keep(&FeedPosition { bytes: 1, ..from });
+        assert_eq!(send(0).expect("an acknowledgement"), 1);
+        desk.feed(&desk.write(overlap, 1..=11), &["--overlap", overlap]);
+        assert!(!matches!(send(1), Ok(2)), "{overlap}");
+        assert_eq!(desk.stored(), 11 * (done + 1), "{overlap}");
+    }
 }

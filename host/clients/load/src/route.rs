@@ -341,6 +341,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         let first = earlier.min_by_key(|kept| kept.since).unwrap_or(&unlisted);
         let view = self.cluster.client.view();
         gate.suspect_deletions(Survey::new(self.cluster, &view, *first, 0)?.deleted_since());
+        self.displace(self.start.of_same_path.as_slice())?;
         let route = self.compared(gate, Earlier::Changed)?;
         self.check_none_appends()?;
         Ok(route)
@@ -370,6 +371,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         if *first_row == 0 {
             return Ok(Route::new(self.open()?, gate));
         }
+        self.displace(kept)?;
         // A command that is repeated every minute must not push other positions out of the log.
         let marked = kept.iter().copied().find(|kept| Mark::of(kept).is_some());
         let is_of_path = |from: &FeedPosition| tag.is_none_or(|tag| tag.is_on(from));
@@ -382,6 +384,19 @@ impl<'a, 'b> Planner<'a, 'b> {
         }
         gate.record_at_close(position);
         Ok(Route::new(self.open()?, gate))
+    }
+
+    /// Ends the feeds of these positions, in case they still run. They hold no lease, and owners
+    /// would not recognise their rows among those that this feed sends under another id.
+    fn displace(&self, positions: &[FeedPosition]) -> Result<(), ClientError> {
+        let cluster = self.cluster;
+        for position in positions.iter().filter(|position| !record::is_record(position)) {
+            // An older owner would keep a place for ten minutes, which this command may need.
+            if cluster.persist(|| cluster.client.cluster_version())?.remembers_most_producers() {
+                cluster.displace_feed(position.feed)?;
+            }
+        }
+        Ok(())
     }
 
     /// Keeps a position under this file's path. The copy only helps later feeds to recognise the

@@ -392,7 +392,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Calls `give` for each row numbered below `end`, with its tick and whether that tick is
-    /// stored.
+    /// stored. The sequence of the tick is the number of the row.
     fn compare(
         &self,
         feed: &mut dyn Feed,
@@ -400,16 +400,18 @@ impl<'a> Survey<'a> {
         equality: Equality,
         give: &mut dyn FnMut(&Tick, bool),
     ) -> Result<(), OverlapError> {
+        let numbered =
+            |names: Names<'_>, tick: &Tick| Tick { sequence: tick.sequence, ..names.resolve(tick) };
         let mut comparison = Comparison::new(self.cluster, equality);
         let Reading { ids, .. } = self.read(feed, end, |names, _, tick| {
             if !comparison.holds(names, tick)? {
-                give(&names.resolve(tick), false);
+                give(&numbered(names, tick), false);
             }
             Ok(())
         })?;
         let names = Names { texts: feed.names(), ids: &ids };
         comparison.finish(names, |tick, is_stored| {
-            give(&names.resolve(tick), is_stored);
+            give(&numbered(names, tick), is_stored);
             Ok(())
         })?;
         Ok(())

@@ -20,13 +20,15 @@
 //!   continues under a new producer id, from one. So no number ever means two ticks.
 //! * *the producer ends*: it closes if every tick has its answer, and owners may forget it at once.
 //! * *a symbol id is newer than all that the producer knows*: see `unconfirmed`.
-//! * *the ticks are the rows of a feed*: see `feed`, `pauses`, and for a named producer `marks`.
+//! * *the ticks are the rows of a feed*: see `feed`, `pauses` and `displace`, and for a named
+//!   producer `marks`.
 //!
 //! One thread owns the producer. It never blocks and never reads a clock; the client adds
 //! deadlines.
 
 mod account;
 pub(crate) mod connect;
+mod displace;
 pub(crate) mod durability;
 mod feed;
 mod ingest;
