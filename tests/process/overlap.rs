@@ -102,8 +102,25 @@ fn file_that_is_fed_with_other_conditions_has_each_row_once() {
     assert_eq!(load(&site, ALL, &[]).acked, 1);
     assert_eq!(load(&site, ALL, &["--where", "symbol=A,C"]), Counts { stored_before: 5, ..NONE });
     assert_eq!(load(&site, ALL, &["--where", "symbol=Z"]), NONE);
-    load(&site, ALL, &[&only_a, &["--where", "price!=99"], REPLACE].concat());
+    let replace = [&only_a, &["--where", "price!=99"], REPLACE].concat();
+    site.feed_with(&file, &replace).wait(LONG).code(2).reports(&["--replace-from"]);
+    let [from, to] = [START_NS, START_NS + 9].map(|time_ns| time_ns.to_string());
+    load(&site, ALL, &[&replace[..], &["--replace-from", &from, "--replace-to", &to]].concat());
     assert_eq!(exported(&site), "1,A,trade,10 3,A,trade,12 6,A,trade,9 2,B,trade,11 4,C,trade,13");
+}
+
+#[test]
+fn equal_trades_that_two_conditions_choose_are_both_stored() {
+    let site = Site::small(1).started();
+    let file = site.path().join("tapes.csv");
+    let feed = |first_price: u64, condition: &str| {
+        let lines = [&format!("1,{first_price},A"), "2,5,A", "2,5,B", "3,6,A", "3,6,B"];
+        let lines = lines.map(|line| format!("{}{line},X,1\n", START_NS / 10)).concat();
+        std::fs::write(&file, format!("ts_ns,price,tape,symbol,size\n{lines}")).expect("a file");
+        send(&site, &file, &["--where", condition]).acked
+    };
+    assert_eq!([feed(4, "tape=A"), feed(4, "tape=B")], [3, 2]);
+    assert_eq!([feed(9, "tape=A"), feed(9, "tape=B")], [1, 0], "only the corrected row is new");
 }
 
 #[test]

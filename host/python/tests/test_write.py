@@ -290,7 +290,7 @@ def test_rows_are_chosen_mapped_scaled_and_deleted_by_id(db):
     frame = pd.DataFrame({"time": START_NS, "type": list("TTBT"), "id": range(4), 1: list("NPNN")})
     frame = frame.assign(symbol="ES", price=5, size=[1, 2, 3, 4], note="x")
     with pytest.warns(WriteWarning, match="1 x row whose column `1` is not `N`"):
-        written = db.write(frame, where="1=N", map_kinds="T=trade,B=bid", size_scale=100)
+        written = db.write(frame, where="1=N", map_kinds={"T": "trade", "B": "bid"}, size_scale=100)
     assert (written.stored, written.ignored_columns) == (3, ("note",))
     assert db.delete("ES", trade_id=3) == 1
     stored = db.ticks().to_pandas()

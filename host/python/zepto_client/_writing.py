@@ -32,8 +32,8 @@ class ReadOptions(TypedDict, total=False):
     """The symbol of all rows."""
     kind: str | int
     """The kind of all rows."""
-    map_kinds: str
-    """What the values in the column of the kind mean: `"T=trade,B=bid,A=ask"`."""
+    map_kinds: Mapping[str, str] | str
+    """What the values in the column of the kind mean: `{"T": "trade", "B": "bid"}`."""
     timezone: Zone
     """The zone of times that have none."""
     time_unit: Literal["s", "ms", "us", "ns", "iso", "auto"]
@@ -96,6 +96,8 @@ def settings_of(
             if value not in (True, False, None):
                 raise TypeError(f"{name}={value!r}: give True or False")
             flags += [flag] if value else []
+        elif name == "map_kinds" and isinstance(value, Mapping):
+            flags += [f"{flag}={text}={kind}" for text, kind in value.items()]
         elif value is not None and name not in ("columns", "ignore", "where"):
             flags.append(f"{flag}={value}")
     if (where := options.get("where")) is not None:

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use crate::options::Column;
 
 /// `COLUMN=VALUE,VALUE` or `COLUMN!=VALUE,VALUE`. In a value, a backslash makes the next character
@@ -25,6 +27,16 @@ impl Condition {
     /// Whether a record with this text in the column is read. A missing value is the empty text.
     pub fn is_met_by(&self, text: &[u8]) -> bool {
         self.values.binary_search_by(|value| value.as_bytes().cmp(text)).is_ok() != self.is_negated
+    }
+
+    /// Tells conditions apart. The cluster stores it, so it must not change between releases.
+    pub fn digest(&self) -> u64 {
+        let column = match &self.column {
+            Column::Named(name) => name.clone(),
+            Column::Number(number) => number.to_string(),
+        };
+        let texts = [&column].into_iter().chain(&self.values);
+        texts.fold(self.is_negated.into(), |seed, text| xxh3_64_with_seed(text.as_bytes(), seed))
     }
 }
 

@@ -79,6 +79,12 @@ impl Options {
         if self.has_legacy_rules { 0 } else { 1 + u64::from(self.depth && may_have_levels) }
     }
 
+    /// The columns that the user wants read.
+    pub(super) fn named_columns(&self) -> impl Iterator<Item = &Column> {
+        let of_roles = self.columns.iter().map(|(_, column)| column);
+        of_roles.chain(self.conditions.iter().map(|condition| &condition.column))
+    }
+
     /// Whether the rows may differ from those without these options, even if the first one does
     /// not. The bytes of a file then do not show which rows an earlier feed has stored.
     pub(super) fn rewrites_rows(&self) -> bool {

@@ -148,7 +148,7 @@ async fn find_among(
     let (from, at) = best.unzip();
     let first_row = first_row.unwrap_or_default();
     let may_be_forgotten = kept.is_empty() && !again && all.len() >= FEED_POSITIONS_MAX;
-    let tag = file.path().and_then(|path| PathTag::new(path, table));
+    let tag = file.path().and_then(|path| PathTag::new(path, table, &options.conditions));
     let mut of_others = all.iter().copied().filter(|kept| kept.first_row != first_row);
     let of_same_path = tag.and_then(|tag| of_others.rfind(|kept| tag.is_on(kept)));
     let is_new_path = tag.is_some_and(|tag| !kept.iter().any(|kept| tag.is_on(kept)));

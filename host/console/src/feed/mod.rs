@@ -61,6 +61,10 @@ impl Plan {
         if choices.skip_rows > 0 && choices.overlap != Overlap::Append {
             return Err(FlagConflict::SkipRows);
         }
+        let guesses_times = choices.overlap == Overlap::Replace && choices.replaced_times.is_none();
+        if guesses_times && !choices.options.conditions.is_empty() {
+            return Err(FlagConflict::Conditions);
+        }
         Ok(Self {
             choices,
             durability: Durability::default(),

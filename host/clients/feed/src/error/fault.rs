@@ -184,7 +184,11 @@ pub enum Fault {
     )]
     PriceScaleUnclear,
     /// The price is finer than 1e-9.
-    #[error("price has more than 9 decimals; add {}", Flag::On("round"))]
+    #[error(
+        "price has more than 9 decimals; add {}, or for tiny prices {}",
+        Flag::On("round"),
+        Flag::With("price-scale", "1e6")
+    )]
     PriceTooFine,
     /// The price does not fit.
     #[error("price is beyond 9,223,372,036.85, the largest that a tick can have")]

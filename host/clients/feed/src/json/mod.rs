@@ -78,7 +78,7 @@ pub(super) fn start(
     Ok(FileFeed::new(source, Table::new(json, rows?)))
 }
 
-/// The names in `--columns` that match a key only when case and punctuation are ignored, each with
+/// The names in the options that match a key only when case and punctuation are ignored, each with
 /// that key's column.
 fn guessed(header: &Header, keys: &Keys, options: &Options) -> Vec<(String, usize)> {
     let guess = |column: &Column| match (column, &*header.find(column)) {
@@ -87,7 +87,7 @@ fn guessed(header: &Header, keys: &Keys, options: &Options) -> Vec<(String, usiz
         }
         _ => None,
     };
-    options.columns.iter().filter_map(|(_, column)| guess(column)).collect()
+    options.named_columns().filter_map(guess).collect()
 }
 
 /// Whether a path or its last part is exactly a name.
@@ -137,7 +137,7 @@ impl Sample {
     /// Adds keys that the user has named, and that may still come.
     fn add_named(&mut self, options: &Options) {
         let header = Header::nested(self.keys.paths.clone());
-        for (_, column) in &options.columns {
+        for column in options.named_columns() {
             if let Column::Named(name) = column
                 && !name.contains('+')
                 && name != "none"

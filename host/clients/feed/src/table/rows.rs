@@ -207,6 +207,7 @@ impl Rows {
         let (fault, column) = match bad {
             Bad::Value(fault, column) => (fault, column),
             Bad::Unwanted(index) => {
+                self.received.iter_mut().chain([&mut self.time]).for_each(|it| it.pass(record));
                 self.account.notes.add(&self.layout.filters[index].note, 1);
                 return Ok(());
             }

@@ -115,6 +115,17 @@ impl Times {
         plain.map_or_else(|| self.read_parts(record), Ok)
     }
 
+    /// Follows the time of a record that is left out. It may show that midnight has passed, or that
+    /// the clocks were put back.
+    #[inline(never)]
+    pub(super) fn pass(&mut self, record: &impl Record) {
+        // A malformed time shows neither.
+        if (self.date.is_some() || !self.is_utc) && self.read(record).is_ok() {
+            self.instants.was_twice = false;
+            self.midnight.was_next_day = false;
+        }
+    }
+
     /// Converts the time column of a batch. Yields zero for a missing time, and [`UNKNOWN_NS`] for
     /// a time that needs [`Self::read`].
     pub(super) fn read_all(&self, columns: &[Column], times: &mut Vec<u64>) {

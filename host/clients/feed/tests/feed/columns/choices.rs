@@ -95,3 +95,26 @@ fn columns_are_named_unless_they_are_read_or_ignored_on_purpose() {
     assert_eq!(ignored(ignoring("tape")), ["cond"]);
     assert_eq!(ignored(only(&["cond=F"])), ["tape"]);
 }
+
+#[test]
+fn rows_that_are_left_out_still_show_the_day_and_the_repeated_hour() {
+    let time_of_y = |before: [&str; 2], own: &str, options: Options| {
+        let others = before.map(|time| format!("{time},X,1,1\n")).concat();
+        let file = format!("time,symbol,price,size\n{others}{own},Y,1,1\n");
+        lines(file, &options).concat().replace(" Y trade 1 1", "")
+    };
+    let dated = Options { date: "2024-08-09".parse().ok(), ..only(&["symbol=Y"]) };
+    assert_eq!(time_of_y(["23:59:00", "00:00:30"], "00:01:00", dated), "2024-08-10T00:01:00Z");
+    let local = Options { zone: zepto_feed::parse_zone("America/New_York"), ..only(&["symbol=Y"]) };
+    let before = ["2024-11-03 01:59:00", "2024-11-03 01:01:00"];
+    assert_eq!(time_of_y(before, "2024-11-03 01:30:00", local), "2024-11-03T06:30:00Z");
+}
+
+#[test]
+fn condition_applies_to_a_key_that_comes_late() {
+    let line =
+        |more| format!(r#"{{"ts_ns":{TIME_NS},"symbol":"X","price":1,"size":1{more}}}"#) + "\n";
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, line("").repeat(9_000) + &line(r#","cond":"M""#)).unwrap();
+    assert_eq!(super::lines_in(file.path(), &only(&["cond!=M"])).len(), 9_000);
+}
