@@ -30,8 +30,9 @@ pub(crate) async fn keep(
     position: FeedPosition,
     until: Instant,
 ) -> Result<Response, HandlerError> {
+    let needs_sync = joined.log.state().with_topology(|topology| adds_rows(topology, &position));
     // Nothing is synced in a cluster without journals.
-    let is_synced = position.rows > 0 && sync::cluster(joined, peers, until).await?;
+    let is_synced = needs_sync && sync::cluster(joined, peers, until).await?;
     if is_synced
         && joined.log.state().with_topology(|topology| is_less_reliable(topology, &position))
     {
@@ -48,6 +49,20 @@ pub(crate) async fn keep(
     }
     committed(log.propose(Command::KeepFeedPosition { position }, within).await)?;
     Ok(Response::FeedPositionKept)
+}
+
+/// Whether a position covers rows that may not be on the disks. The first one of a continued feed
+/// only announces its next rows, and must not fail because of a disk that is being replaced.
+fn adds_rows(Topology { placement, feeds, .. }: &Topology, position: &FeedPosition) -> bool {
+    let has_synced_them = |kept: &FeedPosition| {
+        kept.feed == position.feed
+            && kept.rows == position.rows
+            && (placement.journals.since..=position.since.0).contains(&kept.since.0)
+            && kept.is_whole(placement)
+    };
+    // The feed may know of a loss that this node has not heard of.
+    let is_ahead = position.since.0 > placement.index;
+    position.rows > 0 && (is_ahead || !feeds.iter().any(has_synced_them))
 }
 
 /// Whether a power loss may have taken rows of the new `position`, but has spared those of the
