@@ -165,6 +165,30 @@ fn subscriber_that_loses_a_symbol_says_so_and_misses_nothing() {
     assert_eq!(Vec::from_iter(subscriber.ticks().iter().map(|tick| tick.sequence)), [2]);
 }
 
+/// The connection for requests stays open under the old key, but a lane over TCP needs a new one.
+#[test]
+fn subscriber_whose_key_changes_before_the_node_knows_it_is_not_denied() {
+    let firm = Firm::new(1);
+    add(&firm.0, "ann", "reader");
+    firm.write("es.csv", &["ES"], 1);
+    firm.run("root", "feed es.csv").code(0);
+    let (runtime, client) =
+        connect(ClientOptions { shared_memory: false, ..options(&firm.0, "ann") });
+    let file = key(&firm.0, "ann");
+    let known = fs::read_to_string(&file).unwrap();
+    put(&file, &SECRET.to_uppercase());
+    // The client needs time to read the file again.
+    pause(Duration::from_secs(2));
+    let all = SubscriberOptions { from_ns: Some(0), ..SubscriberOptions::of(["ES"]) };
+    let subscribing = runtime.spawn(async move { client.within(LONG).subscriber(all).await });
+    pause(Duration::from_secs(1));
+    put(&file, &known);
+    let mut subscriber = runtime.block_on(subscribing).unwrap().expect("a subscriber");
+    let mut events = core::iter::from_fn(|| subscriber.wait(SOON));
+    let first = events.find(|event| matches!(event, Event::Ticks | Event::Denied(_)));
+    assert_eq!(first, Some(Event::Ticks));
+}
+
 #[test]
 fn scan_that_loses_a_symbol_is_denied() {
     let mut firm = Firm::new(1);

@@ -10,7 +10,7 @@ use crate::host;
 use crate::message::{ReadAnswer, ReadRequest, Request, Response, SubscribeRequest};
 use std::sync::Arc;
 use zepto_core::Refusal;
-use zepto_rpc::{OfferedLane, Peers};
+use zepto_rpc::{CallError, OfferedLane, Peers};
 use zepto_transport::mailbox::{LaneReceiver, LaneSender};
 use zepto_transport::waiting::{Poller, Wakeup};
 use zepto_transport::{ConnectError, LaneSpec, Listener, Shm};
@@ -35,7 +35,7 @@ pub async fn open_subscriber_lane(
     request: SubscribeRequest,
     poller: &Arc<Poller>,
 ) -> Result<LaneReceiver<Shm>, AskError> {
-    let connection = peers.get(address, OPEN_WITHIN).await.map_err(zepto_rpc::CallError::from)?;
+    let connection = peers.get(address, OPEN_WITHIN).await.map_err(CallError::from)?;
     let mut lane = None;
     let node = connection.peer();
     if host::is_same(host, &node.identity.host) && node.extra.is_empty() {
@@ -53,8 +53,8 @@ pub async fn open_subscriber_lane(
             let slots = request.slots;
             announce(peers, address, SubscribeRequest { is_shared: false, ..request }).await?;
             let (sink, ring) = super::sink::sink(slots).map_err(unknown)?;
-            let lane = peers.open_return_lane(address, &open, sink, OPEN_WITHIN).await?;
-            super::from_socket::receiver(lane, ring, None)
+            let lane = peers.open_return_lane(address, &open, sink, OPEN_WITHIN).await;
+            super::from_socket::receiver(lane.map_err(after_announcement)?, ring, None)
         }
     };
     lane.link().watch(poller).map_err(unknown)?;
@@ -70,6 +70,15 @@ pub(super) async fn announce(
     match ask_living(peers, address, &request, OPEN_WITHIN).await? {
         Response::Read(ReadAnswer::Subscribe) => Ok(()),
         other => Err(unexpected(&other)),
+    }
+}
+
+/// The error of the connection for a lane that the node has just granted. If the node does not know
+/// the key now, that key is being replaced, and the subscriber has lost no right.
+pub(super) fn after_announcement(error: CallError) -> AskError {
+    match error {
+        CallError::NotSent(why) => AskError::Unreachable(why.to_string()),
+        error => error.into(),
     }
 }
 

@@ -5,7 +5,7 @@ use super::{Failure, LaneList, Listed, Open, Role, Wanted, open_receiver, open_s
 use crate::error::AskError;
 use crate::lane::open::{Connections, OPEN_WITHIN, opened};
 use crate::lane::open_subscriber_lane;
-use crate::lane::subscriber::announce;
+use crate::lane::subscriber::{after_announcement, announce};
 use crate::message::{LanePurpose, LaneRequest, SubscribeRequest};
 use crate::real::random_128;
 use core::time::Duration;
@@ -240,6 +240,7 @@ impl Dialer {
             Err(CallError::Refused { reason: Refusal::LimitReached, text }) => {
                 Ok(Err(Failure::Lasting(text)))
             }
+            Err(error) if matches!(wanted, Wanted::Subscriber(_)) => Err(after_announcement(error)),
             connected => Ok(Ok(connected?)),
         }
     }
