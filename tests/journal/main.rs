@@ -4,6 +4,7 @@
 mod cold_damage;
 mod conversion;
 mod crashes;
+mod descriptors;
 mod disks;
 mod format;
 mod history;

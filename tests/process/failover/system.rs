@@ -2,6 +2,7 @@
 
 use super::assert_complete;
 use super::reports::assert_trouble;
+use crate::journal::SHORT_LOG;
 use core::time::Duration;
 use rustix::io::Errno;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
@@ -27,18 +28,22 @@ fn remove_in_use(directory: &Path) {
 
 /// Three nodes. The first one, which leads the control log, has a system that can fail.
 fn cluster() -> (Cluster, Faults) {
-    cluster_with("on")
+    cluster_with("on", "")
 }
 
 /// No journal: it could fail before the control log does. `journal::disks` lets it fail.
 fn cluster_with_only_the_control_log() -> (Cluster, Faults) {
-    cluster_with("off")
+    cluster_with("off", "")
 }
 
-fn cluster_with(journal: &str) -> (Cluster, Faults) {
+/// `config` is the configuration of the first node.
+fn cluster_with(journal: &str, config: &str) -> (Cluster, Faults) {
     let more = ["--profile", "fast", "--journal", journal, "--partition-bits", "4"];
     let mut cluster = Cluster::of(&[], &more);
-    let node = zepto_host(arguments("a", &cluster.data_dir("a"), &[], &more));
+    let file = cluster.path().join("a.toml");
+    fs::write(&file, config).expect("a writable folder");
+    let mut node = zepto_host(arguments("a", &cluster.data_dir("a"), &[], &more));
+    node.arg("--config").arg(file);
     let (process, faults) = Faults::spawn(node, cluster.path());
     cluster.nodes.push(Host::serving("a", process));
     for name in ["b", "c"] {
@@ -216,7 +221,8 @@ fn node_goes_on_without_new_threads() {
 
 #[test]
 fn node_goes_on_without_new_descriptors() {
-    let (cluster, _faults) = cluster();
+    // Each checkpoint needs new files.
+    let (cluster, _faults) = cluster_with("on", SHORT_LOG);
     let a = cluster.get("a");
     let feed = Feeder::start(cluster.get("b"));
     let process = Pid::from_raw(a.process.id().cast_signed());
@@ -227,9 +233,13 @@ fn node_goes_on_without_new_descriptors() {
     limit(3);
     write_log(&cluster);
     a.run(&["status"]).code(3);
+    a.process.wait_for("a checkpoint of the journal has found no free descriptor", LONG);
     pause(A_WHILE);
     limit(4096);
     a.summary();
+    let checkpoints = || a.status()["journal"]["counters"]["checkpoints"].as_u64();
+    let before = checkpoints().expect("a number");
+    eventually("checkpoints go on", LONG, || (checkpoints() > Some(before)).then_some(()));
     assert_unharmed(&cluster, feed);
 }
 

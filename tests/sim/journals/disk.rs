@@ -1,8 +1,9 @@
 //! A disk in memory that keeps no more than a real one promises.
 //!
 //! When the power is cut, any of the sectors and names that were not synced may be there, whatever
-//! their order was. The disk can also be full, fail a call, flip a bit, and end its process in the
-//! middle of a call. Other programs can remove, replace and cut its files, and put a backup back.
+//! their order was. The disk can also be full, fail a call, refuse descriptors, flip a bit, and end
+//! its process in the middle of a call. Other programs can remove, replace and cut its files, and
+//! put a backup back.
 
 use crate::rng::Rng;
 use rustix::io::Errno;
@@ -47,6 +48,8 @@ struct State {
     has_refused: bool,
     /// How many reads succeed, and how many fail after them.
     bad_reads: (u64, u64),
+    /// The descriptors that the system still gives.
+    descriptors: u64,
     mounts: u64,
     opened: u64,
 }
@@ -108,6 +111,7 @@ impl SimDisk {
             is_halted: false,
             has_refused: false,
             bad_reads: (0, 0),
+            descriptors: u64::MAX,
             mounts: 1,
             opened: 0,
         })))
@@ -128,6 +132,11 @@ impl SimDisk {
     pub fn leave_free(&self, bytes: Option<u64>) {
         let mut state = self.0.locked();
         state.capacity = bytes.map_or(u64::MAX, |bytes| state.used() + bytes);
+    }
+
+    /// Gives only so many more descriptors; `None` ends the limit. Returns how many were left.
+    pub fn leave_descriptors(&self, count: Option<u64>) -> u64 {
+        core::mem::replace(&mut self.0.locked().descriptors, count.unwrap_or(u64::MAX))
     }
 
     /// How often a file was opened.
@@ -276,6 +285,11 @@ impl State {
         Ok(())
     }
 
+    fn take_descriptor(&mut self) -> io::Result<()> {
+        self.descriptors = self.descriptors.checked_sub(1).ok_or(Errno::MFILE)?;
+        Ok(())
+    }
+
     fn used(&self) -> u64 {
         self.names.values().map(|file| self.files[*file].cached.len() as u64).sum()
     }
@@ -357,11 +371,14 @@ fn put(file: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
 
 impl Disk for SimDisk {
     fn list(&self) -> io::Result<Vec<String>> {
-        Ok(self.0.locked().names.keys().cloned().collect())
+        let mut state = self.0.locked();
+        state.take_descriptor()?;
+        Ok(state.names.keys().cloned().collect())
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let mut state = self.0.locked();
+        state.take_descriptor()?;
         state.call()?;
         let file = state.files.len();
         state.files.push(File::default());
@@ -370,8 +387,10 @@ impl Disk for SimDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        self.0.locked().opened += 1;
-        Ok(self.handle(self.0.locked().find(name)?))
+        let mut state = self.0.locked();
+        state.take_descriptor()?;
+        state.opened += 1;
+        Ok(self.handle(state.find(name)?))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

@@ -1,6 +1,8 @@
 //! What can go wrong with a journal.
 
+use rustix::io::Errno;
 use std::io;
+use zepto_store::ReadError;
 
 /// Why a journal cannot be read or written. No file that has ticks was changed or removed.
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +56,7 @@ pub enum JournalError {
     Memory(u64),
     /// Cold ticks that a checkpoint needs cannot be read.
     #[error(transparent)]
-    Cold(#[from] zepto_store::ReadError),
+    Cold(#[from] ReadError),
     /// The node stops.
     #[error("the node stops")]
     Stopped,
@@ -79,6 +81,21 @@ impl JournalError {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
         let Self::Disk { source, .. } = self else { return false };
         [StorageFull, QuotaExceeded].contains(&source.kind())
+    }
+
+    /// Whether the process or the system has too many open files. The call has had no effect.
+    pub(crate) fn lacks_descriptor(&self) -> bool {
+        match self {
+            Self::Disk { source, .. } | Self::Unreadable { source, .. } => {
+                matches!(Errno::from_io_error(source), Some(Errno::MFILE | Errno::NFILE))
+            }
+            other => matches!(other, Self::Cold(ReadError::NoDescriptor(_))),
+        }
+    }
+
+    /// Whether room or a descriptor is lacking. The disk is sound, and the call can be repeated.
+    pub(crate) fn is_shortage(&self) -> bool {
+        self.is_no_room() || self.lacks_descriptor()
     }
 }
 

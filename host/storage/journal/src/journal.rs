@@ -237,7 +237,7 @@ impl Journal {
         }
         let marked = Root { format, ..root.clone() };
         if let Err(error) = marked.write(&*shared.disk) {
-            return shared.fail_unless_full(&error);
+            return shared.fail_unless_shortage(&error);
         }
         *root = marked;
         shared.allows_format_two.store(true, Release);

@@ -49,7 +49,7 @@ pub struct Counters {
     pub syncs: u64,
     /// Completed checkpoints.
     pub checkpoints: u64,
-    /// Checkpoints that found no room.
+    /// Checkpoints that found no room, or no descriptor.
     pub checkpoints_failed: u64,
 }
 
@@ -124,7 +124,7 @@ pub(crate) struct Log {
     pub is_checkpoint_owed: AtomicBool,
     /// The position at which the writer waits for the running checkpoint, or `u64::MAX`.
     pub limit: AtomicU64,
-    /// Whether the last checkpoint has found no room.
+    /// Whether the last checkpoint has found no room, or no descriptor.
     pub has_checkpoint_failed: AtomicBool,
     /// Whether the last block could not be written.
     pub is_stuck: AtomicBool,

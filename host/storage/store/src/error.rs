@@ -32,6 +32,9 @@ pub enum ReadError {
     /// The system has refused to read a file, which proves no damage.
     #[error("{0}; check the disk of this node")]
     Unreadable(String),
+    /// The system has refused a descriptor for a file. A later read may get one.
+    #[error("{0}; raise this node's limit of open files")]
+    NoDescriptor(String),
     /// The read was cancelled, or would take longer than its reader may wait.
     #[error("the ticks were not read from the disk in time; allow more time, or ask for fewer")]
     Stopped,

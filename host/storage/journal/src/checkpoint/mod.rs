@@ -49,7 +49,7 @@ use zepto_core::time::Nanos;
 use zepto_store::cold::{Bounds, Saved};
 use zepto_store::{PartitionImage, SeriesImage};
 
-/// Pause after a checkpoint that has found no room, or has left work.
+/// Pause after a checkpoint that has failed, or has left work.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// Time without a checkpoint after which its buffers and the spare log are freed, and work
 /// that has found no room is tried again.
@@ -65,6 +65,8 @@ pub(crate) struct Image {
     pub position: u64,
     /// The format of the log from that position on.
     pub format: Format,
+    /// Why no file of the log begins at that position, so that the image cannot be saved.
+    pub obstacle: Option<JournalError>,
     pub copies: Vec<(PartitionId, CopyState, PartitionImage)>,
     pub holes: Holes,
     pub producers: Vec<SavedProducer>,
@@ -164,8 +166,9 @@ impl Checkpointer {
     pub fn step(&mut self, now: Nanos) -> Option<Duration> {
         match self.try_step(now).and_then(|()| self.look_ahead(now)) {
             Ok(()) | Err(JournalError::Stopped) => {}
-            Err(error) if error.is_no_room() => {
-                tracing::warn!(%error, "a checkpoint of the journal has found no room");
+            Err(error) if error.is_shortage() => {
+                let lacking = if error.is_no_room() { "room" } else { "free descriptor" };
+                tracing::warn!(%error, "a checkpoint of the journal has found no {lacking}");
                 self.shared.checkpoints_failed.fetch_add(1, Relaxed);
             }
             Err(error) => self.shared.fail(&error),
@@ -270,6 +273,9 @@ impl Checkpointer {
     fn write(&mut self, log: &Log, mut image: Image, news: &mut Vec<News>) -> Result<()> {
         self.changes.extend(core::mem::take(&mut image.changes));
         log.findings.locked().note_holes(&image.holes, &image.given_up);
+        if let Some(error) = image.obstacle.take() {
+            return Err(error);
+        }
         let name = log.stream.manifest();
         let shared = Arc::clone(&self.shared);
         let prepared = self.build(log, image).and_then(|built| {

@@ -141,7 +141,10 @@ impl File {
             .map(|()| bytes)
             .or_else(|error| match error.kind() {
                 NotFound => Ok(Vec::new()),
-                _ => Err(ReadError::Unreadable(unreadable(&self.name, error).to_string())),
+                _ => Err(match unreadable(&self.name, error) {
+                    error if error.lacks_descriptor() => ReadError::NoDescriptor(error.to_string()),
+                    error => ReadError::Unreadable(error.to_string()),
+                }),
             })
     }
 

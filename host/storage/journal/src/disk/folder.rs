@@ -29,7 +29,7 @@ pub struct Folder {
 /// Unlocks when it is dropped. Closing is not enough while a forked child has the folder open.
 #[derive(Debug)]
 struct Locked {
-    folder: File,
+    folder: Arc<File>,
     /// The process that took the lock. A child shares the lock, and must not release it.
     process: u32,
 }
@@ -71,14 +71,13 @@ impl Folder {
     /// # Errors
     /// [`io::ErrorKind::WouldBlock`] if the folder is locked elsewhere, or any other I/O error.
     pub fn lock(&self) -> io::Result<()> {
-        let folder = match File::open(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            opened => opened?,
-        };
-        let held = self.lock.locked().as_ref().map(|held| held.folder.try_clone()).transpose()?;
-        if held.map(|held| held.identity()).transpose()? == Some(folder.identity()?) {
+        if self.held().is_some() {
             return Ok(());
         }
+        let folder = match File::open(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            opened => Arc::new(opened?),
+        };
         match if self.is_writable { folder.try_lock() } else { folder.try_lock_shared() } {
             Err(TryLockError::WouldBlock) => return Err(io::ErrorKind::WouldBlock.into()),
             // Some network file systems lock no folders.
@@ -87,6 +86,14 @@ impl Folder {
         }
         *self.lock.locked() = Some(Locked { folder, process: std::process::id() });
         Ok(())
+    }
+
+    /// The locked folder, unless another one has taken its path.
+    fn held(&self) -> Option<Arc<File>> {
+        let folder = Arc::clone(&self.lock.locked().as_ref()?.folder);
+        let is_at_path =
+            identity_of(&folder.metadata().ok()?) == identity_of(&fs::metadata(&self.path).ok()?);
+        is_at_path.then_some(folder)
     }
 
     /// Lets others lock the folder.
@@ -145,7 +152,10 @@ impl Disk for Folder {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.within(|| File::open(&self.path))?.sync_all()
+        match self.held() {
+            Some(folder) => folder.sync_all(),
+            None => self.within(|| File::open(&self.path))?.sync_all(),
+        }
     }
 
     fn free(&self) -> io::Result<u64> {
@@ -176,17 +186,20 @@ impl Disk for Folder {
     }
 }
 
+/// Combines the inode number and the creation time, because inode numbers are reused, and not every
+/// file system records the creation time.
+fn identity_of(file: &Metadata) -> u64 {
+    let created = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    mix(file.ino()) ^ created.unwrap_or_default().as_nanos() as u64
+}
+
 impl DiskFile for File {
     fn size(&self) -> io::Result<u64> {
         Ok(self.metadata()?.len())
     }
 
-    /// Combines the inode number and the creation time, because inode numbers are reused, and not
-    /// every file system records the creation time.
     fn identity(&self) -> io::Result<u64> {
-        let file = self.metadata()?;
-        let created = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-        Ok(mix(file.ino()) ^ created.unwrap_or_default().as_nanos() as u64)
+        Ok(identity_of(&self.metadata()?))
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {

@@ -23,7 +23,8 @@ pub trait Disk: Send + Sync {
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Removes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// Makes the names of the files durable.
+    /// Makes the names of the files durable. It needs no new descriptor, because it also runs where
+    /// an error fails the journal.
     fn sync(&self) -> io::Result<()>;
     /// Bytes that can still be written.
     fn free(&self) -> io::Result<u64>;

@@ -30,22 +30,22 @@ impl Shared {
                 log.wake(Worker::Shard);
             }
             if !log.positions.is_there(disk)? {
-                // A failed restore fails the journal, unless the disk is only full: the written and
-                // synced positions might go on to an unlinked file, which no restart would find.
+                // A failed restore fails the journal, unless the next check can repeat it: the
+                // positions might go on to an unlinked file, which no restart would find.
                 let restored = log.positions.restore(disk);
-                restored.inspect_err(|error| self.fail_unless_full(error))?;
+                restored.inspect_err(|error| self.fail_unless_shortage(error))?;
                 lost.push(log.stream.position());
             }
         }
         if !has_root {
-            root.write(disk).inspect_err(|error| self.fail_unless_full(error))?;
+            root.write(disk).inspect_err(|error| self.fail_unless_shortage(error))?;
             lost.push(ROOT.into());
         }
         Ok(())
     }
 
-    pub fn fail_unless_full(&self, error: &JournalError) {
-        if !error.is_no_room() {
+    pub fn fail_unless_shortage(&self, error: &JournalError) {
+        if !error.is_shortage() {
             self.fail(error);
         }
     }

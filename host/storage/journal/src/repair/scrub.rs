@@ -206,12 +206,12 @@ fn check_small_files(shared: &Shared, log: &Log, damaged: &mut Vec<String>) -> R
         return Ok(());
     }
     if !log.positions.is_sound(disk)? {
-        log.positions.restore(disk).inspect_err(|error| shared.fail_unless_full(error))?;
+        log.positions.restore(disk).inspect_err(|error| shared.fail_unless_shortage(error))?;
         damaged.push(log.stream.position());
     }
     if log.stream.shard == 0 {
         if !disk.is_sound(ROOT, is_intact)? {
-            root.write(disk).inspect_err(|error| shared.fail_unless_full(error))?;
+            root.write(disk).inspect_err(|error| shared.fail_unless_shortage(error))?;
             damaged.push(ROOT.into());
         }
         damaged.extend(shared.symbols.locked().scrub(disk)?);

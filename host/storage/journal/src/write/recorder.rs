@@ -487,9 +487,10 @@ impl Recorder {
             holes: self.copies.holes.clone(),
             given_up: core::mem::take(&mut self.given_up),
             number: self.images,
-            // The writer sets `position` and `format` once it has written the block.
+            // The writer sets these once it has written the block.
             position: 0,
             format: Format::One,
+            obstacle: None,
         }
     }
 }

@@ -48,8 +48,9 @@ pub struct Writer {
 struct Appended {
     /// The position after the block.
     end: u64,
-    /// The file that begins at `end`, if the block has an image that needs one.
-    next: Option<LogFile>,
+    /// The file that begins at `end`, if the block has an image that needs one. If the system has
+    /// no descriptor for it, the log continues in its current file, and the checkpoint fails.
+    next: Result<Option<LogFile>>,
 }
 
 impl Writer {
@@ -123,9 +124,12 @@ impl Writer {
         let format = self.shared.format();
         let next = Kind::Log(end, format);
         let image = block.image.as_ref().filter(|_| next != kind || log.inventory.is_lost(kind));
-        let Some(image) = image else { return Ok(Appended { end, next: None }) };
-        let file = self.begin_file(log, next, image)?;
-        Ok(Appended { end, next: Some(LogFile { start: end, format, file }) })
+        let Some(image) = image else { return Ok(Appended { end, next: Ok(None) }) };
+        let next = match self.begin_file(log, next, image) {
+            Err(error) if error.lacks_descriptor() => Err(error),
+            file => Ok(Some(LogFile { start: end, format, file: file? })),
+        };
+        Ok(Appended { end, next })
     }
 
     /// Creates the file that follows an image, or renames the spare one for that.
@@ -141,11 +145,16 @@ impl Writer {
             spare.as_ref().is_none_or(|spare| log.precedes_checkpoint(spare)),
             "only an obsolete log is overwritten"
         );
-        let file =
-            match spare.map(|spare| disk.rename(&spare, &name).and_then(|()| disk.open(&name))) {
-                Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => disk.create(&name),
-                used => used.unwrap_or_else(|| disk.create(&name)),
-            };
+        // Open it first: without a descriptor, no file may get the name, because a replay would
+        // take that file for the rest of the log.
+        let reuse = |spare: String| {
+            let file = disk.open(&spare)?;
+            disk.rename(&spare, &name).map(|()| file)
+        };
+        let file = match spare.map(reuse) {
+            Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => disk.create(&name),
+            used => used.unwrap_or_else(|| disk.create(&name)),
+        };
         let file = file.map_err(JournalError::disk("create", &name))?;
         log.inventory.add(next, Stamp::of(&name, &*file)?);
         Ok(file)
@@ -154,7 +163,11 @@ impl Writer {
     /// Passes on a written block: its file to the syncer, its image to the checkpointer, and its
     /// buffer back to the shard.
     fn finish(&mut self, log: &Log, block: Block, Appended { end, next }: Appended) {
-        let Block { records, wants_sync, image, .. } = block;
+        let Block { records, wants_sync, mut image, .. } = block;
+        let next = next.unwrap_or_else(|error| {
+            image.as_mut().expect("only an image needs a file").obstacle = Some(error);
+            None
+        });
         debug_assert!((self.file.start..=end).contains(&log.written.load(Relaxed)));
         let wants_sync =
             wants_sync || end / SYNC_EVERY_BYTES > log.written.load(Relaxed) / SYNC_EVERY_BYTES;
