@@ -50,6 +50,14 @@ pub async fn client(nodes: &[Node], shared_memory: bool) -> Client {
             && active.clone().all(|m| placement.owned_by(m.id).count() > 100)
     };
     client.wait_until("all nodes own partitions", SOON, spread).await.expect("balances");
+    // The leader adds voters a moment after the third node has become active.
+    let voters = if nodes.len() < 3 { 1 } else { 3 };
+    let all_vote = async {
+        while client.status(SOON).await.expect("a status").log.voters < voters {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(SOON, all_vote).await.expect("the nodes become voters");
     client
 }
 
