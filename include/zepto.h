@@ -753,6 +753,8 @@ typedef struct zepto_market_options {
   struct zepto_str zone;
   // They begin this much after the full interval, midnight or Monday, ns.
   uint64_t offset_ns;
+  // Only the ticks of this venue, such as "N" or "39"; empty for all. Since 1.17.
+  struct zepto_str venue;
 } zepto_market_options;
 
 // A price of a book. Since 1.15.
@@ -799,6 +801,8 @@ typedef struct zepto_join_options {
   const uint64_t *after_ns;
   // Their number.
   uint64_t after_len;
+  // As in `zepto_market_options`, also for the trades. Since 1.17.
+  struct zepto_str venue;
 } zepto_join_options;
 
 // Acknowledged ticks that answers may lack, although the queries succeed.
@@ -880,6 +884,9 @@ typedef struct zepto_subscriber_options {
   // Continue after this position of a subscriber or a read, unless it is empty. A damaged one,
   // or one of another cluster or selection, fails with `ZEPTO_E_INVALID`. Since 1.11.
   struct zepto_str position;
+  // With `ZEPTO_SUBSCRIBE_BOOKS`: keep the books of this venue; empty for all. The ticks of all
+  // venues still come. Since 1.17.
+  struct zepto_str venue;
 } zepto_subscriber_options;
 
 // Called with an event, which is valid only during the call. The function must not throw. It may

@@ -402,12 +402,13 @@ struct market_options {
   uint32_t fill = 0;     // for bars: ZEPTO_FILL_*; 0 leaves gaps
   std::string zone{};    // of the intervals; empty is UTC
   nanoseconds offset{};  // they begin this much after the full interval, midnight or Monday
+  std::string venue{};   // only the ticks of this venue, such as "N" or "39"; empty is all
 
   zepto_market_options raw() const && = delete;  // the result points into this object
   zepto_market_options raw() const & {
     if (offset.count() < 0) throw error(ZEPTO_E_INVALID, "the offset of intervals is negative");
     return {sizeof(zepto_market_options), book, price, fill, detail::str(length), detail::str(zone),
-            detail::ns(offset)};
+            detail::ns(offset), detail::str(venue)};
   }
 };
 
@@ -428,6 +429,7 @@ struct join_options {
   uint32_t book = 0;                // as in market_options
   nanoseconds tolerance{};          // a quote has no sides if its book is older; 0 is no limit
   std::vector<nanoseconds> after{};  // for markouts: further quotes at these times after a trade
+  std::string venue{};              // as in market_options, also for the trades
 };
 
 // Trades, and for the one at index i its quotes: before[i], and after[0][i] and so on.
@@ -644,11 +646,13 @@ struct subscriber_options {
   bool past = false;           // begin with the stored ticks also if from_ns is 0
   bool issue_symbols = false;  // a new name gets an id, instead of being an error
   uint32_t limit = 0;          // maximum ticks in an event; 0 is the default
+  std::string_view venue{};    // of live books, as in market_options
 
   zepto_subscriber_options raw(std::string_view position = {}) const noexcept {
     const uint32_t flags =
         (past ? ZEPTO_SUBSCRIBE_PAST : 0u) | (issue_symbols ? ZEPTO_SUBSCRIBE_ISSUE : 0u);
-    return {sizeof(zepto_subscriber_options), flags, limit, detail::str(position)};
+    return {sizeof(zepto_subscriber_options), flags, limit, detail::str(position),
+            detail::str(venue)};
   }
 };
 
@@ -1125,7 +1129,7 @@ class client {
     std::vector<uint64_t> after;
     for (const nanoseconds length : options.after) after.push_back(detail::ns(length));
     const zepto_join_options o{sizeof o, options.book, detail::ns(options.tolerance), after.data(),
-                               after.size()};
+                               after.size(), detail::str(options.venue)};
     const auto got = market<zepto_trades, zepto_trades_free>(zepto_trades_get, question, o);
     const tick *first = zepto_trades_data(got.get());
     quoted_trades made{{first, first + zepto_trades_count(got.get())}, {}, {},

@@ -24,11 +24,13 @@ pub fn real() -> Option<(PathBuf, Value)> {
     Some((file, expected.expect("JSON")))
 }
 
-/// A real DBN file, if this machine has it.
-pub fn real_dbn(name: &str) -> Option<PathBuf> {
+/// A real file of a vendor, if this machine has it.
+pub fn real_file(name: &str) -> Option<PathBuf> {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/data").join(name);
     if !file.exists() {
-        super::skipped("the real DBN files: there is no ../shared/data beside the repository");
+        super::skipped(
+            "the real files of vendors: there is no ../shared/data beside the repository",
+        );
         return None;
     }
     Some(file)

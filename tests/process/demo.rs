@@ -86,14 +86,14 @@ fn real_csv_file_loses_nothing() {
 }
 
 #[test]
-fn real_dbn_files_lose_nothing() {
+fn real_file_files_lose_nothing() {
     let files = [
         ("es-trades-2024-07-01.dbn.zst", 120),
         ("es-mbp1-2024-07-01.dbn.zst", 2_297),
         ("es-mbo-2024-05-08.dbn.zst", 13_796),
     ];
     for (name, ticks) in files {
-        let Some(file) = data::real_dbn(name) else { return };
+        let Some(file) = data::real_file(name) else { return };
         let report = run(&["--input", &file.to_string_lossy(), "--json"]).code(0).last_json();
         assert_clean(&report, ticks);
         assert_eq!((&report["nodes"], &report["symbols"]), (&json!(3), &json!(1)), "{name}");
@@ -102,7 +102,7 @@ fn real_dbn_files_lose_nothing() {
 
 #[test]
 fn truncated_dbn_file_ends_demo() {
-    let Some(file) = data::real_dbn("es-trades-2024-07-01.dbn.zst") else { return };
+    let Some(file) = data::real_file("es-trades-2024-07-01.dbn.zst") else { return };
     let directory = tempfile::tempdir().expect("a directory");
     let cut = directory.path().join("cut.dbn");
     let whole = zstd::decode_all(fs::File::open(file).expect("a file")).expect("zstd data");

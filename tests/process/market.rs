@@ -2,9 +2,11 @@
 
 mod live;
 mod sources;
+mod vendors;
+mod venues;
 
 use crate::lanes::connect;
-use crate::upgrade::released::THIRD;
+use crate::upgrade::released::{FOURTH, Release, THIRD};
 use core::time::Duration;
 use dbn::Mbp1Msg;
 use dbn::decode::{DbnDecoder, DecodeRecord};
@@ -394,16 +396,35 @@ fn days_of_orders_keep_each_others_ticks() {
     desk.run("query book A").code(0).reports(&["a deleted part"]);
 }
 
-/// A file that has grown is the same to the cluster as one whose feed was interrupted.
 #[test]
 fn feed_of_the_third_release_continues_with_its_rows() {
-    let desk = Desk::with(&csv("price,size", "00:00,1,1"));
-    let Some(old) = THIRD.program(desk.1.path()) else { return };
     let files = [
         ("price,size,bid,bid_size,ask,ask_size", "#,1,#,1,99,1"),
         ("is_snapshot,side,price,size", "true,bid,#,1"),
         ("price,size,is_buyer_maker,id", "#,1,true,#"),
     ];
+    check_continued(THIRD, &files);
+}
+
+#[test]
+fn feed_of_the_fourth_release_continues_with_its_rows() {
+    let files = [
+        ("bid,bid_size,ask,ask_size,exchange", "9,1,99,1,N"),
+        ("price,size,exchange", "#,1,#"),
+        ("is_snapshot,side,price,size,exchange", "false,bid,#,1,N"),
+        (
+            "rtype,publisher_id,action,side,price,size,flags,order_id",
+            "160,#,A,B,9.0,1,132,9#000000000000000",
+        ),
+    ];
+    check_continued(FOURTH, &files);
+}
+
+/// Each file has its columns, and a row in which `#` is its number. A file that has grown is the
+/// same to the cluster as one whose feed was interrupted.
+fn check_continued(release: Release, files: &[(&str, &str)]) {
+    let desk = Desk::with(&csv("price,size", "00:00,1,1"));
+    let Some(old) = release.program(desk.1.path()) else { return };
     for (table, (columns, row)) in (1..).step_by(2).zip(files) {
         let write = |rows| {
             let row = |n: u64| format!("00:{:02},{} ", n / 2, row.replace('#', &n.to_string()));
@@ -440,7 +461,7 @@ fn feed_of_the_third_release_continues_with_its_rows() {
 #[test]
 fn real_trades_have_the_quotes_of_their_vendor() {
     let files = ["es-mbp1-2024-07-01.dbn.zst", "es-trades-2024-07-01.dbn.zst"];
-    let [Some(quotes), Some(trades)] = files.map(data::real_dbn) else { return };
+    let [Some(quotes), Some(trades)] = files.map(data::real_file) else { return };
     let plain = zstd::Decoder::new(fs::File::open(&quotes).expect("a file")).expect("zstd");
     let mut decoder = DbnDecoder::new(plain).expect("DBN");
     let mut expected = Vec::new();
@@ -466,7 +487,7 @@ fn real_trades_have_the_quotes_of_their_vendor() {
 /// Its snapshot has the event times of three days.
 #[test]
 fn real_orders_give_their_book() {
-    let Some(file) = data::real_dbn("es-mbo-2024-05-08.dbn.zst") else { return };
+    let Some(file) = data::real_file("es-mbo-2024-05-08.dbn.zst") else { return };
     let desk = Desk::with(&csv("price,size", "00:00,1,1"));
     let books = ["--table 1", "--table 2 --time recv"].map(|flags| {
         desk.feed(&file.display().to_string(), flags);

@@ -3,6 +3,7 @@
 use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
 use crate::handle::{Out, destroy, get};
+use crate::market::Choices;
 use crate::query::{ParsedQuery, aggregate_of, with_query, zepto_aggregate, zepto_query};
 use crate::sized;
 use crate::status::*;
@@ -37,7 +38,7 @@ pub unsafe extern "C" fn zepto_ohlcv(
         0 => Err(Failure::invalid("interval_ns is 0")),
         _ => {
             let calendar = Calendar::new(BarLength::Interval(interval_ns), Duration::ZERO, "UTC")?;
-            Ok((calendar, BarOptions::default()))
+            Ok(Choices::of(calendar))
         }
     };
     // SAFETY: guaranteed by the caller.
@@ -63,7 +64,7 @@ pub unsafe extern "C" fn zepto_ohlcv_calendar(
     error: *mut *mut zepto_error,
 ) -> zepto_status {
     // SAFETY: guaranteed by the caller.
-    let calendar = || Ok((unsafe { calendar_of(length, zone, offset_ns) }?, BarOptions::default()));
+    let calendar = || unsafe { calendar_of(length, zone, offset_ns) }.map(Choices::of);
     // SAFETY: guaranteed by the caller.
     unsafe { bars(client, query, calendar, out, error) }
 }
@@ -94,14 +95,17 @@ impl From<CalendarError> for Failure {
 pub(crate) unsafe fn bars(
     client: *const zepto_client,
     query: *const zepto_query,
-    choose: impl FnOnce() -> Result<(Calendar, BarOptions), Failure>,
+    choose: impl FnOnce() -> Result<Choices, Failure>,
     out: *mut *mut zepto_bars,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
     let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, limit, .. }| {
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
-        let (calendar, options) = choose()?;
+        let Choices { options, calendar, venue } = choose()?;
+        let lacking = || Failure::invalid("bars need a `length` in the options, such as \"1m\"");
+        let calendar = calendar.ok_or_else(lacking)?;
+        let client = client.at_venue(venue);
         let options = BarOptions { limit: Some(limit.into()), ..options };
         let mut pages = shared.block_on(client.bars_with(series, range, calendar, options))??;
         let bars = shared.block_on(pages.all())??;

@@ -11,6 +11,7 @@ use crate::text::zepto_str;
 use crate::tick::{ZEPTO_KIND_ASK, ZEPTO_KIND_BID};
 use ::zepto_client::market::{
     BarOptions, BookError, BookKind, Fill, Level, MarketError, Quote, QuoteOptions, QuotePrice,
+    Venue,
 };
 use ::zepto_client::query::Calendar;
 use ::zepto_client::subscriber::Position;
@@ -55,8 +56,10 @@ pub struct zepto_market_options {
     pub zone: zepto_str,
     /// They begin this much after the full interval, midnight or Monday, ns.
     pub offset_ns: u64,
+    /// Only the ticks of this venue, such as "N" or "39"; empty for all. Since 1.17.
+    pub venue: zepto_str,
 }
-extensible!(zepto_market_options = 56);
+extensible!(zepto_market_options = 72, at first 56);
 
 /// A price of a book. Since 1.15.
 #[derive(Clone, Copy)]
@@ -139,6 +142,21 @@ pub struct zepto_quotes {
     has_beginning: bool,
 }
 
+/// Market options, checked and converted.
+#[derive(Default)]
+pub(crate) struct Choices {
+    pub options: BarOptions,
+    pub calendar: Option<Calendar>,
+    pub venue: Option<Venue>,
+}
+
+impl Choices {
+    /// Plain bars of some intervals.
+    pub(crate) fn of(calendar: Calendar) -> Self {
+        Self { calendar: Some(calendar), ..Self::default() }
+    }
+}
+
 impl From<MarketError> for Failure {
     fn from(error: MarketError) -> Self {
         match error {
@@ -164,9 +182,7 @@ pub(crate) fn book_kind(number: u32) -> Result<Option<BookKind>, Failure> {
 
 /// # Safety
 /// `options` must be NULL or readable, with valid texts.
-unsafe fn parse(
-    options: *const zepto_market_options,
-) -> Result<(BarOptions, Option<Calendar>), Failure> {
+unsafe fn parse(options: *const zepto_market_options) -> Result<Choices, Failure> {
     // SAFETY: guaranteed by the caller.
     let given = unsafe { sized::read_or_zero(options) }?;
     let options = BarOptions {
@@ -181,7 +197,17 @@ unsafe fn parse(
     };
     // SAFETY: guaranteed by the caller.
     let calendar = || unsafe { calendar_of(given.length, given.zone, given.offset_ns) };
-    Ok((options, (given.length.len > 0).then(calendar).transpose()?))
+    let calendar = (given.length.len > 0).then(calendar).transpose()?;
+    // SAFETY: guaranteed by the caller.
+    Ok(Choices { options, calendar, venue: unsafe { venue_of(given.venue) }? })
+}
+
+/// # Safety
+/// `text` must be valid.
+pub(crate) unsafe fn venue_of(text: zepto_str) -> Result<Option<Venue>, Failure> {
+    // SAFETY: guaranteed by the caller.
+    let text = unsafe { text.read("venue") }?;
+    (!text.is_empty()).then(|| text.parse().map_err(Failure::invalid)).transpose()
 }
 
 fn saturated(size: u128) -> u64 {
@@ -226,7 +252,8 @@ pub unsafe extern "C" fn zepto_book_get(
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
-        let (BarOptions { book, .. }, _) = unsafe { parse(options) }?;
+        let Choices { options: BarOptions { book, .. }, venue, .. } = unsafe { parse(options) }?;
+        let client = client.at_venue(venue);
         if range.start != 0 {
             return Err(Failure::invalid("a book has all ticks before to_ns; leave from_ns 0"));
         }
@@ -304,8 +331,10 @@ pub unsafe extern "C" fn zepto_quotes_get(
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
-        let (BarOptions { book, .. }, every) = unsafe { parse(options) }?;
-        let options = QuoteOptions { book, every, limit: Some(limit.into()) };
+        let Choices { options, calendar, venue } = unsafe { parse(options) }?;
+        let client = client.at_venue(venue);
+        let options =
+            QuoteOptions { book: options.book, every: calendar, limit: Some(limit.into()) };
         let mut pages = shared.block_on(client.quotes(series, range, options))??;
         let quotes = shared.block_on(pages.all())??;
         let next_ns = pages.next_ns().unwrap_or(0);
@@ -377,12 +406,8 @@ pub unsafe extern "C" fn zepto_ohlcv_with(
     out: *mut *mut zepto_bars,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let choose = || {
-        // SAFETY: guaranteed by the caller.
-        let (options, calendar) = unsafe { parse(options) }?;
-        let lacking = || Failure::invalid("bars need a `length` in the options, such as \"1m\"");
-        Ok((calendar.ok_or_else(lacking)?, options))
-    };
+    // SAFETY: guaranteed by the caller.
+    let choose = || unsafe { parse(options) };
     // SAFETY: guaranteed by the caller.
     unsafe { crate::bars::bars(client, query, choose, out, error) }
 }

@@ -50,8 +50,11 @@ pub struct zepto_subscriber_options {
     /// Continue after this position of a subscriber or a read, unless it is empty. A damaged one,
     /// or one of another cluster or selection, fails with `ZEPTO_E_INVALID`. Since 1.11.
     pub position: zepto_str,
+    /// With `ZEPTO_SUBSCRIBE_BOOKS`: keep the books of this venue; empty for all. The ticks of all
+    /// venues still come. Since 1.17.
+    pub venue: zepto_str,
 }
-extensible!(zepto_subscriber_options = 32, at first 16);
+extensible!(zepto_subscriber_options = 48, at first 16);
 
 /// A subscriber or a replay. Free it with `zepto_subscriber_free`.
 pub struct zepto_subscriber {
@@ -107,7 +110,9 @@ unsafe fn subscribe(
 ) -> Result<Subscriber, Failure> {
     // SAFETY: guaranteed by the caller.
     let options = unsafe { sized::read_or_zero(options) }?;
-    let zepto_subscriber_options { flags, limit, position, .. } = options;
+    let zepto_subscriber_options { flags, limit, position, venue, .. } = options;
+    // SAFETY: guaranteed by the caller.
+    let venue = unsafe { crate::market::venue_of(venue) }?;
     // SAFETY: guaranteed by the caller.
     let position = unsafe { position.read("position") }?;
     let of_past = ZEPTO_SUBSCRIBE_PAST | ZEPTO_SUBSCRIBE_REPLAY;
@@ -118,6 +123,9 @@ unsafe fn subscribe(
     if has_books && (flags & of_past != 0 || !position.is_empty()) {
         let text = "a live book begins with all stored ticks; give no past, replay or position";
         return Err(Failure::invalid(text));
+    }
+    if venue.is_some() && !has_books {
+        return Err(Failure::invalid("only live books have a venue; leave it empty"));
     }
     if given.to_ns != 0 || given.columns != 0 {
         return Err(Failure::invalid("a subscriber has no end and no columns; leave both 0"));
@@ -131,7 +139,7 @@ unsafe fn subscribe(
         options.ticks_max = limit as usize;
     }
     Ok(match position {
-        "" if has_books => shared.block_on(client.live_books(options, kind)),
+        "" if has_books => shared.block_on(client.at_venue(venue).live_books(options, kind)),
         "" if flags & ZEPTO_SUBSCRIBE_REPLAY != 0 => {
             shared.block_on(client.replay_and_follow(options))
         }

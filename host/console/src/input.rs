@@ -118,8 +118,9 @@ impl InputArgs {
             vendor: self.vendor,
             clock: self.clock.unwrap_or_default(),
             keeps_first_word: false,
+            drops_extras: false,
             depth: self.depth,
-            has_legacy_rules: false,
+            rules: zepto_feed::Rules::Current,
             marks_repeats: false,
         }
     }

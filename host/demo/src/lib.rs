@@ -90,7 +90,10 @@ pub async fn run(args: DemoArgs) -> Result<(), Failure> {
 
 fn open(args: &DemoArgs) -> Result<Box<dyn Feed>, Failure> {
     let feed = match &args.input {
-        Some(path) => feed::open(path, &args.reading.options()),
+        Some(path) => {
+            // The check finds each row by its number.
+            feed::open(path, &feed::Options { drops_extras: true, ..args.reading.options() })
+        }
         None => GeneratedFeed::new(args.ticks, args.symbols, args.seed)
             .map(|feed| Box::new(feed) as Box<dyn Feed>),
     };

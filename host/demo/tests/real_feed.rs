@@ -87,7 +87,7 @@ impl Raw<'_> {
             size: u64::from(self.u32(price + 8)) * 1_000_000_000,
             flags: self.0[flags] | u8::from(!has_price),
             word: u64::from(action) << 56 | u64::from(side) << 48 | tail,
-            first_word: None,
+            ..Row::default()
         }
     }
 }

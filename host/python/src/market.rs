@@ -11,20 +11,28 @@ use tokio::sync::{Mutex, Notify};
 use zepto_arrow::{LateTimes, answers};
 use zepto_client::Client;
 use zepto_client::market::{
-    self, BarOptions, BookError, BookKind, Fill, JoinOptions, MarketError, QuoteOptions,
-    QuotePrice, Speed, TradeOptions,
+    self, BarOptions, BookError, BookKind, Fill, Flaws, JoinOptions, MarketError, QuoteOptions,
+    QuotePrice, Speed, TradeOptions, Venue,
 };
 use zepto_client::query::{Calendar, CalendarError};
 use zepto_client::scan::ColumnSet;
-use zepto_console::argument::{parse_wait, parse_zone};
+use zepto_console::argument::{parse_wait, parse_zone, show_time};
 
 /// A length, an offset and a time zone.
 type Intervals = (String, Option<String>, String);
 /// From Python: the tolerance of a join, the times of later quotes, and the kind of book.
 type Join = (Option<String>, Vec<String>, Option<String>);
-/// For Python: the rows, the counts of times that Arrow cannot hold, and whether the stored ticks
-/// include the beginning of the book.
-type Answer = (Batch, Late, bool);
+/// For Python: the rows, the counts of times that Arrow cannot hold, and the warnings about the
+/// book.
+type Answer = (Batch, Late, Vec<String>);
+
+fn warnings(flaws: Flaws) -> Vec<String> {
+    flaws.warnings(show_time)
+}
+
+pub(crate) fn venue_of(code: Option<&str>) -> PyResult<Option<Venue>> {
+    code.map(str::parse::<Venue>).transpose().map_err(invalid("venue"))
+}
 
 /// The calendar, and the name of its zone as Arrow needs it.
 fn calendar((interval, offset, zone): &Intervals) -> PyResult<(Calendar, String)> {
@@ -56,14 +64,16 @@ pub(crate) fn book_kind(name: Option<&str>) -> PyResult<Option<BookKind>> {
     named("book", name, &[("top", Top), ("levels", Levels), ("orders", Orders)])
 }
 
-/// As [`Connection::ask`], for a call that needs a book.
-fn ask<'a, T: Send, F: Future<Output = Result<T, MarketError>> + Send>(
+/// As [`Connection::ask`], for a call that needs a book, or that has a venue.
+fn ask<T: Send, F: Future<Output = Result<T, MarketError>> + Send>(
     py: Python<'_>,
-    connection: &'a Connection,
-    question: impl Fn(&'a Client) -> F + Sync,
+    connection: &Connection,
+    venue: Option<&str>,
+    question: impl Fn(Client) -> F + Sync,
 ) -> PyResult<T> {
+    let venue = venue_of(venue)?;
     let answer = connection.ask(py, |client| {
-        let asked = question(client);
+        let asked = question(client.at_venue(venue));
         async move {
             match asked.await {
                 Ok(answer) => Ok(Ok(answer)),
@@ -97,15 +107,17 @@ pub(crate) fn book(
     filter: Filter,
     depth: Option<usize>,
     book: Option<&str>,
+    venue: Option<&str>,
 ) -> PyResult<(Answer, String)> {
     let series = filter.series()?;
     let kind = book_kind(book)?;
     let to_ns = filter.times().end;
-    let (book, position) =
-        ask(py, connection, |client| client.book_with_position(series.clone(), ..to_ns, kind))?;
-    let has_beginning = book.has_beginning() || book.changed_ns().is_none();
+    let series = &series;
+    let (book, position) = ask(py, connection, venue, |client| async move {
+        client.book_with_position(series.clone(), ..to_ns, kind).await
+    })?;
     let rows = batch(answers::book(&book, depth.unwrap_or(usize::MAX)))?;
-    Ok(((rows, (0, 0), has_beginning), position.to_string()))
+    Ok(((rows, (0, 0), warnings(book.flaws())), position.to_string()))
 }
 
 #[pyfunction]
@@ -115,16 +127,18 @@ pub(crate) fn quotes(
     filter: Filter,
     intervals: Option<Intervals>,
     book: Option<&str>,
+    venue: Option<&str>,
 ) -> PyResult<Answer> {
     let (every, zone) = intervals.as_ref().map(calendar).transpose()?.unzip();
     let series = filter.series()?;
     let book = book_kind(book)?;
-    let (quotes, has_beginning) = ask(py, connection, |client| {
+    let (quotes, flaws) = ask(py, connection, venue, |client| {
         let options = QuoteOptions { book, every: every.clone(), limit: None };
-        let pages = client.quotes(series.clone(), filter.times(), options);
+        let series = series.clone();
+        let times = filter.times();
         async move {
-            let mut pages = pages.await?;
-            Ok((pages.all().await?, pages.has_beginning()))
+            let mut pages = client.quotes(series, times, options).await?;
+            Ok((pages.all().await?, pages.flaws()))
         }
     })?;
     let zone = zone.as_deref().unwrap_or("UTC");
@@ -132,7 +146,7 @@ pub(crate) fn quotes(
     Ok((
         batch(made)?,
         late(LateTimes::of_events(quotes.iter().map(|it| it.time_ns))),
-        has_beginning,
+        warnings(flaws),
     ))
 }
 
@@ -149,6 +163,7 @@ pub(crate) fn trades(
     connection: &Connection,
     filter: Filter,
     join: Option<Join>,
+    venue: Option<&str>,
 ) -> PyResult<(Answer, String)> {
     let options = |(tolerance, after, book): Join| {
         let tolerance = tolerance.as_deref().map(parse_wait).transpose();
@@ -161,21 +176,23 @@ pub(crate) fn trades(
     };
     let series = filter.series()?;
     let quotes = join.map(options).transpose()?;
-    let (page, has_beginning, position) = ask(py, connection, |client| {
+    let (page, flaws, position) = ask(py, connection, venue, |client| {
         let options = TradeOptions { quotes: quotes.clone(), limit: None };
-        let pages = client.trades(series.clone(), filter.times(), options);
+        let series = series.clone();
+        let times = filter.times();
         async move {
-            let mut pages = pages.await?;
-            Ok((pages.all().await?, pages.has_beginning(), pages.position()))
+            let mut pages = client.trades(series, times, options).await?;
+            Ok((pages.all().await?, pages.flaws(), pages.position()))
         }
     })?;
     let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
     let made = py.detach(|| answers::trades(&series.symbol, &page, &endings));
     let times = LateTimes::of_events(page.trades.iter().map(|trade| trade.event_time_ns));
-    Ok(((batch(made)?, late(times), has_beginning), position.to_string()))
+    Ok(((batch(made)?, late(times), warnings(flaws)), position.to_string()))
 }
 
 #[pyfunction]
+#[expect(clippy::too_many_arguments, reason = "they are those of the Python call")]
 pub(crate) fn bars(
     py: Python<'_>,
     connection: &Connection,
@@ -184,6 +201,7 @@ pub(crate) fn bars(
     fill: Option<&str>,
     price: Option<&str>,
     book: Option<&str>,
+    venue: Option<&str>,
 ) -> PyResult<Answer> {
     use QuotePrice::{Ask, Bid, Mid};
     let options = BarOptions {
@@ -194,18 +212,20 @@ pub(crate) fn bars(
     };
     let series = filter.series()?;
     let (calendar, zone) = calendar(&intervals)?;
-    let (bars, has_beginning) = ask(py, connection, |client| {
-        let pages = client.bars_with(series.clone(), filter.times(), calendar.clone(), options);
+    let (bars, flaws) = ask(py, connection, venue, |client| {
+        let series = series.clone();
+        let times = filter.times();
+        let calendar = calendar.clone();
         async move {
-            let mut pages = pages.await?;
-            Ok((pages.all().await?, pages.has_beginning()))
+            let mut pages = client.bars_with(series, times, calendar, options).await?;
+            Ok((pages.all().await?, pages.flaws()))
         }
     })?;
     let made = py.detach(|| answers::bars(&series.symbol, &bars, &zone));
     Ok((
         batch(made)?,
         late(LateTimes::of_events(bars.iter().map(|bar| bar.start_ns))),
-        has_beginning,
+        warnings(flaws),
     ))
 }
 

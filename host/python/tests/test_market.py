@@ -38,9 +38,25 @@ def test_quotes_and_their_bars_follow_the_book(levels):
     assert bars[["close", "ticks"]].values.tolist() == [[100.5, 1], [100.5, 0], [100, 1]]
 
 
+def test_venue_chooses_among_the_books_and_trades_of_a_symbol(db):
+    times = {"time": [START_NS, START_NS + SECOND], "exchange": ["N", "7"]}
+    sides = {"bid": [50, 51], "bid_size": [1, 1], "ask": [52, 50], "ask_size": [1, 1]}
+    db.write(pd.DataFrame(times | sides), symbol="A")
+    db.write(pd.DataFrame(times | {"price": [52, 51], "size": [3, 4]}), symbol="A")
+    assert db.book("A", venue="N").to_pandas()["price"].tolist() == [50, 52]
+    assert db.quotes("A", venue="N").to_pandas()["bid"].tolist() == [50]
+    assert db.trades("A", venue=7).to_pandas()["price"].tolist() == [51]
+    assert db.ohlcv("A", venue=7).to_pandas()["volume"].tolist() == [4]
+    with db.live_books("A", venue="N") as books:
+        assert books.book("A").to_pandas()["price"].tolist() == [50, 52]
+    with pytest.warns(GapWarning, match="crossed"):
+        assert db.book("A").to_pandas()["price"].tolist() == [51, 50, 50, 52]
+
+
 @pytest.mark.parametrize(
     "call",
     [
+        lambda db: db.book("A", venue="NYSE"),
         lambda db: db.book("A", book="level"),
         lambda db: db.book("A", depth=0),
         lambda db: db.ohlcv("A", fill="ffill"),

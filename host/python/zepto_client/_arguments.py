@@ -21,6 +21,7 @@ Zone: TypeAlias = str | tzinfo
 Time: TypeAlias = "str | int | date | np.datetime64 | np.integer | None"
 Length: TypeAlias = "str | timedelta | np.timedelta64"
 Book: TypeAlias = Literal["top", "levels", "orders"]
+Venue: TypeAlias = str | int | None
 
 SCHEMA = _native.schema()
 QUOTES = _native.no_quotes().schema
@@ -91,6 +92,11 @@ def table_of(table: int) -> int:
     if table not in range(TABLES):
         raise InputError(f"table={table!r}: give a number from 0 to {TABLES - 1}", argument="table")
     return operator.index(table)
+
+
+def code_of(venue: Venue) -> str | None:
+    """The letter or number of a venue as text."""
+    return None if venue is None else str(venue)
 
 
 def columns_of(columns: Names | None) -> list[str]:

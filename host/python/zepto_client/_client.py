@@ -18,8 +18,10 @@ from ._arguments import (
     Names,
     Star,
     Time,
+    Venue,
     Zone,
     check_has_symbols,
+    code_of,
     columns_of,
     count_of,
     filter_of,
@@ -201,6 +203,7 @@ class Client:
         fill: Literal["previous", "empty"] | None = None,
         price: Literal["bid", "ask", "mid"] | None = None,
         book: Book | None = None,
+        venue: Venue = None,
         timezone: Zone = "UTC",
         table: int = 0,
     ) -> Rows:
@@ -219,7 +222,8 @@ class Client:
         selected = filter_of(symbol, start, end, kinds, timezone, table)
         intervals = intervals_of(interval, offset, timezone)
         with self._session.reading(selected) as connection:
-            return of_books(*_native.bars(connection, selected, intervals, fill, price, book))
+            code = code_of(venue)
+            return of_books(*_native.bars(connection, selected, intervals, fill, price, book, code))
 
     def book(
         self,
@@ -228,12 +232,14 @@ class Client:
         *,
         depth: int | None = None,
         book: Book | None = None,
+        venue: Venue = None,
         timezone: Zone = "UTC",
         table: int = 0,
     ) -> StoredRows:
         """The book from all ticks before `end`: the bids and then the asks, each the best first.
 
-        A `GapWarning` says if the stored ticks lack its beginning.
+        It has all venues, unless `venue` names one, such as `"N"` or `39`. Quotes, trades and bars
+        take that, too. A `GapWarning` says if the book is incomplete or crossed.
 
         >>> db.book("ES", book="top", depth=5)
         side  level  price  size  orders
@@ -243,7 +249,7 @@ class Client:
         selected = filter_of(symbol, None, end, None, timezone, table)
         levels = None if depth is None else count_of("depth", depth)
         with self._session.reading(selected) as connection:
-            answer, position = _native.book(connection, selected, levels, book)
+            answer, position = _native.book(connection, selected, levels, book, code_of(venue))
             return StoredRows(of_books(*answer), position)
 
     def quotes(
@@ -255,6 +261,7 @@ class Client:
         interval: "Length | None" = None,
         offset: "Length | None" = None,
         book: Book | None = None,
+        venue: Venue = None,
         timezone: Zone = "UTC",
         table: int = 0,
     ) -> Rows:
@@ -271,7 +278,7 @@ class Client:
             raise InputError("offset needs an interval", argument="offset")
         intervals = None if interval is None else intervals_of(interval, offset, timezone)
         with self._session.reading(selected) as connection:
-            return of_books(*_native.quotes(connection, selected, intervals, book))
+            return of_books(*_native.quotes(connection, selected, intervals, book, code_of(venue)))
 
     def trades(
         self,
@@ -283,6 +290,7 @@ class Client:
         tolerance: "Length | None" = None,
         after: "Length | Sequence[Length]" = (),
         book: Book | None = None,
+        venue: Venue = None,
         timezone: Zone = "UTC",
         table: int = 0,
     ) -> StoredRows:
@@ -306,7 +314,7 @@ class Client:
         longest = None if tolerance is None else length_text(tolerance)
         join = (longest, list(map(length_text, later)), book) if with_quotes else None
         with self._session.reading(selected) as connection:
-            answer, position = _native.trades(connection, selected, join)
+            answer, position = _native.trades(connection, selected, join, code_of(venue))
             return StoredRows(of_books(*answer), position)
 
     def vwap(
@@ -507,6 +515,7 @@ class Client:
         symbols: Names | None = None,
         *,
         book: Book | None = None,
+        venue: Venue = None,
         kinds: Kinds | None = None,
         columns: Names | None = None,
         create: bool = False,
@@ -525,7 +534,7 @@ class Client:
         chosen = columns_of(columns)
         check_has_symbols(selected)
         with self._session.reading(selected) as connection:
-            subscriber = _native.live_books(connection, selected, create, book)
+            subscriber = _native.live_books(connection, selected, create, book, code_of(venue))
         books = LiveBooks(connection, subscriber, chosen)
         self._subscriptions.add(books)
         return books

@@ -36,7 +36,7 @@ __all__ = [
 
 _Late: TypeAlias = tuple[int, int]
 _Rows: TypeAlias = tuple[pa.RecordBatch, _Late]
-_Answer: TypeAlias = tuple[pa.RecordBatch, _Late, bool]
+_Answer: TypeAlias = tuple[pa.RecordBatch, _Late, list[str]]
 _Intervals: TypeAlias = tuple[str, str | None, str]
 
 def end_waits(is_exiting: bool) -> None: ...
@@ -50,14 +50,21 @@ def schema() -> pa.Schema: ...
 def sides_and_ids(ticks: pa.RecordBatch) -> pa.RecordBatch: ...
 def floats(array: pa.Array) -> pa.Array: ...
 def book(
-    connection: Connection, filter: Filter, depth: int | None, book: str | None
+    connection: Connection, filter: Filter, depth: int | None, book: str | None, venue: str | None
 ) -> tuple[_Answer, str]: ...
 def quotes(
-    connection: Connection, filter: Filter, intervals: _Intervals | None, book: str | None
+    connection: Connection,
+    filter: Filter,
+    intervals: _Intervals | None,
+    book: str | None,
+    venue: str | None,
 ) -> _Answer: ...
 def no_quotes() -> pa.RecordBatch: ...
 def trades(
-    connection: Connection, filter: Filter, join: tuple[str | None, list[str], str | None] | None
+    connection: Connection,
+    filter: Filter,
+    join: tuple[str | None, list[str], str | None] | None,
+    venue: str | None,
 ) -> tuple[_Answer, str]: ...
 def bars(
     connection: Connection,
@@ -66,6 +73,7 @@ def bars(
     fill: str | None,
     price: str | None,
     book: str | None,
+    venue: str | None,
 ) -> _Answer: ...
 def last_n(connection: Connection, filter: Filter, count: int) -> _Rows: ...
 def subscribe(
@@ -79,7 +87,11 @@ def replay_and_follow(
     connection: Connection, filter: Filter, speed: float | None
 ) -> Subscriber: ...
 def live_books(
-    connection: Connection, filter: Filter, issues_symbols: bool, book: str | None
+    connection: Connection,
+    filter: Filter,
+    issues_symbols: bool,
+    book: str | None,
+    venue: str | None,
 ) -> Subscriber: ...
 
 @type_check_only

@@ -100,14 +100,10 @@ class HeldRows(Rows):
         return "\n".join([*map("  ".join, zip(*padded, strict=True)), count])
 
 
-def of_books(rows: pa.RecordBatch, late: Sequence[int], has_beginning: bool) -> Rows:
+def of_books(rows: pa.RecordBatch, late: Sequence[int], flaws: Sequence[str]) -> Rows:
     """An answer that is built from books, after its warnings."""
-    if not has_beginning:
-        warn(
-            GapWarning,
-            "the stored ticks lack the beginning of the book, or a deleted part of it, so prices "
-            "that have not changed since may be missing or outdated",
-        )
+    for flaw in flaws:
+        warn(GapWarning, flaw)
     warn_of_late(late)
     return HeldRows(rows)
 

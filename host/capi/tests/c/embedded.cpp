@@ -195,6 +195,15 @@ static void test_books_and_replays() {
   EXPECT(!joined.before[1].has_ask && joined.before[2].ask == 103 && !joined.has_beginning);
   EXPECT(joined.after.at(0).at(0).ask == 103 && joined.after.at(1).at(2).bid == 101);
   EXPECT(!client.trades_with_quotes({"B"}, {0, 1ns, {1s}}).after[0][0].has_bid);
+  // The first word of a tick of the venue 7, as a feed writes it.
+  trade.user[0] = 0x7e5c'0000'0000'0007;
+  trade.size = 1;
+  EXPECT(producer.ingest_wait(trade, 60s) == zepto::ok && producer.flush(60s));
+  const zepto::market_options of_venue{0, "1s", 0, 0, "", {}, "7"};
+  EXPECT(client.trades_with_quotes({"B"}, {0, {}, {}, "7"}).trades.size() == 1);
+  EXPECT(client.book({"B"}, of_venue).bids.empty() && client.quotes({"B"}, of_venue).empty());
+  EXPECT(client.bars_with({"B"}, of_venue).at(0).count == 1);
+  THROWS(ZEPTO_E_INVALID, client.trades_with_quotes({"B"}, {0, {}, {}, "NYSE"}));
   zepto::query one{"B"};
   one.limit = 1;
   EXPECT(client.trades_with_quotes(one).trades.size() == 2);

@@ -4,9 +4,11 @@ use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 use zepto_client::Client;
 use zepto_client::market::{
-    BarOptions, Book, BookError, BookKind, Fill, Level, MarketError, QuoteOptions, QuotePrice,
+    BarOptions, Book, BookError, BookKind, Fill, Flaws, Level, MarketError, QuoteOptions,
+    QuotePrice, Venue,
 };
 use zepto_client::query::{KindSet, Series};
+use zepto_console::argument::show_time_in;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
@@ -21,6 +23,9 @@ pub struct MarketArgs {
     /// What a book is built from; needed where the ticks do not say it, or say several
     #[arg(long, value_enum, value_name = "TICKS")]
     pub book: Option<BookName>,
+    /// Only this venue, by its letter or number in the file [default: all, with their best prices]
+    #[arg(long, value_name = "CODE")]
+    pub venue: Option<Venue>,
     /// Maximum number of levels on each side of a book [default: all]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub depth: Option<u32>,
@@ -97,16 +102,21 @@ impl MarketArgs {
 
 /// Refuses flags that the query would ignore.
 pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
-    let MarketArgs { book, depth, price, fill, count } = args.market;
+    let MarketArgs { book, venue, depth, price, fill, count } = args.market;
     let is = |query| args.query == query;
     let has_book = is(QueryName::Book) || is(QueryName::Quotes) || price.is_some();
     let has_book = has_book || args.join.with_quotes;
+    let is_of_trades = is(QueryName::Trades) || is(QueryName::Ohlcv) || is(QueryName::Last);
     let refusals = [
         (price.is_some() && !is(QueryName::Ohlcv), "--price is only for ohlcv"),
         (fill.is_some() && !is(QueryName::Ohlcv), "--fill is only for ohlcv"),
         (depth.is_some() && !is(QueryName::Book), "--depth is only for book"),
         (count.is_some() && !is(QueryName::Last), "--count is only for last"),
         (book.is_some() && !has_book, "--book is only for book, quotes, --price and --with-quotes"),
+        (
+            venue.is_some() && !(has_book || is_of_trades),
+            "--venue is only for book, quotes, trades, ohlcv and last",
+        ),
         (args.kinds.is_some() && has_book, "books, quotes and their bars take no --kinds"),
         (
             args.selection.times.from.is_some() && is(QueryName::Book),
@@ -118,7 +128,11 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
         ),
         (
             args.partial
-                && (has_book || is(QueryName::Trades) || fill.is_some() || count.is_some()),
+                && (has_book
+                    || is(QueryName::Trades)
+                    || fill.is_some()
+                    || count.is_some()
+                    || venue.is_some()),
             "this query needs the owner of its symbol; leave --partial out",
         ),
     ];
@@ -135,13 +149,20 @@ pub(super) fn failure(args: &QueryArgs, error: &MarketError) -> Failure {
     Failure::failed(&args.cluster.doing("query"), format!("{error}{hint}"))
 }
 
-pub(super) fn note_beginning(has_beginning: bool) {
-    if !has_beginning {
-        eprintln!(
-            "zepto-host: warning: the stored ticks lack the beginning of the book, or a deleted \
-             part of it, so prices that have not changed since may be missing or outdated"
-        );
+pub(super) fn warn_of(args: &QueryArgs, flaws: Flaws) {
+    for text in flaws.warnings(|time_ns| show_time_in(time_ns, &args.zone())) {
+        eprintln!("zepto-host: warning: {text}");
     }
+}
+
+/// Says why an answer is empty, if that may be because of `--venue`. Returns whether it has.
+pub(super) fn note_venue(args: &QueryArgs) -> bool {
+    let Some(venue) = args.market.venue else { return false };
+    eprintln!(
+        "zepto-host: the venue {venue} has no such ticks; `query book --json` lists those of a \
+         book, and ticks of futures and of consolidated quotes have none"
+    );
+    true
 }
 
 /// Says why an answer is empty, if that is because its ticks have size 0.
@@ -150,6 +171,9 @@ pub(super) async fn note_sizes(
     client: &Client,
     series: Series,
 ) -> Result<(), Failure> {
+    if note_venue(args) {
+        return Ok(());
+    }
     let TimeRange { from_ns, to_ns } = args.times()?;
     let is_of_quotes = series.kinds.is_some_and(|kinds| kinds != KindSet::TRADES);
     let (all, _) = args.result(client.aggregate(series, from_ns..to_ns).await)?;
@@ -195,11 +219,16 @@ pub(super) async fn quotes(
     let mut quotes =
         client.quotes(series.clone(), from_ns..to_ns, options).await.map_err(failed)?;
     let mut show = Pages::of_quotes(args, &series.symbol);
+    let mut is_empty = true;
     while let Some(page) = quotes.next_page().await.map_err(failed)? {
+        is_empty &= page.is_empty();
         show.quotes(&page)?;
     }
     let has_more = quotes.next_ns().is_some();
-    note_beginning(quotes.has_beginning());
+    warn_of(args, quotes.flaws());
+    if is_empty {
+        note_venue(args);
+    }
     let more =
         has_more.then(|| "more quotes follow; raise --limit or narrow --from and --to".into());
     show.end("more", has_more.into(), more, &MissingNodes::default())
@@ -208,8 +237,9 @@ pub(super) async fn quotes(
 pub(super) async fn book(args: &QueryArgs, client: &Client, series: Series) -> Result<(), Failure> {
     let book = client.book(series.clone(), ..args.times()?.to_ns, args.market.kind()).await;
     let book = book.map_err(|error| failure(args, &error))?;
-    note_beginning(book.has_beginning() || book.changed_ns().is_none());
-    if book.bids().chain(book.asks()).next().is_none() {
+    warn_of(args, book.flaws());
+    let is_empty = book.bids().chain(book.asks()).next().is_none();
+    if is_empty && (book.changed_ns().is_some() || !note_venue(args)) {
         eprintln!("zepto-host: the book is empty; if it should not be, check --to and --book");
     }
     let depth = args.market.depth.map_or(usize::MAX, |depth| depth as usize);
@@ -223,10 +253,14 @@ pub(super) async fn book(args: &QueryArgs, client: &Client, series: Series) -> R
 }
 
 pub(crate) fn book_json(symbol: &str, book: &Book, depth: usize) -> Value {
+    let mut venues = Vec::from_iter(book.venues());
+    venues.sort_unstable();
     json!({
         "symbol": symbol,
         "time_ns": book.changed_ns(),
         "has_beginning": book.has_beginning(),
+        "is_crossed": book.flaws().crossed_ns.is_some(),
+        "venues": Value::from_iter(venues.iter().map(Venue::to_string)),
         "bids": Value::from_iter(book.bids().take(depth).map(level_json)),
         "asks": Value::from_iter(book.asks().take(depth).map(level_json)),
     })

@@ -40,6 +40,7 @@ Examples:
   zepto-host query count --at localhost:9000
   zepto-host query book spot:BTCUSDT --book levels --to 2024-08-08T23:55 --depth 10
   zepto-host query quotes EURUSD --interval 1s --csv
+  zepto-host query quotes IBM --venue N
   zepto-host query ohlcv EURUSD --price mid --fill previous
   zepto-host query trades ESU4 --with-quotes --tolerance 1s --after 1s,5s --csv
 
@@ -175,7 +176,7 @@ fn usage(text: &str) -> Failure {
 /// The arguments are invalid, no node answers, or an owner failed.
 pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     check(&args)?;
-    let client = args.cluster.client()?.within(args.timeout);
+    let client = args.cluster.client()?.within(args.timeout).at_venue(args.market.venue);
     let client = if args.partial { client.partial() } else { client };
     let table = args.selection.table();
     let kinds = args.kinds;
@@ -275,7 +276,12 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
         QueryName::Last => match args.market.count {
             Some(count) => market::last(args, client, series, count).await,
             None => {
-                let (last, missing) = args.result(client.last(series.clone(), range).await)?;
+                let last = if args.market.venue.is_some() {
+                    client.last_n(series.clone(), range, 1).await.map(|mut all| all.pop())
+                } else {
+                    client.last(series.clone(), range).await
+                };
+                let (last, missing) = args.result(last)?;
                 if last == Some(None) {
                     market::note_sizes(args, client, series).await?;
                 }
@@ -314,8 +320,12 @@ async fn bars(
         has_ticks |= page.iter().any(|bar| bar.aggregate.count > 0);
         show.bars(&page)?;
     };
-    market::note_beginning(bars.has_beginning());
-    if !has_ticks && missing.0.is_empty() && args.market.price.is_none() {
+    market::warn_of(args, bars.flaws());
+    if !has_ticks
+        && missing.0.is_empty()
+        && !market::note_venue(args)
+        && args.market.price.is_none()
+    {
         market::note_sizes(args, client, series).await?;
     }
     let more = bars.next_start_ns().map(|next| show_time_in(next, &zone)).map(|next| {

@@ -64,7 +64,9 @@ pub(super) async fn show(args: &QueryArgs, client: &Client, series: Series) -> R
     let columns = endings.iter().flat_map(|ending| names.map(|name| format!(",{name}{ending}")));
     let header = format!("symbol,time,price,size,side,id{}\n", String::from_iter(columns));
     let mut show = Pages::new(args, &series.symbol, "\"trades\"", &header);
+    let mut is_empty = true;
     while let Some(page) = trades.next_page().await.map_err(failed)? {
+        is_empty &= page.trades.is_empty();
         let quotes = |at: usize| page.quotes.iter().map(|all| all[at]).collect();
         let rows = Vec::from_iter(
             page.trades.iter().enumerate().map(|(at, it)| Row { trade: *it, quotes: quotes(at) }),
@@ -72,7 +74,10 @@ pub(super) async fn show(args: &QueryArgs, client: &Client, series: Series) -> R
         let object = |row: &Row| object(row, &endings);
         show.page(&rows, object, lines, |rows, zone| table(rows, &endings, zone))?;
     }
-    market::note_beginning(trades.has_beginning());
+    market::warn_of(args, trades.flaws());
+    if is_empty {
+        market::note_venue(args);
+    }
     let has_more = trades.next_ns().is_some();
     let more = "more trades follow; raise --limit or narrow --from and --to";
     show.end("more", has_more.into(), has_more.then(|| more.into()), &MissingNodes::default())

@@ -26,6 +26,7 @@ pub(super) async fn watch(
     let doing = args.cluster.doing("watch");
     let has_only_names = matches!(selected[..], [Symbols::Named(_)]);
     let mut output = Output { args, zone, has_only_names, left: args.limit.unwrap_or(u64::MAX) };
+    let client = &client.at_venue(args.venue);
     let mut subscribers = Vec::new();
     for symbols in selected {
         let table = args.table.table;

@@ -12,6 +12,7 @@ use futures_util::future::select_all;
 use jiff::tz::TimeZone;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
+use zepto_client::market::Venue;
 use zepto_client::query::Series;
 use zepto_client::subscriber::Event;
 use zepto_client::{Client, ClientError, Refusal, Subscriber, SubscriberOptions};
@@ -77,6 +78,9 @@ pub struct WatchArgs {
     #[arg(long, value_enum, value_name = "TICKS")]
     #[arg(conflicts_with_all = ["csv", "from", "kinds", "position_file"])]
     pub book: Option<Option<BookName>>,
+    /// Only the books of this venue, by its letter or number in the file
+    #[arg(long, value_name = "CODE", requires = "book")]
+    pub venue: Option<Venue>,
     /// Maximum number of levels on each side of a book [default: 10]
     #[arg(long, value_name = "N", requires = "book")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]

@@ -25,6 +25,7 @@ use zepto_cluster::topology::{Placement, Topology};
 use zepto_cluster::view::View;
 use zepto_core::limits::INTERN_BATCH_MAX;
 use zepto_core::{ProducerId, symbols};
+use zepto_market::Venue;
 use zepto_protocol::{config, host};
 use zepto_rpc::{ClusterSecret, Hello, Identity, Peers};
 use zepto_transport::ucx::UcxOptions;
@@ -71,6 +72,8 @@ pub struct Client {
     pub(crate) is_partial: bool,
     /// Set by [`Client::unconfirmed`].
     pub(crate) is_unconfirmed: bool,
+    /// Set by [`Client::at_venue`].
+    pub(crate) venue: Option<Venue>,
     /// Whether a request that may be repeated also waits for nodes that start.
     pub(crate) is_patient: bool,
     /// Set if producers and subscribers use UCX.
@@ -168,6 +171,7 @@ impl Client {
             timeout: TIMEOUT_DEFAULT,
             is_partial: false,
             is_unconfirmed: false,
+            venue: None,
             is_patient: false,
             ucx: None,
         }
@@ -206,6 +210,21 @@ impl Client {
     #[must_use]
     pub fn unconfirmed(&self) -> Self {
         Self { is_unconfirmed: true, ..self.clone() }
+    }
+
+    /// The same client, whose books, quotes and trades are those of one venue; with `None`, of all.
+    /// It also applies to [`Client::bars_with`], [`Client::last_n`] and [`Client::live_books`].
+    /// Queries that an owner answers fail, because nodes do not tell venues apart. Scans, replays
+    /// and subscribers still get all ticks: use [`Venue::of`].
+    #[must_use]
+    pub fn at_venue(&self, venue: Option<Venue>) -> Self {
+        Self { venue, ..self.clone() }
+    }
+
+    /// Whether a tick is of the venue that this client has chosen, if any.
+    #[inline]
+    pub(crate) fn has_venue_of(&self, tick: &zepto_core::Tick) -> bool {
+        self.venue.is_none() || self.venue == Venue::of(tick)
     }
 
     /// The current view.

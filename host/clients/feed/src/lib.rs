@@ -35,6 +35,8 @@ mod origin;
 mod parquet;
 mod pipe;
 mod position;
+mod publishers;
+mod rules;
 mod source;
 mod table;
 
@@ -55,9 +57,12 @@ pub use options::{
 pub use origin::Origin;
 pub use pipe::PipeCopy;
 pub use position::{Found, Position};
+pub use rules::Rules;
 pub use table::parse_zone;
 
 use xxhash_rust::xxh3::xxh3_64;
+use zepto_abi::Tick;
+use zepto_market::{Extras, word};
 
 use dbn::DbnFeed;
 use source::{Content, Source};
@@ -117,9 +122,32 @@ pub struct Row {
     pub word: u64,
     /// The first user word of a tick that was exported; see [`Options::keeps_first_word`].
     pub first_word: Option<u64>,
+    /// What the first user word gets beside the row's number.
+    pub extras: Extras,
 }
 
 impl Row {
+    /// The tick of the row with this number, which is also its sequence. It is in table 0, and its
+    /// symbol is the index of its name.
+    #[inline]
+    pub fn tick(&self, number: u64) -> Tick {
+        let Self { event_time_ns, receive_time_ns, symbol, kind, flags, price, size, .. } = *self;
+        let is_marked = word::parts(self.word).0 != 0;
+        let own = if is_marked { self.extras.word(number) } else { number };
+        Tick {
+            sequence: number,
+            event_time_ns,
+            receive_time_ns,
+            symbol,
+            table: 0,
+            kind,
+            flags,
+            price,
+            size,
+            user: [self.first_word.unwrap_or(own), self.word],
+        }
+    }
+
     /// A checksum of the row. The cluster stores it, so it must not change between releases.
     fn checksum(&self, names: &[String]) -> u64 {
         let Self { event_time_ns, receive_time_ns, symbol, kind, price, size, flags, word, .. } =
@@ -164,7 +192,7 @@ pub trait Feed: Send {
         None
     }
 
-    /// Identifies the parsing rules; zero if the rows equal those of the legacy rules. The number
+    /// Identifies the oldest [`Rules`] that are sure to give the same rows. The number
     /// is mixed into position checksums, so that a feed resumes only under the same rules.
     fn reading(&self) -> u64 {
         0

@@ -7,8 +7,8 @@ use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
 use zepto_core::time_unit::TimeUnit;
 
-use crate::Condition;
 use crate::flag::Flag;
+use crate::{Condition, Rules};
 
 /// How to read a feed. The default recognises everything that it can.
 #[derive(Clone, Debug, Default)]
@@ -57,26 +57,21 @@ pub struct Options {
     pub clock: Clock,
     /// Rows of an export have their first user word, which otherwise becomes the row number.
     pub keeps_first_word: bool,
+    /// Rows have no [extras](crate::Row::extras), for a caller that needs their whole numbers.
+    pub drops_extras: bool,
     /// Records with several levels of a book keep them all, instead of the best prices.
     pub depth: bool,
-    /// Produces exactly the rows of releases up to `b4bf8ba`, to resume a feed that such a release
-    /// began. These rows lack ids, marks and some sides, and a trade precedes its quote.
-    pub has_legacy_rules: bool,
+    /// Earlier rules resume the feed of an earlier release.
+    pub rules: Rules,
     /// A quote that repeats the one before it makes a row that is no tick, but shows its time.
     pub marks_repeats: bool,
 }
 
 impl Options {
-    /// These options with the legacy rules.
+    /// These options with other rules.
     #[must_use]
-    pub fn with_legacy_rules(&self) -> Self {
-        Self { has_legacy_rules: true, depth: false, ..self.clone() }
-    }
-
-    /// As [`Feed::reading`](crate::Feed::reading), for a file whose rows differ with the legacy
-    /// rules. The cluster keeps these numbers, so they stay the same in later versions.
-    pub(super) fn reading(&self, may_have_levels: bool) -> u64 {
-        if self.has_legacy_rules { 0 } else { 1 + u64::from(self.depth && may_have_levels) }
+    pub fn with_rules(&self, rules: Rules) -> Self {
+        Self { rules, depth: self.depth && rules > Rules::Unmarked, ..self.clone() }
     }
 
     /// The columns that the user wants read.
@@ -195,7 +190,7 @@ pub enum Role {
     Prefix,
     /// A suffix of the symbol, joined with a dot.
     Suffix,
-    /// The exchange, of which a symbol may have only one.
+    /// The exchange. A symbol may have only one, or else the codes of several venues.
     Exchange,
     /// Whether the row was corrected or cancelled.
     Correction,

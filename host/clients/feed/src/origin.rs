@@ -6,7 +6,7 @@ use jiff::civil::Time;
 
 use crate::position::{self, Found, Position};
 use crate::source::{Content, Source};
-use crate::{Feed, FeedError, Options, Place};
+use crate::{Feed, FeedError, Options, Place, Rules};
 
 /// A regular file, or a data frame. Its calls have the errors of [`open`](crate::open).
 pub trait Origin: Send + Sync {
@@ -23,34 +23,42 @@ pub trait Origin: Send + Sync {
         Ok(None)
     }
 
-    /// The furthest of `positions` that match a prefix of the input. For both the current and the
-    /// legacy parsing rules, the result has at most one position in rows and one in bytes.
+    /// The furthest of `positions` that match a prefix of the input. For each set of [`Rules`], the
+    /// result has at most one position in rows and one in bytes.
     fn furthest(&self, options: &Options, positions: &[Position]) -> Result<Vec<Found>, FeedError> {
         if positions.is_empty() {
             return Ok(Vec::new());
         }
-        let reading = self.open(options)?.reading();
+        let mut reading = self.open(options)?.reading();
         let mut all = furthest_of(self, options, reading, positions)?;
-        let first = options.with_legacy_rules();
-        // Try the legacy rules only if an earlier release could have begun this feed: it did not
-        // read the levels that `depth` asks for, nor files that the legacy rules refuse.
-        if reading == options.reading(false) && reading != 0 && self.open(&first).is_ok() {
-            let earlier = furthest_of(self, &first, 0, positions)?;
-            all.extend(earlier.into_iter().map(|at| Found { has_legacy_rules: true, ..at }));
+        // Try earlier rules only if their release could have begun this feed: it has read the file,
+        // with the levels that `depth` asks for.
+        let has_levels = Rules::ALL.iter().any(|rules| rules.has_levels(reading));
+        for rules in Rules::ALL.into_iter().filter(|rules| *rules < options.rules) {
+            let earlier = options.with_rules(rules);
+            if let Ok(own) = self.open(&earlier).map(|feed| feed.reading())
+                && own != reading
+                && rules.has_levels(own) == has_levels
+            {
+                reading = own;
+                let found = furthest_of(self, &earlier, reading, positions)?;
+                all.extend(found.into_iter().map(|at| Found { rules, ..at }));
+            }
         }
         Ok(all)
     }
 
     /// A checksum of the first row; `None` if there is none, or if it is malformed. It identifies
-    /// the input in the cluster and must be stable across releases, so the legacy rules are used if
-    /// they can parse the row.
+    /// the input in the cluster and must be stable across releases, so it takes the oldest
+    /// rules that can parse the row.
     fn first_row(&self, options: &Options) -> Result<Option<u64>, FeedError> {
         let of = |mut feed: Box<dyn Feed>| {
             let mut rows = Vec::new();
             feed.next_batch(&mut rows, 1).ok()?;
             rows.first().map(|row| row.checksum(feed.names()))
         };
-        match self.open(&options.with_legacy_rules()).ok().and_then(of) {
+        let by = |rules| self.open(&options.with_rules(rules)).ok().and_then(of);
+        match by(Rules::Unmarked).or_else(|| by(Rules::OneBook)) {
             None => self.open(options).map(of),
             found => Ok(found),
         }

@@ -5,7 +5,7 @@
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use super::{Feed, Row};
+use super::{Feed, Row, Rules};
 
 /// The end of the last row that a feed gave out, in the decompressed input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,6 +79,7 @@ impl RowDigest {
         self.position.bytes += rows.len() as u64;
         self.position.checksum = rows.iter().fold(self.position.checksum, |sum, row| {
             let series = self.names[row.symbol as usize] ^ u64::from(row.kind) << 8;
+            let series = series ^ row.extras.word(0).rotate_left(16);
             let row = fold(row.event_time_ns ^ KEYS[0], row.price.cast_unsigned() ^ KEYS[1])
                 ^ fold(row.size ^ KEYS[2], series ^ u64::from(row.flags))
                 ^ fold(row.receive_time_ns ^ KEYS[3], row.word ^ KEYS[4]);
@@ -131,13 +132,13 @@ pub struct Found {
     /// Whether the position is in the middle of a line, because the line was unterminated when its
     /// row was stored and has grown since.
     pub is_inside_line: bool,
-    /// Whether its feed continues with the [legacy rules](crate::Options::has_legacy_rules).
-    pub has_legacy_rules: bool,
+    /// The rules with which its feed continues.
+    pub rules: Rules,
 }
 
 impl Found {
     fn at(position: Position) -> Self {
-        Self { position, is_inside_line: false, has_legacy_rules: false }
+        Self { position, is_inside_line: false, rules: Rules::Current }
     }
 }
 

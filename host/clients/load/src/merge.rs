@@ -4,7 +4,8 @@
 //! A tick that the source has twice is there twice afterwards. So a merge can be repeated.
 
 use crate::deleted::Deleted;
-use crate::overlap::compare::{Comparison, Equality};
+use crate::overlap::compare::Comparison;
+use crate::overlap::pairing::Equality;
 use crate::overlap::retention::Room;
 use crate::overlap::{Names, OverlapError};
 use zepto_client::blocking::Blocking;

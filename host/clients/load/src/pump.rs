@@ -190,20 +190,8 @@ pub fn pump(
 /// Converts row `number` of an input to a tick for a [`Gate`]. `tag` identifies the row's exchange.
 #[inline]
 pub(crate) fn tick_of(row: &Row, table: u16, number: u64, tag: u64) -> Tick {
-    let Row { event_time_ns, receive_time_ns, symbol, kind, flags, price, size, .. } = *row;
-    let user = [row.first_word.unwrap_or(number), Exchanges::tagged(row.word, tag)];
-    Tick {
-        sequence: number,
-        event_time_ns,
-        receive_time_ns,
-        symbol,
-        table,
-        kind,
-        flags,
-        price,
-        size,
-        user,
-    }
+    let tick = row.tick(number);
+    Tick { table, user: [tick.user[0], Exchanges::tagged(row.word, tag)], ..tick }
 }
 
 fn keep_position(sending: &mut Sending<'_>, feed: &mut dyn Feed) {

@@ -149,9 +149,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         // A replacement continues nothing, and must get the rows for which it was planned.
         if choices.overlap != Overlap::Replace {
             options.direction = start.direction;
-            if start.has_legacy_rules {
-                options = options.with_legacy_rules();
-            }
+            options = options.with_rules(start.rules);
         }
         Self { cluster, file, choices, options, start }
     }

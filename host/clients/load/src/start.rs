@@ -7,7 +7,7 @@ use core::time::Duration;
 use zepto_client::sending::KnownPositions;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_core::limits::FEED_POSITIONS_MAX;
-use zepto_feed::{Direction, FeedError, Flag, Options, Origin, Position};
+use zepto_feed::{Direction, FeedError, Flag, Options, Origin, Position, Rules};
 
 /// Time for the control log to tell the positions of feeds.
 pub(crate) const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
@@ -40,9 +40,8 @@ pub(crate) struct Start {
     pub is_inside_line: bool,
     /// The direction in which the file is read; `None` detects it from the rows.
     pub direction: Option<Direction>,
-    /// Whether an earlier release began the feed and parsed the file into different rows. The feed
-    /// must then resume with the rules of that release.
-    pub has_legacy_rules: bool,
+    /// The rules of the release that began the feed, with which it must resume.
+    pub rules: Rules,
 }
 
 /// Why the start of a feed is unknown.
@@ -144,7 +143,7 @@ async fn find_among(
     // On a tie, prefer an original position to its copy: only the original has the producer id by
     // which owners deduplicate the rows after it.
     let fitting = kept.iter().filter_map(|kept| Some((*kept, *place(kept)?)));
-    let best = fitting.max_by_key(|(kept, at)| (kept.rows, !at.has_legacy_rules, !is_record(kept)));
+    let best = fitting.max_by_key(|(kept, at)| (kept.rows, at.rules, !is_record(kept)));
     let (from, at) = best.unzip();
     let first_row = first_row.unwrap_or_default();
     let may_be_forgotten = kept.is_empty() && !again && all.len() >= FEED_POSITIONS_MAX;
@@ -164,7 +163,7 @@ async fn find_among(
         may_be_forgotten,
         from,
         is_inside_line: at.is_some_and(|at| at.is_inside_line),
-        has_legacy_rules: at.is_some_and(|at| at.has_legacy_rules),
+        rules: at.map_or(Rules::Current, |at| at.rules),
         direction: options.direction,
     })
 }

@@ -2,8 +2,9 @@
 
 use crate::deleted::Deleted;
 use crate::overlap::checksums::Checksums;
-use crate::overlap::compare::{Comparison, Equality};
+use crate::overlap::compare::Comparison;
 use crate::overlap::gate::FedBefore;
+use crate::overlap::pairing::Equality;
 use crate::overlap::{Counts, Names, OverlapError};
 use crate::pump::{BATCH_ROWS, tick_of};
 use crate::start::StartError;

@@ -1,13 +1,19 @@
-//! The book of one symbol, and what each tick does to it.
+//! The book of one symbol: the sum of the books of its venues.
 
 use crate::change::{Action, Change, Side};
-use crate::levels::{Level, Levels, clear_map};
-use crate::word::order_id;
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
-use hashbrown::hash_map::Entry;
+use crate::levels::Level;
+use crate::venue_book::VenueBook;
+use crate::{Extras, Flaws, Venue};
 use zepto_abi::{Kind, Tick};
-use zepto_store::query::{KindSet, price_of};
+use zepto_store::query::KindSet;
+
+/// A venue leaves the book once another one has a tick this much later than its last. A quote may
+/// stand through the regular hours of a US exchange, but must not outlast the night of eight hours.
+pub const VENUE_LAPSES_AFTER_NS: u64 = 7 * HOUR_NS;
+/// A feed repeats an unchanged side of a venue's quote once its last tick is this old. So a reader
+/// that looks back this much further than a lapse finds both sides of each venue.
+pub const SIDE_REPEATS_AFTER_NS: u64 = HOUR_NS;
+const HOUR_NS: u64 = 3_600_000_000_000;
 
 /// What a book is built from. A tick may [say that itself](crate::word). Otherwise the caller
 /// decides, who also chooses where a symbol has ticks of several kinds of book.
@@ -46,8 +52,8 @@ pub enum BookError {
     Mixed,
     /// An order has no id, so its later events cannot be matched with it.
     #[error(
-        "an order is stored without its id: that had more than 48 bits, or an earlier release fed \
-         it from another format than DBN; then replace the ticks of that file"
+        "an order is stored without its id: that was no whole number, or an earlier release did \
+         not keep it; then replace the ticks of that file"
     )]
     OrderWithoutId,
     /// The options of a join are wrong.
@@ -86,69 +92,80 @@ impl Quote {
         let ((bid, _), (ask, _)) = self.bid.zip(self.ask)?;
         i64::try_from((i128::from(bid) + i128::from(ask)).div_euclid(2)).ok()
     }
+
+    /// Whether the bid is above the ask.
+    #[inline]
+    pub fn is_crossed(&self) -> bool {
+        self.bid.zip(self.ask).is_some_and(|((bid, _), (ask, _))| bid > ask)
+    }
+
+    /// The best prices of two venues. The sizes of equal prices add up.
+    #[inline]
+    pub(crate) fn best_with(self, other: Self) -> Self {
+        let best = |side: Side, own: Option<(i64, u128)>, other| match (own, other) {
+            (Some((price, size)), Some((equal, more))) if price == equal => {
+                Some((price, size + more))
+            }
+            (Some((price, _)), Some((better, _))) if side.prefers(better, price) => other,
+            _ => own.or(other),
+        };
+        Self {
+            time_ns: self.time_ns.max(other.time_ns),
+            bid: best(Side::Bid, self.bid, other.bid),
+            ask: best(Side::Ask, self.ask, other.ask),
+        }
+    }
 }
 
-/// An order in the book. One without a price waits for an auction.
-#[derive(Clone, Copy, Debug)]
-struct Order {
-    side: Side,
-    has_price: bool,
-    price: i64,
-    size: u64,
-}
-
-/// The bids and asks of a symbol at one time.
+/// The bids and asks of a symbol at one time. With several venues, the sizes of a price add up.
 #[derive(Clone, Debug)]
 pub struct Book {
-    /// The kind that the caller has chosen.
-    wanted: Option<BookKind>,
-    /// What its bids and asks are, once that is known.
-    prices: Option<BookKind>,
-    /// By side: the best price, in a book of best prices. Other books use `sides`.
-    best: [Option<(i64, u128)>; 2],
-    sides: [Levels; 2],
-    orders: HashMap<u64, Order, FixedState>,
-    /// Whether it has taken bids or asks, and whether it has taken orders, since it was cleared.
-    has_prices: bool,
-    has_orders: bool,
-    /// By side: whether its state is complete, because a tick has set the whole side and no tick is
-    /// known to be missing since.
-    is_known: [bool; 2],
-    /// Whether it has only unmarked best prices, which may be those of one side.
-    may_lack_side: bool,
-    pub(crate) changed_ns: Option<u64>,
+    /// The book of the last tick's venue. Ticks without a venue have one book, too.
+    current: VenueBook,
+    /// The books of the other venues. Each has had a tick.
+    others: Vec<VenueBook>,
+    /// If set, the ticks of other venues do not count.
+    pub(crate) only: Option<Venue>,
+    changed_ns: Option<u64>,
 }
 
 impl Book {
     pub(crate) fn new(wanted: Option<BookKind>) -> Self {
-        Self {
-            wanted,
-            prices: None,
-            best: [None; 2],
-            sides: Default::default(),
-            orders: HashMap::default(),
-            has_prices: false,
-            has_orders: false,
-            is_known: [false; 2],
-            may_lack_side: wanted == Some(BookKind::Top),
-            changed_ns: None,
-        }
+        let current = VenueBook::new(wanted, None);
+        Self { current, others: Vec::new(), only: None, changed_ns: None }
     }
 
     /// The bids, the highest first.
     pub fn bids(&self) -> impl Iterator<Item = Level> + '_ {
-        self.best_level(Side::Bid).chain(self.sides[Side::Bid as usize].iter().rev())
+        self.levels(Side::Bid, self.current.bids())
     }
 
     /// The asks, the lowest first.
     pub fn asks(&self) -> impl Iterator<Item = Level> + '_ {
-        self.best_level(Side::Ask).chain(self.sides[Side::Ask as usize].iter())
+        self.levels(Side::Ask, self.current.asks())
     }
 
-    fn best_level(&self, side: Side) -> impl Iterator<Item = Level> {
-        self.best[side as usize]
-            .map(|(price, size)| Level { price, size, orders: None })
-            .into_iter()
+    /// The levels of a side. `current` are those of the current venue. It allocates nothing.
+    fn levels<'a>(
+        &'a self,
+        side: Side,
+        mut current: impl Iterator<Item = Level> + 'a,
+    ) -> impl Iterator<Item = Level> + 'a {
+        let mut last = None;
+        core::iter::from_fn(move || {
+            if self.others.is_empty() {
+                return current.next();
+            }
+            let next = self.all().filter_map(|venue| venue.level_behind(side, last));
+            let next = next.reduce(|best, level| best.best_with(level, side))?;
+            last = Some(next.price);
+            Some(next)
+        })
+    }
+
+    /// The venues that have a part in the book, in no order.
+    pub fn venues(&self) -> impl Iterator<Item = Venue> + '_ {
+        self.all().filter_map(|book| book.venue)
     }
 
     /// The time of its last tick; `None` if there was none.
@@ -159,164 +176,126 @@ impl Book {
     /// The best bid and ask since the last tick.
     #[inline(always)]
     pub fn quote(&self) -> Quote {
-        let [bids, asks] = &self.sides;
-        let bid = self.best[Side::Bid as usize].or_else(|| bids.highest());
-        let ask = self.best[Side::Ask as usize].or_else(|| asks.lowest());
-        Quote { time_ns: self.changed_ns.unwrap_or(0), bid, ask }
+        let own = self.current.quote();
+        if self.others.is_empty() { own } else { self.best_of_all(own) }
+    }
+
+    #[inline(never)]
+    fn best_of_all(&self, own: Quote) -> Quote {
+        self.others.iter().map(VenueBook::quote).fold(own, Quote::best_with)
     }
 
     /// Whether the book was built from a complete history: it starts at a `clear` or with both best
-    /// prices, no unknown order was cancelled, and no ticks were deleted since. Otherwise, entries
-    /// that have not been updated since the gap may be wrong or missing.
+    /// prices, no unknown order was cancelled, and no ticks were lost or deleted since. Otherwise,
+    /// entries that have not been updated since the gap may be wrong or missing.
     #[inline]
     pub fn has_beginning(&self) -> bool {
-        self.is_known == [true; 2] || self.may_lack_side
+        self.all().all(VenueBook::has_beginning)
+    }
+
+    /// Why the book may be wrong. One without any tick has no flaws.
+    #[inline]
+    pub fn flaws(&self) -> Flaws {
+        let is_crossed = self.all().any(VenueBook::is_crossed);
+        Flaws { crossed_ns: self.changed_ns.filter(|_| is_crossed), ..self.flaws_of_history() }
+    }
+
+    /// The flaws that the prices do not show.
+    #[inline(always)]
+    pub(crate) fn flaws_of_history(&self) -> Flaws {
+        let mut flaws = self.current.flaws();
+        for other in &self.others {
+            flaws.merge(other.flaws());
+            flaws.mixes_sources |= other.venue.is_some() != self.current.venue.is_some();
+        }
+        flaws
+    }
+
+    #[inline(always)]
+    pub(crate) fn all(&self) -> impl Iterator<Item = &VenueBook> {
+        core::iter::once(&self.current).chain(&self.others)
+    }
+
+    #[inline(always)]
+    pub(crate) fn parts(&self) -> (&VenueBook, &[VenueBook]) {
+        (&self.current, &self.others)
+    }
+
+    #[inline]
+    pub(crate) fn of_venue(&self, venue: Option<Venue>) -> Option<&VenueBook> {
+        self.all().find(|book| book.venue == venue)
     }
 
     pub(crate) fn entries(&self) -> usize {
-        self.orders.len() + self.sides.iter().map(Levels::len).sum::<usize>()
+        self.all().map(VenueBook::entries).sum()
     }
 
     pub(crate) fn lose_beginning(&mut self) {
-        self.is_known = [false; 2];
-        self.may_lack_side = false;
+        self.current.lose_beginning();
+        self.others.iter_mut().for_each(VenueBook::lose_beginning);
+    }
+
+    /// Whether the ticks of this tick's venue count.
+    #[inline(always)]
+    pub(crate) fn has_venue_of(&self, tick: &Tick) -> bool {
+        self.only.is_none() || self.only == Venue::of(tick)
     }
 
     /// What a tick does to this book.
     #[inline(always)]
     pub(crate) fn change(&self, tick: &Tick) -> Option<Change> {
+        self.statement(tick).filter(|_| !Extras::of(tick).is_restated)
+    }
+
+    /// What a tick says about this book, also if another tick restates that.
+    #[inline(always)]
+    fn statement(&self, tick: &Tick) -> Option<Change> {
         let change = Change::of(tick)?;
-        let is_taken = match (self.wanted, change.said) {
+        let is_taken = match (self.current.wanted, change.said) {
             (None, _) => true,
             (Some(wanted), None) => wanted != BookKind::Orders || change.action == Action::Clear,
             (Some(wanted), Some(said)) if wanted == said => true,
             (Some(BookKind::Orders), _) | (_, Some(BookKind::Orders)) => false,
             // Best prices stand in for levels and the reverse, until the wanted ones come.
-            (wanted, _) => self.prices != wanted,
+            (wanted, _) => self.of_venue(Venue::of(tick)).is_none_or(|it| it.prices != wanted),
         };
-        is_taken.then_some(change)
+        (is_taken && self.has_venue_of(tick)).then_some(change)
     }
 
     /// Whether a tick is a best price of this book.
-    pub(crate) fn is_changed_by_best(&self, tick: &Tick) -> bool {
-        self.change(tick)
+    pub(crate) fn has_best_price_in(&self, tick: &Tick) -> bool {
+        self.statement(tick)
             .is_some_and(|it| (it.action, it.said) == (Action::Price, Some(BookKind::Top)))
     }
 
+    /// Makes the change of a tick. `time_ns` is no earlier than the last one of its venue.
     #[inline(always)]
     pub(crate) fn apply(
         &mut self,
-        Change { action, side, said }: Change,
+        change: Change,
         tick: &Tick,
+        time_ns: u64,
     ) -> Result<(), BookError> {
-        match action {
-            Action::Clear => self.clear(said),
-            Action::Price => {
-                self.change_price(side, said.or(self.wanted), tick)?;
-                self.may_lack_side &= said.is_none();
-            }
-            Action::Set | Action::Cancel | Action::Top => self.change_order(side, action, tick)?,
+        let extras = Extras::of(tick);
+        if extras.venue != self.current.venue || !self.others.is_empty() {
+            self.turn_to(extras.venue, time_ns);
         }
-        if self.has_prices && self.has_orders { Err(BookError::Mixed) } else { Ok(()) }
+        self.changed_ns = self.changed_ns.max(Some(time_ns));
+        self.current.apply(change, tick, extras, time_ns)
     }
 
-    fn clear(&mut self, said: Option<BookKind>) {
-        // Unless the caller chose a kind of book, a clear also resets the inferred kind.
-        let kept = self.prices.filter(|_| self.wanted.is_some());
-        let prices = said.filter(|kind| *kind != BookKind::Orders).or(kept);
-        let mut sides = core::mem::take(&mut self.sides);
-        let mut orders = core::mem::take(&mut self.orders);
-        sides.iter_mut().for_each(Levels::clear);
-        clear_map(&mut orders);
-        *self = Self { is_known: [true; 2], prices, sides, orders, ..Self::new(self.wanted) };
-    }
-
-    #[inline]
-    fn change_price(
-        &mut self,
-        side: Side,
-        kind: Option<BookKind>,
-        tick: &Tick,
-    ) -> Result<(), BookError> {
-        if kind.is_some() && kind != self.prices {
-            match (self.prices, self.wanted) {
-                (None, _) => {}
-                (_, None) => return Err(BookError::Mixed),
-                _ => *self = Self::new(self.wanted),
-            }
-            self.prices = kind;
-        }
-        self.has_prices = true;
-        let best = &mut self.best[side as usize];
-        let levels = &mut self.sides[side as usize];
-        let given = price_of(tick).map(|price| (price, u128::from(tick.size)));
-        if kind.is_none()
-            && let Some((price, size)) = given
-            && !self.has_orders
-        {
-            let mut others = levels.iter().map(|it| it.price).chain(best.map(|(price, _)| price));
-            if size == 0 || others.any(|other| other != price) {
-                return Err(BookError::TopOrLevels);
+    /// Makes a venue the current one, and drops those that have lapsed.
+    #[inline(never)]
+    fn turn_to(&mut self, venue: Option<Venue>, time_ns: u64) {
+        if venue != self.current.venue {
+            if let Some(known) = self.others.iter_mut().find(|book| book.venue == venue) {
+                core::mem::swap(known, &mut self.current);
+            } else {
+                let new = VenueBook::new(self.current.wanted, venue);
+                self.others.push(core::mem::replace(&mut self.current, new));
             }
         }
-        self.is_known[side as usize] |= given.is_none() || self.prices == Some(BookKind::Top);
-        match given {
-            _ if self.prices == Some(BookKind::Top) => {
-                *best = given;
-                // An earlier bid or ask without a mark byte may have been stored as a level.
-                levels.clear();
-            }
-            None => levels.clear(),
-            Some((price, 0)) => levels.remove(price),
-            Some((price, size)) => levels.set(price, size),
-        }
-        Ok(())
-    }
-
-    #[inline(always)]
-    fn change_order(&mut self, side: Side, action: Action, tick: &Tick) -> Result<(), BookError> {
-        self.has_orders = true;
-        // Unlike a bid or ask without a price, such an order has a size.
-        let price = price_of(&Tick { size: 0, ..*tick });
-        let given = Order { side, has_price: price.is_some(), price: tick.price, size: tick.size };
-        if action == Action::Top {
-            let levels = &mut self.sides[side as usize];
-            levels.clear();
-            price.into_iter().for_each(|price| levels.set(price, tick.size.into()));
-            return Ok(());
-        }
-        let (old, new) = match self
-            .orders
-            .entry(order_id(tick.user[1]).ok_or(BookError::OrderWithoutId)?)
-        {
-            Entry::Vacant(_) if action == Action::Cancel => {
-                self.lose_beginning();
-                return Ok(());
-            }
-            Entry::Vacant(_) if given.size == 0 => return Ok(()),
-            Entry::Vacant(place) => (None, *place.insert(given)),
-            Entry::Occupied(mut place) => {
-                let old = *place.get();
-                let new = match action {
-                    Action::Cancel => Order { size: old.size.saturating_sub(given.size), ..old },
-                    _ => given,
-                };
-                if new.size == 0 {
-                    place.remove();
-                } else {
-                    place.insert(new);
-                }
-                (Some(old), new)
-            }
-        };
-        // Add before removing, so that a level whose only order changes is not dropped and built
-        // again.
-        if new.has_price && new.size > 0 {
-            self.sides[new.side as usize].add_order(new.price, new.size);
-        }
-        if let Some(old) = old.filter(|old| old.has_price) {
-            self.sides[old.side as usize].remove_order(old.price, old.size);
-        }
-        Ok(())
+        let since_ns = time_ns.saturating_sub(VENUE_LAPSES_AFTER_NS);
+        self.others.retain(|book| book.changed_ns >= Some(since_ns));
     }
 }

@@ -1,8 +1,9 @@
 //! Gives ticks to a book at the times when they take effect.
 
 use crate::change::{effective_ns, is_of_snapshot};
+use crate::events::OpenEvents;
 use crate::holes::{Hole, Holes};
-use crate::{Book, BookError, BookKind};
+use crate::{Book, BookError, BookKind, Venue};
 use std::collections::BTreeMap;
 use zepto_abi::Tick;
 
@@ -15,13 +16,29 @@ pub struct Builder {
     book: Book,
     /// The ticks that take effect with a snapshot, by its time and their sequence.
     early: BTreeMap<(u64, u64), Tick>,
+    events: OpenEvents,
+    /// Scratch space for the ticks of an event that has ended.
+    due: Vec<Tick>,
     holes: Option<Holes>,
 }
 
 impl Builder {
     /// An empty book. Without a kind, ticks are refused where their book would depend on it.
     pub fn new(kind: Option<BookKind>) -> Self {
-        Self { book: Book::new(kind), early: BTreeMap::new(), holes: None }
+        Self {
+            book: Book::new(kind),
+            early: BTreeMap::new(),
+            events: OpenEvents::default(),
+            due: Vec::new(),
+            holes: None,
+        }
+    }
+
+    /// Before the first tick: makes it leave out all ticks but those of a venue, if there is one.
+    #[must_use]
+    pub fn at_venue(mut self, venue: Option<Venue>) -> Self {
+        self.book.only = venue;
+        self
     }
 
     /// Before the first tick: tells it of deletions, behind which a book lacks its beginning.
@@ -65,6 +82,12 @@ impl Builder {
         &self.book
     }
 
+    /// Whether a trade gets the book so far, although some of its ticks have the trade's time.
+    #[inline]
+    pub(crate) fn precedes(&self, trade: &Tick) -> bool {
+        self.events.include(trade) && self.book.changed_ns() == Some(trade.event_time_ns)
+    }
+
     /// Applies the snapshots before a time.
     #[inline]
     pub(crate) fn release_before(
@@ -90,7 +113,7 @@ impl Builder {
     pub fn end(mut self, last_ns: u64, changed: &mut impl FnMut(&Book)) -> Result<Book, BookError> {
         self.release(Some(last_ns), changed)?;
         self.pass_holes(last_ns);
-        if self.book.changed_ns.is_some() {
+        if self.book.changed_ns().is_some() {
             changed(&self.book);
         }
         Ok(self.book)
@@ -109,6 +132,7 @@ impl Builder {
         Ok(())
     }
 
+    /// Lets a tick take effect at a time, or with the end of its event.
     #[inline]
     pub(crate) fn apply(
         &mut self,
@@ -116,18 +140,47 @@ impl Builder {
         tick: &Tick,
         changed: &mut impl FnMut(&Book),
     ) -> Result<(), BookError> {
+        if self.events.concern(tick) {
+            self.apply_by_events(time_ns, tick, changed)
+        } else {
+            self.change_book(time_ns, tick, changed)
+        }
+    }
+
+    #[inline(never)]
+    fn apply_by_events(
+        &mut self,
+        time_ns: u64,
+        tick: &Tick,
+        changed: &mut impl FnMut(&Book),
+    ) -> Result<(), BookError> {
+        let mut due = core::mem::take(&mut self.due);
+        if self.book.has_venue_of(tick) {
+            self.events.take(tick, self.book.change(tick).is_some(), &mut due);
+        }
+        let applied = due.drain(..).try_for_each(|tick| self.change_book(time_ns, &tick, changed));
+        self.due = due;
+        applied
+    }
+
+    #[inline(always)]
+    fn change_book(
+        &mut self,
+        time_ns: u64,
+        tick: &Tick,
+        changed: &mut impl FnMut(&Book),
+    ) -> Result<(), BookError> {
         let Some(change) = self.book.change(tick) else { return Ok(()) };
-        if self.book.changed_ns.is_some_and(|before_ns| before_ns != time_ns) {
+        if self.book.changed_ns().is_some_and(|before_ns| before_ns != time_ns) {
             changed(&self.book);
         }
         if self.holes.as_mut().is_some_and(|holes| holes.precede(time_ns, tick, change.said)) {
             self.book.lose_beginning();
         }
-        self.book.apply(change, tick)?;
+        self.book.apply(change, tick, time_ns)?;
         if self.holes.as_mut().is_some_and(|holes| holes.cut_snapshot(tick)) {
             self.book.lose_beginning();
         }
-        self.book.changed_ns = Some(time_ns);
         Ok(())
     }
 }

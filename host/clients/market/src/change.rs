@@ -1,7 +1,8 @@
 //! What a tick does to a book.
 
-use crate::BookKind;
+use crate::extras::numbers_between;
 use crate::word::{self, mark, side};
+use crate::{BookKind, Venue};
 use core::hint::select_unpredictable;
 use zepto_abi::{Kind, Tick};
 
@@ -10,13 +11,21 @@ const TOP_OF_BOOK: u8 = 64;
 /// The flag of a tick that belongs to a book snapshot.
 const SNAPSHOT: u8 = 32;
 /// The flag of the last tick of an event, such as a snapshot.
-const LAST: u8 = 128;
+pub const LAST: u8 = 128;
 
 /// A side of a book, and its index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
     Bid,
     Ask,
+}
+
+impl Side {
+    /// Whether a price is better than another one.
+    #[inline]
+    pub fn prefers(self, price: i64, other: i64) -> bool {
+        if self == Self::Bid { price > other } else { price < other }
+    }
 }
 
 /// What happens to a book.
@@ -67,9 +76,13 @@ impl Change {
             (Kind::CLEAR, mark::RESET) => Action::Clear,
             (Kind::CLEAR, _) => return change(Action::Clear, false, of_prices()),
             _ if !matches!(side, side::BUY | side::SELL) => return None,
-            (Kind::OTHER, mark::ADD) if tick.flags & TOP_OF_BOOK != 0 => Action::Top,
-            (Kind::OTHER, mark::ADD | mark::MODIFY) => Action::Set,
-            (Kind::OTHER, mark::CANCEL) => Action::Cancel,
+            (Kind::OTHER, mark::ADD | mark::ADD_AGAIN) if tick.flags & TOP_OF_BOOK != 0 => {
+                Action::Top
+            }
+            (Kind::OTHER, mark::ADD | mark::MODIFY | mark::ADD_AGAIN | mark::MODIFY_AGAIN) => {
+                Action::Set
+            }
+            (Kind::OTHER, mark::CANCEL | mark::CANCEL_AGAIN) => Action::Cancel,
             _ => return None,
         };
         change(action, side == side::BUY, Some(BookKind::Orders))
@@ -126,11 +139,12 @@ impl SnapshotCount {
     pub fn add(&mut self, tick: &Tick) {
         let is_own = is_of_snapshot(tick)
             && tick.sequence > self.clear.sequence
-            && effective_ns(tick) == effective_ns(&self.clear);
+            && effective_ns(tick) == effective_ns(&self.clear)
+            && Venue::of(tick) == Venue::of(&self.clear);
         if is_own {
             self.orders += 1;
             if tick.flags & LAST != 0 {
-                self.last = self.last.max(tick.user[0].checked_sub(self.clear.user[0]));
+                self.last = self.last.max(Some(numbers_between(&self.clear, tick)));
             }
         }
     }

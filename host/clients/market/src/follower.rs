@@ -4,7 +4,7 @@
 //! that belongs before an earlier one. A follower cannot undo ticks, so it only reports that.
 
 use crate::change::{effective_ns, is_of_snapshot};
-use crate::{Book, BookError, Builder};
+use crate::{Book, BookError, Builder, VENUE_LAPSES_AFTER_NS, Venue};
 use zepto_abi::{Kind, Tick};
 
 /// A book that takes new ticks at once.
@@ -49,7 +49,7 @@ impl Follower {
     #[inline]
     pub fn add(&mut self, tick: &Tick) -> Result<Arrival, BookError> {
         let time_ns = effective_ns(tick);
-        let before_ns = self.book().changed_ns().unwrap_or(0);
+        let before_ns = self.earliest_ns(Venue::of(tick));
         let mut is_late = time_ns < before_ns;
         if is_of_snapshot(tick) {
             if tick.kind == Kind::CLEAR {
@@ -61,6 +61,15 @@ impl Follower {
         let is_late = is_late && self.book().change(tick).is_some();
         self.builder.apply(time_ns.max(before_ns), tick, &mut |_| ())?;
         Ok(if is_late { Arrival::Late } else { Arrival::InOrder })
+    }
+
+    /// The earliest time at which a tick of a venue is in order. Venues do not depend on each
+    /// other, unless one of them has lapsed.
+    #[inline]
+    fn earliest_ns(&self, venue: Option<Venue>) -> u64 {
+        let book = self.book();
+        let own_ns = book.of_venue(venue).and_then(|own| own.changed_ns).unwrap_or(0);
+        own_ns.max(book.changed_ns().unwrap_or(0).saturating_sub(VENUE_LAPSES_AFTER_NS))
     }
 }
 

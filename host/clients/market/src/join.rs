@@ -2,13 +2,15 @@
 //!
 //! The quote at a time is built from strictly earlier ticks, so the order in which two files were
 //! fed does not matter. The exception is a best price marked `BEST_BEFORE_TRADES` or
-//! `BEST_AMONG_TRADES`, which can apply to trades with the same timestamp.
+//! `BEST_AMONG_TRADES`, which can apply to trades with the same timestamp. And among orders that
+//! are stored by their receive times, a trade gets the quote after the events before it.
 
+use crate::tops::Tops;
 use crate::word::{self, mark};
-use crate::{BookError, BookKind, Builder, Hole, Quote};
+use crate::{BookError, BookKind, Builder, Flaws, Hole, Quote, Venue};
 use core::time::Duration;
 use zepto_abi::{Kind, Tick};
-use zepto_store::query::{TimeRange, price_of};
+use zepto_store::query::TimeRange;
 
 /// Most later quotes of a trade.
 pub(crate) const MARKOUTS_MAX: usize = 16;
@@ -86,23 +88,16 @@ pub struct Join {
     times: TimeRange,
     tolerance_ns: u64,
     after_ns: Vec<u64>,
-    /// The time of the last tick, and the quote before that time.
+    /// The time of the last tick, and the quotes before that time.
     now_ns: u64,
-    before: BookQuote,
+    before: Tops,
     /// The trades of that time, and the best prices that precede any of them.
     present: Vec<Tick>,
     /// Earlier trades, with the quotes that they have so far.
     waiting: TradePage,
     /// The next quote that one of these trades gets.
     due: Option<Markout>,
-    has_beginning: bool,
-}
-
-/// A quote, and whether its book had its beginning.
-#[derive(Clone, Copy, Debug)]
-struct BookQuote {
-    quote: Quote,
-    has_beginning: bool,
+    flaws: Flaws,
 }
 
 /// A later quote that a trade waits for. The earliest sorts first.
@@ -134,11 +129,11 @@ impl Join {
             tolerance_ns: tolerance.map_or(u64::MAX, nanos),
             after_ns: after.iter().copied().map(nanos).collect(),
             now_ns: 0,
-            before: BookQuote { quote: Quote::default(), has_beginning: true },
+            before: Tops::default(),
             present: Vec::new(),
             waiting: TradePage { trades: Vec::new(), quotes: vec![Vec::new(); 1 + after.len()] },
             due: None,
-            has_beginning: true,
+            flaws: Flaws::default(),
         })
     }
 
@@ -150,7 +145,18 @@ impl Join {
 
     /// Whether the book of each quote so far [had its beginning](crate::Book::has_beginning).
     pub fn has_beginning(&self) -> bool {
-        self.has_beginning
+        self.flaws.has_beginning()
+    }
+
+    /// The flaws of the quotes so far.
+    pub fn flaws(&self) -> Flaws {
+        self.flaws
+    }
+
+    /// As [`Builder::at_venue`], also for the trades.
+    #[must_use]
+    pub fn at_venue(self, venue: Option<Venue>) -> Self {
+        Self { builder: self.builder.at_venue(venue), ..self }
     }
 
     /// Takes the next tick, of any kind.
@@ -161,15 +167,22 @@ impl Join {
     pub fn add(&mut self, tick: &Tick) -> Result<(), BookError> {
         if tick.event_time_ns != self.now_ns {
             self.advance(tick.event_time_ns)?;
-            self.before = self.quote_at(tick.event_time_ns)?;
+            self.reach(tick.event_time_ns)?;
+            self.before.read(self.builder.book());
             self.now_ns = tick.event_time_ns;
         }
         let is_kept = match tick.kind {
-            Kind::TRADE => self.times.contains(tick.event_time_ns),
+            Kind::TRADE => {
+                if self.builder.precedes(tick) {
+                    self.quote_present();
+                    self.before.read(self.builder.book());
+                }
+                self.times.contains(tick.event_time_ns) && self.builder.book().has_venue_of(tick)
+            }
             _ => {
                 self.builder.add(tick, &mut |_| ())?;
                 matches!(mark_of(tick), mark::BEST_BEFORE_TRADES | mark::BEST_AMONG_TRADES)
-                    && self.builder.book().is_changed_by_best(tick)
+                    && self.builder.book().has_best_price_in(tick)
             }
         };
         if is_kept {
@@ -210,9 +223,10 @@ impl Join {
             self.quote_present();
         }
         while let Some(Markout { due_ns, index }) = self.due.filter(|it| it.due_ns <= time_ns) {
-            let BookQuote { quote, has_beginning } = self.quote_at(due_ns)?;
-            self.has_beginning &= has_beginning;
-            let quote = self.unless_stale(quote, due_ns);
+            self.reach(due_ns)?;
+            let book = self.builder.book();
+            self.flaws.merge(book.flaws());
+            let quote = self.unless_stale(book.quote(), due_ns);
             self.waiting.quotes[1 + index].push(quote);
             self.find_due();
         }
@@ -221,18 +235,17 @@ impl Join {
 
     /// Gives the trades of the last time the quotes before them.
     fn quote_present(&mut self) {
-        let BookQuote { mut quote, has_beginning } = self.before;
         let precedes_all = |tick: &&Tick| mark_of(tick) == mark::BEST_BEFORE_TRADES;
         let quotes = self.present.iter().filter(|tick| tick.kind != Kind::TRADE);
-        quotes.filter(precedes_all).for_each(|tick| change(&mut quote, tick));
+        quotes.filter(precedes_all).for_each(|tick| self.before.change(tick));
         for tick in &self.present {
             if tick.kind == Kind::TRADE {
-                self.has_beginning &= has_beginning;
-                let quote = self.unless_stale(quote, self.now_ns);
+                self.flaws.merge(self.before.flaws());
+                let quote = self.unless_stale(self.before.best(), self.now_ns);
                 self.waiting.trades.push(*tick);
                 self.waiting.quotes[0].push(quote);
             } else if !precedes_all(&tick) {
-                change(&mut quote, tick);
+                self.before.change(tick);
             }
         }
         self.present.clear();
@@ -249,15 +262,12 @@ impl Join {
         self.due = self.after_ns.iter().enumerate().filter_map(due).min();
     }
 
+    /// Makes the book that of all ticks before a time.
     #[inline(always)]
-    fn quote_at(&mut self, time_ns: u64) -> Result<BookQuote, BookError> {
+    fn reach(&mut self, time_ns: u64) -> Result<(), BookError> {
         self.builder.release_before(time_ns, &mut |_| ())?;
         self.builder.pass_holes(time_ns.saturating_sub(1));
-        let book = self.builder.book();
-        Ok(BookQuote {
-            quote: book.quote(),
-            has_beginning: book.has_beginning() || book.changed_ns().is_none(),
-        })
+        Ok(())
     }
 
     #[inline]
@@ -270,13 +280,6 @@ impl Join {
 #[inline]
 fn mark_of(tick: &Tick) -> u8 {
     word::parts(tick.user[1]).0
-}
-
-/// Applies a best price.
-fn change(quote: &mut Quote, tick: &Tick) {
-    let side = if tick.kind == Kind::BID { &mut quote.bid } else { &mut quote.ask };
-    *side = price_of(tick).map(|price| (price, tick.size.into()));
-    quote.time_ns = tick.event_time_ns;
 }
 
 /// Removes and returns the first items.

@@ -1,5 +1,6 @@
 //! The levels of one side of a book.
 
+use crate::change::Side;
 use crate::prices::Prices;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -14,6 +15,20 @@ pub struct Level {
     pub size: u128,
     /// The number of orders, if the book is one of orders.
     pub orders: Option<u64>,
+}
+
+impl Level {
+    /// The better one of two venues' levels, or their sum if they have the same price.
+    pub(crate) fn best_with(self, other: Self, side: Side) -> Self {
+        if self.price == other.price {
+            let orders = self.orders.zip(other.orders).map(|(own, more)| own + more);
+            Self { price: self.price, size: self.size + other.size, orders }
+        } else if side.prefers(other.price, self.price) {
+            other
+        } else {
+            self
+        }
+    }
 }
 
 /// What is offered at a price. Without orders, it was given as a whole.
@@ -38,10 +53,32 @@ impl Levels {
 
     /// The lowest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = Level> + '_ {
-        self.prices.iter().map(|&price| {
-            let Offered { size, orders } = self.offered[&price];
-            Level { price, size, orders: Some(orders).filter(|orders| *orders > 0) }
-        })
+        self.prices.iter().map(|&price| self.level(price))
+    }
+
+    #[inline]
+    fn level(&self, price: i64) -> Level {
+        let Offered { size, orders } = self.offered[&price];
+        Level { price, size, orders: Some(orders).filter(|orders| *orders > 0) }
+    }
+
+    /// The best price, if these are the levels of that side.
+    #[inline]
+    pub fn best_price(&self, side: Side) -> Option<i64> {
+        match side {
+            Side::Bid => self.prices.last().copied(),
+            Side::Ask => self.prices.first().copied(),
+        }
+    }
+
+    /// The best level that is worse than a price, or without one the best of all.
+    pub fn behind(&self, side: Side, price: Option<i64>) -> Option<Level> {
+        let next = match (side, price) {
+            (_, None) => self.best_price(side),
+            (Side::Bid, Some(price)) => self.prices.below(price),
+            (Side::Ask, Some(price)) => self.prices.above(price),
+        };
+        next.map(|price| self.level(price))
     }
 
     /// The price and size of the lowest level.

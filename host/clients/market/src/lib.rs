@@ -1,6 +1,6 @@
 //! Order books, best quotes and trades with their quotes, from the ticks of one symbol.
 //!
-//! * [`word`] has the fields in which a tick says what it is.
+//! * [`word`] has the fields in which a tick says what it is, and [`Extras`] has its venue.
 //! * A [`Builder`] takes ticks in the order of a scan, and keeps their [`Book`].
 //! * A [`Join`] does the same, and gives each trade its quotes.
 //! * A [`Follower`] continues a book with ticks as they arrive.
@@ -12,17 +12,24 @@
 mod book;
 mod builder;
 mod change;
+mod events;
+mod extras;
+mod flaws;
 mod follower;
 mod holes;
 mod join;
 mod levels;
 mod overlay;
 mod prices;
+mod tops;
+mod venue_book;
 pub mod word;
 
-pub use book::{Book, BookError, BookKind, Quote};
+pub use book::{Book, BookError, BookKind, Quote, SIDE_REPEATS_AFTER_NS, VENUE_LAPSES_AFTER_NS};
 pub use builder::Builder;
-pub use change::{SnapshotCount, effective_ns, is_of_snapshot};
+pub use change::{LAST, SnapshotCount, effective_ns, is_of_snapshot};
+pub use extras::{Extras, UnknownVenue, Venue};
+pub use flaws::Flaws;
 pub use follower::{Arrival, Follower};
 pub use holes::Hole;
 pub use join::{Join, JoinOptions, TradePage};

@@ -3,7 +3,8 @@
 //! A tick is an incremental update to the book of its own source. Interleaved with the ticks of
 //! another source, it may be applied to different levels.
 
-use crate::{Book, BookError, BookKind, Builder, Hole};
+use crate::venue_book::VenueBook;
+use crate::{BookError, BookKind, Builder, Hole};
 use zepto_abi::Tick;
 
 /// The comparison budget, in levels per stored tick. Deeper books are compared less often.
@@ -57,19 +58,23 @@ impl Overlay {
         self.unchecked * LEVELS_PER_TICK >= self.stored.entries()
     }
 
-    /// Whether the stored book differs from the book of every source that has a tick at the current
-    /// time. Call it after all ticks of that time. False if any book is incomplete: an incomplete
-    /// source is assumed to continue the other, and queries already warn of an incomplete stored
-    /// book.
+    /// Whether the stored book of a venue that has a tick at the current time differs from its book
+    /// in every source that has such a tick. Call it after all ticks of that time. False if any of
+    /// these books is incomplete: an incomplete source is assumed to continue the other, and
+    /// queries already warn of an incomplete stored book.
     pub fn is_mixed(&mut self) -> bool {
         self.unchecked = 0;
-        let stored = self.stored.book();
-        let sources = self.sources.each_ref().map(Builder::book);
-        let has_it = |book: &Book| {
-            book.changed_ns() == stored.changed_ns()
-                && book.bids().eq(stored.bids())
-                && book.asks().eq(stored.asks())
+        let all = self.stored.book();
+        let is_mixed = |stored: &VenueBook| {
+            let differs = |book: &VenueBook| {
+                book.changed_ns != stored.changed_ns
+                    || !book.bids().eq(stored.bids())
+                    || !book.asks().eq(stored.asks())
+            };
+            let mut sources = self.sources.iter().map(|it| it.book().of_venue(stored.venue));
+            stored.has_beginning()
+                && sources.all(|book| book.is_some_and(|it| it.has_beginning() && differs(it)))
         };
-        stored.has_beginning() && sources.iter().all(|book| book.has_beginning() && !has_it(book))
+        all.all().filter(|stored| stored.changed_ns == all.changed_ns()).any(is_mixed)
     }
 }

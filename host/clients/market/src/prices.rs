@@ -27,6 +27,18 @@ impl Prices {
         self.runs.last()?.last()
     }
 
+    /// The highest price below one.
+    pub fn below(&self, price: i64) -> Option<i64> {
+        let run = self.runs[..self.runs.partition_point(|run| run[0] < price)].last()?;
+        run[..run.partition_point(|other| *other < price)].last().copied()
+    }
+
+    /// The lowest price above one.
+    pub fn above(&self, price: i64) -> Option<i64> {
+        let run = self.runs.get(self.runs.partition_point(|run| run.last() <= Some(&price)))?;
+        run.get(run.partition_point(|other| *other <= price)).copied()
+    }
+
     /// Adds a price that the set lacks.
     pub fn insert(&mut self, price: i64) {
         let index = self.run_of(price);

@@ -1,5 +1,6 @@
 //! The second user word of a tick: a *mark* that says what the tick is, a side, and an id.
 
+use crate::Extras;
 use zepto_abi::{Kind, Tick};
 
 /// The lower bits of a word: an id, a venue, or the tag of an exchange.
@@ -13,6 +14,15 @@ pub mod mark {
     pub const MODIFY: u8 = b'M';
     /// An order loses this size.
     pub const CANCEL: u8 = b'C';
+    /// [Restates](crate::Extras::is_restated) an `ADD`. It has a mark of its own, so that a reader
+    /// that knows no extras makes the change only once.
+    pub const ADD_AGAIN: u8 = b'a';
+    /// Restates a `MODIFY`.
+    pub const MODIFY_AGAIN: u8 = b'm';
+    /// Restates a `CANCEL`.
+    pub const CANCEL_AGAIN: u8 = b'c';
+    /// A record that changes no order. Its flags may end an event.
+    pub const NO_ACTION: u8 = b'N';
     /// An order was filled. A cancellation follows.
     pub const FILL: u8 = b'F';
     /// A book of orders is cleared.
@@ -63,21 +73,43 @@ pub fn order_bits(id: u64) -> u64 {
     id.min(ID_MASK)
 }
 
-/// The id in the word of an order.
+/// The lower bits of an order, and the [rest of its id](Extras::upper_id) if they are too few.
 #[inline]
-pub(crate) fn order_id(word: u64) -> Option<u64> {
-    Some(word & ID_MASK).filter(|id| !matches!(*id, 0 | ID_MASK))
+pub fn split_order_id(id: u64) -> (u64, Option<u16>) {
+    if id < ID_MASK {
+        return (id, None);
+    }
+    let upper = (id >> ID_MASK.count_ones()) as u16;
+    ((id ^ scramble(upper)) & ID_MASK, Some(upper))
+}
+
+/// Goes into the lower bits of a long id. A reader that knows no extras then tells orders apart
+/// whose ids differ only in their upper bits.
+#[inline]
+fn scramble(upper: u16) -> u64 {
+    (u64::from(upper) + 1).wrapping_mul(0x9e37_79b9_7f4b)
+}
+
+/// The id of an order with this word.
+#[inline]
+pub(crate) fn order_id(word: u64, extras: Extras) -> Option<u64> {
+    match extras.upper_id {
+        None => Some(word & ID_MASK).filter(|id| !matches!(*id, 0 | ID_MASK)),
+        Some(upper) => {
+            Some(u64::from(upper) << ID_MASK.count_ones() | (word ^ scramble(upper)) & ID_MASK)
+        }
+    }
 }
 
 /// The side and the id of a trade, a fill or an event of an order.
 #[inline]
-fn side_and_id(kind: u8, word: u64) -> Option<(u8, Option<u64>)> {
-    let (mark, side, id) = parts(word);
-    let id = match (kind, mark) {
+fn side_and_id(tick: &Tick) -> Option<(u8, Option<u64>)> {
+    let (mark, side, id) = parts(tick.user[1]);
+    let id = match (tick.kind, mark) {
         (Kind::TRADE, mark::TRADE) => None,
         (Kind::TRADE, mark::TRADE_WITH_ID | mark::TRADE_WITH_TAG..) => Some(id),
         (Kind::OTHER, mark::ADD | mark::MODIFY | mark::CANCEL) | (Kind::FILL, mark::FILL) => {
-            order_id(word)
+            order_id(tick.user[1], Extras::of(tick))
         }
         _ => return None,
     };
@@ -87,7 +119,7 @@ fn side_and_id(kind: u8, word: u64) -> Option<(u8, Option<u64>)> {
 /// `buy` or `sell`: for a trade what its taker did, and otherwise what the order does.
 #[inline]
 pub fn side_of(tick: &Tick) -> Option<&'static str> {
-    match side_and_id(tick.kind, tick.user[1])? {
+    match side_and_id(tick)? {
         (side::BUY, _) => Some("buy"),
         (side::SELL, _) => Some("sell"),
         _ => None,
@@ -97,5 +129,5 @@ pub fn side_of(tick: &Tick) -> Option<&'static str> {
 /// The id that the source has given a trade or an order.
 #[inline]
 pub fn id_of(tick: &Tick) -> Option<u64> {
-    side_and_id(tick.kind, tick.user[1])?.1
+    side_and_id(tick)?.1
 }

@@ -1,10 +1,10 @@
-//! Bars of quotes, and bars for the intervals that have none.
+//! Bars of quotes or of one venue, and bars for the intervals that have none.
 
 use super::quotes::Changes;
-use super::{BookKind, Limit, MarketError, PAGE_ROWS, Quote};
-use crate::Client;
-use crate::query::{Aggregate, Bar, Bars, Calendar, Edge, Series, time_range};
-use crate::scan::TimeRange;
+use super::{BookKind, Flaws, Limit, MarketError, PAGE_ROWS, Quote};
+use crate::query::{Aggregate, Bar, Bars, Calendar, Edge, KindSet, Series, time_range};
+use crate::scan::{Scan, Selection, TimeRange};
+use crate::{Client, Tick};
 use core::ops::RangeBounds;
 use std::collections::VecDeque;
 
@@ -66,6 +66,7 @@ pub struct BarReader {
 enum Source {
     Owner(Box<Bars>),
     Quotes(Box<QuoteBars>),
+    Venue(Box<VenueBars>),
 }
 
 impl Client {
@@ -92,8 +93,20 @@ impl Client {
                 book,
                 changes,
                 price,
-                calendar,
-                open: None,
+                intervals: Intervals { calendar, open: None },
+            }))
+        } else if self.venue.is_some() {
+            if let Some(gaps) = gaps.as_mut().filter(|it| it.repeats && times.from_ns > 0) {
+                let before = time_range(..times.from_ns);
+                let last = self.last_matching(series.clone(), before, 1, |it| it.size > 0).await?;
+                gaps.previous = last.first().map(edge_of);
+            }
+            let kinds = series.kinds.unwrap_or(KindSet::TRADES);
+            let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };
+            Source::Venue(Box::new(VenueBars {
+                client: self.clone(),
+                scan: self.uncounted_scan(None, Selection { times, kinds, ..all }).await?,
+                intervals: Intervals { calendar, open: None },
             }))
         } else {
             if let Some(gaps) = gaps.as_mut().filter(|it| it.repeats && times.from_ns > 0) {
@@ -154,9 +167,14 @@ impl BarReader {
 
     /// For bars of quotes, as [`Quotes::has_beginning`](super::Quotes::has_beginning).
     pub fn has_beginning(&self) -> bool {
+        self.flaws().has_beginning()
+    }
+
+    /// For bars of quotes, as [`Quotes::flaws`](super::Quotes::flaws).
+    pub fn flaws(&self) -> Flaws {
         match &self.source {
-            Source::Owner(_) => true,
-            Source::Quotes(bars) => bars.changes.has_beginning,
+            Source::Owner(_) | Source::Venue(_) => Flaws::default(),
+            Source::Quotes(bars) => bars.changes.flaws,
         }
     }
 }
@@ -166,6 +184,7 @@ impl Source {
         match self {
             Self::Owner(bars) => Ok(bars.next_page().await?),
             Self::Quotes(bars) => bars.next_page().await,
+            Self::Venue(bars) => bars.next_page().await,
         }
     }
 
@@ -183,6 +202,62 @@ fn flat(edge: Edge, count: u64) -> Aggregate {
     Aggregate { count, first, last: first, high, low: high, ..Aggregate::default() }
 }
 
+fn edge_of(tick: &Tick) -> Edge {
+    Edge { time_ns: tick.event_time_ns, sequence: tick.sequence, price: tick.price }
+}
+
+/// Sums up prices that come in order of time.
+#[derive(Debug)]
+struct Intervals {
+    calendar: Calendar,
+    /// The last bar, and the start of the next interval.
+    open: Option<(Bar, Option<u64>)>,
+}
+
+impl Intervals {
+    /// The sums of the interval with this time. Appends the bar before it, if that has ended.
+    fn at(&mut self, time_ns: u64, page: &mut Vec<Bar>) -> &mut Aggregate {
+        let ended = self.open.take_if(|(_, end_ns)| end_ns.is_some_and(|it| time_ns >= it));
+        page.extend(ended.and_then(with_price));
+        let (bar, _) = self.open.get_or_insert_with(|| {
+            let start_ns = self.calendar.start_of(time_ns);
+            (Bar { start_ns, aggregate: Aggregate::default() }, self.calendar.next_start(time_ns))
+        });
+        &mut bar.aggregate
+    }
+
+    /// The page with the last bar, unless that was taken.
+    fn end(&mut self) -> Option<Vec<Bar>> {
+        self.open.take().map(|open| Vec::from_iter(with_price(open)))
+    }
+}
+
+/// As in the bars of an owner, an interval whose ticks all have size 0 has no bar.
+fn with_price((bar, _): (Bar, Option<u64>)) -> Option<Bar> {
+    bar.aggregate.first.map(|_| bar)
+}
+
+/// The bars of the client's venue, from a scan of all venues.
+#[derive(Debug)]
+struct VenueBars {
+    client: Client,
+    scan: Scan,
+    intervals: Intervals,
+}
+
+impl VenueBars {
+    async fn next_page(&mut self) -> Result<Option<Vec<Bar>>, MarketError> {
+        let Some(block) = self.scan.next_block().await? else { return Ok(self.intervals.end()) };
+        let mut page = Vec::new();
+        let ticks = block.ticks().map(|(_, tick)| tick);
+        for tick in ticks.filter(|tick| self.client.has_venue_of(tick)) {
+            self.intervals.at(tick.event_time_ns, &mut page).add(edge_of(&tick), tick.size);
+        }
+        block.recycle();
+        Ok(Some(page))
+    }
+}
+
 #[derive(Debug)]
 struct QuoteBars {
     client: Client,
@@ -190,9 +265,7 @@ struct QuoteBars {
     book: Option<BookKind>,
     changes: Changes,
     price: QuotePrice,
-    calendar: Calendar,
-    /// The last bar, and the start of the next interval.
-    open: Option<(Bar, Option<u64>)>,
+    intervals: Intervals,
 }
 
 impl QuoteBars {
@@ -209,22 +282,11 @@ impl QuoteBars {
 
     async fn next_page(&mut self) -> Result<Option<Vec<Bar>>, MarketError> {
         let Some(quotes) = self.changes.next_page().await? else {
-            return Ok(self.open.take().map(|(bar, _)| vec![bar]));
+            return Ok(self.intervals.end());
         };
         let mut page = Vec::new();
         for edge in quotes.iter().filter_map(|quote| self.price.of(quote)) {
-            let time_ns = edge.time_ns;
-            let aggregate = flat(edge, 1);
-            match &mut self.open {
-                Some((bar, end_ns)) if end_ns.is_none_or(|end_ns| time_ns < end_ns) => {
-                    bar.aggregate.merge(&aggregate);
-                }
-                open => {
-                    let bar = Bar { start_ns: self.calendar.start_of(time_ns), aggregate };
-                    let ended = open.replace((bar, self.calendar.next_start(time_ns)));
-                    page.extend(ended.map(|(bar, _)| bar));
-                }
-            }
+            self.intervals.at(edge.time_ns, &mut page).merge(&flat(edge, 1));
         }
         Ok(Some(page))
     }

@@ -1,15 +1,16 @@
-//! The book at a time, and the search for the first tick that it needs.
+//! The book at a time.
 
 use super::live::StoredBook;
+use super::search::Search;
 use super::{Book, BookKind, MarketError};
 use crate::connection::ask::{answer, if_supported};
 use crate::query::{KindSet, Series, time_range};
-use crate::scan::{Scan, Selection, TimeRange};
+use crate::scan::{Scan, TimeRange};
 use crate::subscriber::Position;
-use crate::{Client, ClientError, Kind, Tick};
+use crate::{Client, ClientError, Kind};
 use core::ops::RangeTo;
 use zepto_cluster::topology::deletions::Deletion;
-use zepto_market::{Builder, Follower, Hole, SnapshotCount, effective_ns, is_of_snapshot};
+use zepto_market::{Builder, Follower, Hole};
 use zepto_protocol::message::{Request, Response};
 
 impl Client {
@@ -76,12 +77,11 @@ impl Client {
         if cut.index < index || reached < end || is_choice_old {
             return Ok(None);
         }
-        let follower =
-            match build(&mut scan, Builder::new(kind).with_holes(holes), usize::MAX).await {
-                Ok(builder) => Follower::after(builder),
-                Err(MarketError::Book(why)) => Err(why),
-                Err(MarketError::Client(error)) => return Err(error),
-            };
+        let follower = match build(&mut scan, self.builder(kind, holes), usize::MAX).await {
+            Ok(builder) => Follower::after(builder),
+            Err(MarketError::Book(why)) => Err(why),
+            Err(MarketError::Client(error)) => return Err(error),
+        };
         Ok(Some(StoredBook { name: series.symbol.clone(), follower, end: reached, awaited }))
     }
 
@@ -95,7 +95,7 @@ impl Client {
         let times = time_range(before);
         let moment = TimeRange { from_ns: before.end, to_ns: before.end };
         let (mut scan, holes) = self.scan_book(series, KindSet::NONE, moment, &mut kind).await?;
-        let builder = build(&mut scan, Builder::new(kind).with_holes(holes), most).await?;
+        let builder = build(&mut scan, self.builder(kind, holes), most).await?;
         Ok((builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?, scan))
     }
 
@@ -125,6 +125,11 @@ impl Client {
             hole.is_continued = search.is_continued(hole, kinds, *kind).await?;
         }
         Ok((scan, holes))
+    }
+
+    /// A builder for the results of [`Self::scan_book`].
+    pub(super) fn builder(&self, kind: Option<BookKind>, holes: Vec<Hole>) -> Builder {
+        Builder::new(kind).with_holes(holes).at_venue(self.venue)
     }
 
     /// The deletions in the times of a scan. The deletion of a single tick corrects a book, so it
@@ -178,111 +183,4 @@ async fn build(scan: &mut Scan, mut builder: Builder, most: usize) -> Result<Bui
         }
     }
     Ok(builder)
-}
-
-/// Finds the time from which ticks must be read to build a book. Starting too early gives the same
-/// book, so ticks that arrive during the search do no harm.
-struct Search<'a> {
-    client: &'a Client,
-    series: &'a Series,
-}
-
-impl Search<'_> {
-    fn selection(&self, kinds: KindSet, times: TimeRange) -> Selection {
-        Selection { table: self.series.table, kinds, times, ..Selection::of(&*self.series.symbol) }
-    }
-
-    async fn last(&self, kinds: KindSet, to_ns: u64) -> Result<Option<Tick>, ClientError> {
-        if to_ns == 0 {
-            return Ok(None);
-        }
-        let mut found = self.client.last_ticks(self.selection(kinds, time_range(..to_ns))).await?;
-        Ok(found.pop().map(|(_, tick)| tick))
-    }
-
-    /// See [`Hole::is_continued`].
-    async fn is_continued(
-        &self,
-        hole: &Hole,
-        kinds: KindSet,
-        kind: Option<BookKind>,
-    ) -> Result<bool, ClientError> {
-        let later = self.selection(kinds, time_range(hole.last_ns + 1..));
-        let block = self.client.uncounted_scan(None, later).await?.next_block().await?;
-        let mut ticks = block.iter().flat_map(|it| it.ticks()).map(|(_, tick)| tick).peekable();
-        let Some(&first) = ticks.peek().filter(|it| it.sequence < hole.sequence) else {
-            return Ok(false);
-        };
-        let mut builder = Builder::new(kind);
-        let mut same_time = ticks.take_while(|it| it.event_time_ns == first.event_time_ns);
-        let added = same_time.try_for_each(|tick| builder.add(&tick, &mut |_| ()));
-        let book = added.and_then(|()| builder.end(u64::MAX, &mut |_| ()));
-        Ok(!is_of_snapshot(&first) && !book.is_ok_and(|it| it.has_beginning()))
-    }
-
-    /// The time of the first tick that the book at a time needs.
-    async fn first_ns(&self, to_ns: u64, kind: Option<BookKind>) -> Result<u64, ClientError> {
-        if kind != Some(BookKind::Top)
-            && let Some(clear) = self.last(KindSet::of(Kind::CLEAR), to_ns).await?
-        {
-            return match (kind, BookKind::of(&clear)) {
-                (Some(kind), Some(said)) if kind != said => Ok(0),
-                (_, Some(BookKind::Orders)) => self.first_of_orders_ns(to_ns).await,
-                _ => Ok(clear.event_time_ns),
-            };
-        }
-        let last = async |kind| self.last(KindSet::of(kind), to_ns).await;
-        let may_be_top = match kind {
-            None => last(Kind::OTHER).await?.is_none_or(|tick| BookKind::of(&tick).is_none()),
-            Some(kind) => kind == BookKind::Top,
-        };
-        let both = Vec::from_iter(last(Kind::BID).await?.into_iter().chain(last(Kind::ASK).await?));
-        let is_top = |tick: &Tick| BookKind::of(tick).or(kind) == Some(BookKind::Top);
-        let older_ns = both.iter().map(|tick| tick.event_time_ns).min();
-        Ok(older_ns.filter(|_| may_be_top && both.iter().all(is_top)).unwrap_or(0))
-    }
-
-    /// [`Self::first_ns`] for a book of orders. Its snapshots take effect in another order than
-    /// that of their event times, so each clear is examined.
-    async fn first_of_orders_ns(&self, to_ns: u64) -> Result<u64, ClientError> {
-        let times = time_range(..to_ns);
-        let mut last = None::<Tick>;
-        let mut pending_ns = u64::MAX;
-        let clears = self.selection(KindSet::of(Kind::CLEAR), times);
-        let mut scan = self.client.uncounted_scan(None, clears).await?;
-        while let Some(block) = scan.next_block().await? {
-            let all = block.ticks().map(|(_, clear)| clear);
-            for clear in all.filter(|it| BookKind::of(it) == Some(BookKind::Orders)) {
-                if !times.contains(effective_ns(&clear)) {
-                    pending_ns = pending_ns.min(clear.event_time_ns);
-                } else if last.is_none_or(|last| effective_ns(&last) <= effective_ns(&clear)) {
-                    last = Some(clear);
-                }
-            }
-        }
-        Ok(match last {
-            Some(last) if self.precedes_its_orders(last).await? => {
-                pending_ns.min(last.event_time_ns)
-            }
-            _ => 0,
-        })
-    }
-
-    /// Whether no order of a snapshot is older than its clear, as in Databento's files.
-    async fn precedes_its_orders(&self, clear: Tick) -> Result<bool, ClientError> {
-        if !is_of_snapshot(&clear) {
-            return Ok(true);
-        }
-        let times = time_range(clear.event_time_ns..=effective_ns(&clear));
-        let orders = self.selection(KindSet::of(Kind::OTHER), times);
-        let mut scan = self.client.uncounted_scan(None, orders).await?;
-        let mut count = SnapshotCount::new(clear);
-        while !count.is_whole()
-            && let Some(block) = scan.next_block().await?
-        {
-            block.ticks().for_each(|(_, tick)| count.add(&tick));
-            block.recycle();
-        }
-        Ok(count.is_whole())
-    }
 }

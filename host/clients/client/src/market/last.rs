@@ -45,14 +45,17 @@ impl Client {
         let id = span.id;
         let mut left = time_range(span.first_ns..=span.last_ns);
         let mut all = VecDeque::new();
+        // It doubles, so that ticks which rarely pass take few rounds.
+        let mut least = 1;
         while all.len() < count && left.last_ns().is_some() {
             let wanted = count - all.len();
-            let from_ns = beginning(&mut extent, left, wanted as u64).await?;
+            let from_ns = beginning(&mut extent, left, least.max(wanted as u64)).await?;
+            least = least.saturating_mul(2);
             extent.begin(TimeRange { from_ns, ..left }, id);
             let mut found = VecDeque::new();
             while let Some(block) = extent.next_block().await? {
                 let ticks = block.ticks().map(|(_, tick)| tick);
-                found.extend(ticks.filter(filter));
+                found.extend(ticks.filter(|tick| filter(tick) && self.has_venue_of(tick)));
                 found.drain(..found.len().saturating_sub(wanted));
             }
             found.into_iter().rev().for_each(|tick| all.push_front(tick));

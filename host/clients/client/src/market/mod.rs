@@ -21,6 +21,7 @@ pub(crate) mod live;
 mod pace;
 mod quotes;
 mod replay;
+mod search;
 mod sorted;
 mod trades;
 mod windows;
@@ -32,7 +33,8 @@ pub use quotes::{QuoteOptions, Quotes};
 pub use replay::Replay;
 pub use trades::{TradeOptions, Trades};
 pub use zepto_market::{
-    Book, BookError, BookKind, JoinOptions, Level, Quote, TradePage, effective_ns, word,
+    Book, BookError, BookKind, Flaws, JoinOptions, Level, Quote, TradePage, UnknownVenue, Venue,
+    effective_ns, word,
 };
 
 use crate::ClientError;

@@ -1,6 +1,6 @@
 //! The best bid and ask of a symbol: at each change, or at each interval.
 
-use super::{Book, BookKind, Limit, MarketError, PAGE_ROWS, Quote};
+use super::{Book, BookKind, Flaws, Limit, MarketError, PAGE_ROWS, Quote};
 use crate::Client;
 use crate::query::{Calendar, KindSet, Series, time_range};
 use crate::scan::{Scan, TimeRange};
@@ -86,7 +86,12 @@ impl Quotes {
 
     /// Whether each quote so far is that of a book that [had its beginning](Book::has_beginning).
     pub fn has_beginning(&self) -> bool {
-        self.changes.has_beginning
+        self.flaws().has_beginning()
+    }
+
+    /// The flaws of the books behind the quotes so far.
+    pub fn flaws(&self) -> Flaws {
+        self.changes.flaws
     }
 }
 
@@ -100,7 +105,7 @@ pub(super) struct Changes {
     last: Quote,
     /// The last change before the range. Final only after a non-empty page or the last page.
     pub before: Option<Quote>,
-    pub has_beginning: bool,
+    pub flaws: Flaws,
 }
 
 impl Changes {
@@ -111,19 +116,30 @@ impl Changes {
         mut kind: Option<BookKind>,
     ) -> Result<Self, MarketError> {
         let (scan, holes) = client.scan_book(series, KindSet::NONE, times, &mut kind).await?;
-        let builder = Ok(Some(Builder::new(kind).with_holes(holes)));
-        Ok(Self { scan, times, builder, last: Quote::default(), before: None, has_beginning: true })
+        let builder = Ok(Some(client.builder(kind, holes)));
+        Ok(Self {
+            scan,
+            times,
+            builder,
+            last: Quote::default(),
+            before: None,
+            flaws: Flaws::default(),
+        })
     }
 
     pub async fn next_page(&mut self) -> Result<Option<Vec<Quote>>, MarketError> {
-        let Self { scan, times, builder: state, last, before, has_beginning } = self;
+        let Self { scan, times, builder: state, last, before, flaws } = self;
         let Some(builder) = state.as_mut().map_err(|error| error.clone())? else { return Ok(None) };
         let block = scan.next_block().await?;
         let mut page = Vec::new();
         let mut note = |book: &Book| {
             let quote = book.quote();
             let is_early = quote.time_ns < times.from_ns;
-            *has_beginning = book.has_beginning() && (*has_beginning || is_early);
+            if is_early {
+                *flaws = book.flaws()
+            } else {
+                flaws.merge(book.flaws())
+            }
             if (quote.bid, quote.ask) != (last.bid, last.ask) {
                 *last = quote;
                 if is_early { *before = Some(quote) } else { page.push(quote) }

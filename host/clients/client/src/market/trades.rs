@@ -1,7 +1,7 @@
 //! The trades of a symbol, with the quotes before and after them.
 
 use super::bookmark::Bookmark;
-use super::{Limit, MarketError};
+use super::{Flaws, Limit, MarketError, Venue};
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Scan, Selection, TimeRange};
 use crate::subscriber::Position;
@@ -23,6 +23,7 @@ pub struct TradeOptions {
 pub struct Trades {
     scan: Scan,
     join: Option<Join>,
+    venue: Option<Venue>,
     limit: Limit,
     /// Where the range or the limit ends the trades.
     rest: Option<Bookmark>,
@@ -60,7 +61,7 @@ impl Client {
         let (scan, join) = if let Some(mut options) = quotes {
             let needed = TimeRange { to_ns: options.end_ns(times.to_ns), ..times };
             let (scan, holes) = self.scan_book(&series, kinds, needed, &mut options.book).await?;
-            (scan, Some(Join::new(times, &options)?.with_holes(holes)))
+            (scan, Some(Join::new(times, &options)?.with_holes(holes).at_venue(self.venue)))
         } else {
             let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };
             (self.uncounted_scan(None, Selection { times, kinds, ..all }).await?, None)
@@ -68,6 +69,7 @@ impl Client {
         Ok(Trades {
             scan,
             join,
+            venue: self.venue,
             limit: Limit::new(limit),
             rest: Bookmark::after_range(times),
             end: None,
@@ -105,7 +107,13 @@ impl Trades {
         let mut ticks = block.ticks().map(|(_, tick)| tick);
         let page = match &mut self.join {
             Some(join) => ticks.try_for_each(|tick| join.add(&tick)).and_then(|()| join.take())?,
-            None => TradePage { trades: ticks.by_ref().collect(), quotes: Vec::new() },
+            None => {
+                let mut trades = Vec::from_iter(ticks.by_ref());
+                if self.venue.is_some() {
+                    trades.retain(|trade| Venue::of(trade) == self.venue);
+                }
+                TradePage { trades, quotes: Vec::new() }
+            }
         };
         drop(ticks);
         block.recycle();
@@ -141,6 +149,11 @@ impl Trades {
 
     /// As [`Quotes::has_beginning`](super::Quotes::has_beginning).
     pub fn has_beginning(&self) -> bool {
-        self.join.as_ref().is_none_or(Join::has_beginning)
+        self.flaws().has_beginning()
+    }
+
+    /// The flaws of the books behind the quotes so far.
+    pub fn flaws(&self) -> Flaws {
+        self.join.as_ref().map(Join::flaws).unwrap_or_default()
     }
 }

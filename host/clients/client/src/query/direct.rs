@@ -75,7 +75,11 @@ impl Client {
     /// [`Client::last`] itself. Blocks for at most 50 ms. Returns `None` without an answer, as on
     /// the first query about a symbol or to a node.
     pub fn try_last(&self, series: Series, range: impl RangeBounds<u64>) -> Option<Option<Tick>> {
-        let id = self.inner.ids.get(&series.symbol).filter(|_| self.given.is_none())?;
+        let id = self
+            .inner
+            .ids
+            .get(&series.symbol)
+            .filter(|_| self.given.is_none() && self.venue.is_none())?;
         super::check_table(series.table).ok()?;
         let view = self.inner.views.load();
         let owner = view.owner(view.partition(series.table, id)).filter(|it| it.takes_part())?;

@@ -30,6 +30,9 @@ use zepto_core::limits::TABLES_MAX;
 use zepto_core::{Tick, slot, symbols};
 use zepto_store::query::TimeRange;
 
+const NO_VENUES: &str =
+    "this query does not tell venues apart; books, quotes, trades, bars and the last ticks do";
+
 /// The ticks of one symbol in one table. A name converts to the series of table 0.
 ///
 /// ```
@@ -109,6 +112,9 @@ impl Selection {
     pub(crate) async fn ask(&self, of: SeriesQuery) -> Result<PartialResult, ClientError> {
         check_table(self.series.table)?;
         let client = &self.client;
+        if client.venue.is_some() {
+            return Err(impossible(NO_VENUES.into()));
+        }
         let ask = self.question(of);
         let answer =
             client.query(Query { ask, partial: client.is_partial }, client.timeout).await?;

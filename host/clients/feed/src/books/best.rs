@@ -1,6 +1,7 @@
 //! The best bid and ask of a book. A side becomes a tick only when a reader needs that.
 
 use zepto_abi::Kind;
+use zepto_market::SIDE_REPEATS_AFTER_NS;
 use zepto_market::word::{self, mark};
 
 use super::withheld::{Link, Withheld};
@@ -23,23 +24,30 @@ struct Side {
     /// The times of the first row, and of the latest one.
     first_ns: u64,
     last_ns: u64,
+    /// The latest time of its ticks.
+    stored_ns: u64,
     withheld: Link,
 }
 
 impl Best {
     /// Appends the ticks of a quote, which precedes a trade in the same record. Returns false if
     /// the quote is so far out of order that the unchanged quotes after it, which now need ticks,
-    /// may have been dropped from `withheld`.
+    /// may have been dropped from `withheld`. A quote that `confirms` gets at least one tick.
     #[inline(always)]
     pub(super) fn change(
         &mut self,
         entry: &Entry,
+        confirms: bool,
         withheld: &mut Withheld<Row>,
         out: &mut Vec<Row>,
     ) -> bool {
         let time_ns = entry.row.event_time_ns;
         let mut is_exact = true;
         let has_trade = entry.has_event && entry.row.kind == Kind::TRADE;
+        let repeats = |(side, level): (&Side, &Option<Level>)| {
+            side.stored_ns < time_ns && (level.is_none() || *level == side.level)
+        };
+        let mut lacks_tick = confirms && self.sides.iter().zip(&entry.sides).all(repeats);
         for (index, side) in self.sides.iter_mut().enumerate() {
             let Some(level) = entry.sides[index] else { continue };
             let is_late = time_ns < side.last_ns;
@@ -56,8 +64,12 @@ impl Best {
                 is_exact &= is_complete;
                 side.given = None;
             }
-            let is_needed = is_late || side.advance(time_ns, level, has_trade);
+            let is_due = entry.row.extras.venue.is_some()
+                && time_ns.saturating_sub(side.stored_ns) >= SIDE_REPEATS_AFTER_NS;
+            let is_repeated = core::mem::take(&mut lacks_tick) || is_due;
+            let is_needed = is_late || side.advance(time_ns, level, has_trade) || is_repeated;
             if is_needed {
+                side.stored_ns = side.stored_ns.max(time_ns);
                 out.push(tick);
             }
             // If a withheld tick of this timestamp is emitted later, it would override this newer
@@ -72,7 +84,7 @@ impl Best {
         is_exact
     }
 
-    /// Appends a tick for each side that differs from the row before, as the legacy rules do.
+    /// Appends a tick for each side that differs from the row before, for the unmarked rules.
     pub(super) fn change_unmarked(&mut self, entry: &Entry, out: &mut Vec<Row>) {
         for (index, side) in self.sides.iter_mut().enumerate() {
             if let Some(level) = entry.sides[index].filter(|level| side.level != Some(*level)) {

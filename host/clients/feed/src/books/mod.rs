@@ -6,15 +6,18 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use zepto_abi::Kind;
 use zepto_market::word::{self, mark};
+use zepto_market::{Extras, Venue};
 use zepto_store::query::NO_PRICE;
 
-use crate::{Notes, Options, Row};
+use crate::{Notes, Options, Row, Rules};
 use best::Best;
 use pictures::{Pictures, Shown};
+use source::Source;
 use withheld::Withheld;
 
 mod best;
 mod pictures;
+mod source;
 mod withheld;
 
 const SEED: u64 = 0x7a65_7074_6f5f_7175;
@@ -35,13 +38,28 @@ pub(crate) struct Entry {
     pub(crate) is_snapshot: bool,
     /// A bid and an ask; `None` if the record says nothing about a side.
     pub(crate) sides: [Option<Level>; 2],
-    /// Their venues.
+    /// Their publishers, for the id bits of their words.
     pub(crate) venues: [u16; 2],
+    /// The venue of the trade, if the quote has none. Otherwise `row` has that of both.
+    pub(crate) venue_of_trade: Option<Venue>,
+    /// Databento's id of the instrument. Its records have the flags of that vendor.
+    pub(crate) instrument: Option<u32>,
+    /// Whether the source's sequence numbers show that changes before this one are missing.
+    pub(crate) follows_gap: bool,
     /// Zero if `sides` has the best prices. Otherwise the record has all levels of the book, spread
     /// over this many consecutive entries in any order.
     pub(crate) parts: u16,
-    /// The index of the book: that of the symbol, or one of [`Books::index_of`].
+    /// For earlier rules, the index of the book: that of the symbol, or one of [`Books::index_of`].
     pub(crate) book: u32,
+}
+
+impl Entry {
+    /// Whether its quote needs a tick although it repeats the last one, to show that it still
+    /// holds. Databento also has records for changes behind the best prices, which need none.
+    #[inline]
+    fn confirms(&self, rules: Rules) -> bool {
+        rules == Rules::Current && (self.instrument.is_none() || self.has_event)
+    }
 }
 
 /// The times of a record.
@@ -56,19 +74,23 @@ struct Times {
 pub(crate) struct Books {
     all: Vec<Book>,
     indexes: HashMap<u64, u32, FixedState>,
+    /// By symbol: the index of its book without a venue.
+    of_symbols: Vec<Option<u32>>,
     withheld: Withheld<Row>,
     pictures: Pictures,
-    has_legacy_rules: bool,
+    pub(crate) rules: Rules,
     marks_repeats: bool,
+    drops_extras: bool,
 }
 
 #[derive(Default)]
 struct Book {
+    source: Source,
     best: Best,
     shown: Shown,
     /// The event and receive time of the last record, if that was of a snapshot.
     snapshot: Option<Times>,
-    /// The times of the last snapshot's clear.
+    /// With [`Rules::OneBook`], the times of the last snapshot's clear.
     cleared: Times,
     /// The latest time of a quote, changed or not.
     last_ns: u64,
@@ -96,54 +118,86 @@ impl Books {
         Self {
             all: Vec::new(),
             indexes: HashMap::with_hasher(FixedState::with_seed(SEED)),
+            of_symbols: Vec::new(),
             withheld: Withheld::new(WITHHELD_SIDES),
             pictures: Pictures::default(),
-            has_legacy_rules: options.has_legacy_rules,
+            rules: options.rules,
             marks_repeats: options.marks_repeats,
+            drops_extras: options.drops_extras,
         }
     }
 
-    /// The index of an instrument's book at one of Databento's publishers.
+    /// The index of the book with a publisher and an instrument, or with a venue and a symbol.
     #[inline]
-    pub(crate) fn index_of(&mut self, publisher: u16, instrument: u32) -> u32 {
+    pub(crate) fn index_of(&mut self, place: u16, subject: u32) -> u32 {
         let next = self.indexes.len() as u32;
-        *self.indexes.entry(u64::from(publisher) << 32 | u64::from(instrument)).or_insert(next)
+        *self.indexes.entry(u64::from(place) << 32 | u64::from(subject)).or_insert(next)
+    }
+
+    /// The index of a row's book, which then exists.
+    #[inline(always)]
+    fn find(&mut self, row: &Row) -> usize {
+        let venue = row.extras.venue;
+        let known = self.of_symbols.get(row.symbol as usize).filter(|_| venue.is_none());
+        known.copied().flatten().unwrap_or_else(|| self.find_slowly(venue, row.symbol)) as usize
+    }
+
+    #[inline(never)]
+    fn find_slowly(&mut self, venue: Option<Venue>, symbol: u32) -> u32 {
+        let index = self.index_of(Venue::code(venue), symbol);
+        self.all.resize_with(self.indexes.len(), Book::default);
+        if venue.is_none() {
+            self.of_symbols.resize(self.of_symbols.len().max(symbol as usize + 1), None);
+            self.of_symbols[symbol as usize] = Some(index);
+        }
+        index
     }
 
     pub(crate) fn last_ns(&self) -> Option<u64> {
         self.all.iter().map(|book| book.last_ns).max()
     }
 
-    /// Whether a non-snapshot level can bypass [`Self::emit`]: it needs no time adjustment, and
-    /// changes no state of its book.
-    #[inline]
-    pub(crate) fn is_past_snapshot(&self, row: &Row) -> bool {
-        let is_past = |book: &Book| {
-            book.snapshot.is_none() && book.cleared.event_time_ns <= row.event_time_ns
-        };
-        self.all.get(row.symbol as usize).is_none_or(is_past)
-    }
-
     /// Appends the ticks of an entry.
     #[inline(always)]
     pub(crate) fn emit(&mut self, entry: &Entry, out: &mut Vec<Row>, notes: &mut Notes) {
-        if entry.sides != [None; 2] || entry.is_snapshot {
-            return self.emit_with_book(entry, out, notes);
+        let is_quote = entry.sides != [None; 2] || entry.is_snapshot;
+        if self.rules == Rules::Current {
+            let first = out.len();
+            if is_quote || entry.instrument.is_some() || source::is_change(&entry.row) {
+                self.emit_of_source(entry, out, notes);
+            } else if entry.has_event {
+                out.push(entry.row);
+            }
+            if self.drops_extras {
+                out[first..].iter_mut().for_each(|row| row.extras = Extras::default());
+            }
+            return;
         }
-        if let Some(book) = self.all.get_mut(entry.book as usize) {
-            book.snapshot = None;
-            out.extend(entry.has_event.then(|| book.after_clear(entry.row, notes)));
+        let index = entry.book as usize;
+        if is_quote && self.all.len() <= index {
+            self.all.resize_with(index + 1, Book::default);
+        }
+        if index < self.all.len() {
+            self.emit_changes(index, entry, out, notes);
         } else if entry.has_event {
             out.push(entry.row);
         }
     }
 
-    #[inline]
-    fn emit_with_book(&mut self, entry: &Entry, out: &mut Vec<Row>, notes: &mut Notes) {
-        if self.all.len() <= entry.book as usize {
-            self.all.resize_with(entry.book as usize + 1, Book::default);
+    /// Appends what an entry changes in the book with this index, at the entry's time.
+    #[inline(always)]
+    fn emit_changes(&mut self, index: usize, entry: &Entry, out: &mut Vec<Row>, notes: &mut Notes) {
+        if entry.sides != [None; 2] || entry.is_snapshot {
+            return self.emit_quotes(index, entry, out, notes);
         }
-        let book = &mut self.all[entry.book as usize];
+        let book = &mut self.all[index];
+        book.snapshot = None;
+        out.extend(entry.has_event.then(|| book.after_clear(entry.row, notes)));
+    }
+
+    #[inline]
+    fn emit_quotes(&mut self, index: usize, entry: &Entry, out: &mut Vec<Row>, notes: &mut Notes) {
+        let book = &mut self.all[index];
         let row = &entry.row;
         book.last_ns = book.last_ns.max(row.event_time_ns);
         let rows_before = out.len();
@@ -156,7 +210,9 @@ impl Books {
                     || before.received_ns == times.received_ns.max(1)
             };
             if !book.snapshot.replace(times).is_some_and(goes_on) {
-                book.cleared = times;
+                if self.rules < Rules::Current {
+                    book.cleared = times;
+                }
                 out.push(match entry.sides.iter().position(Option::is_some) {
                     Some(side) => quote(row, side, None, row.word),
                     None => clear(row),
@@ -165,13 +221,14 @@ impl Books {
             out.extend(entry.has_event.then(|| book.after_clear(*row, notes)));
             true
         } else if entry.parts > 0 {
-            self.pictures.add(entry, &mut book.shown, out)
-        } else if self.has_legacy_rules {
+            self.pictures.add(entry, entry.confirms(self.rules), &mut book.shown, out)
+        } else if self.rules == Rules::Unmarked {
             out.extend(entry.has_event.then_some(*row));
             book.best.change_unmarked(entry, out);
             row.event_time_ns == book.last_ns
         } else {
-            let is_exact = book.best.change(entry, &mut self.withheld, out);
+            let is_exact =
+                book.best.change(entry, entry.confirms(self.rules), &mut self.withheld, out);
             if entry.has_event {
                 out.push(*row);
             }

@@ -54,9 +54,15 @@ pub(super) struct Pictures {
 impl Pictures {
     /// Collects an entry, and appends the record's ticks after its last entry. Returns false if the
     /// record is so far out of order that the later pictures, which must be emitted again, are no
-    /// longer all remembered.
+    /// longer all remembered. A record that `confirms` gets at least one tick.
     #[inline(never)]
-    pub(super) fn add(&mut self, entry: &Entry, shown: &mut Shown, out: &mut Vec<Row>) -> bool {
+    pub(super) fn add(
+        &mut self,
+        entry: &Entry,
+        confirms: bool,
+        shown: &mut Shown,
+        out: &mut Vec<Row>,
+    ) -> bool {
         for (side, level) in entry.sides.into_iter().enumerate() {
             let level = level.flatten().filter(|(_, size)| *size > 0);
             self.offers.extend(level.map(|(price, size)| Offer { side, price, size }));
@@ -81,6 +87,10 @@ impl Pictures {
             later.iter().for_each(|(row, picture)| show(row, None, picture, out));
         }
         let before = shown.latest.as_ref().filter(|_| !is_late).map(|(before, _)| &**before);
+        let is_later = shown.latest.as_ref().is_some_and(|(_, last_ns)| time_ns > *last_ns);
+        if confirms && is_later && before == Some(&picture) {
+            show(&row, Some(&[]), &picture[..picture.len().min(1)], out);
+        }
         show(&row, before, &picture, out);
         if !is_late || shown.withheld.is_at(time_ns) {
             withheld.push(&mut shown.withheld, time_ns, (row, Arc::clone(&picture)));

@@ -8,13 +8,14 @@ use dbn::{
     RType, RecordRef, Schema, TradeMsg, UNDEF_ORDER_SIZE, UNDEF_PRICE, UNDEF_TIMESTAMP,
 };
 use zepto_abi::Kind;
-use zepto_market::word::{self, ID_MASK};
+use zepto_market::word;
 use zepto_store::query::NO_PRICE;
 
-use crate::Row;
 use crate::books::{Books, Entry, Level};
 use crate::error::Fault;
-use crate::options::Clock;
+use crate::options::{Clock, Options};
+use crate::publishers::{Published, set_order_id};
+use crate::{Notes, Row};
 
 /// One contract or share in units of 1e-9.
 const UNIT: u64 = 1_000_000_000;
@@ -31,6 +32,7 @@ pub(super) struct Event {
     deal: Option<Deal>,
     /// The best bid and ask, each with its venue.
     best: Option<[(Level, u16); 2]>,
+    is_consolidated: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +56,7 @@ macro_rules! event {
             flags: $message.flags.raw(),
             deal: $deal,
             best: $best,
+            is_consolidated: false,
         }
     };
 }
@@ -85,11 +88,6 @@ pub(super) fn deeper_levels(record: RecordRef<'_>) -> &[BidAskPair] {
 
 fn best(pair: &BidAskPair, venue: u16) -> Option<[(Level, u16); 2]> {
     Some(sides(pair).map(|level| (level, venue)))
-}
-
-fn consolidated(pair: &ConsolidatedBidAskPair) -> Option<[(Level, u16); 2]> {
-    let bid = (level(pair.bid_px, pair.bid_sz), pair.bid_pb);
-    Some([bid, (level(pair.ask_px, pair.ask_sz), pair.ask_pb)])
 }
 
 /// Whether records of a schema become ticks.
@@ -147,9 +145,16 @@ impl Event {
             event!(mbp, deal!(mbp, None), best(&mbp.levels[0], mbp.hd.publisher_id))
         });
         read!(BboMsg, bbo => event!(bbo, None, best(&bbo.levels[0], bbo.hd.publisher_id)));
-        read!(Cmbp1Msg, cmbp => event!(cmbp, deal!(cmbp, None), consolidated(&cmbp.levels[0])));
-        read!(CbboMsg, cbbo => event!(cbbo, None, consolidated(&cbbo.levels[0])));
+        read!(Cmbp1Msg, cmbp => event!(cmbp, deal!(cmbp, None), None).with_all(&cmbp.levels[0]));
+        read!(CbboMsg, cbbo => event!(cbbo, None, None).with_all(&cbbo.levels[0]));
         Ok(None)
+    }
+
+    /// The same event with the best quote of all venues.
+    fn with_all(self, pair: &ConsolidatedBidAskPair) -> Self {
+        let bid = (level(pair.bid_px, pair.bid_sz), pair.bid_pb);
+        let ask = (level(pair.ask_px, pair.ask_sz), pair.ask_pb);
+        Self { best: Some([bid, ask]), is_consolidated: true, ..self }
     }
 
     /// Checks that every field has a value that DBN knows.
@@ -203,17 +208,17 @@ impl Event {
         }
     }
 
-    /// Whether the order id, if any, fits the user word. The all-ones id is reserved for overflow.
-    #[inline]
-    pub(super) fn order_id_fits(&self) -> bool {
-        self.deal.and_then(|deal| deal.order_id).is_none_or(|id| id < ID_MASK)
-    }
-
     /// The entry of an event that was checked.
     #[inline]
-    pub(super) fn entry(&self, symbol: u32, clock: Clock, books: &mut Books) -> Entry {
+    pub(super) fn entry(
+        &self,
+        symbol: u32,
+        options: &Options,
+        books: &mut Books,
+        notes: &mut Notes,
+    ) -> Entry {
         let is_received = self.receive_time_ns != UNDEF_TIMESTAMP;
-        let by_receipt = is_received && (clock == Clock::Receive || self.deal.is_none());
+        let by_receipt = is_received && (options.clock == Clock::Receive || self.deal.is_none());
         let row = Row {
             event_time_ns: if by_receipt { self.receive_time_ns } else { self.event_time_ns },
             receive_time_ns: if is_received { self.receive_time_ns } else { 0 },
@@ -225,7 +230,6 @@ impl Event {
         if let (Some(deal), Some(kind)) = (&self.deal, self.kind()) {
             let [action] = deal.action;
             let [side] = deal.side;
-            let id = word::order_bits(deal.order_id.unwrap_or(self.publisher_id.into()));
             let is_priced = deal.price != UNDEF_PRICE;
             let is_sized = deal.size != UNDEF_ORDER_SIZE;
             entry.has_event = true;
@@ -234,15 +238,24 @@ impl Event {
                 price: if is_priced { deal.price } else { 0 },
                 size: if is_sized { u64::from(deal.size) * UNIT } else { 0 },
                 flags: if is_priced { row.flags } else { row.flags | NO_PRICE },
-                word: word::of(action, side, id),
+                word: word::of(action, side, self.publisher_id.into()),
                 ..row
             };
+            if deal.order_id.is_some() {
+                set_order_id(&mut entry.row, deal.order_id, options.rules, notes);
+            }
         }
         if let Some([(bid, bid_venue), (ask, ask_venue)]) = self.best {
-            entry.book = books.index_of(self.publisher_id, self.instrument_id);
             entry.sides = [Some(bid), Some(ask)];
             entry.venues = [bid_venue, ask_venue];
         }
+        let published = Published {
+            publisher: self.publisher_id,
+            instrument: self.instrument_id,
+            is_consolidated: self.is_consolidated,
+            is_sample: self.deal.is_none(),
+        };
+        published.describe(&mut entry, books);
         entry
     }
 }

@@ -12,7 +12,7 @@
 //!
 //! | of the tick | from the record |
 //! |---|---|
-//! | event time | `ts_event`; of `bbo` and `cbbo`, and with [`Clock::Receive`], `ts_recv` |
+//! | event time | `ts_event`; with [`Clock::Receive`], `ts_recv`; of samples, 1 ns before that |
 //! | receive time | `ts_recv`, zero if undefined |
 //! | price | `price`, zero if undefined: then the flags have [`NO_PRICE`] |
 //! | size | `size` times 1e9 |
@@ -20,12 +20,11 @@
 //! | flags | `flags`, of which DBN leaves the lowest bit unused |
 //! | word | [mark, side and id](zepto_market::word): `action`, `side` and `order_id` |
 //!
-//! Without an order, the id bits of the word hold the venue, `publisher_id`. An order id that is
-//! too large is stored as all ones, and counted in [`Feed::notes`].
+//! Without an order, the id bits of the word hold `publisher_id`. The
+//! [extras](zepto_market::Extras) have the venue, and the rest of a long order id.
 //!
 //! [`Clock::Receive`]: crate::Clock::Receive
 //! [`NO_PRICE`]: zepto_store::query::NO_PRICE
-//! [`Feed::notes`]: crate::Feed::notes
 
 use std::io;
 
@@ -43,9 +42,6 @@ use super::source::Source;
 use event::Event;
 
 mod event;
-
-/// The note for an order id that does not fit its bits.
-pub(crate) const LARGE_ORDER_ID: &str = "order id too large to be kept";
 
 /// Magic, version and the length of what follows.
 const PRELUDE_BYTES: usize = 8;
@@ -251,7 +247,7 @@ impl Format for Dbn {
     }
 
     fn reading(&self) -> u64 {
-        self.records.options.reading(true)
+        self.records.options.rules.reading(self.records.options.depth)
     }
 
     fn last_quote_ns(&self) -> Option<u64> {
@@ -323,12 +319,9 @@ impl Records {
             return self.refuse(fault, byte.as_slice());
         }
         let Some(symbol) = self.symbol(&event)? else { return Ok(()) };
-        if !event.order_id_fits() {
-            self.account.notes.count(LARGE_ORDER_ID);
-        }
         let Self { books, options, account, .. } = self;
         let mut levels = &[][..];
-        let mut entry = event.entry(symbol, options.clock, books);
+        let mut entry = event.entry(symbol, options, books, &mut account.notes);
         if options.depth {
             levels = event::deeper_levels(record);
             entry.parts = if levels.is_empty() { 0 } else { 1 + levels.len() as u16 };

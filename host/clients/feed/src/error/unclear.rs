@@ -44,6 +44,24 @@ pub enum UnclearError {
         Flag::With("kind", "ask")
     )]
     QuoteInTwoLists,
+    /// Lines that do not say what they are were taken for whole books, but one removes a level.
+    #[error(
+        "a level has the size 0, so the lines seem to be changes, and no whole books; feed each \
+         side with {} and {}",
+        Flag::Columns(&[("price", "bids.0"), ("size", "bids.1")]),
+        Flag::Columns(&[("price", "asks.0"), ("size", "asks.1")])
+    )]
+    RemovalInWholeBook,
+    /// The key that tells snapshots of a book from changes has an unknown value.
+    #[error(
+        "`{value}` says neither snapshot nor delta or update; if every line is a whole book, hide \
+         its key with {}",
+        Flag::Named("ignore")
+    )]
+    SnapshotOrChange {
+        /// The value.
+        value: String,
+    },
     /// A line of JSON has prices or sizes at two depths.
     #[error(
         "prices or sizes are both in a list and beside it; name the keys of one of them with {}, \

@@ -2,6 +2,7 @@
 //!
 //! The keys of the first lines are the columns. A line is one record, or has a list of them, which
 //! share its other keys. A line without any price or size, such as a heartbeat, is counted.
+//! `levels` reads lines that have both sides of a book.
 
 use std::io;
 use std::ops::Range;
@@ -17,9 +18,11 @@ use super::growth::Growth;
 use super::options::{Column, Options, Vendor};
 use super::source::Source;
 use super::table::{FormatName, Header, Input, Layout, Reader, Record, Rows, Table};
-use super::{Fault, Row};
+use super::{Fault, Row, Rules};
+use levels::{Lists, Part};
 use values::{Keys, Values};
 
+mod levels;
 mod values;
 
 /// Lines after which a pipe must have shown the keys of a tick.
@@ -36,7 +39,7 @@ pub(super) fn start(
     let is_pipe = source.total_bytes.is_none();
     let mut buffer = Buffer::new(2 * JSON_LINE_BYTES_MAX);
     let mut sample = Sample { keys: Keys::new(), values: Values::default(), bytes: 0, lines: 0 };
-    let layout = loop {
+    let (layout, lists) = loop {
         let filled = buffer.fill(|room| source.read(room));
         filled.map_err(|error| source.error(Place::Line(0), error))?;
         let refused = |reason| FeedError::header(source.file.clone(), reason);
@@ -46,8 +49,8 @@ pub(super) fn start(
             sample.add_named(options);
         }
         if is_last || is_pipe && sample.lines > 0 {
-            match Layout::of(Header::nested(sample.keys.paths.clone()), options) {
-                Ok(layout) => break layout,
+            match sample.layout(options) {
+                Ok(found) => break found,
                 Err(reason) if is_last => {
                     return Err(refused(HeaderError::JsonKeys { reason: Box::new(reason) }));
                 }
@@ -57,7 +60,8 @@ pub(super) fn start(
     };
     let mut uses = vec![Use::None; layout.header.len()];
     (0..uses.len()).filter(|at| layout.uses(*at)).for_each(|at| uses[at] = Use::Other);
-    layout.numbers().for_each(|column| uses[column] = Use::Number);
+    let numbers = layout.numbers().chain(lists.iter().flat_map(Lists::numbers));
+    numbers.for_each(|column| uses[column] = Use::Number);
     let json = Json {
         guessed: guessed(&layout.header, &sample.keys, options),
         buffer,
@@ -67,6 +71,8 @@ pub(super) fn start(
         uses,
         parts: Vec::new(),
         deeper: Vec::new(),
+        lists,
+        of_book: Vec::new(),
         has_depth: options.depth,
         lines: 0,
         bytes: 0,
@@ -134,6 +140,20 @@ impl Sample {
         Ok(true)
     }
 
+    /// The layout of the keys so far, and the lists of a book if the keys have no other prices.
+    fn layout(&mut self, options: &Options) -> Result<(Layout, Option<Lists>), HeaderError> {
+        let refusal = match Layout::of(Header::nested(self.keys.paths.clone()), options) {
+            Ok(layout) => return Ok((layout, None)),
+            Err(refusal) if options.rules < Rules::Current => return Err(refusal),
+            Err(refusal) => refusal,
+        };
+        let mut keys = self.keys.clone();
+        let lists = Lists::find(&mut keys, options).ok_or(refusal)?;
+        let layout = lists.layout(&keys, options)?;
+        self.keys = keys;
+        Ok((layout, Some(lists)))
+    }
+
     /// Adds keys that the user has named, and that may still come.
     fn add_named(&mut self, options: &Options) {
         let header = Header::nested(self.keys.paths.clone());
@@ -173,6 +193,10 @@ pub(super) struct Json {
     /// The parts with the further levels of Databento's record, if these are kept.
     deeper: Vec<usize>,
     has_depth: bool,
+    /// Set if the lines have both sides of a book. Their records are then in `of_book` instead of
+    /// `parts`.
+    lists: Option<Lists>,
+    of_book: Vec<Part>,
     /// By column: the text of the record.
     cells: Vec<Range<usize>>,
     /// Lines that were taken, and the bytes of the one that is being read.
@@ -226,13 +250,13 @@ impl Json {
             return rows.account.refuse(place, Fault::NotJson, line).map(|()| Step::Taken);
         }
         self.find_parts(&rows.layout).map_err(|why| rows.account.unclear(place, why))?;
-        if self.parts.is_empty() && !self.values.all.is_empty() {
+        if self.parts.is_empty() && self.lists.is_none() && !self.values.all.is_empty() {
             let prices = rows.prices_of_bare_quote();
             let is_price = |column| prices.is_some_and(|both| both.contains(column));
             let empty = self.values.nulls.iter().find(|(_, column)| is_price(column));
             self.parts.extend(empty.map(|(part, _)| *part));
         }
-        if self.parts.is_empty() {
+        if self.parts.is_empty() && self.of_book.iter().all(|it| matches!(it, Part::NoChange(_))) {
             rows.account.notes.count("line without a price or size, no tick");
         }
         Ok(Step::Taken)
@@ -264,6 +288,11 @@ impl Json {
         if let Some(late) = with(Use::Late).find(|late| is_of_tick(late.column)) {
             let key = clip(keys.paths[late.column].as_bytes());
             return Err(UnclearError::LateKey { key });
+        }
+        if let Some(lists) = &mut self.lists {
+            let found = lists.find_parts(values, parts, &mut self.of_book);
+            parts.clear();
+            return found;
         }
         let list_of = |column: usize| {
             let value = values.all.iter().find(|value| value.column == column && value.part > 0);
@@ -303,9 +332,35 @@ impl Json {
         rows.take(&record, out).map(drop).or_else(|bad| rows.refuse(&record, bad))
     }
 
+    /// Gives a part of a line with a book to `rows`.
+    fn take_of_book(
+        &mut self,
+        part: Part,
+        rows: &mut Rows,
+        out: &mut Vec<Row>,
+    ) -> Result<(), FeedError> {
+        self.fill_cells(part.index());
+        self.lists.iter().for_each(|lists| lists.fill(part, &mut self.cells));
+        let record = self.cells();
+        if matches!(part, Part::NoChange(_)) {
+            rows.pass_update(&record);
+            return Ok(());
+        }
+        rows.take(&record, out).map(drop).or_else(|bad| rows.refuse(&record, bad))
+    }
+
     /// A part of the line, with the values around it.
     fn record(&mut self, part: usize) -> Cells<'_> {
-        let Values { all, parents, text, .. } = &self.values;
+        self.fill_cells(part);
+        self.cells()
+    }
+
+    fn cells(&self) -> Cells<'_> {
+        Cells { text: &self.values.text, cells: &self.cells, line: self.lines + 1 }
+    }
+
+    fn fill_cells(&mut self, part: usize) {
+        let Values { all, parents, .. } = &self.values;
         self.cells.fill(0..0);
         for part in ancestors(parents, part) {
             let from = all.partition_point(|value| value.part < part);
@@ -313,7 +368,6 @@ impl Json {
                 self.cells[value.column] = value.text.clone();
             }
         }
-        Cells { text, cells: &self.cells, line: self.lines + 1 }
     }
 }
 
@@ -332,6 +386,10 @@ impl Reader for Json {
         }
         if let Some(part) = self.parts.pop() {
             self.take(part, rows, out)?;
+        }
+        // All levels of a line leave together, so that a batch does not end within a book.
+        while let Some(part) = self.of_book.pop() {
+            self.take_of_book(part, rows, out)?;
         }
         if self.parts.is_empty() {
             self.buffer.take(self.bytes);

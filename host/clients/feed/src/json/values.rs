@@ -15,17 +15,25 @@ use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use zepto_core::limits::{JSON_DEPTH_MAX, JSON_KEYS_MAX, JSON_PATH_BYTES_MAX};
 
+use super::levels::is_side;
+
 const SEED: u64 = 0x7a65_7074_6f5f_6a73;
+/// The most paths of sides that are kept. A file of one book has two.
+const SIDES_MAX: usize = 8;
 
 /// The paths so far. Each is a column.
+#[derive(Clone)]
 pub(super) struct Keys {
     pub(super) paths: Vec<String>,
     columns: HashMap<String, usize, FixedState>,
+    /// The paths of the lists that may be a side of a book, and have had a level.
+    pub(super) sides: Vec<String>,
 }
 
 impl Keys {
     pub(super) fn new() -> Self {
-        Self { paths: Vec::new(), columns: HashMap::with_hasher(FixedState::with_seed(SEED)) }
+        let columns = HashMap::with_hasher(FixedState::with_seed(SEED));
+        Self { paths: Vec::new(), columns, sides: Vec::new() }
     }
 
     /// The column of a path; `None` if there are too many.
@@ -56,6 +64,8 @@ pub(super) struct Values {
     pub(super) all: Vec<Value>,
     /// The part and the column of each null.
     pub(super) nulls: Vec<(usize, usize)>,
+    /// The part and the place in `text` of the path of each list that may be a side of a book.
+    pub(super) sides: Vec<(usize, Range<usize>)>,
     /// The index of each part's enclosing part. Part 0 is the whole line, and is its own parent.
     pub(super) parents: Vec<usize>,
     path: String,
@@ -72,6 +82,7 @@ impl Values {
         self.text.clear();
         self.all.clear();
         self.nulls.clear();
+        self.sides.clear();
         self.path.clear();
         self.parents.clear();
         self.parents.push(0);
@@ -150,6 +161,17 @@ impl Walk<'_> {
         Ok(())
     }
 
+    /// Notes that the current path is that of a list of levels.
+    fn note_side(&mut self, has_levels: bool) {
+        let Values { text, path, sides, .. } = self.values;
+        sides.push((self.part, text.len()..text.len() + path.len()));
+        text.push_str(path);
+        let known = &mut self.keys.sides;
+        if has_levels && known.len() < SIDES_MAX && !known.contains(path) {
+            known.push(path.clone());
+        }
+    }
+
     fn member(&mut self, key: &str, value: &RawValue) -> serde_json::Result<()> {
         let before = self.values.path.len();
         self.values.path.extend([if before > 0 { "." } else { "" }, key]);
@@ -186,6 +208,9 @@ impl<'de> Visitor<'de> for Walk<'_> {
             };
             taken.map_err(serde::de::Error::custom)?;
             index += 1;
+        }
+        if has_parts != Some(false) && is_side(&self.values.path) {
+            self.note_side(index > 0);
         }
         Ok(())
     }

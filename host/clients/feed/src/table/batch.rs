@@ -6,11 +6,13 @@
 //! Records with unusual values are always parsed in full.
 
 use zepto_abi::Kind;
+use zepto_market::{Extras, Venue};
 use zepto_store::query::NO_PRICE;
 
 use super::Rows;
 use super::column::{Cells, Column, Meaning, UNKNOWN};
 use super::layout::{Layout, Pair};
+use super::sides::is_placeholder;
 use super::times::UNKNOWN_NS;
 use crate::Row;
 use crate::books::Entry;
@@ -33,6 +35,7 @@ struct Known {
     symbol: u32,
     kind: u8,
     flags: u8,
+    venue: Option<Venue>,
 }
 
 /// Some rows of a file's columns.
@@ -133,14 +136,21 @@ impl Batch {
         Ok(())
     }
 
-    fn remember(&mut self, &Row { symbol, kind, flags, word, .. }: &Row, layout: &Layout) {
+    fn remember(&mut self, &Row { symbol, kind, flags, word, extras, .. }: &Row, layout: &Layout) {
         // Two results are not cached: a corrected trade must be counted each time, and the flag of
         // a missing price depends on the price, which is no part of the key.
         let is_special = layout.correction.is_some() && kind == Kind::OTHER
             || layout.exported.is_none() && flags & NO_PRICE != 0;
         if let Some(&key) = self.keys.get(self.row).filter(|key| **key != NO_KEY && !is_special) {
-            self.known[slot(key)] =
-                Known { key, word, revision: self.revision, symbol, kind, flags };
+            self.known[slot(key)] = Known {
+                key,
+                word,
+                revision: self.revision,
+                symbol,
+                kind,
+                flags,
+                venue: extras.venue,
+            };
         }
     }
 
@@ -159,32 +169,42 @@ impl Batch {
             let words = exported.map(|[_, first, second]| [&columns[first], &columns[second]]);
             let end = at.saturating_add(room);
             let keeps_word = rows.options.keeps_first_word;
+            let is_plain =
+                details.id.is_none() && !details.have_books() && !rows.options.drops_extras;
             while at < end
                 && let Some(mut row) = usual.get(at)
                 && let Some((price, size)) = amounts.get(at)
-                && (details.snapshot.is_none() || rows.books.is_past_snapshot(&row))
             {
                 if let Some([first, second]) = words {
                     let Some((first, second)) = first.word(at).zip(second.word(at)) else { break };
                     row.first_word = keeps_word.then_some(first);
                     row.word = second;
                 }
-                if details.id.is_some() {
+                let row = Row { price, size, ..row };
+                if is_plain {
+                    out.push(row);
+                } else {
                     let record = Cells { columns, row: at, before: self.before };
-                    let notes = &mut rows.account.notes;
-                    row.word = details.with_id(&record, row.kind, row.word, notes);
+                    let Rows { books, updates, account, .. } = rows;
+                    let mut entry =
+                        Entry { row, has_event: true, book: row.symbol, ..<_>::default() };
+                    details.read_unlabelled(&record, &mut entry, books, &mut account.notes);
+                    entry.follows_gap =
+                        details.numbering.is_some_and(|it| updates.take(it, &record, row.symbol));
+                    rows.emit(&entry, out);
                 }
-                out.push(Row { price, size, ..row });
                 at += 1;
             }
         } else if let Some([bid, ask]) = quote.map(|both| both.map(|at| Amounts::of(columns, at))) {
-            let side = |level| Some(Some(level).filter(|level| *level != (0, 0)));
+            let is_present = |(price, size)| size != 0 || price != 0 && !is_placeholder(price);
             let end = at.saturating_add(room / 2);
             while at < end
                 && let Some(row) = usual.get(at)
                 && let Some((bid, ask)) = bid.get(at).zip(ask.get(at))
+                && is_present(bid)
+                && is_present(ask)
             {
-                let sides = [side(bid), side(ask)];
+                let sides = [Some(Some(bid)), Some(Some(ask))];
                 rows.emit(&Entry { row, sides, book: row.symbol, ..Entry::default() }, out);
                 at += 1;
             }
@@ -209,12 +229,13 @@ impl Usual<'_> {
         let event_time_ns = self.times[row];
         let receive_time_ns = self.received.map_or(0, |times| times[row]);
         let known = &self.known[slot(key)];
-        let Known { symbol, kind, flags, word, .. } = *known;
+        let Known { symbol, kind, flags, word, venue, .. } = *known;
         let is_usual = (known.key, known.revision) == (key, self.revision)
             && !matches!(event_time_ns, 0 | UNKNOWN_NS)
             && receive_time_ns != UNKNOWN_NS;
         let times = Row { event_time_ns, receive_time_ns, ..Row::default() };
-        is_usual.then_some(Row { symbol, kind, flags, word, ..times })
+        let extras = Extras { venue, ..Extras::default() };
+        is_usual.then_some(Row { symbol, kind, flags, word, extras, ..times })
     }
 }
 

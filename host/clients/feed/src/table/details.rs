@@ -1,5 +1,5 @@
 //! What a record says beside its prices: sides, ids, flags, venues, and where a new book begins.
-//! The legacy rules read none of this.
+//! [`Rules::Unmarked`] read none of this.
 
 use zepto_abi::Kind;
 use zepto_market::word::{self, ID_MASK, mark, side};
@@ -7,13 +7,14 @@ use zepto_store::query::NO_PRICE;
 
 use super::header::{Header, is_among};
 use super::kinds::{self, Kinds};
+use super::numbering::Numbering;
 use super::search::Search;
 use super::{Bad, Record, vendors};
-use crate::Notes;
 use crate::books::{Books, Entry};
-use crate::dbn::LARGE_ORDER_ID;
 use crate::error::Fault;
 use crate::options::{Role, Vendor};
+use crate::publishers::{Published, set_order_id};
+use crate::{Notes, Row, Rules};
 
 /// The names of a trade's id, best first.
 pub(super) const IDS: &str = "tradeid aggtradeid id";
@@ -39,6 +40,7 @@ pub(super) struct Databento {
     instrument: Option<usize>,
     /// The columns with the publishers of a consolidated bid and ask.
     venues: [Option<usize>; 2],
+    is_sampled: bool,
 }
 
 /// The columns of these details.
@@ -54,6 +56,9 @@ pub(super) struct Details {
     pub(super) databento: Option<Databento>,
     /// The mark byte of bid and ask events: book level or best price; zero if unknown.
     pub(super) mark: u8,
+    /// Whether a clear gets that mark, too.
+    pub(super) marks_clears: bool,
+    pub(super) numbering: Option<Numbering>,
 }
 
 /// What a layout has found before it looks for details.
@@ -63,6 +68,7 @@ pub(super) struct MainColumns {
     pub(super) id: Option<usize>,
     pub(super) has_events: bool,
     pub(super) has_quote: bool,
+    pub(super) rules: Rules,
 }
 
 /// What the name of a price column tells about its ticks, as in `bids[0].price`.
@@ -87,7 +93,7 @@ impl Details {
     /// ambiguous.
     pub(super) fn find(
         search: &mut Search<'_>,
-        MainColumns { kind, side, id, has_events, has_quote }: MainColumns,
+        MainColumns { kind, side, id, has_events, has_quote, rules }: MainColumns,
         wanted: Option<Vendor>,
     ) -> Self {
         let header = search.header;
@@ -96,7 +102,8 @@ impl Details {
             let [flags, publisher, instrument, id] =
                 ["flags", "publisherid", "instrumentid", "orderid"].map(|it| search.special(it));
             let venues = ["bidpb00 bidpb", "askpb00 askpb"].map(|names| search.special(names));
-            let databento = Some(Databento { flags, publisher, instrument, venues });
+            let databento =
+                Some(Databento { flags, publisher, instrument, venues, is_sampled: !has_events });
             return Self { id, databento, ..Self::default() };
         }
         if !has_events {
@@ -136,7 +143,17 @@ impl Details {
         let may_have_id = !search.is_said(Role::Id) && kind.may_be_trade() && snapshot.is_none();
         let id = if may_have_id { search.unused(Role::Id, IDS, id_by_number) } else { id };
         let is_one_sided = snapshot.is_some() && matches!(kind, Kinds::Constant(_));
-        Self { taker, id, snapshot, is_one_sided, databento: None, mark }
+        let has_numbers = is_depth && rules == Rules::Current && header.position("pu").is_some();
+        let numbering = has_numbers.then(|| search.special("lastupdateid")).flatten();
+        let numbering =
+            numbering.map(|last| Numbering { last, previous: search.special("pu"), first: None });
+        let numbering = numbering.filter(|it| it.previous.is_some());
+        Self { taker, id, snapshot, is_one_sided, mark, numbering, ..Self::default() }
+    }
+
+    /// Whether events may say that they change a book.
+    pub(super) fn have_books(&self) -> bool {
+        self.mark != 0 || self.databento.is_some()
     }
 
     /// The columns that have few values.
@@ -157,7 +174,8 @@ impl Details {
         notes: &mut Notes,
     ) -> Result<(), Bad> {
         if let Some(columns) = &self.databento {
-            columns.read(record, entry, books)?;
+            columns.read_flags(record, entry)?;
+            columns.read_source(record, entry, books);
         }
         let row = &mut entry.row;
         match (entry.has_event, row.kind, self.taker) {
@@ -175,61 +193,75 @@ impl Details {
                     }
                 }
             }
+            (_, Kind::CLEAR, _) if self.marks_clears => row.word = word::of(self.mark, 0, 0),
             _ => {}
         }
-        row.word = self.with_id(record, row.kind, row.word, notes);
+        self.read_id(record, row, books.rules, notes);
         Ok(())
     }
 
-    /// Returns the user word `word` with its id bits replaced by the trade or order id of `record`.
+    /// Adds what differs between records with the same [labels](Self::labels) to an event.
     #[inline]
-    pub(super) fn with_id(
+    pub(super) fn read_unlabelled(
         &self,
         record: &impl Record,
-        kind: u8,
-        word: u64,
+        entry: &mut Entry,
+        books: &mut Books,
         notes: &mut Notes,
-    ) -> u64 {
-        let Some(column) = self.id else { return word };
-        let (mark, side, _) = word::parts(word);
+    ) {
+        if let Some(columns) = &self.databento {
+            columns.read_source(record, entry, books);
+        }
+        self.read_id(record, &mut entry.row, books.rules, notes);
+    }
+
+    /// Replaces the id of a row by the trade or order id of `record`.
+    #[inline]
+    fn read_id(&self, record: &impl Record, row: &mut Row, rules: Rules, notes: &mut Notes) {
+        let Some(column) = self.id else { return };
         if self.databento.is_some() {
             let id = record.whole(column).or(record.is_empty(column).then_some(0));
-            let bits = word::order_bits(id.unwrap_or(u64::MAX));
-            if bits == ID_MASK {
-                notes.count(LARGE_ORDER_ID);
-            }
-            word::of(mark, side, bits)
-        } else if kind == Kind::TRADE {
+            set_order_id(row, id, rules, notes);
+        } else if row.kind == Kind::TRADE {
+            let (_, side, _) = word::parts(row.word);
             let side = if side == 0 { side::UNKNOWN } else { side };
             let id = record.whole(column).filter(|id| *id <= ID_MASK);
             if id.is_none() && !record.is_empty(column) {
                 notes.count("trade whose id is no whole number below 2^48, kept without it");
             }
-            id.map_or(kinds::trade(side), |id| word::of(mark::TRADE_WITH_ID, side, id))
-        } else {
-            word
+            row.word = id.map_or(kinds::trade(side), |id| word::of(mark::TRADE_WITH_ID, side, id));
         }
     }
 }
 
+fn number<T: TryFrom<u64>>(record: &impl Record, column: Option<usize>) -> Option<T> {
+    record.whole(column?)?.try_into().ok()
+}
+
 impl Databento {
     #[inline]
-    fn read(&self, record: &impl Record, entry: &mut Entry, books: &mut Books) -> Result<(), Bad> {
-        fn number<T: TryFrom<u64>>(record: &impl Record, column: Option<usize>) -> Option<T> {
-            record.whole(column?)?.try_into().ok()
-        }
+    fn read_flags(&self, record: &impl Record, entry: &mut Entry) -> Result<(), Bad> {
         if let Some(column) = self.flags.filter(|column| !record.is_empty(*column)) {
             let flags = number::<u8>(record, self.flags).ok_or(Bad::Value(Fault::Flags, column))?;
             entry.row.flags |= flags & !NO_PRICE;
         }
+        Ok(())
+    }
+
+    #[inline]
+    fn read_source(&self, record: &impl Record, entry: &mut Entry, books: &mut Books) {
         let publisher = number(record, self.publisher).unwrap_or(0);
         entry.row.word |= u64::from(publisher);
         if entry.sides != [None; 2] {
             entry.venues = self.venues.map(|column| number(record, column).unwrap_or(publisher));
-            let instrument = number(record, self.instrument).unwrap_or(entry.row.symbol);
-            entry.book = books.index_of(publisher, instrument);
         }
-        Ok(())
+        let published = Published {
+            publisher,
+            instrument: number(record, self.instrument).unwrap_or(entry.row.symbol),
+            is_consolidated: self.venues != [None; 2],
+            is_sample: self.is_sampled,
+        };
+        published.describe(entry, books);
     }
 }
 

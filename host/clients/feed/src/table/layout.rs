@@ -3,14 +3,17 @@
 
 use jiff::tz::TimeZone;
 use zepto_abi::Kind;
+use zepto_market::word::mark;
 
 use super::calendar::Zone;
 use super::details::{self, Details, MainColumns, PathSide};
 use super::header::{self, Header};
 use super::kinds::Kinds;
+use super::numbering::Numbering;
 use super::numbers::Scale;
 use super::search::Search;
 use super::{vendors, wide};
+use crate::Rules;
 use crate::condition::{Condition, Unmet};
 use crate::error::{HeaderError, clip};
 use crate::flag::Flag;
@@ -88,8 +91,8 @@ pub(crate) struct Layout {
     pub(super) deeper: Vec<[Pair; 2]>,
     pub(super) details: Details,
     /// Whether `details` differs from its default, or the name of the price column implies a book
-    /// side, as a JSON path through `bids` does. If so, the rows may differ from the rows that the
-    /// legacy rules (the parsing of earlier releases) produce.
+    /// side, as a JSON path through `bids` does. If so, the rows may differ from those of
+    /// [`Rules::Unmarked`].
     pub(super) has_details: bool,
     pub(super) empty_side: EmptySide,
     /// The flags and user words of a tick that zepto has written.
@@ -116,8 +119,8 @@ impl Layout {
         let mut search = Search::new(&header, options)?;
         let vendor = search.vendor;
         let received = search.find(Role::Received)?;
-        let is_current = !options.has_legacy_rules;
-        let deeper = if is_current { wide::find(&mut search, options.depth)? } else { Vec::new() };
+        let has_marks = options.rules > Rules::Unmarked;
+        let deeper = if has_marks { wide::find(&mut search, options.depth)? } else { Vec::new() };
         let quote = quote(&mut search)?;
         let is_databento = vendor == Some(Vendor::Databento);
         let has_action = header.position("action").is_some();
@@ -148,25 +151,26 @@ impl Layout {
         // Coinbase gives the side of the resting order (the maker), not of the taker.
         let side = if vendor == Some(Vendor::Coinbase) { None } else { search.find(Role::Side)? };
         let taker = side;
-        let side = side.filter(|at| !(is_current && details::is_buyer_maker(&header, vendor, *at)));
+        let side = side.filter(|at| !(has_marks && details::is_buyer_maker(&header, vendor, *at)));
         let kind = kind(&mut search, options, side)?;
         let id = search.find(Role::Id)?;
         let correction = search.find(Role::Correction)?;
         let event = if is_sampled { None } else { event(&mut search, quote.is_some())? };
         let path = event.filter(|_| header.has_names()).map(|pair| &*header.fields()[pair.price]);
-        let in_path = path.and_then(if is_current { details::side_in_path } else { side_in_path });
+        let in_path = path.and_then(if has_marks { details::side_in_path } else { side_in_path });
         let kind = kind.unwrap_or(Kinds::Constant(in_path.map_or(Kind::TRADE, |side| side.kind)));
         let contract = CONTRACT.split(' ').filter_map(|name| search.special(name)).collect();
         let zone = zone(&search, options, time.time)?;
         check_left(&search, quote)?;
         let mut details = Details::default();
-        if is_current && !is_exported {
+        if has_marks && !is_exported {
             let main = MainColumns {
                 kind,
                 side: taker,
                 id,
                 has_events: event.is_some(),
                 has_quote: quote.is_some(),
+                rules: options.rules,
             };
             details = Details::find(&mut search, main, options.vendor);
             let is_sure = |side: &PathSide| {
@@ -174,7 +178,7 @@ impl Layout {
             };
             details.mark = in_path.filter(is_sure).map_or(details.mark, |side| side.mark);
         }
-        let has_details = details != Details::default() || is_current && in_path.is_some();
+        let has_details = details != Details::default() || has_marks && in_path.is_some();
         let is_nanoseconds = header.plain(time.time) == NANOSECONDS;
         let unit = if is_nanoseconds { Unit::Nanoseconds } else { Unit::Auto };
         let scale = match options.price_exponent {
@@ -267,9 +271,36 @@ impl Layout {
         !name.contains("time") && (name.contains("date") || name.contains("day"))
     }
 
-    /// Whether the legacy rules make the same rows.
-    pub(super) fn matches_legacy_rules(&self) -> bool {
-        !self.has_details && self.quote.is_none()
+    /// The oldest rules that are sure to make the same rows as the current ones.
+    pub(super) fn oldest_rules(&self) -> Rules {
+        if self.quote.is_some() || self.details.have_books() || self.exchange.is_some() {
+            Rules::Current
+        } else if self.has_details {
+            Rules::OneBook
+        } else {
+            Rules::Unmarked
+        }
+    }
+
+    /// As [`Feed::reading`](crate::Feed::reading), for a layout that these options have found.
+    pub(super) fn reading(&self, options: &Options) -> u64 {
+        let is_unmarked =
+            options.rules == Rules::OneBook && !self.has_details && self.quote.is_none();
+        let rules =
+            if is_unmarked { Rules::Unmarked } else { options.rules.min(self.oldest_rules()) };
+        rules.reading(options.depth && self.may_have_levels())
+    }
+
+    /// Makes the events the levels of a book, whose clears have marks, too. `more` are columns
+    /// that the reader uses itself, each with its use.
+    pub(crate) fn of_levels(mut self, numbers: Option<Numbering>, more: &[(&str, usize)]) -> Self {
+        self.used.extend(more.iter().map(|(role, column)| ((*role).to_owned(), *column)));
+        self.details.mark = mark::LEVEL;
+        self.details.marks_clears = true;
+        self.details.numbering = numbers;
+        self.has_details = true;
+        self.used.extend(numbers.iter().flat_map(Numbering::uses));
+        self
     }
 
     /// Whether records may have further levels: in columns, or in Databento's JSON in a list.
@@ -463,7 +494,7 @@ fn kind(
     Ok(found)
 }
 
-/// As [`details::side_in_path`], for the legacy rules.
+/// As [`details::side_in_path`], for [`Rules::Unmarked`].
 fn side_in_path(path: &str) -> Option<PathSide> {
     path.split('.').find_map(|key| match key {
         "bid" | "bids" => Some(PathSide { kind: Kind::BID, mark: 0, is_word: true }),

@@ -20,6 +20,7 @@ pub(crate) use batch::Batch;
 pub use calendar::parse_zone;
 pub(crate) use header::Header;
 pub(crate) use layout::Layout;
+pub(crate) use numbering::Numbering;
 use order::Release;
 pub(crate) use rows::{Input, Rows};
 
@@ -32,10 +33,12 @@ mod header;
 mod kinds;
 mod layout;
 mod midnight;
+mod numbering;
 mod numbers;
 mod order;
 mod rows;
 mod search;
+mod sides;
 mod spill;
 mod symbols;
 mod times;
@@ -234,8 +237,7 @@ impl<R: Reader> Format for Table<R> {
     }
 
     fn reading(&self) -> u64 {
-        let Rows { options, layout, .. } = &self.rows;
-        if layout.matches_legacy_rules() { 0 } else { options.reading(layout.may_have_levels()) }
+        self.rows.layout.reading(&self.rows.options)
     }
 
     fn share(&self) -> Option<Share> {

@@ -1,26 +1,29 @@
 //! Records to rows, by the layout of the file.
 
 use std::io;
-use std::sync::LazyLock;
 
 use zepto_abi::Kind;
+use zepto_market::Venue;
+use zepto_market::word::side;
 use zepto_store::query::NO_PRICE;
 
 use super::calendar::{self, Zone};
 use super::kinds::{self, Kinds};
 use super::layout::{Filter, Layout, Pair, TimeColumns};
+use super::numbering::Updates;
 use super::numbers::{Numbers, Scale, UNDEFINED, UNDEFINED_SIZE};
 use super::order::{Order, Release};
+use super::sides::is_missing;
 use super::symbols::Symbols;
 use super::times::Times;
 use super::totals::SizeSteps;
 use super::{Bad, FormatName, Record, facts, midnight};
-use crate::Row;
 use crate::books::{Books, Entry, Level};
 use crate::error::{BadRow, Fault, FeedError, Place, UnclearError, clip};
 use crate::file::{Account, Fact};
 use crate::flag::Flag;
-use crate::options::{EmptySide, Options, Vendor};
+use crate::options::{Options, Vendor};
+use crate::{Row, Rules};
 
 const HALF_DAY_NS: u64 = 43_200_000_000_000;
 
@@ -48,6 +51,7 @@ pub(crate) struct Rows {
     pub(super) numbers: Numbers,
     symbols: Symbols,
     pub(super) books: Books,
+    pub(super) updates: Updates,
     /// The further levels of the record that is being read.
     levels: Vec<[Level; 2]>,
     /// Watches the sizes of the held entries, if they may be a running total.
@@ -96,7 +100,8 @@ impl Rows {
                 .map(|time| Times::new(received(time), &layout, options, input)),
             numbers: Numbers::new(layout.scale, options, input.may_have_commas),
             symbols,
-            books: Books::new(options),
+            books: Books::new(&options.with_rules(options.rules.min(layout.oldest_rules()))),
+            updates: Updates::default(),
             levels: Vec::new(),
             size_steps: SizeSteps::new(layout.event.is_some_and(is_last)),
             is_checked: false,
@@ -123,6 +128,14 @@ impl Rows {
             let notes = &mut self.account.notes;
             self.layout.details.read(record, &mut entry, &mut self.books, notes)?;
         }
+        if let Some(column) = self.layout.exchange.filter(|_| self.options.rules == Rules::Current)
+        {
+            set_venue(&mut entry, record.text(column));
+        }
+        if let Some(numbering) = self.layout.details.numbering {
+            let has_gap = self.updates.take(numbering, record, entry.row.symbol);
+            entry.follows_gap = has_gap && !entry.is_snapshot && entry.row.kind != Kind::CLEAR;
+        }
         if self.options.depth {
             self.pass_with_levels(record, entry, out)?
         } else {
@@ -131,9 +144,18 @@ impl Rows {
         Ok(entry)
     }
 
+    /// Takes an update of a book that has no levels, for its number.
+    pub(crate) fn pass_update(&mut self, record: &impl Record) {
+        if let Some(numbering) = self.layout.details.numbering
+            && let Ok(symbol) = self.symbols.read(record, &mut self.account)
+        {
+            self.updates.pass(numbering, record, symbol);
+        }
+    }
+
     /// The columns of the best prices, if a record without any number says that both are empty.
     pub(crate) fn prices_of_bare_quote(&self) -> Option<[usize; 2]> {
-        let is_bare = self.layout.event.is_none() && !self.options.has_legacy_rules;
+        let is_bare = self.layout.event.is_none() && self.options.rules > Rules::Unmarked;
         self.layout.best_prices().filter(|_| is_bare)
     }
 
@@ -376,7 +398,7 @@ impl Rows {
     }
 
     #[inline(always)]
-    fn size(&mut self, record: &impl Record, column: Option<usize>) -> Result<u64, Bad> {
+    pub(super) fn size(&mut self, record: &impl Record, column: Option<usize>) -> Result<u64, Bad> {
         column.map_or(Ok(0), |column| self.numbers.size(record, column, &mut self.account.notes))
     }
 
@@ -416,65 +438,6 @@ impl Rows {
         Ok(true)
     }
 
-    /// The best bid and ask of a record.
-    #[inline(always)]
-    fn sides(
-        &mut self,
-        record: &impl Record,
-        [bid, ask]: [Pair; 2],
-        has_event: bool,
-    ) -> Result<[Option<Level>; 2], Bad> {
-        let is_empty = |Pair { price, size }: Pair| {
-            record.is_empty(price) && size.is_none_or(|size| record.is_empty(size))
-        };
-        // Each of Databento's records has its quote, also if the book is empty.
-        if let Some(event) = self.layout.event
-            && self.layout.details.databento.is_none()
-            && is_empty(bid)
-            && is_empty(ask)
-        {
-            let is_complete = has_event || matches!(self.layout.kind, Kinds::Flags(_));
-            return is_complete
-                .then_some([None; 2])
-                .ok_or(Bad::Value(Fault::PriceEmpty, event.price));
-        }
-        Ok([self.side(record, bid)?, self.side(record, ask)?])
-    }
-
-    #[inline(always)]
-    fn side(&mut self, record: &impl Record, pair: Pair) -> Result<Option<Level>, Bad> {
-        if record.units(pair.price).is_none() {
-            match is_missing(record, pair.price) {
-                true if self.layout.is_strict && self.options.empty_side.is_none() => {
-                    return Err(Bad::Value(Fault::SideEmpty, pair.price));
-                }
-                true => return Ok(self.empty_side()),
-                false if record.text(pair.price) == UNDEFINED => return Ok(Some(None)),
-                false => {}
-            }
-        }
-        let size = pair.size.filter(|size| !record.is_empty(*size) || self.layout.is_strict);
-        let size = self.size(record, size)?;
-        let price = self.numbers.price(record, pair.price, &mut self.account.notes)?;
-        // Some vendors write zeros for an empty side.
-        Ok(Some((price != 0 || size != 0).then_some((price, size))))
-    }
-
-    fn empty_side(&mut self) -> Option<Level> {
-        if self.layout.empty_side == EmptySide::Unchanged {
-            return None;
-        }
-        if self.layout.vendor.is_none() && self.options.empty_side.is_none() {
-            // Format the note only once, because every row may have an empty side.
-            static NOTE: LazyLock<String> = LazyLock::new(|| {
-                let flag = Flag::With("empty-side", "unchanged");
-                format!("empty side of a quote, read as gone; {flag} keeps the last")
-            });
-            self.account.notes.count(NOTE.as_str());
-        }
-        Some(None)
-    }
-
     /// Appends the rows of the next buffered entry, if one can be emitted now.
     pub(super) fn release(&mut self, out: &mut Vec<Row>) -> Result<Release, FeedError> {
         if !self.order.is_sampling() && self.numbers.scale == Scale::Unproven {
@@ -507,11 +470,13 @@ impl Rows {
     }
 }
 
-#[inline(always)]
-fn is_missing(record: &impl Record, price: usize) -> bool {
-    record.units(price).is_none() && (record.is_empty(price) || is_nan(record.text(price)))
-}
-
-fn is_nan(text: &[u8]) -> bool {
-    text.is_empty() || text.eq_ignore_ascii_case(b"nan")
+/// Gives an entry the venue with this code, if it is one.
+#[inline]
+fn set_venue(entry: &mut Entry, code: &[u8]) {
+    let row = &mut entry.row;
+    row.extras.venue = Venue::of_code(code).or(row.extras.venue);
+    // Only a tick with a mark has extras.
+    if row.extras.venue.is_some() && row.kind == Kind::TRADE && row.word == 0 {
+        row.word = kinds::trade(side::UNKNOWN);
+    }
 }

@@ -4,12 +4,14 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 
+use zepto_market::Extras;
+
 use crate::Row;
 use crate::books::Entry;
 
 /// Entries that are written and read at a time.
 const CHUNK_ENTRIES: usize = 8192;
-const WORDS: usize = 13;
+const WORDS: usize = 15;
 const CHUNK_BYTES: usize = CHUNK_ENTRIES * WORDS * 8;
 
 /// Gives entries back in reverse. It keeps one chunk in memory; its file has no name.
@@ -55,15 +57,31 @@ impl Spill {
 }
 
 fn encode(entry: &Entry) -> [u64; WORDS] {
-    let Entry { row, has_event, is_snapshot, sides, venues, parts, book } = entry;
+    let Entry {
+        row,
+        has_event,
+        is_snapshot,
+        sides,
+        venues,
+        venue_of_trade,
+        instrument,
+        follows_gap,
+        parts,
+        book,
+    } = entry;
     let [bid, ask] = sides.map(|side| side.flatten().unwrap_or_default());
     let [bid_state, ask_state] = sides.map(|side| side.map_or(0, |l| 1 + u8::from(l.is_some())));
     let [a, b, c, d] = row.symbol.to_le_bytes();
-    let has = u8::from(*has_event) | u8::from(row.first_word.is_some()) << 1;
+    let has = u8::from(*has_event)
+        | u8::from(row.first_word.is_some()) << 1
+        | u8::from(instrument.is_some()) << 2
+        | u8::from(*follows_gap) << 3;
     [
         u64::from_le_bytes([a, b, c, d, row.kind, row.flags, has, bid_state | ask_state << 2]),
         u64::from(*book) << 32 | u64::from(venues[0]) << 16 | u64::from(venues[1]),
-        u64::from(*parts) << 1 | u64::from(*is_snapshot),
+        u64::from(instrument.unwrap_or(0)) << 32 | u64::from(*parts) << 1 | u64::from(*is_snapshot),
+        row.extras.word(0),
+        Extras { venue: *venue_of_trade, ..Extras::default() }.word(0),
         row.event_time_ns,
         row.receive_time_ns,
         row.price.cast_unsigned(),
@@ -78,7 +96,7 @@ fn encode(entry: &Entry) -> [u64; WORDS] {
 }
 
 fn decode(words: [u64; WORDS]) -> Entry {
-    let [small, book, parts, event_time_ns, receive_time_ns, rest @ ..] = words;
+    let [small, book, parts, extras, of_trade, event_time_ns, receive_time_ns, rest @ ..] = words;
     let [price, size, word, first_word, levels @ ..] = rest;
     let [a, b, c, d, kind, flags, has, states] = small.to_le_bytes();
     let symbol = u32::from_le_bytes([a, b, c, d]);
@@ -88,14 +106,28 @@ fn decode(words: [u64; WORDS]) -> Entry {
         let level = (levels[2 * side].cast_signed(), levels[2 * side + 1]);
         [None, Some(None), Some(Some(level)), None][usize::from(states >> (2 * side) & 3)]
     };
-    let row =
-        Row { event_time_ns, receive_time_ns, symbol, kind, price, size, flags, word, first_word };
+    let extras = Extras::of_word(extras);
+    let row = Row {
+        event_time_ns,
+        receive_time_ns,
+        symbol,
+        kind,
+        price,
+        size,
+        flags,
+        word,
+        first_word,
+        extras,
+    };
     Entry {
         row,
         has_event: has & 1 != 0,
         is_snapshot: parts & 1 != 0,
         sides: [side(0), side(1)],
         venues: [(book >> 16) as u16, book as u16],
+        venue_of_trade: Extras::of_word(of_trade).venue,
+        instrument: (has & 4 != 0).then_some((parts >> 32) as u32),
+        follows_gap: has & 8 != 0,
         parts: (parts >> 1) as u16,
         book: (book >> 32) as u32,
     }
@@ -104,6 +136,7 @@ fn decode(words: [u64; WORDS]) -> Entry {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use zepto_market::Venue;
 
     #[test]
     fn entries_return_in_reverse() {
@@ -118,7 +151,15 @@ mod tests {
                 flags: !n as u8,
                 word: n * 5,
                 first_word: n.is_multiple_of(5).then_some(n),
+                extras: Extras {
+                    venue: Venue::numbered(n % 9),
+                    upper_id: n.is_multiple_of(3).then_some(n as u16),
+                    ..Extras::default()
+                },
             },
+            venue_of_trade: Venue::numbered(n % 4),
+            instrument: n.is_multiple_of(11).then_some(!n as u32),
+            follows_gap: n.is_multiple_of(13),
             has_event: n.is_multiple_of(2),
             is_snapshot: n.is_multiple_of(7),
             venues: [n as u16, !n as u16],

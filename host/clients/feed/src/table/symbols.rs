@@ -1,14 +1,16 @@
 //! The symbol of a record, and the proof that its rows belong to one series.
 //!
 //! Exchanges give the same name to different things, such as a coin and its perpetual future. So a
-//! symbol must keep its exchange. Only the trades of a consolidated tape, whose exchanges are
-//! single letters or numbers, are one series.
+//! symbol must keep its exchange. Only the ticks of a consolidated tape, whose exchanges are
+//! single letters or numbers, are one series. Those are its [venues](Venue).
 
 use xxhash_rust::xxh3::xxh3_64;
+use zepto_market::Venue;
 
 use super::layout::Layout;
 use super::rows::Input;
 use super::{Bad, Record};
+use crate::Rules;
 use crate::csv::exported;
 use crate::error::{FeedError, Place, UnclearError, clip};
 use crate::file::Account;
@@ -42,6 +44,7 @@ pub(super) struct Symbols {
     exchange: Option<usize>,
     /// Whether the records have quotes, of which each exchange has its own.
     has_quotes: bool,
+    has_venues: bool,
     contract: Vec<ContractColumn>,
     /// The column with the table of an export, and its first value.
     table: Option<(usize, Option<u64>)>,
@@ -79,8 +82,9 @@ impl Symbols {
             None => format!("give each exchange a {} of its own", Flag::Named("symbol")),
         };
         account.exchanges.advice = format!(
-            "{apart} to keep them apart, or {} to merge them",
-            Flag::With("ignore", &of_exchange)
+            "{apart} to keep them apart, or {} to merge them{}",
+            Flag::With("ignore", &of_exchange),
+            if quote.is_some() { ", so that the last quote of any counts" } else { "" }
         );
         Ok(Self {
             source: symbol.map_or(SymbolSource::Constant(constant), SymbolSource::Column),
@@ -90,6 +94,7 @@ impl Symbols {
             is_plain: prefix.is_none() && suffix.is_none() && !has_apostrophes,
             exchange,
             has_quotes: quote.is_some(),
+            has_venues: options.rules == Rules::Current,
             contract: layout
                 .contract
                 .iter()
@@ -185,7 +190,8 @@ impl Symbols {
         account: &mut Account,
     ) -> Result<(), FeedError> {
         let is_code = exchange.len() <= 1 || exchange.iter().all(u8::is_ascii_digit);
-        if exchange.is_empty() || is_code && !self.has_quotes {
+        let is_venue = || self.has_venues && Venue::of_code(exchange).is_some();
+        if exchange.is_empty() || is_code && (!self.has_quotes || is_venue()) {
             return Ok(());
         }
         let Account { exchanges, names, .. } = &mut *account;

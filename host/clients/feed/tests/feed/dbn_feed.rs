@@ -192,7 +192,7 @@ fn actions_of_orders_become_kinds() {
             size: 3_000_000_000,
             flags: 0x80,
             word: u64::from(action) << 56 | u64::from(side) << 48 | tail,
-            first_word: None,
+            ..Row::default()
         });
         let bytes = [plain(schema), records.concat()].concat();
         assert_eq!(rows(&bytes), expected, "schema {schema}");
@@ -350,15 +350,14 @@ fn undefined_values_are_zero() {
 }
 
 #[test]
-fn large_order_ids_are_counted() {
-    let most = zepto_market::word::ID_MASK;
-    let ids = [0, most - 1, most, u64::MAX];
-    let records = ids.map(|order_id| Order { order_id, ..ORDER }.bytes()).concat();
+fn order_ids_keep_64_bits() {
+    use zepto_market::word::{ID_MASK, id_of};
+    let ids = [1, ID_MASK - 1, ID_MASK, u64::MAX];
+    let records = ids.map(|order_id| Order { order_id, action: b'A', ..ORDER }.bytes()).concat();
     let mut feed = open(&[plain(MBO), records].concat(), OnBadRow::Fail).unwrap();
-    let kept: Vec<u64> = drain(&mut *feed, 9).0.iter().map(|row| row.word & most).collect();
-    assert_eq!(kept, [0, most - 1, most, most]);
-    assert_eq!(feed.notes().counts().values().sum::<u64>(), 2);
-    assert!(feed.notes().to_string().contains("2 x order id too large"));
+    let kept = drain(&mut *feed, 9).0.into_iter().map(|row| id_of(&row.tick(0)));
+    assert_eq!(Vec::from_iter(kept), ids.map(Some));
+    assert!(!feed.notes().to_string().contains("order id"));
 }
 
 #[test]
@@ -599,10 +598,12 @@ proptest! {
         let mut feed = open(&bytes, OnBadRow::Skip).unwrap();
         let (rows, result) = drain(&mut *feed, 7);
         prop_assert!(result.is_ok());
-        let not_ticks =
-            feed.notes().counts().iter().filter(|(what, _)| what.contains("no tick"));
-        let not_ticks: u64 = not_ticks.map(|(_, count)| count).sum();
-        let seen = rows.len() as u64 + feed.skipped().total() + not_ticks;
+        let noted = |words| -> u64 {
+            let notes = feed.notes().counts().iter();
+            notes.filter(|(what, _)| what.contains(words)).map(|(_, count)| count).sum()
+        };
+        let seen =
+            rows.len() as u64 - noted("further tick") + feed.skipped().total() + noted("no tick");
         prop_assert_eq!(seen, records.len() as u64);
     }
 }

@@ -6,10 +6,11 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
-use zepto_client::market::{BookKind, effective_ns, word};
+use zepto_client::market::{BookKind, Venue, effective_ns, word};
 use zepto_client::query::price_of;
 use zepto_core::hash::mix;
 use zepto_core::{Kind, Tick};
+use zepto_market::Extras;
 
 /// How many rows to look ahead for a superseding tick with the same timestamp.
 const WINDOW_TICKS: usize = 1 << 16;
@@ -54,6 +55,7 @@ struct PriceKey {
     time_ns: u64,
     table: u16,
     symbol: u32,
+    venue: Option<Venue>,
     kind: u8,
     /// The price of a level; `None` for a best price, an entire side or a clear.
     price: Option<i64>,
@@ -66,13 +68,19 @@ struct LastRows {
     stored: u64,
 }
 
+/// The kind of book that a tick changes.
+fn book_of(tick: &Tick) -> Option<BookKind> {
+    BookKind::of(tick).filter(|_| !Extras::of(tick).is_restated)
+}
+
 fn place(tick: &Tick) -> Option<PriceKey> {
-    let book = BookKind::of(tick).filter(|book| *book != BookKind::Orders)?;
+    let book = book_of(tick).filter(|book| *book != BookKind::Orders)?;
     let price = price_of(tick).filter(|_| book == BookKind::Levels && tick.kind != Kind::CLEAR);
     Some(PriceKey {
         time_ns: tick.event_time_ns,
         table: tick.table,
         symbol: tick.symbol,
+        venue: Venue::of(tick),
         kind: tick.kind,
         price,
     })
@@ -105,6 +113,7 @@ fn place_of_clear(tick: &Tick) -> PriceKey {
         time_ns: tick.event_time_ns,
         table: tick.table,
         symbol: tick.symbol,
+        venue: Venue::of(tick),
         kind: Kind::CLEAR,
         price: None,
     }
@@ -124,7 +133,7 @@ impl Superseding {
             Some(own) => self.places.entry(own).or_default().missing = tick.sequence,
             None => {}
         }
-        if BookKind::of(&tick) == Some(BookKind::Levels) {
+        if book_of(&tick) == Some(BookKind::Levels) {
             self.follow_clears(&tick, is_stored);
         }
         self.window.push_back((tick, is_stored));

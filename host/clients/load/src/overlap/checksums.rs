@@ -1,8 +1,8 @@
 //! Compares an input with the stored ticks by checksums, which needs no temporary files. The result
 //! is the buckets of symbol and time in which they differ.
 
-use super::compare::market_digest;
 use super::extent::Extent;
+use super::pairing::market_digest;
 use super::{Names, OverlapError};
 use zepto_client::blocking::Blocking;
 use zepto_core::Tick;

@@ -1,10 +1,10 @@
-//! Finds which ticks of an input are already stored. Equal ticks are legitimate, so each stored
-//! tick matches at most one input tick. Both sides are sorted in temporary files.
+//! Finds which ticks of an input are already stored: reads those that may be, and pairs them.
 
-use super::books::{BookKinds, Superseding, order_digest};
+use super::books::{BookKinds, Superseding};
 use super::checksums::Checksums;
 use super::extent::Extent;
-use super::sorter::{Sorted, Sorter};
+use super::pairing::{Equality, Sides};
+use super::sorter::Sorter;
 use super::{Names, OverlapError, Passed, grown};
 use crate::survey::despite_deletions;
 use std::collections::BTreeMap;
@@ -14,102 +14,7 @@ use zepto_client::market::BookKind;
 use zepto_client::query::Summary;
 use zepto_client::scan::Selection;
 use zepto_core::Tick;
-use zepto_core::hash::mix;
 use zepto_core::slot::{slot_of, tick_of};
-
-/// When two ticks count as the same one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Equality {
-    /// All fields but the sequence are equal.
-    Exact,
-    /// Like `Exact`, but ignores the flags and the second user word, which earlier releases filled
-    /// differently.
-    Numbered,
-    /// Symbol, time, kind, price and size are equal, and what happens to an order: two downloads
-    /// may differ in all else. Equal ticks are paired first, and then those that differ only in the
-    /// number of their row.
-    Market,
-}
-
-/// The sort key of a tick: event time, digest of the fields that [`Equality::Market`] compares,
-/// digest of the other fields, first user word, and row number.
-type Key = [u64; 5];
-
-fn digest(words: &[u64]) -> u64 {
-    words.iter().fold(0, |state, word| mix(state ^ word))
-}
-
-/// A digest of what [`Equality::Market`] compares.
-pub(crate) fn market_digest(tick: &Tick) -> u64 {
-    let series = u64::from(tick.symbol) << 32 | u64::from(tick.table) << 8 | u64::from(tick.kind);
-    digest(&[series, tick.event_time_ns, tick.price.cast_unsigned(), tick.size])
-}
-
-impl Equality {
-    fn key(self, tick: &Tick, row: u64) -> Key {
-        let rest = match self {
-            Self::Numbered => tick.receive_time_ns,
-            _ => digest(&[tick.flags.into(), tick.receive_time_ns, tick.user[1]]),
-        };
-        let order = if self == Self::Market { order_digest(tick) } else { 0 };
-        [tick.event_time_ns, market_digest(tick) ^ order, rest, tick.user[0], row]
-    }
-
-    /// The rows of the input that no stored tick stands for.
-    fn missing(
-        self,
-        mut sides: Sides,
-        check: impl Fn() -> Result<(), ClientError>,
-    ) -> Result<Sorted<1>, OverlapError> {
-        if self == Self::Market {
-            sides = sides.unpaired(3, &check)?.unpaired(2, &check)?;
-        }
-        let mut unpaired = sides.unpaired(2, &check)?.input.finish()?;
-        let mut rows = Sorter::default();
-        while let Some([.., row]) = unpaired.pop()? {
-            rows.push([row])?;
-        }
-        Ok(rows.finish()?)
-    }
-}
-
-/// The keys of both sides of a comparison.
-#[derive(Default)]
-struct Sides {
-    input: Sorter<5>,
-    stored: Sorter<5>,
-}
-
-impl Sides {
-    /// Removes pairs of equal keys, the earliest rows first. The remaining keys keep only their row
-    /// and their first `kept` words, so that the next round compares less strictly.
-    fn unpaired(
-        self,
-        kept: usize,
-        check: impl Fn() -> Result<(), ClientError>,
-    ) -> Result<Self, OverlapError> {
-        let coarse = |mut key: Key| {
-            key[kept..4].fill(0);
-            key
-        };
-        let mut input = self.input.finish()?;
-        let mut stored = self.stored.finish()?;
-        let mut left = Self::default();
-        while let Some(key) = input.pop()? {
-            check()?;
-            while let Some(other) = stored.pop_if(|other| other[..4] < key[..4])? {
-                left.stored.push(coarse(other))?;
-            }
-            if stored.pop_if(|other| other[..4] == key[..4])?.is_none() {
-                left.input.push(coarse(key))?;
-            }
-        }
-        while let Some(other) = stored.pop()? {
-            left.stored.push(coarse(other))?;
-        }
-        Ok(left)
-    }
-}
 
 /// A comparison that takes the ticks of an input.
 pub(crate) struct Comparison<'a> {
@@ -277,57 +182,4 @@ pub(super) fn summaries_of(
     })?;
     let summaries = BTreeMap::from_iter(summaries);
     Ok(names.iter().map(move |name| summaries.get(name).cloned().unwrap_or_default()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Ticks with so few values that many are equal.
-    fn ticks(seed: u64) -> Vec<Tick> {
-        let tick = |row: u64| {
-            let [time, size, word, number] =
-                [1u64, 2, 3, 4].map(|n| mix(seed << 32 | row << 3 | n));
-            Tick {
-                event_time_ns: time % 40,
-                size: size % 3,
-                user: [number % 2, word % 3],
-                ..Tick::default()
-            }
-        };
-        (0..mix(seed) % 1_000).map(tick).collect()
-    }
-
-    #[test]
-    fn each_stored_tick_stands_for_one_row() {
-        for (seed, equality) in (0..60).zip([Equality::Exact, Equality::Market].into_iter().cycle())
-        {
-            let mut rows: Vec<(u64, Tick)> = (0..).zip(ticks(seed)).collect();
-            let mut stored = ticks(seed + 100);
-            let mut sides = Sides::default();
-            rows.iter().for_each(|(row, tick)| sides.input.push(equality.key(tick, *row)).unwrap());
-            stored.iter().for_each(|tick| sides.stored.push(equality.key(tick, 0)).unwrap());
-            // The user words from this one on are compared.
-            for from in if equality == Equality::Exact { 0..1 } else { 0..3 } {
-                let values = |it: &Tick| (it.event_time_ns, it.size, it.user[from..].to_vec());
-                rows.retain(|(_, tick)| {
-                    let equal = stored.iter().position(|other| values(other) == values(tick));
-                    equal.map(|at| stored.swap_remove(at)).is_none()
-                });
-            }
-            let mut missing = equality.missing(sides, || Ok(())).unwrap();
-            let found = core::iter::from_fn(|| missing.pop().unwrap());
-            assert!(found.eq(rows.iter().map(|(row, _)| [*row])), "seed {seed}");
-        }
-    }
-
-    #[test]
-    fn of_two_equal_trades_the_one_whose_number_is_not_stored_is_missing() {
-        let mut sides = Sides::default();
-        let twin = |number| Tick { user: [number, 0], ..Tick::default() };
-        (0..2).for_each(|row| sides.input.push(Equality::Market.key(&twin(row), row)).unwrap());
-        sides.stored.push(Equality::Market.key(&twin(1), 0)).unwrap();
-        let mut missing = Equality::Market.missing(sides, || Ok(())).unwrap();
-        assert_eq!([missing.pop().unwrap(), missing.pop().unwrap()], [Some([0]), None]);
-    }
 }

@@ -7,9 +7,10 @@
 //! 3. At the end of the input, `release` compares the held ticks, and sends the missing ones.
 //! 4. Once all are acknowledged, `close` or `abandon` counts what the input overlaps.
 
-use super::compare::{Comparison, Equality};
+use super::compare::Comparison;
 use super::extent::Extent;
 use super::mixture::{Before, Quoted};
+use super::pairing::Equality;
 use super::replace::Coverage;
 use super::retention::Room;
 use super::{Counts, Names, OverlapError, Passed, Replacement, record, review};

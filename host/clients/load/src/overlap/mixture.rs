@@ -14,7 +14,7 @@ use zepto_client::query::Series;
 use zepto_client::scan::{Cut, KindSet, Scan, Selection, TimeRange};
 use zepto_core::symbols::for_cluster;
 use zepto_core::{Kind, Tick};
-use zepto_market::{Builder, Hole, Overlay, Source};
+use zepto_market::{Builder, Extras, Hole, Overlay, Source};
 
 /// The books that are checked. Orders have ids, so they do not mix.
 const KINDS: [BookKind; 2] = [BookKind::Top, BookKind::Levels];
@@ -76,14 +76,15 @@ fn key_of(table: u16, index: usize) -> u64 {
 /// What a book needs of a tick, behind the words by which it is sorted.
 fn record_of(key: u64, tick: &Tick) -> [u64; 7] {
     let Tick { event_time_ns, sequence, kind, flags, price, size, user, .. } = *tick;
-    let bytes = u16::from_le_bytes([kind, flags]).into();
+    // Without a number or a long id, the third and fourth bytes of the extras are free.
+    let bytes = Extras::of(tick).word(0) | u64::from_le_bytes([0, 0, kind, flags, 0, 0, 0, 0]);
     [key, event_time_ns, sequence, bytes, price.cast_unsigned(), size, user[1]]
 }
 
 fn tick_of([_, event_time_ns, _, bytes, price, size, word]: [u64; 7]) -> Tick {
-    let [kind, flags, ..] = bytes.to_le_bytes();
+    let [_, _, kind, flags, ..] = bytes.to_le_bytes();
     let price = price.cast_signed();
-    Tick { event_time_ns, kind, flags, price, size, user: [0, word], ..Tick::default() }
+    Tick { event_time_ns, kind, flags, price, size, user: [bytes, word], ..Tick::default() }
 }
 
 impl Quoted {

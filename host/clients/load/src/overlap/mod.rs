@@ -12,6 +12,7 @@ pub(crate) mod compare;
 pub(crate) mod extent;
 pub(crate) mod gate;
 mod mixture;
+pub(crate) mod pairing;
 pub(crate) mod record;
 mod replace;
 pub(crate) mod retention;

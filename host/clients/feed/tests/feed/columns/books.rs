@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use zepto_abi::{Kind, Tick};
 use zepto_core::limits::FEED_SAMPLE_ROWS;
-use zepto_feed::{Direction, Options, Row, Vendor};
+use zepto_feed::{Direction, Options, Row, Rules, Vendor};
 use zepto_market::word::{self, id_of, side_of};
 use zepto_market::{Book, Builder, Join, JoinOptions};
 use zepto_store::query::{KIND_NAMES, TimeRange};
@@ -12,19 +12,15 @@ use super::parquet::written;
 use super::{TIME_NS, UNIT, named, of_vendor, open, refused, rows};
 
 /// The rows as a scan gives them.
-fn ticks(input: impl AsRef<[u8]>, options: &Options) -> Vec<Tick> {
+pub(super) fn ticks(input: impl AsRef<[u8]>, options: &Options) -> Vec<Tick> {
     let rows = rows(&mut *open(input, options).expect("a feed")).expect("rows");
-    let tick = |(sequence, Row { event_time_ns, kind, flags, price, size, word, .. })| {
-        let user = [0, word];
-        Tick { sequence, event_time_ns, kind, flags, price, size, user, ..Tick::default() }
-    };
-    let mut ticks = Vec::from_iter((0..).zip(rows).map(tick));
+    let mut ticks = Vec::from_iter((0..).zip(&rows).map(|(number, row)| Row::tick(row, number)));
     ticks.sort_by_key(|tick| tick.event_time_ns);
     ticks
 }
 
 /// Each tick as its kind, mark, price and size.
-fn short(input: impl AsRef<[u8]>, options: &Options) -> Vec<String> {
+pub(super) fn short(input: impl AsRef<[u8]>, options: &Options) -> Vec<String> {
     let line = |tick: &Tick| {
         let kind = KIND_NAMES[usize::from(tick.kind)];
         let mark = word::parts(tick.user[1]).0;
@@ -94,7 +90,7 @@ fn level_that_is_received_after_a_snapshot_follows_it() {
     let text = "timestamp,local_timestamp,is_snapshot,side,price,amount\n\
                 @5,@5,true,bid,9,2\n@4,@6,false,bid,9,0\n@1,@2,false,bid,7,1\n";
     let found = short(text.replace('@', "172316160"), &named("", "A"));
-    assert_eq!(found, ["bid L 7 1", "clear L 0 0", "bid L 9 2", "bid L 9 0"]);
+    assert_eq!(found, ["bid L 7 1", "bid L 9 0", "clear L 0 0", "bid L 9 2", "bid L 9 0"]);
 }
 
 #[test]
@@ -164,7 +160,7 @@ fn depth_keeps_the_levels_of_a_wide_file() {
 #[test]
 fn quote_far_out_of_order_is_named() {
     let line = |n| format!("{},5,6\n", TIME_NS + n);
-    let text = String::from_iter((0..70_000).chain([1]).map(line));
+    let text = String::from_iter((0..140_000).chain([1]).map(line));
     let mut feed = open(format!("time,bid,ask\n{text}"), &named("", "A")).unwrap();
     rows(&mut *feed).unwrap();
     assert!(feed.notes().to_string().starts_with("1 x quote far out of order"));
@@ -174,7 +170,7 @@ fn quote_far_out_of_order_is_named() {
 fn legacy_rules_name_each_late_quote() {
     let text = "time,bid,ask\n1723161601,10,20\n1723161603,10,20\n1723161602,10,25\n";
     let options = Options { direction: Some(Direction::Forward), ..named("", "A") };
-    let mut feed = open(text, &options.with_legacy_rules()).unwrap();
+    let mut feed = open(text, &options.with_rules(Rules::Unmarked)).unwrap();
     rows(&mut *feed).unwrap();
     assert!(feed.notes().to_string().starts_with("1 x quote far out of order"));
 }

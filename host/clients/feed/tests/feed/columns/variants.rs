@@ -187,7 +187,8 @@ fn vendor_quotes_are_recognised() {
         let seen: Vec<_> =
             rows.iter().map(|row| (row.kind, row.price, row.size, row.flags)).collect();
         assert_eq!(seen[..2], expected, "{input}");
-        assert_eq!(rows[0].event_time_ns, 1_640_995_200_000_000_000, "{input}");
+        let time_ns = 1_640_995_200_000_000_000 - u64::from(input == sampled);
+        assert_eq!(rows[0].event_time_ns, time_ns, "{input}");
         assert_eq!(seen.len(), if input == massive { 3 } else { 2 }, "{input}");
         assert!(seen.iter().skip(2).all(|row| *row == (Kind::ASK, 0, 0, NO_PRICE)), "{input}");
     }
@@ -357,7 +358,10 @@ fn position_fits_input_with_same_beginning() {
     let position = first.position().unwrap();
     drop(write(&lines));
     let found = feed::Origin::furthest(&path, &Options::default(), &[position]).unwrap();
-    assert_eq!(found, [Found { position, is_inside_line: false, has_legacy_rules: false }]);
+    assert_eq!(
+        found,
+        [Found { position, is_inside_line: false, rules: zepto_feed::Rules::Current }]
+    );
     drop(write(&lines[1..]));
     assert_eq!(feed::Origin::furthest(&path, &Options::default(), &[position]).unwrap(), []);
 }

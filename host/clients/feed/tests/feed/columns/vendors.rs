@@ -21,16 +21,17 @@ fn taq_has_days_suffixes_corrections_and_the_zone_of_new_york() {
     let best = "date,time_m,time_m_nano,ex,sym_root,best_bid,best_ask,best_bidsizeshares,\
                 best_asksizeshares\n2024-08-09,09:30:00.000001,5,Q,A,1,2,3,4\n\
                 2024-08-09,09:30:01,0,P,A,1,2,3,4\n";
-    let expected =
-        ["A bid 1 3", "A ask 2 4"].map(|s| format!("2024-08-09T13:30:00.000001005Z {s}"));
+    let expected = ["00.000001005Z A bid 1 3", "00.000001005Z A ask 2 4", "01Z A bid 1 3"];
+    let expected = expected.map(|rest| format!("2024-08-09T13:30:{rest}"));
     assert_eq!(lines(best, &Options::default()), expected);
 }
 
 #[test]
-fn quotes_of_several_exchanges_are_not_one_book() {
+fn quotes_of_named_exchanges_are_not_one_book() {
     let quotes = "DATE,TIME_M,EX,BID,BIDSIZ,ASK,ASKSIZ,QU_CANCEL,SYM_ROOT\n\
                   2024-08-09,9:30:00,K,5,1,0,0,,A\n2024-08-09,9:30:01,P,7,1,8,1,B,A\n";
-    refused(quotes, &Options::default(), "--columns symbol=EX+SYM_ROOT");
+    let of_names = quotes.replace(",K,", ",EDGX,").replace(",P,", ",ARCA,");
+    refused(of_names, &Options::default(), "--columns symbol=EX+SYM_ROOT");
     let expected = ["2024-08-09T13:30:00Z K:A bid 5 1", "2024-08-09T13:30:00Z K:A ask none"];
     assert_eq!(lines(quotes, &named("symbol=EX+SYM_ROOT", "")), expected);
 }
@@ -59,6 +60,8 @@ fn metatrader_leaves_unchanged_sides_empty() {
                  1723165200,1.5,1.7,1.4,9,1723165200100,134,9.0\n\
                  1723165200,1.6,1.7,1.4,9,1723165200200,2,9.0\n\
                  1723165200,1.6,1.7,1.7,3,1723165200300,24,3.0\n";
+    let mut expected = expected.to_vec();
+    expected.insert(3, "2024-08-09T01:00:00.3Z X bid 1.6 0".into());
     assert_eq!(lines(frame, &named("", "X")), expected);
 }
 

@@ -1,0 +1,172 @@
+//! The search for the first tick that a book needs.
+
+use super::book::book_kinds;
+use super::{BookKind, Venue};
+use crate::query::{KindSet, Series, time_range};
+use crate::scan::{Selection, TimeRange};
+use crate::{Client, ClientError, Kind, Tick};
+use std::collections::BTreeMap;
+use zepto_market::{
+    Builder, Extras, Hole, SIDE_REPEATS_AFTER_NS, SnapshotCount, VENUE_LAPSES_AFTER_NS,
+    effective_ns, is_of_snapshot,
+};
+
+/// A venue whose last clear is this much older than another one's has most likely gone, and must
+/// not make every later query read from there on. If it has not, its book lacks its beginning.
+const CLEARS_APART_NS_MAX: u64 = 31 * 86_400_000_000_000;
+
+/// Finds the time from which ticks must be read to build a book. Starting too early gives the same
+/// book, so ticks that arrive during the search do no harm.
+pub(super) struct Search<'a> {
+    pub client: &'a Client,
+    pub series: &'a Series,
+}
+
+impl Search<'_> {
+    pub fn selection(&self, kinds: KindSet, times: TimeRange) -> Selection {
+        Selection { table: self.series.table, kinds, times, ..Selection::of(&*self.series.symbol) }
+    }
+
+    pub async fn last(&self, kinds: KindSet, to_ns: u64) -> Result<Option<Tick>, ClientError> {
+        if to_ns == 0 {
+            return Ok(None);
+        }
+        let mut found = self.client.last_ticks(self.selection(kinds, time_range(..to_ns))).await?;
+        Ok(found.pop().map(|(_, tick)| tick))
+    }
+
+    /// The last tick of a kind that changes its book, or an earlier one.
+    async fn last_change(&self, kind: u8, mut to_ns: u64) -> Result<Option<Tick>, ClientError> {
+        loop {
+            match self.last(KindSet::of(kind), to_ns).await? {
+                Some(tick) if Extras::of(&tick).is_restated => to_ns = tick.event_time_ns,
+                found => return Ok(found),
+            }
+        }
+    }
+
+    /// See [`Hole::is_continued`].
+    pub async fn is_continued(
+        &self,
+        hole: &Hole,
+        kinds: KindSet,
+        kind: Option<BookKind>,
+    ) -> Result<bool, ClientError> {
+        let later = self.selection(kinds, time_range(hole.last_ns + 1..));
+        let block = self.client.uncounted_scan(None, later).await?.next_block().await?;
+        let mut ticks = block.iter().flat_map(|it| it.ticks()).map(|(_, tick)| tick).peekable();
+        let Some(&first) = ticks.peek().filter(|it| it.sequence < hole.sequence) else {
+            return Ok(false);
+        };
+        let mut builder = Builder::new(kind);
+        let mut same_time = ticks.take_while(|it| it.event_time_ns == first.event_time_ns);
+        let added = same_time.try_for_each(|tick| builder.add(&tick, &mut |_| ()));
+        let book = added.and_then(|()| builder.end(u64::MAX, &mut |_| ()));
+        Ok(!is_of_snapshot(&first) && !book.is_ok_and(|it| it.has_beginning()))
+    }
+
+    /// The time of the first tick that the book at a time needs.
+    pub async fn first_ns(&self, to_ns: u64, kind: Option<BookKind>) -> Result<u64, ClientError> {
+        if kind != Some(BookKind::Top)
+            && let Some(clear) = self.last_change(Kind::CLEAR, to_ns).await?
+        {
+            return match (kind, BookKind::of(&clear)) {
+                (Some(kind), Some(said)) if kind != said => Ok(0),
+                (_, Some(said)) if self.has_venues(&[clear]) => {
+                    let cleared_ns = self.first_of_clears_ns(to_ns, said).await?;
+                    Ok(cleared_ns.min(self.first_of_venues_ns(to_ns, kind).await?))
+                }
+                (_, Some(BookKind::Orders)) => {
+                    self.first_of_clears_ns(to_ns, BookKind::Orders).await
+                }
+                _ => Ok(clear.event_time_ns),
+            };
+        }
+        let last = async |kind| self.last_change(kind, to_ns).await;
+        let may_be_top = match kind {
+            None => {
+                let other = self.last(KindSet::of(Kind::OTHER), to_ns).await?;
+                other.is_none_or(|tick| BookKind::of(&tick).is_none())
+            }
+            Some(kind) => kind == BookKind::Top,
+        };
+        let both = Vec::from_iter(last(Kind::BID).await?.into_iter().chain(last(Kind::ASK).await?));
+        let is_top = |tick: &Tick| BookKind::of(tick).or(kind) == Some(BookKind::Top);
+        let older_ns = both.iter().map(|tick| tick.event_time_ns).min();
+        let older_ns = older_ns.filter(|_| may_be_top && both.iter().all(is_top)).unwrap_or(0);
+        if self.has_venues(&both) {
+            return Ok(older_ns.min(self.first_of_venues_ns(to_ns, kind).await?));
+        }
+        Ok(older_ns)
+    }
+
+    /// Whether other venues than those of these ticks may count.
+    fn has_venues(&self, ticks: &[Tick]) -> bool {
+        self.client.venue.is_some() || ticks.iter().any(|tick| Venue::of(tick).is_some())
+    }
+
+    /// A time after which each venue that has not lapsed has a tick, and both of its best prices.
+    async fn first_of_venues_ns(
+        &self,
+        to_ns: u64,
+        kind: Option<BookKind>,
+    ) -> Result<u64, ClientError> {
+        let last = self.last(book_kinds(kind), to_ns).await?;
+        let last_ns = last.map_or(0, |tick| tick.event_time_ns);
+        Ok(last_ns.saturating_sub(VENUE_LAPSES_AFTER_NS + SIDE_REPEATS_AFTER_NS))
+    }
+
+    /// The earliest among the last clears of all venues. Snapshots of orders take effect in another
+    /// order than that of their event times, so each clear is examined.
+    async fn first_of_clears_ns(&self, to_ns: u64, kind: BookKind) -> Result<u64, ClientError> {
+        let times = time_range(..to_ns);
+        let mut last = BTreeMap::<Option<Venue>, Tick>::new();
+        let mut first_ns = u64::MAX;
+        let counts = |clear: &Tick| {
+            BookKind::of(clear) == Some(kind)
+                && !Extras::of(clear).is_restated
+                && self.client.has_venue_of(clear)
+        };
+        let clears = self.selection(KindSet::of(Kind::CLEAR), times);
+        let mut scan = self.client.uncounted_scan(None, clears).await?;
+        while let Some(block) = scan.next_block().await? {
+            for clear in block.ticks().map(|(_, clear)| clear).filter(counts) {
+                if times.contains(effective_ns(&clear)) {
+                    let last = last.entry(Venue::of(&clear)).or_insert(clear);
+                    *last = core::cmp::max_by_key(*last, clear, effective_ns);
+                } else {
+                    first_ns = first_ns.min(clear.event_time_ns);
+                }
+            }
+        }
+        let Some(newest_ns) = last.values().map(effective_ns).max() else { return Ok(0) };
+        for clear in last.into_values() {
+            if newest_ns - effective_ns(&clear) > CLEARS_APART_NS_MAX {
+                continue;
+            }
+            if !self.precedes_its_orders(clear).await? {
+                return Ok(0);
+            }
+            first_ns = first_ns.min(clear.event_time_ns);
+        }
+        Ok(first_ns)
+    }
+
+    /// Whether no order of a snapshot is older than its clear, as in Databento's files.
+    async fn precedes_its_orders(&self, clear: Tick) -> Result<bool, ClientError> {
+        if !is_of_snapshot(&clear) {
+            return Ok(true);
+        }
+        let times = time_range(clear.event_time_ns..=effective_ns(&clear));
+        let orders = self.selection(KindSet::of(Kind::OTHER), times);
+        let mut scan = self.client.uncounted_scan(None, orders).await?;
+        let mut count = SnapshotCount::new(clear);
+        while !count.is_whole()
+            && let Some(block) = scan.next_block().await?
+        {
+            block.ticks().for_each(|(_, tick)| count.add(&tick));
+            block.recycle();
+        }
+        Ok(count.is_whole())
+    }
+}

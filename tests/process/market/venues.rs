@@ -1,0 +1,113 @@
+//! Symbols that trade at several venues, and books that say what is wrong with them.
+
+use super::{Desk, csv};
+use serde_json::json;
+use std::fs;
+
+const QUOTES: &str = "exchange,bid,bid_size,ask,ask_size";
+
+/// N and P have the same bid at first. K quotes once, long before the others.
+fn desk() -> Desk {
+    let quotes = "00:00,K,48,1,55,1 30:01,N,50,5,52,7 30:02,P,50,1,53,1 30:04,P,51,2,53,1";
+    let desk = Desk::with(&csv(QUOTES, quotes));
+    let trades = "30:03,N,52,10 30:05,P,51,20 32:00,P,53,30";
+    desk.feed_text("trades.csv", &csv("exchange,price,size", trades), "--json");
+    desk
+}
+
+#[test]
+fn queries_have_the_best_of_all_venues_or_one_of_them() {
+    let desk = desk();
+    let book =
+        ["bid,1,51,2,", "bid,2,50,5,", "bid,3,48,1,", "ask,1,52,7,", "ask,2,53,1,", "ask,3,55,1,"];
+    assert_eq!(desk.rows("query book A"), book);
+    assert_eq!(desk.run("query book A --json").code(0).json()["venues"], json!(["K", "N", "P"]));
+    assert_eq!(desk.rows("query book A --venue k"), ["bid,1,48,1,", "ask,1,55,1,"]);
+    assert_eq!(desk.rows("query quotes A --from @30:02"), ["30:02,50,6,52,7", "30:04,51,2,52,7"]);
+    assert_eq!(desk.rows("query quotes A --venue P"), ["30:02,50,1,53,1", "30:04,51,2,53,1"]);
+
+    assert_eq!(desk.rows("query trades A --venue N"), ["30:03,52,10,,"]);
+    let first = |line: &str| desk.rows(line).remove(0).replace("2024-08-09T10:", "");
+    assert_eq!(first("query trades A --with-quotes"), "30:03,52,10,,,30:02,50,6,52,7");
+    assert_eq!(first("query trades A --with-quotes --venue P"), "30:05,51,20,,,30:04,51,2,53,1");
+    assert!(first("query last A --venue N").contains("trade,52,10"));
+    let bars = ["30:00,51,51,51,51,20,51,1", "31:00,51,51,51,51,0,,0", "32:00,53,53,53,53,30,53,1"];
+    assert_eq!(desk.rows("query ohlcv A --venue P --fill previous"), bars);
+    assert_eq!(desk.rows("query ohlcv A --venue P --fill previous --from @31"), bars[1..]);
+
+    let live = desk.run("watch A --book --venue N --limit 1 --json").code(0).json();
+    assert_eq!((&live["venues"], &live["state"]), (&json!(["N"]), &json!("complete")));
+}
+
+#[test]
+fn wrong_venue_is_named() {
+    let desk = desk();
+    for query in ["book", "quotes", "trades", "ohlcv", "last"] {
+        desk.run(&format!("query {query} A --venue 7")).code(0).reports(&["venue 7 has no"]);
+    }
+    desk.run("query book A --venue NYSE").code(2).reports(&["one letter, or a number"]);
+    desk.run("query vwap A --venue N").code(2).reports(&["--venue is only for"]);
+}
+
+#[test]
+fn equal_ticks_of_another_venue_are_no_overlap_and_no_mixed_book() {
+    let file = |venue| {
+        csv(
+            &format!("price,size,{QUOTES}"),
+            &format!("00:01,9,1,{venue},9,1,11,1 00:03,9,1,{venue},8,1,11,1"),
+        )
+    };
+    let desk = Desk::with(&file("N"));
+    let count = || desk.0.ticks();
+    let of_one = count();
+    fs::write(desk.path("other.csv"), file("P")).expect("a file");
+    for _ in 0..2 {
+        let fed = desk.feeding(&desk.path("other.csv"), "--overlap skip --json").code(0);
+        assert_eq!((count(), &fed.json()["mixed_books"]), (2 * of_one, &json!([])));
+    }
+    // A download without venues may have the ticks of any.
+    desk.feed(&desk.path("other.csv"), "--overlap skip --ignore exchange");
+    assert_eq!(count(), 2 * of_one);
+}
+
+#[test]
+fn book_at_a_time_is_that_of_the_rows_in_their_order() {
+    let row = |event: &str, received: &str, rest: &str| {
+        format!("00:{event},2024-08-09T10:00:{received},{rest} ")
+    };
+    let rows =
+        [row("01", "02", "9,1,11,1"), row("06", "07", "8,1,12,1"), row("03", "08", "7,1,13,1")];
+    let desk = Desk::with(&csv("received,bid,bid_size,ask,ask_size", &rows.concat()));
+    assert_eq!(desk.rows("query book A --to @00:05"), ["bid,1,9,1,", "ask,1,11,1,"]);
+    assert_eq!(desk.rows("query book A"), ["bid,1,7,1,", "ask,1,13,1,"]);
+
+    // An export and a snapshot keep what a tick says about itself.
+    fs::write(desk.path("all.csv"), desk.run("export A").code(0).stdout).expect("a file");
+    desk.feed(&desk.path("all.csv"), "--table 1");
+    desk.run(&desk.back_up()).code(0);
+    for table in [0, 1] {
+        let quotes = desk.rows(&format!("query quotes A --table {table}"));
+        assert_eq!(quotes, ["00:01,9,1,11,1", "00:06,7,1,13,1"]);
+    }
+}
+
+#[test]
+fn crossed_book_warns_in_every_answer() {
+    let rows = "00:00,true,bid,9,1 00:00,true,ask,11,1 00:02,false,bid,12,1 00:04,false,bid,12,0";
+    let desk = Desk::with(&csv("is_snapshot,side,price,size", rows));
+    desk.feed_text("trades.csv", &csv("price,size", "00:03,11,1"), "--json");
+    for query in ["book A --to @00:03", "quotes A", "trades A --with-quotes", "ohlcv A --price mid"]
+    {
+        desk.run(&format!("query {query}")).code(0).reports(&["crossed at 2024-08-09T10:00:02"]);
+    }
+    assert_eq!(desk.run("query book A --to @00:03 --json").json()["is_crossed"], true);
+    assert_eq!(desk.rows("query quotes A --from @00:05"), [""; 0]);
+}
+
+#[test]
+fn tolerance_counts_from_the_last_repeat_of_a_quote() {
+    let desk = Desk::with(&csv("bid,ask", "00:00,9,11 00:10,9,11"));
+    desk.feed_text("trades.csv", &csv("price,size", "00:05,10,1 00:11,10,1"), "--json");
+    let trades = desk.rows("query trades A --with-quotes --tolerance 2s");
+    assert_eq!(trades, ["00:05,10,1,,,,,,,", "00:11,10,1,,,2024-08-09T10:00:10,9,0,11,0"]);
+}
