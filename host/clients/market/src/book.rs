@@ -241,15 +241,19 @@ impl Book {
         self.only.is_none() || self.only == Venue::of(tick)
     }
 
-    /// What a tick does to this book.
-    #[inline(always)]
-    pub(crate) fn change(&self, tick: &Tick) -> Option<Change> {
-        self.statement(tick).filter(|_| !Extras::of(tick).is_restated)
+    /// Whether a tick changes this book.
+    #[inline(never)]
+    pub(crate) fn is_changed_by(&self, tick: &Tick) -> bool {
+        let extras = Extras::of(tick);
+        !extras.is_restated && self.statement(tick, extras.venue).is_some()
     }
 
-    /// What a tick says about this book, also if another tick restates that.
+    /// What a tick of a venue says about this book, also if another tick restates that.
     #[inline(always)]
-    fn statement(&self, tick: &Tick) -> Option<Change> {
+    pub(crate) fn statement(&self, tick: &Tick, venue: Option<Venue>) -> Option<Change> {
+        if self.only.is_some() && self.only != venue {
+            return None;
+        }
         let change = Change::of(tick)?;
         let is_taken = match (self.current.wanted, change.said) {
             (None, _) => true,
@@ -257,14 +261,14 @@ impl Book {
             (Some(wanted), Some(said)) if wanted == said => true,
             (Some(BookKind::Orders), _) | (_, Some(BookKind::Orders)) => false,
             // Best prices stand in for levels and the reverse, until the wanted ones come.
-            (wanted, _) => self.of_venue(Venue::of(tick)).is_none_or(|it| it.prices != wanted),
+            (wanted, _) => self.of_venue(venue).is_none_or(|it| it.prices != wanted),
         };
-        (is_taken && self.has_venue_of(tick)).then_some(change)
+        is_taken.then_some(change)
     }
 
     /// Whether a tick is a best price of this book.
     pub(crate) fn has_best_price_in(&self, tick: &Tick) -> bool {
-        self.statement(tick)
+        self.statement(tick, Venue::of(tick))
             .is_some_and(|it| (it.action, it.said) == (Action::Price, Some(BookKind::Top)))
     }
 
@@ -274,9 +278,9 @@ impl Book {
         &mut self,
         change: Change,
         tick: &Tick,
+        extras: Extras,
         time_ns: u64,
     ) -> Result<(), BookError> {
-        let extras = Extras::of(tick);
         if extras.venue != self.current.venue || !self.others.is_empty() {
             self.turn_to(extras.venue, time_ns);
         }

@@ -3,7 +3,7 @@
 use crate::change::{effective_ns, is_of_snapshot};
 use crate::events::OpenEvents;
 use crate::holes::{Hole, Holes};
-use crate::{Book, BookError, BookKind, Venue};
+use crate::{Book, BookError, BookKind, Extras, Venue};
 use std::collections::BTreeMap;
 use zepto_abi::Tick;
 
@@ -54,7 +54,7 @@ impl Builder {
     #[inline]
     pub fn add(&mut self, tick: &Tick, changed: &mut impl FnMut(&Book)) -> Result<(), BookError> {
         let time_ns = tick.event_time_ns;
-        if (!self.early.is_empty() || is_of_snapshot(tick)) && self.book.change(tick).is_some() {
+        if (!self.early.is_empty() || is_of_snapshot(tick)) && self.book.is_changed_by(tick) {
             self.release_before(time_ns, changed)?;
             // An event from just before a snapshot may have been received after it.
             let mut before = self.early.range(..=(time_ns.max(tick.receive_time_ns), u64::MAX));
@@ -133,7 +133,7 @@ impl Builder {
     }
 
     /// Lets a tick take effect at a time, or with the end of its event.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn apply(
         &mut self,
         time_ns: u64,
@@ -156,28 +156,33 @@ impl Builder {
     ) -> Result<(), BookError> {
         let mut due = core::mem::take(&mut self.due);
         if self.book.has_venue_of(tick) {
-            self.events.take(tick, self.book.change(tick).is_some(), &mut due);
+            self.events.take(tick, self.book.is_changed_by(tick), &mut due);
         }
         let applied = due.drain(..).try_for_each(|tick| self.change_book(time_ns, &tick, changed));
         self.due = due;
         applied
     }
 
-    #[inline(always)]
+    /// One copy serves both callers, so that the lookups in its maps are inlined into it.
+    #[inline(never)]
     fn change_book(
         &mut self,
         time_ns: u64,
         tick: &Tick,
         changed: &mut impl FnMut(&Book),
     ) -> Result<(), BookError> {
-        let Some(change) = self.book.change(tick) else { return Ok(()) };
+        let extras = Extras::of(tick);
+        let Some(change) = self.book.statement(tick, extras.venue) else { return Ok(()) };
+        if extras.is_restated {
+            return Ok(());
+        }
         if self.book.changed_ns().is_some_and(|before_ns| before_ns != time_ns) {
             changed(&self.book);
         }
         if self.holes.as_mut().is_some_and(|holes| holes.precede(time_ns, tick, change.said)) {
             self.book.lose_beginning();
         }
-        self.book.apply(change, tick, time_ns)?;
+        self.book.apply(change, tick, extras, time_ns)?;
         if self.holes.as_mut().is_some_and(|holes| holes.cut_snapshot(tick)) {
             self.book.lose_beginning();
         }

@@ -58,7 +58,7 @@ impl Follower {
             // A builder reorders the ticks around a snapshot. Only its clear makes that irrelevant.
             is_late |= self.snapshot_ns != Some(time_ns);
         }
-        let is_late = is_late && self.book().change(tick).is_some();
+        let is_late = is_late && self.book().is_changed_by(tick);
         self.builder.apply(time_ns.max(before_ns), tick, &mut |_| ())?;
         Ok(if is_late { Arrival::Late } else { Arrival::InOrder })
     }
