@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use super::values::{Keys, Values};
+use super::values::{Keys, Value, Values};
 use crate::error::{HeaderError, UnclearError, clip};
 use crate::options::{Column, Options, Role};
 use crate::table::{Header, Layout, Numbering};
@@ -154,7 +154,7 @@ impl Lists {
     pub(super) fn find_parts(
         &mut self,
         values: &mut Values,
-        levels: &[usize],
+        mut levels: &[usize],
         out: &mut Vec<Part>,
     ) -> Result<(), UnclearError> {
         let is_own =
@@ -162,18 +162,24 @@ impl Lists {
         let sides = values.sides.iter().filter(|(_, path)| is_own(path));
         let mut books = Vec::from_iter(sides.map(|(part, _)| *part));
         books.dedup();
-        if books.is_empty() && !levels.is_empty() {
-            return Err(UnclearError::NestedPrices);
-        }
+        self.check_sizes(values)?;
         for book in books.into_iter().rev() {
             let before = out.len();
-            let own = levels.iter().rev().filter(|level| values.parents[**level] == book);
-            out.extend(own.copied().map(Part::Level));
+            while let Some((level, earlier)) = levels.split_last()
+                && *level != book
+                && values.parents[*level] == book
+            {
+                out.push(Part::Level(*level));
+                levels = earlier;
+            }
             if self.is_snapshot(values, book)? {
                 out.push(Part::Clear(book));
             } else if out.len() == before {
                 out.push(Part::NoChange(book));
             }
+        }
+        if !levels.is_empty() {
+            return Err(UnclearError::NestedPrices);
         }
         self.kinds = ["bid", "ask", "clear"].map(|name| {
             values.text.push_str(name);
@@ -182,28 +188,28 @@ impl Lists {
         Ok(())
     }
 
+    /// Refuses a line that was taken for whole books, but removes a level.
+    fn check_sizes(&self, values: &Values) -> Result<(), UnclearError> {
+        let is_removal = |value: &Value| {
+            [self.bid.size, self.ask.size].contains(&value.column)
+                && values.text[value.text.clone()].parse() == Ok(0.0)
+        };
+        if self.lines == Lines::WholeBooks && values.all.iter().any(is_removal) {
+            return Err(UnclearError::RemovalInWholeBook);
+        }
+        Ok(())
+    }
+
     /// Whether the lists in a part replace the book.
     fn is_snapshot(&self, values: &Values, book: usize) -> Result<bool, UnclearError> {
-        let text = |range: &Range<usize>| &values.text[range.clone()];
-        match self.lines {
-            Lines::Changes => Ok(false),
-            Lines::WholeBooks => {
-                let is_size = |column| [self.bid.size, self.ask.size].contains(&column);
-                let mut sizes = values.all.iter().filter(|value| is_size(value.column));
-                let has_zero = sizes.any(|size| text(&size.text).parse() == Ok(0.0));
-                if has_zero { Err(UnclearError::RemovalInWholeBook) } else { Ok(true) }
-            }
-            Lines::Marked(column) => {
-                let is_around = |part| super::ancestors(&values.parents, book).any(|it| it == part);
-                let marker = values.all.iter().find(|it| it.column == column && is_around(it.part));
-                let value = marker.map_or("", |marker| text(&marker.text));
-                let is = |word: &&str| value.eq_ignore_ascii_case(word);
-                if !SNAPSHOTS.iter().chain(&CHANGES).any(is) {
-                    return Err(UnclearError::SnapshotOrChange { value: clip(value.as_bytes()) });
-                }
-                Ok(SNAPSHOTS.iter().any(is))
-            }
+        let Lines::Marked(column) = self.lines else { return Ok(self.lines == Lines::WholeBooks) };
+        let marker = values.around(book).find(|value| value.column == column);
+        let value = marker.map_or("", |marker| &values.text[marker.text.clone()]);
+        let is = |word: &&str| value.eq_ignore_ascii_case(word);
+        if !SNAPSHOTS.iter().chain(&CHANGES).any(is) {
+            return Err(UnclearError::SnapshotOrChange { value: clip(value.as_bytes()) });
         }
+        Ok(SNAPSHOTS.iter().any(is))
     }
 
     /// Completes the cells of a record.

@@ -15,7 +15,7 @@ use super::csv::BYTE_ORDER_MARK;
 use super::error::{FeedError, HeaderError, Place, UnclearError, clip};
 use super::file::{FileFeed, Step};
 use super::growth::Growth;
-use super::options::{Column, Options, Vendor};
+use super::options::{Column, Direction, Options, Vendor};
 use super::source::Source;
 use super::table::{FormatName, Header, Input, Layout, Reader, Record, Rows, Table};
 use super::{Fault, Row, Rules};
@@ -62,6 +62,8 @@ pub(super) fn start(
     (0..uses.len()).filter(|at| layout.uses(*at)).for_each(|at| uses[at] = Use::Other);
     let numbers = layout.numbers().chain(lists.iter().flat_map(Lists::numbers));
     numbers.for_each(|column| uses[column] = Use::Number);
+    // Reversed, the clear of a book would follow its levels. Their times put the lines in order.
+    let direction = if lists.is_some() { Some(Direction::Forward) } else { options.direction };
     let json = Json {
         guessed: guessed(&layout.header, &sample.keys, options),
         buffer,
@@ -79,6 +81,7 @@ pub(super) fn start(
         ignored: options.ignored.clone(),
         growth: Growth::of(&source, options),
     };
+    let options = &Options { direction, ..options.clone() };
     let rows =
         Rows::new(source.file.clone(), layout, options, Input { is_pipe, ..Input::default() });
     Ok(FileFeed::new(source, Table::new(json, rows?)))
@@ -303,7 +306,7 @@ impl Json {
         {
             return Err(UnclearError::QuoteInTwoLists);
         }
-        let is_within = |pair: &[usize]| ancestors(&values.parents, pair[1]).any(|p| p == pair[0]);
+        let is_within = |pair: &[usize]| values.ancestors(pair[1]).any(|p| p == pair[0]);
         match parts.windows(2).position(is_within) {
             // Databento has the best quote first in a list beside the trade.
             Some(0) if parts.len() == 2 || layout.vendor == Some(Vendor::Databento) => {
@@ -360,20 +363,9 @@ impl Json {
     }
 
     fn fill_cells(&mut self, part: usize) {
-        let Values { all, parents, .. } = &self.values;
         self.cells.fill(0..0);
-        for part in ancestors(parents, part) {
-            let from = all.partition_point(|value| value.part < part);
-            for value in all[from..].iter().take_while(|value| value.part == part) {
-                self.cells[value.column] = value.text.clone();
-            }
-        }
+        self.values.around(part).for_each(|value| self.cells[value.column] = value.text.clone());
     }
-}
-
-/// `part`, followed by the parts of the JSON line that enclose it, innermost first.
-fn ancestors(parents: &[usize], part: usize) -> impl Iterator<Item = usize> {
-    core::iter::successors(Some(part), |part| (*part > 0).then(|| parents[*part]))
 }
 
 impl Reader for Json {

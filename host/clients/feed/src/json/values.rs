@@ -78,6 +78,20 @@ impl Values {
         self.read_strict(line, keys).or_else(|| self.read_strict(&strict(line), keys))
     }
 
+    /// `part`, followed by the parts that enclose it, innermost first.
+    pub(super) fn ancestors(&self, part: usize) -> impl Iterator<Item = usize> {
+        core::iter::successors(Some(part), |part| (*part > 0).then(|| self.parents[*part]))
+    }
+
+    /// The values of a part and of its ancestors. `all` must be sorted by parts.
+    #[inline]
+    pub(super) fn around(&self, part: usize) -> impl Iterator<Item = &Value> {
+        self.ancestors(part).flat_map(|part| {
+            let from = self.all.partition_point(|value| value.part < part);
+            self.all[from..].iter().take_while(move |value| value.part == part)
+        })
+    }
+
     fn read_strict(&mut self, line: &str, keys: &mut Keys) -> Option<()> {
         self.text.clear();
         self.all.clear();

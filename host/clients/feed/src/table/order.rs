@@ -4,15 +4,15 @@
 //! begins with its newest row must be sent from its end. The first entries are held back until they
 //! show the direction. That also lets the feed refuse a file by its values before any row is sent.
 
+use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::io;
 
-use zepto_abi::Tick;
 use zepto_core::limits::FEED_SAMPLE_ROWS;
 use zepto_market::effective_ns;
 
 use super::spill::Spill;
-use crate::Row;
+use crate::Rules;
 use crate::books::Entry;
 use crate::file::Share;
 use crate::options::Direction;
@@ -29,6 +29,9 @@ const FALLS_PER_RISE: u32 = 4;
 struct Steps {
     /// The last time of each symbol.
     last_ns: Vec<Option<u64>>,
+    /// The same for receive times, if they count. Where they change, they show the direction,
+    /// because the exchange's times may step back in a file that runs forward.
+    received_ns: Option<Vec<u64>>,
     rises: u32,
     falls: u32,
     /// Whether the order changes any answer: there are equal times, or quotes.
@@ -38,15 +41,20 @@ struct Steps {
 
 impl Steps {
     fn count(&mut self, entry: &Entry) {
-        let Row { event_time_ns, receive_time_ns, kind, flags, word, .. } = entry.row;
-        let user = [0, word];
-        let tick = Tick { event_time_ns, receive_time_ns, kind, flags, user, ..Tick::default() };
         let symbol = entry.row.symbol as usize;
-        let time_ns = effective_ns(&tick);
+        let time_ns = effective_ns(&entry.row.tick(0));
         self.last_ns.resize(self.last_ns.len().max(symbol + 1), None);
         let last_ns = self.last_ns[symbol].replace(time_ns);
-        self.rises += u32::from(last_ns.is_some_and(|last_ns| last_ns < time_ns));
-        self.falls += u32::from(last_ns.is_some_and(|last_ns| last_ns > time_ns));
+        let of_receipts = self.received_ns.as_mut().and_then(|all| {
+            all.resize(all.len().max(symbol + 1), 0);
+            let received_ns = entry.row.receive_time_ns;
+            let before_ns = core::mem::replace(&mut all[symbol], received_ns);
+            Some(received_ns.cmp(&before_ns))
+                .filter(|it| it.is_ne() && received_ns.min(before_ns) > 0)
+        });
+        let step = of_receipts.or(last_ns.map(|last_ns| time_ns.cmp(&last_ns)));
+        self.rises += u32::from(step.is_some_and(Ordering::is_gt));
+        self.falls += u32::from(step.is_some_and(Ordering::is_lt));
         self.matters |= last_ns == Some(time_ns) || entry.sides != [None; 2];
         self.entries += 1;
     }
@@ -98,13 +106,16 @@ pub(crate) struct Order {
 }
 
 impl Order {
-    pub(super) fn new(wanted: Option<Direction>, is_pipe: bool) -> Self {
+    pub(super) fn new(wanted: Option<Direction>, is_pipe: bool, rules: Rules) -> Self {
         Self {
             state: State::Sampling,
             wanted,
             is_pipe,
             held: VecDeque::new(),
-            steps: Steps::default(),
+            steps: Steps {
+                received_ns: (rules == Rules::Current).then(Vec::new),
+                ..<_>::default()
+            },
         }
     }
 

@@ -88,11 +88,12 @@ impl Rows {
         }
         // A count of zero shows a condition with a mistyped value.
         layout.filters.iter().for_each(|filter| account.notes.add(&filter.note, 0));
+        let rules = options.rules.min(layout.oldest_rules());
         let is_last = |pair: Pair| layout.header.plain(pair.price).starts_with("last");
         let received = |time| TimeColumns { time, nanos: None, ..layout.time };
         Ok(Self {
             account,
-            order: Order::new(options.direction, input.is_pipe),
+            order: Order::new(options.direction, input.is_pipe, rules),
             options: options.clone(),
             time: Times::new(layout.time, &layout, options, input),
             received: layout
@@ -100,7 +101,7 @@ impl Rows {
                 .map(|time| Times::new(received(time), &layout, options, input)),
             numbers: Numbers::new(layout.scale, options, input.may_have_commas),
             symbols,
-            books: Books::new(&options.with_rules(options.rules.min(layout.oldest_rules()))),
+            books: Books::new(&options.with_rules(rules)),
             updates: Updates::default(),
             levels: Vec::new(),
             size_steps: SizeSteps::new(layout.event.is_some_and(is_last)),

@@ -47,6 +47,8 @@ fn whole_book_replaces_the_one_before() {
     assert_eq!(shown(&[first]), "100*1 99*2 | 101*1");
     assert_eq!(shown(&[first, second, heartbeat]), "96*1 | 97*1 98*2");
     assert_eq!(shown(&[first, empty]), " | ");
+    let later = second.replace("600000", "605000");
+    assert_eq!(shown(&[&later, first]), "96*1 | 97*1 98*2", "the newest book comes first");
 }
 
 #[test]
@@ -93,6 +95,8 @@ fn missing_update_is_a_gap_until_the_next_snapshot() {
 fn changes_are_not_taken_for_whole_books() {
     let removal = r#"{"symbol":"A","timestamp":1723161600000,"bids":[[100,0]],"asks":[[101,1]]}"#;
     assert!(error_with(removal, &Options::default()).contains("seem to be changes"));
+    let flat = r#"{"symbol":"A","timestamp":1723161600000,"bids":[[9,1]],"asks":[11,1]}"#;
+    assert!(error_with(flat, &Options::default()).contains("both in a list and beside it"));
     let unknown = r#"{"type":"l2","symbol":"A","ts":1723161600000,"bids":[[9,1]],"asks":[[11,1]]}"#;
     assert!(error_with(unknown, &Options::default()).contains("`l2` says neither snapshot"));
     assert!(book(&[unknown], &ignoring("type")).has_beginning());

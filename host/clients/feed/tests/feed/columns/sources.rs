@@ -235,8 +235,7 @@ proptest! {
     ) {
         let made = schema.make(&steps);
         let depth = schema == Schema::Pictures;
-        let options = Options { depth, direction: Some(Direction::Forward), ..Options::default() };
-        let mut ticks = ticks(&made.text, &options);
+        let mut ticks = ticks(&made.text, &Options { depth, ..Options::default() });
         for time_ns in made.books.iter().flat_map(|book| [book.0, book.0 + 1]) {
             let books = made.before(time_ns);
             let book = book_of(&ticks, None, time_ns);
@@ -289,6 +288,16 @@ fn stored_tick_keeps_the_vendors_time() {
     let marks = ticks(text, &Options::default());
     let marks = marks.iter().map(|it| (it.event_time_ns - TIME_NS, (it.user[1] >> 56) as u8));
     assert_eq!(Vec::from_iter(marks), [(3, b'C'), (5, b'A'), (5, b'c')]);
+}
+
+#[test]
+fn receive_times_show_the_direction_of_a_file() {
+    let header = "received,time,bid,ask\n";
+    let [first, second] = ["1723161605,1723161604,1,2\n", "1723161606,1723161601,3,4\n"];
+    for text in [[header, first, second].concat(), [header, second, first].concat()] {
+        let book = book_of(&ticks(text, &named("", "A")), None, u64::MAX);
+        assert_eq!(sides_of(&book), [[(3, 0)], [(4, 0)]]);
+    }
 }
 
 #[test]
