@@ -71,6 +71,41 @@ fn equal_ticks_of_another_venue_are_no_overlap_and_no_mixed_book() {
 }
 
 #[test]
+fn file_of_one_venue_replaces_no_other() {
+    let trades = |rows| csv("exchange,price,size", rows);
+    let desk = Desk::with(&trades("00:01,N,9,1 00:03,N,9,2"));
+    desk.feed_text("other.csv", &trades("00:02,P,8,1"), "--json");
+    let own = desk.path("ticks.csv");
+    desk.feeding(&own, "--overlap replace").code(1).reports(&["`A` from venue P"]);
+    assert_eq!(desk.0.ticks(), 3);
+    desk.feed(&own, &format!("{} --overlap replace", desk.path("other.csv")));
+    assert_eq!(desk.0.ticks(), 3);
+
+    // The only print of P was a bad one, which the corrected tape lacks.
+    desk.feed_text("tape.csv", &trades("00:01,N,9,1 00:03,K,9,2"), "--overlap replace");
+    assert_eq!(desk.rows("query trades A"), ["00:01,9,1,,", "00:03,9,2,,"]);
+}
+
+#[test]
+fn samples_replace_those_that_an_earlier_release_has_stored_at_their_receipt() {
+    let old = "00:01,2024-08-09T10:00:01,9,1,11,1 00:02,2024-08-09T10:00:02,8,5,12,5";
+    let desk = Desk::with(&csv("received,bid,bid_size,ask,ask_size", old));
+    let samples = "ts_recv,ts_event,rtype,publisher_id,symbol,bid_px_00,ask_px_00,bid_sz_00,ask_sz_00\n\
+         2024-08-09T10:00:01Z,,195,2,A,9.0,11.0,1,1\n2024-08-09T10:00:02Z,,195,2,A,8.0,12.0,5,5\n";
+    desk.feed_text("samples.csv", samples, "--overlap replace");
+    assert_eq!(desk.0.ticks(), 4);
+    assert_eq!(desk.rows("query book A"), ["bid,1,8,5,", "ask,1,12,5,"]);
+}
+
+#[test]
+fn late_row_hides_no_earlier_quote_of_its_time() {
+    let rows = "00:01,2024-08-09T10:00:01,8,12 00:03,2024-08-09T10:00:03,9,12 \
+                00:05,2024-08-09T10:00:05,7,12 00:01,2024-08-09T10:00:06,7,14";
+    let desk = Desk::with(&csv("received,bid,ask", rows));
+    assert_eq!(desk.rows("query book A --to @00:04"), ["bid,1,9,0,", "ask,1,12,0,"]);
+}
+
+#[test]
 fn book_at_a_time_is_that_of_the_rows_in_their_order() {
     let row = |event: &str, received: &str, rest: &str| {
         format!("00:{event},2024-08-09T10:00:{received},{rest} ")

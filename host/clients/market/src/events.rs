@@ -25,7 +25,8 @@ pub(crate) struct OpenEvents {
 
 #[inline(always)]
 fn is_by_receipt(tick: &Tick) -> bool {
-    tick.event_time_ns == tick.receive_time_ns && tick.kind == Kind::OTHER
+    let is_reset = || tick.kind == Kind::CLEAR && word::parts(tick.user[1]).0 == mark::RESET;
+    tick.event_time_ns == tick.receive_time_ns && (tick.kind == Kind::OTHER || is_reset())
 }
 
 impl OpenEvents {
@@ -43,15 +44,16 @@ impl OpenEvents {
 
     /// Takes a tick, and appends those that take effect now.
     pub fn take(&mut self, tick: &Tick, is_change: bool, due: &mut Vec<Tick>) {
-        let is_record = is_by_receipt(tick) && !is_of_snapshot(tick);
-        let is_last = is_record && tick.flags & LAST != 0;
+        let is_last = is_by_receipt(tick) && tick.flags & LAST != 0;
+        // A reader may begin at a clear, so that waits for nothing.
+        let may_wait = is_by_receipt(tick) && tick.kind == Kind::OTHER && !is_of_snapshot(tick);
         if !(is_change || is_last && word::parts(tick.user[1]).0 == mark::NO_ACTION) {
             return;
         }
         let since_ns = self.held.first().unwrap_or(tick).event_time_ns;
         let is_overdue = tick.event_time_ns.saturating_sub(since_ns) > OPEN_NS_MAX
             || self.held.len() == HELD_TICKS_MAX;
-        if is_record && !is_last && self.has_ends && !is_overdue {
+        if may_wait && !is_last && self.has_ends && !is_overdue {
             return self.held.push(*tick);
         }
         self.has_ends = is_last;

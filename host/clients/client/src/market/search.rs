@@ -35,12 +35,17 @@ impl Search<'_> {
         Ok(found.pop().map(|(_, tick)| tick))
     }
 
-    /// The last tick of a kind that changes its book, or an earlier one.
+    /// The last tick of a kind that changes its book, or an earlier one. That may be a restated
+    /// one, if none is earlier: it may hide a change of its own time.
     async fn last_change(&self, kind: u8, mut to_ns: u64) -> Result<Option<Tick>, ClientError> {
+        let mut restated = None;
         loop {
             match self.last(KindSet::of(kind), to_ns).await? {
-                Some(tick) if Extras::of(&tick).is_restated => to_ns = tick.event_time_ns,
-                found => return Ok(found),
+                Some(tick) if Extras::of(&tick).is_restated => {
+                    to_ns = tick.event_time_ns;
+                    restated = Some(tick);
+                }
+                found => return Ok(found.or(restated)),
             }
         }
     }
@@ -71,6 +76,7 @@ impl Search<'_> {
             && let Some(clear) = self.last_change(Kind::CLEAR, to_ns).await?
         {
             return match (kind, BookKind::of(&clear)) {
+                _ if Extras::of(&clear).is_restated => Ok(0),
                 (Some(kind), Some(said)) if kind != said => Ok(0),
                 (_, Some(said)) if self.has_venues(&[clear]) => {
                     let cleared_ns = self.first_of_clears_ns(to_ns, said).await?;

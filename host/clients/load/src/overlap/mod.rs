@@ -29,6 +29,7 @@ use zepto_cluster::view::View;
 use zepto_core::symbols::for_cluster;
 use zepto_core::{PartitionId, Tick};
 use zepto_feed::Flag;
+use zepto_market::Venue;
 
 /// What happens where the cluster has ticks of the same symbols, kinds and times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -136,6 +137,17 @@ pub enum OverlapError {
         depth = Flag::On("depth")
     )]
     ReplacesLevels(String),
+    /// The inputs of a replacement have venues, but not this one.
+    #[error(
+        "the replacement would also delete ticks of `{symbol}` from venue {venue}; name that \
+         venue's file too, or delete them first"
+    )]
+    ReplacesVenue {
+        /// The symbol of a stored tick.
+        symbol: String,
+        /// Its venue.
+        venue: Venue,
+    },
     /// The replacement would delete another day's ticks of this symbol. The orders of a book
     /// snapshot keep their original event times, so the time ranges of different days overlap.
     #[error(

@@ -335,6 +335,15 @@ fn orders_by_receive_time_show_only_whole_events() {
 }
 
 #[test]
+fn first_event_after_a_reset_or_a_snapshot_is_whole_too() {
+    for beginning in ["0,5,128,R,N,,0,0", "0,5,32,R,N,,0,0 0,5,160,A,A,104.0,5,2"] {
+        let text = orders(&format!("{beginning} 10,20,0,A,B,9.0,1,1 10,30,128,C,B,9.0,1,1"));
+        let ticks = ticks(text, &Options { clock: Clock::Receive, ..Options::default() });
+        assert_eq!(book_of(&ticks, None, TIME_NS + 25).bids().count(), 0, "{beginning}");
+    }
+}
+
+#[test]
 fn gap_that_the_vendor_flags_lasts_until_the_next_clear() {
     let text = orders(
         "0,0,128,R,N,,0,0 1,2,128,A,B,9.0,1,1 2,3,132,T,B,9.0,1,0 3,4,128,A,A,11.0,1,2 \

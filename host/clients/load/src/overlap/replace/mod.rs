@@ -93,6 +93,21 @@ impl Planner {
         self.books.add(tick);
     }
 
+    /// Notes the times of a tick that is not sent.
+    fn add_times(&mut self, tick: &Tick) {
+        self.books.include(tick.event_time_ns);
+        self.table(tick.table).add_times(tick);
+    }
+
+    /// A sample of a quote lies 1 ns before its receipt, where earlier releases have stored it.
+    fn add_old_sample(&mut self, tick: &Tick) {
+        if matches!(tick.kind, Kind::BID | Kind::ASK)
+            && tick.receive_time_ns.checked_sub(1) == Some(tick.event_time_ns)
+        {
+            self.add_times(&Tick { event_time_ns: tick.receive_time_ns, ..*tick });
+        }
+    }
+
     fn end_input(&mut self, input: &str, names: &[String]) {
         if let Some(times) = &self.stated {
             self.books.include(*times.start());
@@ -173,9 +188,10 @@ impl Replacement {
             read_rows(&mut *feed, &|| cluster.gauges.is_stopped(), &mut |row| {
                 let tick = tick_of(row, *table, 0, 0);
                 if let Some(kind) = row.repeated_kind() {
-                    planner.books.include(tick.event_time_ns);
-                    return planner.table(*table).add_times(&Tick { kind, ..tick });
+                    planner.add_old_sample(&Tick { kind, ..tick });
+                    return planner.add_times(&Tick { kind, ..tick });
                 }
+                planner.add_old_sample(&tick);
                 planner.add(&tick);
                 if marks_cancelled && tick.kind == Kind::OTHER {
                     planner.table(*table).add_cancelled(&Tick { kind: Kind::TRADE, ..tick });

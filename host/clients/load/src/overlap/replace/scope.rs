@@ -1,15 +1,16 @@
-//! Keeps a replacement from deleting parts of books that none of its inputs has.
+//! Keeps a replacement from deleting venues, or parts of books, that none of its inputs has.
 //!
 //! A replacement deletes by symbol, kind and event time. That would also take the levels beside a
-//! file of best prices. And the orders of a snapshot have the event times of earlier days, so the
-//! file of one day would take ticks of another one.
+//! file of best prices, and the other venues beside the file of one. And the orders of a snapshot
+//! have the event times of earlier days, so the file of one day would take ticks of another one.
 
 use super::coverage::names_of;
+use super::period::BAD_PRINTS_MAX;
 use super::stored::Stored;
 use crate::overlap::books::BookKinds;
 use crate::overlap::{OverlapError, grown};
-use std::collections::BTreeMap;
-use zepto_client::market::{BookKind, effective_ns};
+use std::collections::{BTreeMap, BTreeSet};
+use zepto_client::market::{BookKind, Venue, effective_ns};
 use zepto_client::scan::{ColumnSet, Selection, Symbols};
 use zepto_core::Tick;
 
@@ -19,12 +20,14 @@ pub(super) struct InputBooks {
     /// By table and name.
     kinds: Vec<Vec<BookKinds>>,
     times: Option<(u64, u64)>,
+    venues: BTreeSet<Venue>,
 }
 
 impl InputBooks {
     pub fn add(&mut self, tick: &Tick) {
         grown(grown(&mut self.kinds, tick.table.into()), tick.symbol as usize).add(tick);
         self.include(effective_ns(tick));
+        self.venues.extend(Venue::of(tick));
     }
 
     pub fn include(&mut self, time_ns: u64) {
@@ -41,6 +44,10 @@ pub(super) struct Scope {
     /// When the ticks of the inputs take effect: the last time of each span by its first one. No
     /// two spans overlap.
     times: BTreeMap<u64, u64>,
+    /// The venues of all symbols. Inputs without any stand for every venue.
+    venues: BTreeSet<Venue>,
+    /// Whether one input has several venues. It may then have lost one with its few bad prints.
+    has_tape: bool,
 }
 
 impl Scope {
@@ -54,6 +61,8 @@ impl Scope {
         if let Some((first_ns, last_ns)) = input.times {
             self.add_times(first_ns, last_ns);
         }
+        self.has_tape |= input.venues.len() > 1;
+        self.venues.extend(input.venues);
     }
 
     fn add_times(&mut self, mut first_ns: u64, mut last_ns: u64) {
@@ -73,21 +82,36 @@ impl Scope {
 
     /// Looks at the stored ticks that would be deleted.
     pub fn check(&self, stored: Stored<'_>, deleted: &Selection) -> Result<(), OverlapError> {
-        let is_at_risk = |name: &&String| {
+        let is_book_at_risk = |name: &str| {
             let kinds = self.kinds(deleted.table, name);
             kinds.has(BookKind::Orders) || kinds.excludes(BookKind::Levels)
         };
+        let is_at_risk = |name: &&String| !self.venues.is_empty() || is_book_at_risk(name);
         let symbols =
             Symbols::Named(names_of(deleted).iter().filter(is_at_risk).cloned().collect());
         let selection = Selection { symbols, columns: ColumnSet::ALL, ..*deleted };
-        stored.scan(&selection, &mut |name, tick| self.check_tick(name, tick)).map(drop)
+        let mut strangers = 0;
+        let mut check = |name: &str, tick: &Tick| {
+            if let Some(venue) = Venue::of(tick).filter(|venue| !self.has_venue(*venue)) {
+                strangers += 1;
+                if !self.has_tape || strangers > BAD_PRINTS_MAX {
+                    return Err(OverlapError::ReplacesVenue { symbol: name.into(), venue });
+                }
+            }
+            if is_book_at_risk(name) { self.check_book(name, tick) } else { Ok(()) }
+        };
+        stored.scan(&selection, &mut check).map(drop)
+    }
+
+    fn has_venue(&self, venue: Venue) -> bool {
+        self.venues.is_empty() || self.venues.contains(&venue)
     }
 
     fn kinds(&self, table: u16, name: &str) -> BookKinds {
         self.books.get(usize::from(table)).and_then(|it| it.get(name)).copied().unwrap_or_default()
     }
 
-    fn check_tick(&self, name: &str, stored: &Tick) -> Result<(), OverlapError> {
+    fn check_book(&self, name: &str, stored: &Tick) -> Result<(), OverlapError> {
         if BookKind::of(stored) == Some(BookKind::Levels)
             && self.kinds(stored.table, name).excludes(BookKind::Levels)
         {
