@@ -86,10 +86,10 @@ fn real_csv_file_loses_nothing() {
 }
 
 #[test]
-fn real_file_files_lose_nothing() {
+fn real_dbn_files_lose_nothing() {
     let files = [
         ("es-trades-2024-07-01.dbn.zst", 120),
-        ("es-mbp1-2024-07-01.dbn.zst", 2_297),
+        ("es-mbp1-2024-07-01.dbn.zst", 2_416),
         ("es-mbo-2024-05-08.dbn.zst", 13_796),
     ];
     for (name, ticks) in files {

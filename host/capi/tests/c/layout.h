@@ -131,11 +131,12 @@ AT(zepto_selection, timeout_ns, 88);
 AT(zepto_selection, flags, 96);
 AT(zepto_selection, columns, 100);
 
-HOLDS(sizeof(zepto_subscriber_options) == 32);
+HOLDS(sizeof(zepto_subscriber_options) == 48);
 AT(zepto_subscriber_options, struct_size, 0);
 AT(zepto_subscriber_options, flags, 4);
 AT(zepto_subscriber_options, limit, 8);
 AT(zepto_subscriber_options, position, 16);
+AT(zepto_subscriber_options, venue, 32);
 HOLDS(ZEPTO_E_GONE == -17 && ZEPTO_SELECT_COMPLETE == 2 && ZEPTO_EVENT_UNKNOWN_DELETIONS == 9);
 
 HOLDS(sizeof(zepto_event) == 56);
