@@ -417,6 +417,24 @@ fn name_is_refused_where_ticks_may_be_lost_unnoticed() {
 }
 
 #[test]
+fn fenced_producer_that_reads_no_refusals_holds_up_no_other() {
+    const ROWS: u64 = 40_000;
+    let mut site = Site::small(3).started();
+    let program = Program::new(&site);
+    let mut stalled = program.named();
+    program.commit(&mut stalled, 1_000);
+    // No batch settles without this replica. Its end refuses more ticks than a lane can list.
+    site.signal(2, Signal::STOP);
+    program.send(&mut stalled, 1_000..ROWS);
+    stalled.publish();
+    pause(SOON / 50);
+    site.end([2], Signal::KILL);
+    site.start([2]);
+    program.commit(&mut program.named(), ROWS);
+    assert_rows(&mut site, ROWS);
+}
+
+#[test]
 fn killed_example_stores_each_tick_once() {
     const ROWS: u64 = 40_000;
     let mut site = Site::small(3).started();

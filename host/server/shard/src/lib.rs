@@ -19,7 +19,8 @@
 //!   got, or continues as the owner of a partition whose replica it was.
 //! * *a peer breaks the protocol of a lane*: the lane is closed and counted; other lanes continue.
 //! * *a replica's lane or the refusals of a lane are full*: the producer's lane waits, with its
-//!   slot unconsumed. Nothing is lost, and no queue grows.
+//!   slot unconsumed. Nothing is lost, and no queue grows. Its stored ticks still become readable,
+//!   and the lane ends if the producer has left.
 //! * *the shard was paused*: it may append ticks under an old view. Replicas with a newer view
 //!   refuse them, and the shard takes no more ticks for such a partition until it has that view.
 #![forbid(unsafe_code)]

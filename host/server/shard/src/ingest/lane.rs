@@ -38,7 +38,12 @@ pub(crate) struct IngestLane<X: Transport> {
     /// The bound producers, by the index that their ticks carry in this lane.
     pub(super) bound: Vec<Option<Bound>>,
     settling: Settling,
+    /// The end of the batches that wait for no copy. They are readable, and settle once no recheck
+    /// is pending: that needs the sender to read refusals, which it may never do.
+    confirmed: u64,
     recheck: Option<Recheck>,
+    /// Whether a refusal has found the list full since the last round.
+    waits_for_sender: bool,
     /// Partitions with stored ticks that did not become readable, because their copies changed
     /// meanwhile. The producer may never send these again, so the lane has them confirmed itself.
     /// Otherwise a later writer that compares its rows would miss them, and store them twice.
@@ -107,7 +112,9 @@ impl<X: Transport> IngestLane<X> {
             denial: None,
             bound: Vec::new(),
             settling: Settling::default(),
+            confirmed: 0,
             recheck: None,
+            waits_for_sender: false,
             hidden: BTreeSet::new(),
             token: None,
             fenced: None,
@@ -196,16 +203,14 @@ impl<X: Transport> IngestLane<X> {
             return Ok(1);
         }
         let available = self.lane.poll().map_err(LaneEnd::Corrupt)?;
+        // A sender that has left reads no refusals, so its remaining slots are never taken.
+        if core::mem::take(&mut self.waits_for_sender) && self.may_end() {
+            return Err(LaneEnd::HungUp);
+        }
         if available == 0 {
-            let hung_up = self.lane.is_left();
-            // Everything that the sender published is visible now, so poll once more. Ticks that
-            // wait for replicas still have to become readable.
-            let is_drained = hung_up && self.lane.poll().map_err(LaneEnd::Corrupt)? == 0;
-            return if is_drained && self.settling.is_empty() && self.hidden.is_empty() {
-                Err(LaneEnd::HungUp)
-            } else {
-                Ok(0)
-            };
+            // Everything that a sender has published is visible once it has left, so poll again.
+            let is_drained = self.may_end() && self.lane.poll().map_err(LaneEnd::Corrupt)? == 0;
+            return if is_drained { Err(LaneEnd::HungUp) } else { Ok(0) };
         }
         // Earlier slots are refused before later ones: their sender relies on the order.
         if !self.continue_recheck(ledger) || self.next_search.is_some_and(|due| now < due) {
@@ -245,6 +250,11 @@ impl<X: Transport> IngestLane<X> {
             self.finish(at, taken(ledger) != taken_before, ledger, send_lanes);
         }
         Ok((at - first) as usize)
+    }
+
+    /// Whether the sender has left, and all its stored ticks have become readable.
+    fn may_end(&self) -> bool {
+        self.lane.is_left() && self.settling.is_empty() && self.hidden.is_empty()
     }
 
     /// Takes the slots of a run from the index `first` on, until one has to wait. Returns their
@@ -368,9 +378,6 @@ impl<X: Transport> IngestLane<X> {
         ledger: &mut Ledger,
         send_lanes: &mut SendLanes<T>,
     ) -> bool {
-        if !self.continue_recheck(ledger) {
-            return false;
-        }
         let mut has_batch = false;
         self.hidden.retain(|&partition| {
             let is_ready = match ledger.role(partition) {
@@ -406,6 +413,7 @@ impl<X: Transport> IngestLane<X> {
         let reason = if self.fenced.is_some() { Refusal::Fenced } else { reason };
         let reason = self.denial.unwrap_or(reason);
         if self.lane.refuse(at, 1, reason.code()).is_err() {
+            self.waits_for_sender = true;
             return Step::Wait;
         }
         ledger.counters_mut().refused += 1;
@@ -442,7 +450,8 @@ impl<X: Transport> IngestLane<X> {
         if !ledger.batches_wait() && self.settling.is_empty() {
             send_lanes.finish_batch(is_synced).for_each(drop);
             ledger.publish_all();
-            self.lane.settle(end);
+            self.confirmed = end;
+            self.settle_confirmed();
         } else {
             let block = ledger.journal_mut().filter(|_| has_ticks).map(|journal| {
                 if is_synced { (SYNCED, journal.want_sync()) } else { (WRITTEN, journal.last()) }
@@ -463,9 +472,21 @@ impl<X: Transport> IngestLane<X> {
         ledger: &mut Ledger,
         send_lanes: &SendLanes<T>,
     ) -> usize {
-        if !self.continue_recheck(ledger) || self.settling.is_empty() {
-            return 0;
+        self.continue_recheck(ledger);
+        let has_confirmed = !self.settling.is_empty() && self.confirm_batches(ledger, send_lanes);
+        let has_settled = self.settle_confirmed();
+        if has_settled {
+            self.lane.publish();
         }
+        (has_confirmed || has_settled).into()
+    }
+
+    /// Makes the batches readable that wait for no copy any more. Returns whether there were any.
+    fn confirm_batches<T: Transport>(
+        &mut self,
+        ledger: &mut Ledger,
+        send_lanes: &SendLanes<T>,
+    ) -> bool {
         let blocks = ledger.journal().map(|journal| (journal.written(), journal.synced()));
         let (written, synced) = blocks.unwrap_or_default();
         let acknowledged = |lane| match lane {
@@ -478,15 +499,19 @@ impl<X: Transport> IngestLane<X> {
                 ledger.raise(partition, to);
             }
         };
-        match self.settling.settled(acknowledged, raise) {
-            Some(end) => {
-                let end = end.max(self.lane.settled());
-                self.lane.settle(end);
-                self.lane.publish();
-                1
-            }
-            None => 0,
+        let Some(end) = self.settling.settled(acknowledged, raise) else { return false };
+        self.confirmed = end;
+        true
+    }
+
+    /// Returns whether slots were settled.
+    #[inline]
+    fn settle_confirmed(&mut self) -> bool {
+        let is_due = self.recheck.is_none() && self.confirmed > self.lane.settled();
+        if is_due {
+            self.lane.settle(self.confirmed);
         }
+        is_due
     }
 
     /// Refuses unsettled ticks of partitions that are no longer owned, or are uncommitted: such
@@ -520,6 +545,7 @@ impl<X: Transport> IngestLane<X> {
                 && self.lane.refuse(recheck.from, 1, reason.code()).is_err()
             {
                 self.recheck = Some(recheck);
+                self.waits_for_sender = true;
                 break;
             }
             recheck.from += 1;
