@@ -288,7 +288,7 @@ fn replace_reaches_a_last_quote_that_has_not_changed() {
     let site = Site::small(1).started();
     send(&site, &columns(&site, "bid,ask", &["10,11", "10,1100"]), &[]);
     send(&site, &columns(&site, "bid,ask", &["10,11", "10,11"]), REPLACE);
-    assert_eq!(exported(&site), "1,A,bid,10 1,A,ask,11");
+    assert_eq!(exported(&site), "1,A,bid,10 1,A,ask,11 2,A,bid,10");
 }
 
 #[test]

@@ -49,6 +49,8 @@ pub(crate) struct Drained {
     pub(crate) skipped: u64,
     /// Records that are not ticks.
     pub(crate) noted: u64,
+    /// Rows that a book needs beside those of the records.
+    pub(crate) further: u64,
     pub(crate) error: Option<String>,
 }
 
@@ -74,9 +76,18 @@ pub(crate) fn drain(feed: &mut dyn Feed) -> Drained {
         assert!(feed.next_batch(&mut rows, 1).is_err(), "an error must be final");
     }
     assert!(rows.iter().all(|row| (row.symbol as usize) < feed.names().len()));
-    let notes = feed.notes().counts().iter();
-    let noted = notes.filter(|(what, _)| what.contains("no tick")).map(|(_, count)| count).sum();
-    Drained { rows, names: feed.names().to_vec(), skipped: feed.skipped().total(), noted, error }
+    let count = |words: &str| {
+        let notes = feed.notes().counts().iter();
+        notes.filter(|(what, _)| what.contains(words)).map(|(_, count)| count).sum()
+    };
+    Drained {
+        rows,
+        names: feed.names().to_vec(),
+        skipped: feed.skipped().total(),
+        noted: count("no tick"),
+        further: count("further tick"),
+        error,
+    }
 }
 
 /// Reads any bytes as a file, or as the lines of a file.

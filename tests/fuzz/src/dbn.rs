@@ -42,7 +42,7 @@ pub fn run(input: &[u8]) {
         let records = Records::of(body);
         if !records.are_variable && !body.windows(3).any(|bytes| bytes == b"DBN") {
             let taken = lenient.rows.len() as u64 + lenient.skipped + lenient.noted;
-            assert_eq!(taken, records.count);
+            assert_eq!(taken, records.count + lenient.further);
             assert_eq!(lenient.error.is_some(), records.are_broken);
         }
     }

@@ -197,6 +197,7 @@ static void test_books_and_replays() {
   EXPECT(!client.trades_with_quotes({"B"}, {0, 1ns, {1s}}).after[0][0].has_bid);
   // The first word of a tick of the venue 7, as a feed writes it.
   trade.user[0] = 0x7e5c'0000'0000'0007;
+  trade.event_time_ns = start + 3'000'000'000;
   trade.size = 1;
   EXPECT(producer.ingest_wait(trade, 60s) == zepto::ok && producer.flush(60s));
   const zepto::market_options of_venue{0, "1s", 0, 0, "", {}, "7"};
@@ -225,7 +226,7 @@ static void test_books_and_replays() {
       count++;
     }
   }
-  EXPECT(count == 50'007 && replayed.poll().value().kind == ZEPTO_EVENT_ENDED);
+  EXPECT(count == 50'008 && replayed.poll().value().kind == ZEPTO_EVENT_ENDED);
   EXPECT(client.replay_from(all, replayed.position()).wait(60s).value().kind == ZEPTO_EVENT_ENDED);
   THROWS(ZEPTO_E_INVALID, client.replay(all, -1));
   auto slow = client.replay({{"B"}, start + 4}, 1e-6);
