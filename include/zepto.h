@@ -263,6 +263,12 @@
 // An active node is gone: it was declared dead, or has stopped or started again. Since 1.8.
 #define ZEPTO_NODE_LOST 3
 
+// Trades before and after the regular hours set prices, too. Since 1.17.
+#define ZEPTO_TRADES_EXTENDED_HOURS 1
+
+// Every trade counts for prices and for volume. Since 1.17.
+#define ZEPTO_TRADES_ALL 2
+
 // Each bid or ask is the best price of its side. Its size may be 0. Since 1.15.
 #define ZEPTO_BOOK_TOP 1
 
@@ -703,10 +709,15 @@ typedef struct zepto_query {
   uint32_t limit;
   // Must be 0.
   uint32_t reserved;
+  // Only the ticks of this venue, such as "N" or "39"; empty for all. `zepto_range` takes none.
+  // Since 1.17.
+  struct zepto_str venue;
+  // `ZEPTO_TRADES_*`. With 0, a trade counts for what its sale conditions allow. Since 1.17.
+  uint64_t trades;
 } zepto_query;
 
 // Aggregate of a set of ticks. Prices are in units of 1e-9. They are those of ticks that have a
-// size; without volume, prices and times are 0.
+// size, as far as sale conditions allow; without such ticks, prices and times are 0.
 typedef struct zepto_aggregate {
   // `sizeof` of this struct.
   uint32_t struct_size;
@@ -753,8 +764,6 @@ typedef struct zepto_market_options {
   struct zepto_str zone;
   // They begin this much after the full interval, midnight or Monday, ns.
   uint64_t offset_ns;
-  // Only the ticks of this venue, such as "N" or "39"; empty for all. Since 1.17.
-  struct zepto_str venue;
 } zepto_market_options;
 
 // A price of a book. Since 1.15.
@@ -801,9 +810,25 @@ typedef struct zepto_join_options {
   const uint64_t *after_ns;
   // Their number.
   uint64_t after_len;
-  // As in `zepto_market_options`, also for the trades. Since 1.17.
-  struct zepto_str venue;
 } zepto_join_options;
+
+// The venue and the sale conditions of a tick, and what it counts for. Since 1.17.
+typedef struct zepto_sale {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // 1 if its source has given it conditions. Those of a regular trade may be empty.
+  uint8_t has_conditions;
+  // 1 if it may be the open, the close or the last price.
+  uint8_t sets_last;
+  // 1 if it may be the high or the low.
+  uint8_t sets_high_low;
+  // 1 if it counts for volume and vwap.
+  uint8_t adds_volume;
+  // Its venue, such as "N" or "39", ended by a zero; empty if it has none.
+  char venue[8];
+  // Its conditions, such as "F I" or "14,37", ended by a zero.
+  char conditions[16];
+} zepto_sale;
 
 // Acknowledged ticks that answers may lack, although the queries succeed.
 typedef struct zepto_gaps {
@@ -1571,7 +1596,7 @@ zepto_status zepto_last_unconfirmed(const struct zepto_client *client,
                                     struct zepto_tick *out,
                                     struct zepto_error **error);
 
-// Returns the bars of a series, one for each `interval_ns` that has volume. If one page cannot
+// Returns the bars of a series, one for each `interval_ns` that has a price. If one page cannot
 // hold them all, `zepto_bars_next_ns` returns where the next page begins.
 // [any thread] [not callback-safe]
 //
@@ -1785,6 +1810,24 @@ ZEPTO_API uint32_t zepto_trades_have_beginning(const struct zepto_trades *trades
 // Requirements:
 // `trades` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API void zepto_trades_free(struct zepto_trades *trades);
+
+// Returns the venue and the sale conditions of a tick. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `tick` must be readable, `out` writable with `struct_size` set.
+ZEPTO_API zepto_status zepto_tick_sale(const struct zepto_tick *tick, struct zepto_sale *out);
+
+// Gives a trade its venue and up to four sale conditions of the US tapes, such as "@F I". Either
+// may be empty. They take its first user word, and the bits 2, 4, 16 and 64 of its flags. Set its
+// second user word before. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `trade` must be writable, `venue` and `conditions` valid texts, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_tick_set_sale(struct zepto_tick *trade,
+                                 struct zepto_str venue,
+                                 struct zepto_str conditions,
+                                 struct zepto_error **error);
 
 // Tells whether ticks of a series were lost, or are still returning from snapshots. With an empty
 // symbol, it tells this about all series. Only `table`, `symbol` and `timeout_ns` of the query
@@ -2567,7 +2610,7 @@ ZEPTO_ASSERT_(sizeof(zepto_tick) == 64, "zepto_tick");
 ZEPTO_ASSERT_(sizeof(zepto_client_options) == 72, "zepto_client_options of 1.0");
 ZEPTO_ASSERT_(sizeof(zepto_producer_options) == 16, "zepto_producer_options of 1.0");
 ZEPTO_ASSERT_(sizeof(zepto_account) == 240, "zepto_account of 1.0");
-ZEPTO_ASSERT_(sizeof(zepto_query) == 88, "zepto_query of 1.0");
+ZEPTO_ASSERT_(sizeof(zepto_query) == 112, "zepto_query of 1.17");
 ZEPTO_ASSERT_(sizeof(zepto_aggregate) == 96, "zepto_aggregate of 1.0");
 ZEPTO_ASSERT_(sizeof(zepto_member) == 80, "zepto_member of 1.0");
 ZEPTO_ASSERT_(sizeof(zepto_route) == 24, "zepto_route of 1.0");

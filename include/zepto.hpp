@@ -378,6 +378,8 @@ struct query {
   std::vector<uint8_t> kinds{};  // empty selects trades, and in range() all kinds
   uint32_t limit = 0;            // ticks or bars in a page; 0 is 65536
   nanoseconds timeout{};         // 0 is 10 seconds
+  std::string venue{};           // only the ticks of this venue, such as "N" or "39"; empty is all
+  uint32_t trades = 0;           // ZEPTO_TRADES_*; with 0, sale conditions decide what trades count
 
   zepto_query raw() const && = delete;  // the result points into this object
   zepto_query raw() const & noexcept {
@@ -390,6 +392,8 @@ struct query {
     for (const uint8_t kind : kinds) q.kinds[kind / 64] |= uint64_t{1} << (kind % 64);
     q.limit = limit;
     q.timeout_ns = detail::ns_or_default(timeout);
+    q.venue = detail::str(venue);
+    q.trades = trades;
     return q;
   }
 };
@@ -402,13 +406,12 @@ struct market_options {
   uint32_t fill = 0;     // for bars: ZEPTO_FILL_*; 0 leaves gaps
   std::string zone{};    // of the intervals; empty is UTC
   nanoseconds offset{};  // they begin this much after the full interval, midnight or Monday
-  std::string venue{};   // only the ticks of this venue, such as "N" or "39"; empty is all
 
   zepto_market_options raw() const && = delete;  // the result points into this object
   zepto_market_options raw() const & {
     if (offset.count() < 0) throw error(ZEPTO_E_INVALID, "the offset of intervals is negative");
     return {sizeof(zepto_market_options), book, price, fill, detail::str(length), detail::str(zone),
-            detail::ns(offset), detail::str(venue)};
+            detail::ns(offset)};
   }
 };
 
@@ -429,7 +432,6 @@ struct join_options {
   uint32_t book = 0;                // as in market_options
   nanoseconds tolerance{};          // a quote has no sides if its book is older; 0 is no limit
   std::vector<nanoseconds> after{};  // for markouts: further quotes at these times after a trade
-  std::string venue{};              // as in market_options, also for the trades
 };
 
 // Trades, and for the one at index i its quotes: before[i], and after[0][i] and so on.
@@ -451,6 +453,19 @@ struct with_position {
 // The id keeps its lower 48 bits.
 constexpr uint64_t word(uint8_t mark, uint8_t side = 0, uint64_t id = 0) noexcept {
   return uint64_t{mark} << 56 | uint64_t{side} << 48 | (id & ((uint64_t{1} << 48) - 1));
+}
+
+// The venue and the sale conditions of a tick, and what it counts for.
+inline zepto_sale sale_of(const tick &of) {
+  zepto_sale sale{};
+  sale.struct_size = sizeof sale;
+  detail::check(zepto_tick_sale(&of, &sale), nullptr);
+  return sale;
+}
+
+// Gives a trade its venue and its conditions on the US tapes: set_sale(trade, "N", "@F I").
+inline void set_sale(tick &trade, std::string_view venue, std::string_view conditions) {
+  detail::call(zepto_tick_set_sale, &trade, detail::str(venue), detail::str(conditions));
 }
 
 // The ticks of many symbols: of names, of a prefix, or of all.
@@ -646,7 +661,7 @@ struct subscriber_options {
   bool past = false;           // begin with the stored ticks also if from_ns is 0
   bool issue_symbols = false;  // a new name gets an id, instead of being an error
   uint32_t limit = 0;          // maximum ticks in an event; 0 is the default
-  std::string_view venue{};    // of live books, as in market_options
+  std::string_view venue{};    // of live books, as in query
 
   zepto_subscriber_options raw(std::string_view position = {}) const noexcept {
     const uint32_t flags =
@@ -1129,7 +1144,7 @@ class client {
     std::vector<uint64_t> after;
     for (const nanoseconds length : options.after) after.push_back(detail::ns(length));
     const zepto_join_options o{sizeof o, options.book, detail::ns(options.tolerance), after.data(),
-                               after.size(), detail::str(options.venue)};
+                               after.size()};
     const auto got = market<zepto_trades, zepto_trades_free>(zepto_trades_get, question, o);
     const tick *first = zepto_trades_data(got.get());
     quoted_trades made{{first, first + zepto_trades_count(got.get())}, {}, {},

@@ -18,7 +18,7 @@ const ROWS: u64 = 300_000;
 /// The empty table keeps the harness from adding its settings, so all others are the defaults.
 const SMALL: &str = "memory = \"4MiB\"\n[retention]\n";
 
-fn found(nodes: usize, config: &str, flags: &[&str]) -> Site {
+pub fn found(nodes: usize, config: &str, flags: &[&str]) -> Site {
     let mut site = Site::new(nodes);
     site.add_disks();
     for node in &mut site.nodes {

@@ -1,6 +1,7 @@
 //! Books, quotes, their bars, the last ticks and replays, as an analyst asks for them.
 
 mod live;
+mod sales;
 mod sources;
 mod vendors;
 mod venues;
@@ -411,6 +412,7 @@ fn feed_of_the_fourth_release_continues_with_its_rows() {
     let files = [
         ("bid,bid_size,ask,ask_size,exchange", "9,1,99,1,N"),
         ("price,size,exchange", "#,1,#"),
+        ("price,exchange,sale_condition,trade_volume", "#,N,I,1"),
         ("is_snapshot,side,price,size,exchange", "false,bid,#,1,N"),
         (
             "rtype,publisher_id,action,side,price,size,flags,order_id",

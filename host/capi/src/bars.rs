@@ -20,7 +20,7 @@ pub struct zepto_bars {
     pub(crate) has_beginning: bool,
 }
 
-/// Returns the bars of a series, one for each `interval_ns` that has volume. If one page cannot
+/// Returns the bars of a series, one for each `interval_ns` that has a price. If one page cannot
 /// hold them all, `zepto_bars_next_ns` returns where the next page begins.
 /// [any thread] [not callback-safe]
 ///
@@ -102,10 +102,9 @@ pub(crate) unsafe fn bars(
     let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, limit, .. }| {
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
-        let Choices { options, calendar, venue } = choose()?;
+        let Choices { options, calendar } = choose()?;
         let lacking = || Failure::invalid("bars need a `length` in the options, such as \"1m\"");
         let calendar = calendar.ok_or_else(lacking)?;
-        let client = client.at_venue(venue);
         let options = BarOptions { limit: Some(limit.into()), ..options };
         let mut pages = shared.block_on(client.bars_with(series, range, calendar, options))??;
         let bars = shared.block_on(pages.all())??;

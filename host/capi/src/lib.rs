@@ -34,6 +34,7 @@ pub mod producer_names;
 pub mod query;
 pub mod refusal;
 mod request;
+pub mod sale;
 pub mod scan;
 pub mod scanner;
 pub mod selection;

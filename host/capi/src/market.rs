@@ -56,10 +56,8 @@ pub struct zepto_market_options {
     pub zone: zepto_str,
     /// They begin this much after the full interval, midnight or Monday, ns.
     pub offset_ns: u64,
-    /// Only the ticks of this venue, such as "N" or "39"; empty for all. Since 1.17.
-    pub venue: zepto_str,
 }
-extensible!(zepto_market_options = 72, at first 56);
+extensible!(zepto_market_options = 56);
 
 /// A price of a book. Since 1.15.
 #[derive(Clone, Copy)]
@@ -147,7 +145,6 @@ pub struct zepto_quotes {
 pub(crate) struct Choices {
     pub options: BarOptions,
     pub calendar: Option<Calendar>,
-    pub venue: Option<Venue>,
 }
 
 impl Choices {
@@ -170,7 +167,12 @@ impl From<MarketError> for Failure {
 }
 
 /// The element of `all` that a C constant stands for. Constants count from 1, and 0 gives `None`.
-fn numbered<T: Copy>(field: &str, number: u32, all: &[T]) -> Result<Option<T>, Failure> {
+pub(crate) fn numbered<T: Copy>(
+    field: &str,
+    number: impl Into<u64>,
+    all: &[T],
+) -> Result<Option<T>, Failure> {
+    let number = number.into();
     let unknown =
         || Failure::new(ZEPTO_E_UNSUPPORTED, format!("{field} is {number}, which is unknown"));
     number.checked_sub(1).map(|at| all.get(at as usize).copied().ok_or_else(unknown)).transpose()
@@ -198,8 +200,7 @@ unsafe fn parse(options: *const zepto_market_options) -> Result<Choices, Failure
     // SAFETY: guaranteed by the caller.
     let calendar = || unsafe { calendar_of(given.length, given.zone, given.offset_ns) };
     let calendar = (given.length.len > 0).then(calendar).transpose()?;
-    // SAFETY: guaranteed by the caller.
-    Ok(Choices { options, calendar, venue: unsafe { venue_of(given.venue) }? })
+    Ok(Choices { options, calendar })
 }
 
 /// # Safety
@@ -252,8 +253,7 @@ pub unsafe extern "C" fn zepto_book_get(
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
-        let Choices { options: BarOptions { book, .. }, venue, .. } = unsafe { parse(options) }?;
-        let client = client.at_venue(venue);
+        let Choices { options: BarOptions { book, .. }, .. } = unsafe { parse(options) }?;
         if range.start != 0 {
             return Err(Failure::invalid("a book has all ticks before to_ns; leave from_ns 0"));
         }
@@ -331,8 +331,7 @@ pub unsafe extern "C" fn zepto_quotes_get(
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
-        let Choices { options, calendar, venue } = unsafe { parse(options) }?;
-        let client = client.at_venue(venue);
+        let Choices { options, calendar } = unsafe { parse(options) }?;
         let options =
             QuoteOptions { book: options.book, every: calendar, limit: Some(limit.into()) };
         let mut pages = shared.block_on(client.quotes(series, range, options))??;

@@ -3,13 +3,14 @@
 use crate::client::{self, Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
 use crate::handle::not_in_callback;
+use crate::market::{numbered, venue_of};
 use crate::polled;
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::zepto_str;
 use crate::tick::zepto_tick;
 use ::zepto_client::Client;
-use ::zepto_client::query::{Aggregate, KindSet, Series};
+use ::zepto_client::query::{Aggregate, KindSet, Series, TradeRule};
 use core::ops::Range;
 use core::time::Duration;
 use std::sync::Arc;
@@ -19,6 +20,11 @@ use zepto_core::limits::TABLES_MAX;
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// Default number of ticks or bars in a page.
 const LIMIT_DEFAULT: u32 = 65_536;
+
+/// Trades before and after the regular hours set prices, too. Since 1.17.
+pub const ZEPTO_TRADES_EXTENDED_HOURS: u32 = 1;
+/// Every trade counts for prices and for volume. Since 1.17.
+pub const ZEPTO_TRADES_ALL: u32 = 2;
 
 /// A query. Zero the struct and set the fields you need.
 #[derive(Clone, Copy)]
@@ -43,11 +49,16 @@ pub struct zepto_query {
     pub limit: u32,
     /// Must be 0.
     pub reserved: u32,
+    /// Only the ticks of this venue, such as "N" or "39"; empty for all. `zepto_range` takes none.
+    /// Since 1.17.
+    pub venue: zepto_str,
+    /// `ZEPTO_TRADES_*`. With 0, a trade counts for what its sale conditions allow. Since 1.17.
+    pub trades: u64,
 }
-extensible!(zepto_query = 88);
+extensible!(zepto_query = 112, at first 88);
 
 /// Aggregate of a set of ticks. Prices are in units of 1e-9. They are those of ticks that have a
-/// size; without volume, prices and times are 0.
+/// size, as far as sale conditions allow; without such ticks, prices and times are 0.
 #[derive(Clone, Copy)]
 #[repr(C)]
 pub struct zepto_aggregate {
@@ -82,7 +93,7 @@ extensible!(zepto_aggregate = 96);
 
 /// A query, checked and converted.
 pub(crate) struct ParsedQuery {
-    /// The client, with the timeout of the query.
+    /// The client, with the timeout, the venue and the rule for trades of the query.
     pub client: Client,
     pub series: Series,
     pub range: Range<u64>,
@@ -92,7 +103,7 @@ pub(crate) struct ParsedQuery {
 
 impl ParsedQuery {
     /// # Safety
-    /// `query` and its symbol must be readable.
+    /// `query` and its texts must be readable.
     unsafe fn read(client: &Client, query: *const zepto_query) -> Result<Self, Failure> {
         // SAFETY: guaranteed by the caller.
         let query = unsafe { sized::read(query) }?;
@@ -108,7 +119,11 @@ impl ParsedQuery {
         let within = timeout_of(query.timeout_ns);
         let limit = if query.limit == 0 { LIMIT_DEFAULT } else { query.limit };
         let series = Series { table, symbol, kinds };
-        Ok(Self { client: client.within(within), series, range, within, limit })
+        let trades = numbered("trades", query.trades, &[TradeRule::ExtendedHours, TradeRule::All])?;
+        // SAFETY: guaranteed by the caller.
+        let client = client.at_venue(unsafe { venue_of(query.venue) }?);
+        let client = client.with_trades(trades.unwrap_or_default()).within(within);
+        Ok(Self { client, series, range, within, limit })
     }
 }
 

@@ -7,7 +7,6 @@ use crate::market::{book_kind, write_item, zepto_quote};
 use crate::query::{ParsedQuery, with_query, zepto_query};
 use crate::sized::{self, extensible};
 use crate::status::*;
-use crate::text::zepto_str;
 use crate::tick::zepto_tick;
 use ::zepto_client::market::{JoinOptions, MarketError, TradeOptions, TradePage, Trades};
 use ::zepto_client::subscriber::Position;
@@ -28,10 +27,8 @@ pub struct zepto_join_options {
     pub after_ns: *const u64,
     /// Their number.
     pub after_len: u64,
-    /// As in `zepto_market_options`, also for the trades. Since 1.17.
-    pub venue: zepto_str,
 }
-extensible!(zepto_join_options = 48, at first 32);
+extensible!(zepto_join_options = 32);
 
 /// Trades in order, and their quotes. Free them with `zepto_trades_free`.
 pub struct zepto_trades {
@@ -97,8 +94,6 @@ pub unsafe extern "C" fn zepto_trades_get(
         let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let given = unsafe { sized::read_or_zero(options) }?;
-        // SAFETY: guaranteed by the caller.
-        let client = client.at_venue(unsafe { crate::market::venue_of(given.venue) }?);
         // SAFETY: guaranteed by the caller.
         let options = TradeOptions { quotes: Some(unsafe { parse(&given) }?), limit: None };
         let pages = shared.block_on(client.trades(series, range, options))??;

@@ -25,6 +25,7 @@ const SOURCES: &[&str] = &[
     "bars",
     "market",
     "trades",
+    "sale",
     "gaps",
     "problem",
     "selection",

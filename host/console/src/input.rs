@@ -42,7 +42,8 @@ pub struct InputArgs {
     #[arg(long, value_name = "KIND", value_parser = parse_kind)]
     pub kind: Option<u8>,
     /// What the values in the column of the kind mean, such as T=trade,B=bid,A=ask; quote stands
-    /// for a row that has only a bid and an ask
+    /// for a row that has only a bid and an ask, and cancel for one that takes back the trade with
+    /// its id
     #[arg(long, value_name = "VALUE=KIND", value_delimiter = ',', value_parser = parse_kind_name)]
     #[arg(conflicts_with = "kind")]
     pub map_kinds: Vec<KindName>,
@@ -162,7 +163,9 @@ fn parse_column(text: &str) -> Result<(Role, Column), InputFlagError> {
 
 fn parse_kind_name(text: &str) -> Result<KindName, InputFlagError> {
     let (value, kind) = text.rsplit_once('=').ok_or(InputFlagError::MalformedKindName)?;
-    let kinds = Vec::from_iter(KIND_NAMES.into_iter().chain(["quote"]).map(|name| (name, name)));
+    let kinds = Vec::from_iter(
+        KIND_NAMES.into_iter().chain(["quote", KindName::CANCEL]).map(|name| (name, name)),
+    );
     Ok(KindName { value: value.trim().to_owned(), kind: named(kind.trim(), &kinds)? })
 }
 

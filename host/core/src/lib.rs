@@ -9,6 +9,7 @@
 //! * [`slot`], [`dedupe`], [`fence`], [`settle`]: the parts of a lane.
 //! * [`version`], [`limits`], [`reserve`]: what all members must agree on.
 //! * [`partitions`], [`kinds`], [`selector`]: sets of partitions, of kinds and of ticks.
+//! * [`extras`], [`sale`], [`counting`]: venues and sale conditions, and how queries count them.
 //! * [`copying`], [`fetch`]: how far copies are, and how they ask each other for ticks.
 //! * [`journaled`], [`snapshots`], [`feeds`]: records that files and the control log share.
 //! * [`heartbeat`], [`progress`]: how a node shows that it is alive.
@@ -17,10 +18,12 @@
 
 pub mod copying;
 pub mod counters;
+pub mod counting;
 pub mod dedupe;
 pub mod defect;
 pub mod destination;
 pub mod env;
+pub mod extras;
 pub mod feeds;
 pub mod fence;
 pub mod fetch;
@@ -34,6 +37,7 @@ pub mod partitions;
 pub mod progress;
 pub mod refusals;
 pub mod reserve;
+pub mod sale;
 pub mod selector;
 pub mod settle;
 pub mod size;

@@ -205,7 +205,7 @@ mod tests {
 
     fn send(outage: &Outage, id: u32, rows: usize) {
         let rows = vec![Row { symbol: 0, ..Row::default() }; rows];
-        outage.sent(Sent { names: &["A".into()], ids: &[id], rows: &rows });
+        outage.sent(Sent { names: &["A".into()], ids: &[id], rows: &rows, is_pause: false });
     }
 
     fn acknowledge(outage: &Outage, symbol: u32, row: u64) {

@@ -202,8 +202,8 @@ impl Connection {
 
     fn summary(&self, py: Python<'_>, filter: Filter) -> PyResult<(Batch, Late)> {
         let selection = filter.selection(py, self)?;
-        let scan = self.ask(py, |client| client.uncounted_scan(None, selection.clone()))?;
-        let rows = self.ask(py, |_| scan.summaries())?;
+        let client = filter.counting(self.client()?);
+        let rows = self.ask(py, |_| client.summaries_of(selection.clone()))?;
         let times = rows.iter().flat_map(|(_, it)| [it.first_time_ns, it.last_time_ns]);
         Ok((batch(answers::summaries(&rows))?, late(LateTimes::of_events(times.flatten()))))
     }
@@ -216,8 +216,8 @@ impl Connection {
         is_confirmed: bool,
     ) -> PyResult<Option<(Batch, u64)>> {
         let series = filter.series()?;
-        let client =
-            if is_confirmed { self.client()?.clone() } else { self.client()?.unconfirmed() };
+        let client = filter.counting(self.client()?);
+        let client = if is_confirmed { client } else { client.unconfirmed() };
         let last = match py.detach(|| client.try_last(series.clone(), filter.times())) {
             Some(last) => last,
             None => self.ask(py, |_| client.last(series.clone(), filter.times()))?,
@@ -229,7 +229,8 @@ impl Connection {
 
     fn last_ticks(&self, py: Python<'_>, filter: Filter) -> PyResult<(Batch, Late)> {
         let selection = filter.selection(py, self)?;
-        let all = self.ask(py, |client| client.last_ticks(selection.clone()))?;
+        let client = filter.counting(self.client()?);
+        let all = self.ask(py, |_| client.last_ticks(selection.clone()))?;
         let (names, ticks): (BTreeMap<_, _>, Vec<_>) =
             all.into_iter().map(|(name, tick)| ((tick.symbol, name), tick)).unzip();
         let made = answers::ticks(&ticks, |id| names[&id].clone(), ColumnSet::ALL);
@@ -238,7 +239,8 @@ impl Connection {
 
     fn vwap(&self, py: Python<'_>, filter: Filter) -> PyResult<Option<i64>> {
         let series = filter.series()?;
-        self.ask(py, |client| client.vwap(series.clone(), filter.times()))
+        let client = filter.counting(self.client()?);
+        self.ask(py, |_| client.vwap(series.clone(), filter.times()))
     }
 
     fn delete(

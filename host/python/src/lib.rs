@@ -32,7 +32,7 @@ mod _native {
         stream::{forget_visits, has_visits, stream},
         subscriber::Subscriber,
         subscribing::{live_books, replay_and_follow, subscribe},
-        values::{addresses, floats, kinds, schema, sides_and_ids, time_ns},
+        values::{addresses, floats, kinds, schema, sides_and_ids, time_ns, venues_and_conditions},
         writing::Writing,
     };
     use pyo3::prelude::*;

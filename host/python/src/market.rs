@@ -12,7 +12,7 @@ use zepto_arrow::{LateTimes, answers};
 use zepto_client::Client;
 use zepto_client::market::{
     self, BarOptions, BookError, BookKind, Fill, Flaws, JoinOptions, MarketError, QuoteOptions,
-    QuotePrice, Speed, TradeOptions, Venue,
+    QuotePrice, Speed, TradeOptions,
 };
 use zepto_client::query::{Calendar, CalendarError};
 use zepto_client::scan::ColumnSet;
@@ -28,10 +28,6 @@ type Answer = (Batch, Late, Vec<String>);
 
 fn warnings(flaws: Flaws) -> Vec<String> {
     flaws.warnings(show_time)
-}
-
-pub(crate) fn venue_of(code: Option<&str>) -> PyResult<Option<Venue>> {
-    code.map(str::parse::<Venue>).transpose().map_err(invalid("venue"))
 }
 
 /// The calendar, and the name of its zone as Arrow needs it.
@@ -68,12 +64,11 @@ pub(crate) fn book_kind(name: Option<&str>) -> PyResult<Option<BookKind>> {
 fn ask<T: Send, F: Future<Output = Result<T, MarketError>> + Send>(
     py: Python<'_>,
     connection: &Connection,
-    venue: Option<&str>,
+    filter: &Filter,
     question: impl Fn(Client) -> F + Sync,
 ) -> PyResult<T> {
-    let venue = venue_of(venue)?;
     let answer = connection.ask(py, |client| {
-        let asked = question(client.at_venue(venue));
+        let asked = question(filter.counting(client));
         async move {
             match asked.await {
                 Ok(answer) => Ok(Ok(answer)),
@@ -107,13 +102,12 @@ pub(crate) fn book(
     filter: Filter,
     depth: Option<usize>,
     book: Option<&str>,
-    venue: Option<&str>,
 ) -> PyResult<(Answer, String)> {
     let series = filter.series()?;
     let kind = book_kind(book)?;
     let to_ns = filter.times().end;
     let series = &series;
-    let (book, position) = ask(py, connection, venue, |client| async move {
+    let (book, position) = ask(py, connection, &filter, |client| async move {
         client.book_with_position(series.clone(), ..to_ns, kind).await
     })?;
     let rows = batch(answers::book(&book, depth.unwrap_or(usize::MAX)))?;
@@ -127,12 +121,11 @@ pub(crate) fn quotes(
     filter: Filter,
     intervals: Option<Intervals>,
     book: Option<&str>,
-    venue: Option<&str>,
 ) -> PyResult<Answer> {
     let (every, zone) = intervals.as_ref().map(calendar).transpose()?.unzip();
     let series = filter.series()?;
     let book = book_kind(book)?;
-    let (quotes, flaws) = ask(py, connection, venue, |client| {
+    let (quotes, flaws) = ask(py, connection, &filter, |client| {
         let options = QuoteOptions { book, every: every.clone(), limit: None };
         let series = series.clone();
         let times = filter.times();
@@ -163,7 +156,7 @@ pub(crate) fn trades(
     connection: &Connection,
     filter: Filter,
     join: Option<Join>,
-    venue: Option<&str>,
+    with_conditions: bool,
 ) -> PyResult<(Answer, String)> {
     let options = |(tolerance, after, book): Join| {
         let tolerance = tolerance.as_deref().map(parse_wait).transpose();
@@ -176,7 +169,7 @@ pub(crate) fn trades(
     };
     let series = filter.series()?;
     let quotes = join.map(options).transpose()?;
-    let (page, flaws, position) = ask(py, connection, venue, |client| {
+    let (page, flaws, position) = ask(py, connection, &filter, |client| {
         let options = TradeOptions { quotes: quotes.clone(), limit: None };
         let series = series.clone();
         let times = filter.times();
@@ -186,13 +179,12 @@ pub(crate) fn trades(
         }
     })?;
     let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
-    let made = py.detach(|| answers::trades(&series.symbol, &page, &endings));
+    let made = py.detach(|| answers::trades(&series.symbol, &page, &endings, with_conditions));
     let times = LateTimes::of_events(page.trades.iter().map(|trade| trade.event_time_ns));
     Ok(((batch(made)?, late(times), warnings(flaws)), position.to_string()))
 }
 
 #[pyfunction]
-#[expect(clippy::too_many_arguments, reason = "they are those of the Python call")]
 pub(crate) fn bars(
     py: Python<'_>,
     connection: &Connection,
@@ -201,7 +193,6 @@ pub(crate) fn bars(
     fill: Option<&str>,
     price: Option<&str>,
     book: Option<&str>,
-    venue: Option<&str>,
 ) -> PyResult<Answer> {
     use QuotePrice::{Ask, Bid, Mid};
     let options = BarOptions {
@@ -212,7 +203,7 @@ pub(crate) fn bars(
     };
     let series = filter.series()?;
     let (calendar, zone) = calendar(&intervals)?;
-    let (bars, flaws) = ask(py, connection, venue, |client| {
+    let (bars, flaws) = ask(py, connection, &filter, |client| {
         let series = series.clone();
         let times = filter.times();
         let calendar = calendar.clone();
@@ -237,8 +228,8 @@ pub(crate) fn last_n(
     count: usize,
 ) -> PyResult<(Batch, Late)> {
     let series = filter.series()?;
-    let ticks =
-        connection.ask(py, |client| client.last_n(series.clone(), filter.times(), count))?;
+    let client = filter.counting(connection.client()?);
+    let ticks = connection.ask(py, |_| client.last_n(series.clone(), filter.times(), count))?;
     let made = answers::ticks(&ticks, |_| series.symbol.clone(), ColumnSet::ALL);
     Ok((batch(made)?, late(LateTimes::of_ticks(&ticks))))
 }

@@ -75,16 +75,15 @@ pub(crate) fn live_books(
     filter: Filter,
     issues_symbols: bool,
     book: Option<&str>,
-    venue: Option<&str>,
 ) -> PyResult<Subscriber> {
     let kind = book_kind(book)?;
-    let venue = crate::market::venue_of(venue)?;
     let (wanted, _) = options(py, connection, &filter, issues_symbols, false)?;
     let mut subscribers = Vec::new();
     for one in wanted {
         let begun = connection.answer(py, |client| {
             let options = one.clone();
-            async move { client.at_venue(venue).live_books(options, kind).await }
+            let client = filter.counting(client);
+            async move { client.live_books(options, kind).await }
         })?;
         subscribers.push(begun.map_err(of_client)?);
     }

@@ -8,6 +8,9 @@ use arrow_pyarrow::{FromPyArrow, PyArrowType, ToPyArrow as _};
 use core::ops::Range;
 use pyo3::prelude::*;
 use zepto_arrow::{ArrowError, LateTimes, RecordBatch};
+use zepto_client::Client;
+use zepto_client::market::Venue;
+use zepto_client::query::TradeRule;
 use zepto_client::query::{KindSet, Series};
 use zepto_client::scan::{ColumnSet, Selection, Symbols, TimeRange};
 use zepto_client::{Kind, Star};
@@ -37,6 +40,8 @@ pub(crate) struct Filter {
     pub kinds: Option<KindSet>,
     pub table: u16,
     star: Star,
+    venue: Option<Venue>,
+    trades: TradeRule,
 }
 
 // Not derived, because that would turn the error about a kind into a `TypeError`.
@@ -44,21 +49,35 @@ impl FromPyObject<'_, '_> for Filter {
     type Error = PyErr;
 
     fn extract(value: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
-        let (symbols, start_ns, end_ns, kinds, table, star): (
-            _,
-            _,
-            _,
-            Option<String>,
-            _,
-            Option<String>,
-        ) = value.extract()?;
-        let kinds = kinds.as_deref().map(parse_kinds).transpose().map_err(invalid("kinds"))?;
-        let star = star.map_or(Ok(Star::Auto), |it| it.parse()).map_err(invalid("star"))?;
-        Ok(Self { symbols, start_ns, end_ns, kinds, table, star })
+        let text = |name| value.getattr(name)?.extract::<Option<String>>();
+        let kinds = text("kinds")?.as_deref().map(parse_kinds).transpose();
+        let star = text("star")?.map_or(Ok(Star::Auto), |it| it.parse());
+        let venue = text("venue")?.as_deref().map(str::parse::<Venue>).transpose();
+        let is_set = |name| value.getattr(name)?.is_truthy();
+        let trades = match (is_set("all_trades")?, is_set("extended_hours")?) {
+            (true, _) => TradeRule::All,
+            (_, true) => TradeRule::ExtendedHours,
+            _ => TradeRule::Eligible,
+        };
+        Ok(Self {
+            symbols: value.getattr("symbols")?.extract()?,
+            start_ns: value.getattr("start_ns")?.extract()?,
+            end_ns: value.getattr("end_ns")?.extract()?,
+            kinds: kinds.map_err(invalid("kinds"))?,
+            table: value.getattr("table")?.extract()?,
+            star: star.map_err(invalid("star"))?,
+            venue: venue.map_err(invalid("venue"))?,
+            trades,
+        })
     }
 }
 
 impl Filter {
+    /// The client that counts the ticks of its venue, and trades by its rule.
+    pub(crate) fn counting(&self, client: &Client) -> Client {
+        client.at_venue(self.venue).with_trades(self.trades)
+    }
+
     pub(crate) fn times(&self) -> Range<u64> {
         self.start_ns.unwrap_or(0)..self.end_ns.unwrap_or(TimeRange::NO_END)
     }
@@ -145,6 +164,12 @@ pub(crate) fn schema(py: Python<'_>) -> PyResult<Bound<'_, PyAny>> {
 #[pyfunction]
 pub(crate) fn sides_and_ids(ticks: &Bound<'_, PyAny>) -> PyResult<Batch> {
     batch(zepto_arrow::answers::sides_and_ids(&FromPyArrow::from_pyarrow_bound(ticks)?))
+}
+
+/// The columns of venues and sale conditions for a batch of ticks.
+#[pyfunction]
+pub(crate) fn venues_and_conditions(ticks: &Bound<'_, PyAny>) -> PyResult<Batch> {
+    batch(zepto_arrow::answers::venues_and_conditions(&FromPyArrow::from_pyarrow_bound(ticks)?))
 }
 
 /// An array of decimals as the nearest floats.

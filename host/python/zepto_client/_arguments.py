@@ -25,9 +25,13 @@ Venue: TypeAlias = str | int | None
 
 SCHEMA = _native.schema()
 QUOTES = _native.no_quotes().schema
-# These are computed from the kind and the second user word.
-_DERIVED = _native.sides_and_ids(pa.RecordBatch.from_pylist([], SCHEMA)).schema
-_FIELDS = pa.unify_schemas([SCHEMA, _DERIVED])
+# Each of these computes some columns of ticks from those of _MARKS.
+_DERIVED = {
+    derive: derive(pa.RecordBatch.from_pylist([], SCHEMA)).schema
+    for derive in (_native.sides_and_ids, _native.venues_and_conditions)
+}
+_MARKS = ["kind", "flags", "user_0", "user_1"]
+_FIELDS = pa.unify_schemas([SCHEMA, *_DERIVED.values()])
 USUAL_COLUMNS = ["symbol", "time", "kind", "price", "size", "sequence"]
 TABLES = 256
 Star = Literal["name", "prefix"] | None
@@ -43,6 +47,16 @@ class Filter(NamedTuple):
     kinds: str | None = None
     table: int = 0
     star: Star = None
+    venue: str | None = None
+    all_trades: bool = False
+    extended_hours: bool = False
+
+    def counting(
+        self, venue: Venue, all_trades: bool = False, extended_hours: bool = False
+    ) -> "Filter":
+        """The same for one venue, or with another rule for sale conditions."""
+        code = None if venue is None else str(venue)
+        return self._replace(venue=code, all_trades=all_trades, extended_hours=extended_hours)
 
 
 def filter_of(
@@ -94,11 +108,6 @@ def table_of(table: int) -> int:
     return operator.index(table)
 
 
-def code_of(venue: Venue) -> str | None:
-    """The letter or number of a venue as text."""
-    return None if venue is None else str(venue)
-
-
 def columns_of(columns: Names | None) -> list[str]:
     """Checks a choice of the columns of ticks."""
     chosen = USUAL_COLUMNS if columns is None else names("columns", columns)
@@ -119,15 +128,16 @@ def schema_of(columns: list[str]) -> pa.Schema:
 
 def stored_columns(columns: list[str]) -> list[str]:
     """The columns that must be read for these."""
-    return [*columns, "kind", "user_1"] if set(columns) & set(_DERIVED.names) else columns
+    return columns if set(columns) <= set(SCHEMA.names) else [*columns, *_MARKS]
 
 
 def with_columns(ticks: pa.RecordBatch, columns: list[str]) -> pa.RecordBatch:
     """These columns of ticks that have their `stored_columns`."""
-    if set(columns) & set(_DERIVED.names):
-        derived = _native.sides_and_ids(ticks)
-        for field in derived.schema:
-            ticks = ticks.append_column(field, derived[field.name])
+    for derive, schema in _DERIVED.items():
+        if set(columns) & set(schema.names):
+            derived = derive(ticks)
+            for field in schema:
+                ticks = ticks.append_column(field, derived[field.name])
     return ticks.select(columns)
 
 

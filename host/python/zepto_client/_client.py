@@ -21,7 +21,6 @@ from ._arguments import (
     Venue,
     Zone,
     check_has_symbols,
-    code_of,
     columns_of,
     count_of,
     filter_of,
@@ -179,7 +178,8 @@ class Client:
         """The ticks that are stored now: those of a symbol together, by time and sequence.
 
         `columns` are symbol, time, kind, price, size and sequence by default. `"all"` adds
-        table_id, flags, received, user_0 and user_1. `side` and `id` come only by name.
+        table_id, flags, received, user_0 and user_1. Only by name come side, id, venue, conditions,
+        sets_last, sets_high_low and adds_volume.
 
         >>> db.ticks("ES", start="2024-07-01", kinds="trade", columns=["time", "price"]).to_pandas()
                                time    price
@@ -204,15 +204,21 @@ class Client:
         price: Literal["bid", "ask", "mid"] | None = None,
         book: Book | None = None,
         venue: Venue = None,
+        all_trades: bool = False,
+        extended_hours: bool = False,
         timezone: Zone = "UTC",
         table: int = 0,
     ) -> Rows:
         """Bars with symbol, start, open, high, low, close, volume, vwap and ticks.
 
         `interval` is a length such as `"500ms"`, `"1m"`, `"1d"` or `"1w"`. Bars follow the clocks
-        of `timezone`, and begin `offset` later. An interval without volume has no bar, unless
+        of `timezone`, and begin `offset` later. An interval without a price has no bar, unless
         `fill` gives it one with the previous price, or an empty one. With `price`, the bars are
         those of `quotes`, and have no volume.
+
+        A US trade counts for what its sale conditions allow. `extended_hours` lets those outside
+        the regular hours set prices, and `all_trades` counts each for everything. Summaries, `vwap`
+        and the last ticks take these arguments, too.
 
         >>> db.ohlcv("ES", "1m", timezone="America/Chicago").to_pandas()[["start", "close"]]
                               start    close
@@ -220,10 +226,10 @@ class Client:
         1 2024-07-01 08:31:00-05:00  5501.25
         """
         selected = filter_of(symbol, start, end, kinds, timezone, table)
+        selected = selected.counting(venue, all_trades, extended_hours)
         intervals = intervals_of(interval, offset, timezone)
         with self._session.reading(selected) as connection:
-            code = code_of(venue)
-            return of_books(*_native.bars(connection, selected, intervals, fill, price, book, code))
+            return of_books(*_native.bars(connection, selected, intervals, fill, price, book))
 
     def book(
         self,
@@ -238,7 +244,7 @@ class Client:
     ) -> StoredRows:
         """The book from all ticks before `end`: the bids and then the asks, each the best first.
 
-        It has all venues, unless `venue` names one, such as `"N"` or `39`. Quotes, trades and bars
+        It has all venues, unless `venue` names one, such as `"N"` or `39`. The other queries
         take that, too. A `GapWarning` says if the book is incomplete or crossed.
 
         >>> db.book("ES", book="top", depth=5)
@@ -246,10 +252,10 @@ class Client:
          bid      1   5500    10    None
         (1 row)
         """
-        selected = filter_of(symbol, None, end, None, timezone, table)
+        selected = filter_of(symbol, None, end, None, timezone, table).counting(venue)
         levels = None if depth is None else count_of("depth", depth)
         with self._session.reading(selected) as connection:
-            answer, position = _native.book(connection, selected, levels, book, code_of(venue))
+            answer, position = _native.book(connection, selected, levels, book)
             return StoredRows(of_books(*answer), position)
 
     def quotes(
@@ -273,12 +279,12 @@ class Client:
                                time     bid
         0 2024-07-01 13:31:00+00:00  5500.0
         """
-        selected = filter_of(symbol, start, end, None, timezone, table)
+        selected = filter_of(symbol, start, end, None, timezone, table).counting(venue)
         if interval is None and offset is not None:
             raise InputError("offset needs an interval", argument="offset")
         intervals = None if interval is None else intervals_of(interval, offset, timezone)
         with self._session.reading(selected) as connection:
-            return of_books(*_native.quotes(connection, selected, intervals, book, code_of(venue)))
+            return of_books(*_native.quotes(connection, selected, intervals, book))
 
     def trades(
         self,
@@ -287,6 +293,7 @@ class Client:
         end: Time = None,
         *,
         with_quotes: bool = False,
+        with_conditions: bool = False,
         tolerance: "Length | None" = None,
         after: "Length | Sequence[Length]" = (),
         book: Book | None = None,
@@ -299,13 +306,14 @@ class Client:
         `with_quotes` adds the best bid and ask from before each trade: quote_time, bid, bid_size,
         ask and ask_size. They are null if the last tick of the book is older than `tolerance`.
         `after=["1s", "5s"]` adds the quotes at these later times, as bid_1s and so on.
+        `with_conditions` adds venue, conditions, sets_last, sets_high_low and adds_volume.
 
         >>> db.trades("ES", with_quotes=True, book="top").to_pandas()[["price", "bid"]]
              price     bid
         0  5500.25  5500.0
         1  5501.25  5500.0
         """
-        selected = filter_of(symbol, start, end, None, timezone, table)
+        selected = filter_of(symbol, start, end, None, timezone, table).counting(venue)
         later = after if isinstance(after, Sequence) and not isinstance(after, str) else [after]
         if not with_quotes and (tolerance is not None or later or book):
             raise InputError(
@@ -314,7 +322,7 @@ class Client:
         longest = None if tolerance is None else length_text(tolerance)
         join = (longest, list(map(length_text, later)), book) if with_quotes else None
         with self._session.reading(selected) as connection:
-            answer, position = _native.trades(connection, selected, join, code_of(venue))
+            answer, position = _native.trades(connection, selected, join, with_conditions)
             return StoredRows(of_books(*answer), position)
 
     def vwap(
@@ -324,6 +332,9 @@ class Client:
         end: Time = None,
         *,
         kinds: Kinds = "trade",
+        venue: Venue = None,
+        all_trades: bool = False,
+        extended_hours: bool = False,
         timezone: Zone = "UTC",
         table: int = 0,
     ) -> Decimal | None:
@@ -333,6 +344,7 @@ class Client:
         Decimal('5500.500000000')
         """
         selected = filter_of(symbol, start, end, kinds, timezone, table)
+        selected = selected.counting(venue, all_trades, extended_hours)
         with self._session.reading(selected) as connection:
             units = connection.vwap(selected)
         return None if units is None else Decimal(f"{units}e-9")
@@ -344,6 +356,9 @@ class Client:
         end: Time = None,
         *,
         kinds: Kinds = "trade",
+        venue: Venue = None,
+        all_trades: bool = False,
+        extended_hours: bool = False,
         timezone: Zone = "UTC",
         table: int = 0,
         confirmed: bool = True,
@@ -357,6 +372,7 @@ class Client:
         Decimal('5500.250000000')
         """
         selected = filter_of(symbol, start, end, kinds, timezone, table)
+        selected = selected.counting(venue, all_trades, extended_hours)
         with self._session.reading(selected) as connection:
             found = connection.last(selected, confirmed)
         if found is None:
@@ -373,6 +389,9 @@ class Client:
         *,
         kinds: Kinds = "trade",
         columns: Names | None = None,
+        venue: Venue = None,
+        all_trades: bool = False,
+        extended_hours: bool = False,
         timezone: Zone = "UTC",
         table: int = 0,
     ) -> Rows:
@@ -382,6 +401,7 @@ class Client:
         [5500.25, 5501.25]
         """
         selected = filter_of(symbol, start, end, kinds, timezone, table)
+        selected = selected.counting(venue, all_trades, extended_hours)
         chosen = columns_of(columns)
         with self._session.reading(selected) as connection:
             ticks, late = _native.last_n(connection, selected, count_of("count", count))
@@ -396,6 +416,9 @@ class Client:
         *,
         kinds: Kinds = "trade",
         columns: Names | None = None,
+        venue: Venue = None,
+        all_trades: bool = False,
+        extended_hours: bool = False,
         timezone: Zone = "UTC",
         table: int = 0,
         star: Star = None,
@@ -409,6 +432,7 @@ class Client:
         (2 rows)
         """
         selected = filter_of(symbols, start, end, kinds, timezone, table, star)
+        selected = selected.counting(venue, all_trades, extended_hours)
         with self._session.reading(selected) as connection:
             ticks, late = connection.last_ticks(selected)
         chosen = columns_of(columns)
@@ -421,6 +445,9 @@ class Client:
         start: Time = None,
         end: Time = None,
         *,
+        venue: Venue = None,
+        all_trades: bool = False,
+        extended_hours: bool = False,
         timezone: Zone = "UTC",
         table: int = 0,
         star: Star = None,
@@ -433,6 +460,7 @@ class Client:
         1     NQ      1       1  19900.50
         """
         selected = filter_of(symbols, start, end, None, timezone, table, star)
+        selected = selected.counting(venue, all_trades, extended_hours)
         with self._session.reading(selected) as connection:
             rows, late = connection.summary(selected)
         warn_of_late(late)
@@ -530,11 +558,11 @@ class Client:
         ...     books.book("ES").to_pandas()["price"].tolist()
         [5500.0]
         """
-        selected = filter_of(symbols, None, None, kinds, "UTC", table, star)
+        selected = filter_of(symbols, None, None, kinds, "UTC", table, star).counting(venue)
         chosen = columns_of(columns)
         check_has_symbols(selected)
         with self._session.reading(selected) as connection:
-            subscriber = _native.live_books(connection, selected, create, book, code_of(venue))
+            subscriber = _native.live_books(connection, selected, create, book)
         books = LiveBooks(connection, subscriber, chosen)
         self._subscriptions.add(books)
         return books

@@ -5,7 +5,7 @@
 use core::fmt::Debug;
 
 use zepto_client::message::{
-    Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, DeployRequest, JoinRequest,
+    Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, DeployRequest, Figure, JoinRequest,
     JournalState, JournalStatus, LaneOffer, LanePurpose, LaneRequest, Missing, ModulePart,
     Operation, PartialResult, PartitionCut, Query, QueryKind, ReadAnswer, ReadRequest, Request,
     Response, SecondCluster, SeriesQuery, SubQuery, SubscribeRequest, decode, encode, partition_of,
@@ -13,6 +13,8 @@ use zepto_client::message::{
 use zepto_cluster::topology::Topology;
 use zepto_cluster::topology::deploys::Module;
 use zepto_cluster::view::View;
+use zepto_core::counting::{Counting, TradeRule};
+use zepto_core::extras::Venue;
 use zepto_core::partitions::Partitions;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_store::query::{Aggregate, Edge, KindSet, Position, Summary, TimeRange};
@@ -61,6 +63,11 @@ fn series_queries() -> Vec<SeriesQuery> {
         SeriesQuery::Last(KindSet::ALL),
         SeriesQuery::UnconfirmedLast(KindSet::ALL),
         SeriesQuery::Bars { interval_ns: 60, kinds, limit: 10 },
+        SeriesQuery::Counted {
+            figure: Figure::Bars { interval_ns: 60, limit: 10 },
+            kinds,
+            counting: Counting { venue: Venue::numbered(7), trades: TradeRule::All },
+        },
         SeriesQuery::Range { after: Some(Position { time_ns: 5, sequence: 6 }), limit: 100 },
         SeriesQuery::Since { life: Some(Epoch(3)), from: u64::MAX, limit: 1 },
     ]

@@ -7,24 +7,24 @@ use std::fs::File;
 use std::path::Path;
 use zepto_tests::harness::data::real_file;
 
-fn desk_with(file: &Path, flags: &str) -> Desk {
+pub(super) fn desk_with(file: &Path, flags: &str) -> Desk {
     let desk = Desk::with(&csv("price,size", "00:00,1,1"));
     desk.feed(&file.display().to_string(), flags);
     desk
 }
 
-fn text_of(file: &Path) -> String {
+pub(super) fn text_of(file: &Path) -> String {
     String::from_utf8(zstd::decode_all(File::open(file).expect("a file")).expect("zstd"))
         .expect("text")
 }
 
 /// A decimal in units of 1e-9; 0 if it is empty.
-fn units(text: &str) -> i64 {
+pub(super) fn units(text: &str) -> i64 {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     format!("{whole}{fraction:0<9}").parse().expect("a decimal")
 }
 
-fn fields(line: &str) -> Vec<&str> {
+pub(super) fn fields(line: &str) -> Vec<&str> {
     line.split(',').collect()
 }
 

@@ -46,7 +46,7 @@ fn wrong_venue_is_named() {
         desk.run(&format!("query {query} A --venue 7")).code(0).reports(&["venue 7 has no"]);
     }
     desk.run("query book A --venue NYSE").code(2).reports(&["one letter, or a number"]);
-    desk.run("query vwap A --venue N").code(2).reports(&["--venue is only for"]);
+    desk.run("query range A --venue N").code(2).reports(&["range has all venues"]);
 }
 
 #[test]

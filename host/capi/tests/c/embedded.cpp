@@ -195,16 +195,28 @@ static void test_books_and_replays() {
   EXPECT(!joined.before[1].has_ask && joined.before[2].ask == 103 && !joined.has_beginning);
   EXPECT(joined.after.at(0).at(0).ask == 103 && joined.after.at(1).at(2).bid == 101);
   EXPECT(!client.trades_with_quotes({"B"}, {0, 1ns, {1s}}).after[0][0].has_bid);
-  // The first word of a tick of the venue 7, as a feed writes it.
-  trade.user[0] = 0x7e5c'0000'0000'0007;
   trade.event_time_ns = start + 3'000'000'000;
   trade.size = 1;
-  EXPECT(producer.ingest_wait(trade, 60s) == zepto::ok && producer.flush(60s));
-  const zepto::market_options of_venue{0, "1s", 0, 0, "", {}, "7"};
-  EXPECT(client.trades_with_quotes({"B"}, {0, {}, {}, "7"}).trades.size() == 1);
-  EXPECT(client.book({"B"}, of_venue).bids.empty() && client.quotes({"B"}, of_venue).empty());
-  EXPECT(client.bars_with({"B"}, of_venue).at(0).count == 1);
-  THROWS(ZEPTO_E_INVALID, client.trades_with_quotes({"B"}, {0, {}, {}, "NYSE"}));
+  for (const char *conditions : {"@", "@ T", "@F I"}) {
+    zepto::set_sale(trade, "7", conditions);
+    trade.price += 1;
+    EXPECT(producer.ingest_wait(trade, 60s) == zepto::ok && producer.flush(60s));
+  }
+  THROWS(ZEPTO_E_INVALID, zepto::set_sale(trade, "7", "@FTIX"));
+  zepto::query of_venue{"B"};
+  of_venue.venue = "7";
+  const zepto_sale odd_lot = zepto::sale_of(client.trades_with_quotes(of_venue).trades.at(2));
+  EXPECT(std::string(odd_lot.conditions) + odd_lot.venue == "@F I7");
+  EXPECT(odd_lot.has_conditions && odd_lot.adds_volume && !odd_lot.sets_last);
+  EXPECT(client.book(of_venue).bids.empty() && client.quotes(of_venue).empty());
+  for (const uint32_t rule : {0, ZEPTO_TRADES_EXTENDED_HOURS, ZEPTO_TRADES_ALL}) {
+    of_venue.trades = rule;
+    const zepto_aggregate bar = client.bars_with(of_venue, {0, "1s"}).at(0);
+    EXPECT(bar.size_low == 3 && bar.close == trade.price - 2 + rule);
+    EXPECT(client.aggregate(of_venue).high == bar.close);
+  }
+  of_venue.venue = "NYSE";
+  THROWS(ZEPTO_E_INVALID, client.trades_with_quotes(of_venue));
   zepto::query one{"B"};
   one.limit = 1;
   EXPECT(client.trades_with_quotes(one).trades.size() == 2);

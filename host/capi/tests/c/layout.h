@@ -74,7 +74,7 @@ AT(zepto_route, epoch, 8);
 AT(zepto_route, node, 16);
 AT(zepto_route, online, 20);
 
-HOLDS(sizeof(zepto_query) == 88);
+HOLDS(sizeof(zepto_query) == 112);
 AT(zepto_query, struct_size, 0);
 AT(zepto_query, table, 4);
 AT(zepto_query, symbol, 8);
@@ -84,6 +84,8 @@ AT(zepto_query, kinds, 40);
 AT(zepto_query, timeout_ns, 72);
 AT(zepto_query, limit, 80);
 AT(zepto_query, reserved, 84);
+AT(zepto_query, venue, 88);
+AT(zepto_query, trades, 104);
 
 HOLDS(sizeof(zepto_aggregate) == 96);
 AT(zepto_aggregate, struct_size, 0);

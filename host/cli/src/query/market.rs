@@ -7,7 +7,7 @@ use zepto_client::market::{
     BarOptions, Book, BookError, BookKind, Fill, Flaws, Level, MarketError, QuoteOptions,
     QuotePrice, Venue,
 };
-use zepto_client::query::{KindSet, Series};
+use zepto_client::query::{KindSet, Series, TradeRule};
 use zepto_console::argument::show_time_in;
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -16,6 +16,8 @@ use zepto_store::query::TimeRange;
 
 use super::show::{MissingNodes, Pages, number, price, size};
 use super::{LIMIT_DEFAULT, QueryArgs, QueryName, csv};
+
+const RULES: &str = "--extended-hours or --all-trades counts more trades";
 
 /// The flags of these queries, and of bars that need more than an owner gives.
 #[derive(Args, Clone, Copy, Debug)]
@@ -26,6 +28,12 @@ pub struct MarketArgs {
     /// Only this venue, by its letter or number in the file [default: all, with their best prices]
     #[arg(long, value_name = "CODE")]
     pub venue: Option<Venue>,
+    /// Count every trade for prices and volume, whatever its sale conditions say
+    #[arg(long)]
+    pub all_trades: bool,
+    /// Let US trades from before and after the regular hours set prices, too
+    #[arg(long, conflicts_with = "all_trades")]
+    pub extended_hours: bool,
     /// Maximum number of levels on each side of a book [default: all]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub depth: Option<u32>,
@@ -86,6 +94,14 @@ impl MarketArgs {
         self.book.map(Into::into)
     }
 
+    pub(super) fn trades(&self) -> TradeRule {
+        match (self.all_trades, self.extended_hours) {
+            (true, _) => TradeRule::All,
+            (_, true) => TradeRule::ExtendedHours,
+            _ => TradeRule::Eligible,
+        }
+    }
+
     pub(super) fn bars(&self, limit: u64) -> BarOptions {
         let fill = self.fill.map(|name| match name {
             FillName::Previous => Fill::Previous,
@@ -102,20 +118,26 @@ impl MarketArgs {
 
 /// Refuses flags that the query would ignore.
 pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
-    let MarketArgs { book, venue, depth, price, fill, count } = args.market;
+    let MarketArgs { book, venue, depth, price, fill, count, .. } = args.market;
     let is = |query| args.query == query;
     let has_book = is(QueryName::Book) || is(QueryName::Quotes) || price.is_some();
     let has_book = has_book || args.join.with_quotes;
-    let is_of_trades = is(QueryName::Trades) || is(QueryName::Ohlcv) || is(QueryName::Last);
+    let has_figures = [QueryName::Summary, QueryName::Vwap, QueryName::Ohlcv, QueryName::Last];
+    let has_figures = has_figures.contains(&args.query) && price.is_none();
     let refusals = [
         (price.is_some() && !is(QueryName::Ohlcv), "--price is only for ohlcv"),
         (fill.is_some() && !is(QueryName::Ohlcv), "--fill is only for ohlcv"),
         (depth.is_some() && !is(QueryName::Book), "--depth is only for book"),
         (count.is_some() && !is(QueryName::Last), "--count is only for last"),
         (book.is_some() && !has_book, "--book is only for book, quotes, --price and --with-quotes"),
+        (venue.is_some() && is(QueryName::Range), "range has all venues; use trades or quotes"),
         (
-            venue.is_some() && !(has_book || is_of_trades),
-            "--venue is only for book, quotes, trades, ohlcv and last",
+            venue.is_some() && is(QueryName::Count) && args.symbol.is_none(),
+            "a count of one venue needs a SYMBOL; summary has those of all symbols",
+        ),
+        (
+            args.market.trades() != TradeRule::Eligible && !has_figures,
+            "--all-trades and --extended-hours are only for summary, vwap, last and bars of trades",
         ),
         (args.kinds.is_some() && has_book, "books, quotes and their bars take no --kinds"),
         (
@@ -128,11 +150,7 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
         ),
         (
             args.partial
-                && (has_book
-                    || is(QueryName::Trades)
-                    || fill.is_some()
-                    || count.is_some()
-                    || venue.is_some()),
+                && (has_book || is(QueryName::Trades) || fill.is_some() || count.is_some()),
             "this query needs the owner of its symbol; leave --partial out",
         ),
     ];
@@ -165,28 +183,45 @@ pub(super) fn note_venue(args: &QueryArgs) -> bool {
     true
 }
 
-/// Says why an answer is empty, if that is because its ticks have size 0.
-pub(super) async fn note_sizes(
+/// Says why an answer has no price, if that is because of sizes, sale conditions or `--venue`.
+pub(super) async fn note_unpriced(
     args: &QueryArgs,
     client: &Client,
     series: Series,
 ) -> Result<(), Failure> {
-    if note_venue(args) {
-        return Ok(());
-    }
     let TimeRange { from_ns, to_ns } = args.times()?;
     let is_of_quotes = series.kinds.is_some_and(|kinds| kinds != KindSet::TRADES);
-    let (all, _) = args.result(client.aggregate(series, from_ns..to_ns).await)?;
-    if let Some(all) = all.filter(|all| all.count > 0 && all.size == 0) {
+    let client = client.with_trades(TradeRule::Eligible);
+    let (Some(all), _) = args.result(client.aggregate(series, from_ns..to_ns).await)? else {
+        return Ok(());
+    };
+    let ticks = format::counted(all.count, "tick");
+    if all.count == 0 {
+        note_venue(args);
+    } else if all.size == 0 {
         let hint = if is_of_quotes {
             "for bars of quotes, write --price bid, ask or mid instead of --kinds"
         } else {
             "`query range` shows such ticks"
         };
-        let ticks = format::counted(all.count, "tick");
         eprintln!("zepto-host: no price counts, because of {ticks} of size 0; {hint}");
+    } else if all.last.is_none() {
+        eprintln!(
+            "zepto-host: no price counts, because of the sale conditions of {ticks}; {RULES}"
+        );
     }
     Ok(())
+}
+
+/// Says that some volume is in no bar.
+pub(super) fn note_missing_bars(intervals: u64) {
+    if intervals > 0 {
+        eprintln!(
+            "zepto-host: no bar for {} in which sale conditions let no trade set a price; --fill \
+             shows the volume, and {RULES}",
+            format::counted(intervals, "interval")
+        );
+    }
 }
 
 pub(super) async fn last(
@@ -199,7 +234,7 @@ pub(super) async fn last(
     let ticks = client.last_n(series.clone(), from_ns..to_ns, count as usize).await;
     let ticks = ticks.map_err(|error| args.failure(&error))?;
     if ticks.is_empty() {
-        note_sizes(args, client, series.clone()).await?;
+        note_unpriced(args, client, series.clone()).await?;
     }
     let mut show = Pages::of_ticks(args, &series.symbol);
     ticks.chunks(LIMIT_DEFAULT as usize).try_for_each(|page| show.ticks(page))?;

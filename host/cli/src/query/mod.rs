@@ -41,14 +41,15 @@ Examples:
   zepto-host query book spot:BTCUSDT --book levels --to 2024-08-08T23:55 --depth 10
   zepto-host query quotes EURUSD --interval 1s --csv
   zepto-host query quotes IBM --venue N
+  zepto-host query ohlcv IBM --extended-hours
   zepto-host query ohlcv EURUSD --price mid --fill previous
   zepto-host query trades ESU4 --with-quotes --tolerance 1s --after 1s,5s --csv
 
 Times are RFC 3339, such as 2024-08-08T23:55:00Z, 2024-08-08T23:55 or 2024-08-08, or nanoseconds
 since 1970; seconds, milliseconds and microseconds since 1970 are refused. A range includes --from
 but not --to. vwap, ohlcv and last use only trades unless --kinds is given. Ticks of size 0 count,
-but have no price. Prices and sizes in JSON are integers in units of 1e-9. An answer about several
-symbols is not a snapshot of one moment.")]
+but have no price, and US trades count for what their sale conditions allow. Prices and sizes in
+JSON are integers in units of 1e-9. An answer about several symbols is not a snapshot of one moment.")]
 #[command(mut_args = with_help(
     "timezone",
     "Time zone of times that are written without one, of bars, and of times in text output, such \
@@ -177,6 +178,7 @@ fn usage(text: &str) -> Failure {
 pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     check(&args)?;
     let client = args.cluster.client()?.within(args.timeout).at_venue(args.market.venue);
+    let client = client.with_trades(args.market.trades());
     let client = if args.partial { client.partial() } else { client };
     let table = args.selection.table();
     let kinds = args.kinds;
@@ -276,14 +278,9 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
         QueryName::Last => match args.market.count {
             Some(count) => market::last(args, client, series, count).await,
             None => {
-                let last = if args.market.venue.is_some() {
-                    client.last_n(series.clone(), range, 1).await.map(|mut all| all.pop())
-                } else {
-                    client.last(series.clone(), range).await
-                };
-                let (last, missing) = args.result(last)?;
+                let (last, missing) = args.result(client.last(series.clone(), range).await)?;
                 if last == Some(None) {
-                    market::note_sizes(args, client, series).await?;
+                    market::note_unpriced(args, client, series).await?;
                 }
                 show::last(args, symbol, last.flatten(), &missing)
             }
@@ -321,12 +318,12 @@ async fn bars(
         show.bars(&page)?;
     };
     market::warn_of(args, bars.flaws());
-    if !has_ticks
-        && missing.0.is_empty()
-        && !market::note_venue(args)
-        && args.market.price.is_none()
-    {
-        market::note_sizes(args, client, series).await?;
+    market::note_missing_bars(bars.unpriced());
+    if !has_ticks && missing.0.is_empty() && bars.unpriced() == 0 {
+        match args.market.price {
+            None => market::note_unpriced(args, client, series).await?,
+            Some(_) => drop(market::note_venue(args)),
+        }
     }
     let more = bars.next_start_ns().map(|next| show_time_in(next, &zone)).map(|next| {
         let hint = format!("continue with --from {next}, or raise --limit");

@@ -7,9 +7,9 @@ use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 use zepto_abi::Tick;
 use zepto_client::Client;
-use zepto_client::market::word::{id_of, side_of};
-use zepto_client::market::{JoinOptions, Quote, TradeOptions};
-use zepto_client::query::Series;
+use zepto_client::market::word::{conditions_of, id_of, side_of};
+use zepto_client::market::{JoinOptions, Quote, TradeOptions, Venue};
+use zepto_client::query::{Eligibility, Series};
 use zepto_console::argument::{parse_wait, show_time, show_time_in};
 use zepto_console::failure::Failure;
 use zepto_console::table::{Table, or_dash};
@@ -20,12 +20,15 @@ use super::csv::{self, or_empty};
 use super::show::{MissingNodes, Pages, price, quote_json, size};
 use super::{LIMIT_DEFAULT, QueryArgs, QueryName, market};
 
-/// The flags that give trades their quotes.
+/// The flags that give trades their quotes and conditions.
 #[derive(Args, Clone, Debug)]
 pub struct JoinArgs {
     /// Give each trade the best bid and ask from before its time
     #[arg(long)]
     pub with_quotes: bool,
+    /// Add the venue and the sale conditions of each trade, and what it counts for
+    #[arg(long)]
+    pub with_conditions: bool,
     /// Leave a quote out if the last tick of its book is older than this
     #[arg(long, value_name = "LENGTH", requires = "with_quotes", value_parser = parse_wait)]
     pub tolerance: Option<Duration>,
@@ -40,12 +43,50 @@ struct Row {
     trade: Tick,
     /// With `--with-quotes`: the quote before the trade, and one for each time of `--after`.
     quotes: Vec<Quote>,
+    /// With `--with-conditions`.
+    sale: Option<SaleColumns>,
+}
+
+struct SaleColumns {
+    venue: Option<String>,
+    conditions: Option<String>,
+    eligibility: Eligibility,
+}
+
+impl SaleColumns {
+    const HEADER: &str = ",venue,conditions,sets_last,sets_high_low,adds_volume";
+
+    fn of(trade: &Tick) -> Self {
+        Self {
+            venue: Venue::of(trade).map(|venue| venue.to_string()),
+            conditions: conditions_of(trade).map(|conditions| conditions.to_string()),
+            eligibility: Eligibility::of(trade),
+        }
+    }
+
+    fn fields(&self) -> String {
+        let Eligibility { last, range, volume } = self.eligibility;
+        let conditions = self.conditions.as_deref().map(field);
+        format!(
+            ",{},{},{last},{range},{volume}",
+            or_empty(self.venue.as_ref()),
+            or_empty(conditions)
+        )
+    }
+
+    fn counts_for(&self) -> String {
+        let Eligibility { last, range, volume } = self.eligibility;
+        let all = [(last, "last"), (range, "high/low"), (volume, "volume")];
+        let names = Vec::from_iter(all.iter().filter(|(is, _)| *is).map(|(_, name)| *name));
+        if names.is_empty() { "nothing".into() } else { names.join(", ") }
+    }
 }
 
 /// Refuses flags that the query would ignore.
 pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
     match args.query == QueryName::Trades {
         false if args.join.with_quotes => Err("--with-quotes is only for trades"),
+        false if args.join.with_conditions => Err("--with-conditions is only for trades"),
         true if args.kinds.is_some() => Err("trades take no --kinds; use range"),
         _ => Ok(()),
     }
@@ -53,7 +94,7 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
 
 pub(super) async fn show(args: &QueryArgs, client: &Client, series: Series) -> Result<(), Failure> {
     let TimeRange { from_ns, to_ns } = args.times()?;
-    let JoinArgs { with_quotes, tolerance, after } = args.join.clone();
+    let JoinArgs { with_quotes, with_conditions, tolerance, after } = args.join.clone();
     let quotes = with_quotes.then(|| JoinOptions { book: args.market.kind(), tolerance, after });
     let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
     let options = TradeOptions { quotes, limit: args.limit.or(Some(LIMIT_DEFAULT)) };
@@ -62,15 +103,18 @@ pub(super) async fn show(args: &QueryArgs, client: &Client, series: Series) -> R
         client.trades(series.clone(), from_ns..to_ns, options).await.map_err(failed)?;
     let names = ["quote_time", "bid", "bid_size", "ask", "ask_size"];
     let columns = endings.iter().flat_map(|ending| names.map(|name| format!(",{name}{ending}")));
-    let header = format!("symbol,time,price,size,side,id{}\n", String::from_iter(columns));
+    let of_sale = if with_conditions { SaleColumns::HEADER } else { "" };
+    let header = format!("symbol,time,price,size,side,id{of_sale}{}\n", String::from_iter(columns));
     let mut show = Pages::new(args, &series.symbol, "\"trades\"", &header);
     let mut is_empty = true;
     while let Some(page) = trades.next_page().await.map_err(failed)? {
         is_empty &= page.trades.is_empty();
         let quotes = |at: usize| page.quotes.iter().map(|all| all[at]).collect();
-        let rows = Vec::from_iter(
-            page.trades.iter().enumerate().map(|(at, it)| Row { trade: *it, quotes: quotes(at) }),
-        );
+        let row = |(at, trade): (usize, &Tick)| {
+            let sale = with_conditions.then(|| SaleColumns::of(trade));
+            Row { trade: *trade, quotes: quotes(at), sale }
+        };
+        let rows = Vec::from_iter(page.trades.iter().enumerate().map(row));
         let object = |row: &Row| object(row, &endings);
         show.page(&rows, object, lines, |rows, zone| table(rows, &endings, zone))?;
     }
@@ -83,7 +127,7 @@ pub(super) async fn show(args: &QueryArgs, client: &Client, series: Series) -> R
     show.end("more", has_more.into(), has_more.then(|| more.into()), &MissingNodes::default())
 }
 
-fn object(Row { trade, quotes }: &Row, endings: &[String]) -> Value {
+fn object(Row { trade, quotes, sale }: &Row, endings: &[String]) -> Value {
     let mut object = json!({
         "time_ns": trade.event_time_ns,
         "sequence": trade.sequence,
@@ -92,6 +136,13 @@ fn object(Row { trade, quotes }: &Row, endings: &[String]) -> Value {
         "side": side_of(trade),
         "id": id_of(trade),
     });
+    if let Some(SaleColumns { venue, conditions, eligibility }) = sale {
+        object["venue"] = json!(venue);
+        object["conditions"] = json!(conditions);
+        object["sets_last"] = eligibility.last.into();
+        object["sets_high_low"] = eligibility.range.into();
+        object["adds_volume"] = eligibility.volume.into();
+    }
     for (quote, ending) in quotes.iter().zip(endings) {
         object[format!("quote{ending}")] = quote.present().map_or(Value::Null, quote_json);
     }
@@ -103,15 +154,16 @@ fn lines(symbol: &str, rows: &[Row]) -> String {
         let time = or_empty(quote.present().map(|it| show_time(it.time_ns)));
         format!(",{time},{}", csv::sides(quote))
     };
-    let line = |Row { trade, quotes }: &Row| {
+    let line = |Row { trade, quotes, sale }: &Row| {
         format!(
-            "{},{},{},{},{},{}{}\n",
+            "{},{},{},{},{},{}{}{}\n",
             field(symbol),
             show_time(trade.event_time_ns),
             csv::prices([price_of(trade)]),
             size(trade.size.into()),
             or_empty(side_of(trade)),
             or_empty(id_of(trade)),
+            or_empty(sale.as_ref().map(SaleColumns::fields)),
             String::from_iter(quotes.iter().map(quote)),
         )
     };
@@ -125,6 +177,15 @@ fn table<'a>(rows: &'a [Row], endings: &[String], zone: &TimeZone) -> Table<&'a 
         .right("SIZE", |row| size(row.trade.size.into()))
         .left("SIDE", |row| or_dash(side_of(&row.trade)))
         .right("ID", |row| or_dash(id_of(&row.trade)));
+    if rows.iter().any(|row| row.sale.is_some()) {
+        let text = |row: &Row, of: fn(&SaleColumns) -> Option<String>| {
+            or_dash(row.sale.as_ref().and_then(of))
+        };
+        table = table
+            .left("VENUE", |row| text(row, |sale| sale.venue.clone()))
+            .left("CONDITIONS", |row| text(row, |sale| sale.conditions.clone()))
+            .left("COUNTS FOR", |row| text(row, |sale| Some(sale.counts_for())));
+    }
     for (at, ending) in endings.iter().enumerate() {
         let ending = ending.replace('_', " +");
         table = table

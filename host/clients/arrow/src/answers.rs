@@ -3,15 +3,15 @@
 
 use crate::columns::{PRICE, ZONE, batch, timestamps};
 use arrow_array::cast::AsArray;
-use arrow_array::types::{Int16Type, UInt64Type};
-use arrow_array::{ArrayRef, Decimal128Array, Int64Array, RecordBatch, StringArray};
+use arrow_array::types::{Int16Type, UInt8Type, UInt64Type};
+use arrow_array::{ArrayRef, BooleanArray, Decimal128Array, Int64Array, RecordBatch, StringArray};
 use arrow_schema::{ArrowError, DataType};
 use std::sync::Arc;
-use zepto_client::Tick;
-use zepto_client::market::word::{id_of, side_of};
-use zepto_client::market::{Book, Quote, TradePage};
-use zepto_client::query::{Aggregate, Bar, Summary, price_of};
+use zepto_client::market::word::{conditions_of, id_of, side_of};
+use zepto_client::market::{Book, Quote, TradePage, Venue};
+use zepto_client::query::{Aggregate, Bar, Eligibility, Summary, price_of};
 use zepto_client::scan::{ColumnSet, block_of};
+use zepto_client::{Kind, Tick};
 
 /// The type of a sum of sizes.
 const VOLUME: DataType = DataType::Decimal128(38, 9);
@@ -69,6 +69,7 @@ pub fn trades(
     symbol: &str,
     page: &TradePage,
     endings: &[String],
+    with_conditions: bool,
 ) -> Result<RecordBatch, ArrowError> {
     let all = || page.trades.iter();
     let first: [(_, ArrayRef); _] = [
@@ -78,6 +79,7 @@ pub fn trades(
         ("size", volumes(all().map(|trade| Some(trade.size.into())))),
     ];
     let first = first.into_iter().chain(side_and_id(all().copied()));
+    let first = first.chain(with_conditions.then(|| sales(all().copied())).into_iter().flatten());
     let mut columns = Vec::from_iter(first.map(|(name, array)| (name.to_owned(), array)));
     for (quotes, ending) in page.quotes.iter().zip(endings) {
         let nulls = quotes.iter().map(|quote| quote.present().is_some()).collect();
@@ -91,19 +93,52 @@ pub fn trades(
 /// The columns `side` and `id` for a batch of ticks.
 ///
 /// # Errors
-/// The batch lacks the kinds or the user words.
+/// The batch lacks the kinds, the flags or the user words.
 pub fn sides_and_ids(ticks: &RecordBatch) -> Result<RecordBatch, ArrowError> {
-    let kinds = ticks.column_by_name("kind").and_then(|it| it.as_dictionary_opt::<Int16Type>());
-    let words = ticks.column_by_name("user_1").and_then(|it| it.as_primitive_opt::<UInt64Type>());
-    let lacking = || ArrowError::SchemaError("sides and ids need kind and user_1".into());
-    let (kinds, words) = kinds.zip(words).ok_or_else(lacking)?;
-    let rows = kinds.keys().values().iter().zip(words.values());
-    let tick = |(kind, word): (&i16, &u64)| Tick {
-        kind: *kind as u8,
-        user: [0, *word],
-        ..Tick::default()
+    named(side_and_id(marked(ticks)?))
+}
+
+/// The columns of venues and sale conditions for a batch of ticks.
+///
+/// # Errors
+/// As for [`sides_and_ids`].
+pub fn venues_and_conditions(ticks: &RecordBatch) -> Result<RecordBatch, ArrowError> {
+    named(sales(marked(ticks)?))
+}
+
+/// The ticks of a batch, with only the fields that say what they are.
+fn marked(ticks: &RecordBatch) -> Result<impl Iterator<Item = Tick> + Clone, ArrowError> {
+    let columns = || {
+        let words = |name| ticks.column_by_name(name)?.as_primitive_opt::<UInt64Type>();
+        let kinds = ticks.column_by_name("kind")?.as_dictionary_opt::<Int16Type>()?.keys();
+        let flags = ticks.column_by_name("flags")?.as_primitive_opt::<UInt8Type>()?;
+        Some((kinds, flags, [words("user_0")?, words("user_1")?]))
     };
-    named(side_and_id(rows.map(tick)))
+    let lacking = || ArrowError::SchemaError("marks need kind, flags, user_0 and user_1".into());
+    let (kinds, flags, words) = columns().ok_or_else(lacking)?;
+    Ok((0..ticks.num_rows()).map(move |row| Tick {
+        kind: kinds.value(row) as u8,
+        flags: flags.value(row),
+        user: words.map(|words| words.value(row)),
+        ..Tick::default()
+    }))
+}
+
+fn sales(ticks: impl Iterator<Item = Tick> + Clone) -> [(&'static str, ArrayRef); 5] {
+    let texts = |of: fn(&Tick) -> Option<String>| -> ArrayRef {
+        Arc::new(StringArray::from_iter(ticks.clone().map(|tick| of(&tick))))
+    };
+    let of_trades = |of: fn(Eligibility) -> bool| -> ArrayRef {
+        let value = |tick: Tick| (tick.kind == Kind::TRADE).then(|| of(Eligibility::of(&tick)));
+        Arc::new(BooleanArray::from_iter(ticks.clone().map(value)))
+    };
+    [
+        ("venue", texts(|tick| Some(Venue::of(tick)?.to_string()))),
+        ("conditions", texts(|tick| Some(conditions_of(tick)?.to_string()))),
+        ("sets_last", of_trades(|it| it.last)),
+        ("sets_high_low", of_trades(|it| it.range)),
+        ("adds_volume", of_trades(|it| it.volume)),
+    ]
 }
 
 fn side_and_id(ticks: impl Iterator<Item = Tick> + Clone) -> [(&'static str, ArrayRef); 2] {

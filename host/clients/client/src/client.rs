@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use zepto_cluster::topology::{Placement, Topology};
 use zepto_cluster::view::View;
+use zepto_core::counting::{Counting, TradeRule};
 use zepto_core::limits::INTERN_BATCH_MAX;
 use zepto_core::{ProducerId, symbols};
 use zepto_market::Venue;
@@ -72,8 +73,8 @@ pub struct Client {
     pub(crate) is_partial: bool,
     /// Set by [`Client::unconfirmed`].
     pub(crate) is_unconfirmed: bool,
-    /// Set by [`Client::at_venue`].
-    pub(crate) venue: Option<Venue>,
+    /// Set by [`Client::at_venue`] and [`Client::with_trades`].
+    pub(crate) counting: Counting,
     /// Whether a request that may be repeated also waits for nodes that start.
     pub(crate) is_patient: bool,
     /// Set if producers and subscribers use UCX.
@@ -171,7 +172,7 @@ impl Client {
             timeout: TIMEOUT_DEFAULT,
             is_partial: false,
             is_unconfirmed: false,
-            venue: None,
+            counting: Counting::default(),
             is_patient: false,
             ucx: None,
         }
@@ -212,19 +213,19 @@ impl Client {
         Self { is_unconfirmed: true, ..self.clone() }
     }
 
-    /// The same client, whose books, quotes and trades are those of one venue; with `None`, of all.
-    /// It also applies to [`Client::bars_with`], [`Client::last_n`] and [`Client::live_books`].
-    /// Queries that an owner answers fail, because nodes do not tell venues apart. Scans, replays
-    /// and subscribers still get all ticks: use [`Venue::of`].
+    /// The same client, whose books, quotes, trades, bars, aggregates, summaries and last ticks are
+    /// those of one venue; with `None`, of all. [`Client::ticks`] fails. Scans, replays and
+    /// subscribers still get all ticks: use [`Venue::of`].
     #[must_use]
     pub fn at_venue(&self, venue: Option<Venue>) -> Self {
-        Self { venue, ..self.clone() }
+        Self { counting: Counting { venue, ..self.counting }, ..self.clone() }
     }
 
-    /// Whether a tick is of the venue that this client has chosen, if any.
-    #[inline]
-    pub(crate) fn has_venue_of(&self, tick: &zepto_core::Tick) -> bool {
-        self.venue.is_none() || self.venue == Venue::of(tick)
+    /// The same client, whose bars, aggregates, summaries and last ticks count trades by this rule.
+    /// By default, a trade counts for what its sale conditions allow.
+    #[must_use]
+    pub fn with_trades(&self, trades: TradeRule) -> Self {
+        Self { counting: Counting { trades, ..self.counting }, ..self.clone() }
     }
 
     /// The current view.

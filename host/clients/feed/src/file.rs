@@ -78,6 +78,11 @@ pub trait Format: Send {
         false
     }
 
+    /// As [`Feed::may_cancel_trades`].
+    fn may_cancel_trades(&self) -> bool {
+        false
+    }
+
     /// As [`Feed::unfinished`].
     fn unfinished(&self) -> Option<Unfinished> {
         None
@@ -205,6 +210,10 @@ impl<F: Format> Feed for FileFeed<F> {
 
     fn marks_cancelled_trades(&self) -> bool {
         self.format.marks_cancelled_trades()
+    }
+
+    fn may_cancel_trades(&self) -> bool {
+        self.format.may_cancel_trades()
     }
 
     fn ignored_columns(&self) -> Vec<String> {

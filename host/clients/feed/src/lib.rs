@@ -216,6 +216,11 @@ pub trait Feed: Send {
         false
     }
 
+    /// Whether a row may [cancel](word::mark::TRADE_CANCELLED) a trade of an earlier row or input.
+    fn may_cancel_trades(&self) -> bool {
+        false
+    }
+
     /// The last line, if it was left out; see [`Options::may_grow`].
     fn unfinished(&self) -> Option<Unfinished> {
         None

@@ -80,6 +80,14 @@ impl Options {
         of_roles.chain(self.conditions.iter().map(|condition| &condition.column))
     }
 
+    /// Whether a list with this name may have sale conditions. Its values are then read as one text.
+    pub(super) fn may_have_conditions(&self, name: &str) -> bool {
+        let is_named = |(role, column): &(Role, Column)| {
+            *role == Role::Conditions && matches!(column, Column::Named(it) if it == name)
+        };
+        name.eq_ignore_ascii_case("conditions") || self.columns.iter().any(is_named)
+    }
+
     /// Whether the rows may differ from those without these options, even if the first one does
     /// not. The bytes of a file then do not show which rows an earlier feed has stored.
     pub(super) fn rewrites_rows(&self) -> bool {
@@ -116,8 +124,17 @@ impl Options {
 pub struct KindName {
     /// The value in the column of the kind.
     pub value: String,
-    /// The usual name of the kind, or `quote` for a record that only has a bid and an ask.
+    /// The usual name of the kind, `quote` for a record that only has a bid and an ask, or
+    /// [`Self::CANCEL`].
     pub kind: &'static str,
+}
+
+impl KindName {
+    /// The record cancels the trade with its id. A file's own value never means that by itself,
+    /// because it might cancel an order.
+    pub const CANCEL: &str = "cancel";
+    /// The record has the right values of the trade that the record before it has cancelled.
+    pub(crate) const CORRECTED: &str = "corrected";
 }
 
 /// What to do with a malformed line or record.
@@ -194,6 +211,8 @@ pub enum Role {
     Exchange,
     /// Whether the row was corrected or cancelled.
     Correction,
+    /// The sale conditions of a trade on the US tapes.
+    Conditions,
     /// The kind of the tick.
     Kind,
     /// The side: buy or sell of a trade, bid or ask of a quote.
@@ -253,11 +272,13 @@ pub enum Vendor {
     Okx,
     /// BitMEX: trades and quotes.
     Bitmex,
+    /// Alpaca: its stream, and trades of stocks from its Python package.
+    Alpaca,
 }
 
 impl Role {
     /// All roles, with their names in `--columns`.
-    pub const ALL: [(Self, &'static str); 19] = [
+    pub const ALL: [(Self, &'static str); 20] = [
         (Self::Time, "time"),
         (Self::Received, "received"),
         (Self::Symbol, "symbol"),
@@ -277,6 +298,7 @@ impl Role {
         (Self::Suffix, "suffix"),
         (Self::Exchange, "exchange"),
         (Self::Correction, "correction"),
+        (Self::Conditions, "conditions"),
     ];
 }
 
@@ -323,7 +345,7 @@ impl fmt::Display for Column {
 
 impl Vendor {
     /// All vendors, with their names in `--format`.
-    pub const ALL: [(Self, &'static str); 13] = [
+    pub const ALL: [(Self, &'static str); 14] = [
         (Self::Binance, "binance"),
         (Self::Tardis, "tardis"),
         (Self::Kraken, "kraken"),
@@ -337,6 +359,7 @@ impl Vendor {
         (Self::Bybit, "bybit"),
         (Self::Okx, "okx"),
         (Self::Bitmex, "bitmex"),
+        (Self::Alpaca, "alpaca"),
     ];
 }
 

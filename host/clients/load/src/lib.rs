@@ -4,6 +4,7 @@
 //! Architecture invariant: reaches the cluster only through the client, and prints nothing.
 #![forbid(unsafe_code)]
 
+pub mod corrections;
 mod deleted;
 mod exchanges;
 pub mod inputs;

@@ -53,6 +53,8 @@ pub struct Sent<'a> {
     pub ids: &'a [u32],
     /// The rows.
     pub rows: &'a [Row],
+    /// Whether all rows so far are acknowledged, and a pipe has no more. `rows` is then empty.
+    pub is_pause: bool,
 }
 
 /// The reason why not all rows were sent or acknowledged.
@@ -251,7 +253,7 @@ impl Pump<'_> {
             });
             gate.check();
             let rows = &rows[..(self.rows - before) as usize];
-            sent(Sent { names: feed.names(), ids: &self.ids, rows });
+            sent(Sent { names: feed.names(), ids: &self.ids, rows, is_pause: false });
             let reported = self.sending.report(feed.progress().done);
             taken?;
             reported?;
@@ -261,6 +263,7 @@ impl Pump<'_> {
                 // rows so far are acknowledged first.
                 count if count < batch_rows && feed.progress().total.is_none() => {
                     self.sending.settle(STALLED_AFTER)?;
+                    sent(Sent { names: feed.names(), ids: &self.ids, rows: &[], is_pause: true });
                 }
                 _ => {}
             }

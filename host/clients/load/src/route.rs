@@ -257,7 +257,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         }
         gate.pass_further_rows(found);
         gate.adopt_counts(findings.counts, failure);
-        if !has_more && !has_failed {
+        // The earlier feed may have ended before its cancellations had acted on their trades.
+        if !has_more && !has_failed && !feed.may_cancel_trades() {
             if start.needs_tagged_copy {
                 self.keep_copy(from);
             }

@@ -238,7 +238,7 @@ impl Book {
     /// Whether the ticks of this tick's venue count.
     #[inline(always)]
     pub(crate) fn has_venue_of(&self, tick: &Tick) -> bool {
-        self.only.is_none() || self.only == Venue::of(tick)
+        Venue::admits(self.only, tick.user)
     }
 
     /// Whether a tick changes this book.

@@ -1,10 +1,10 @@
 //! What a tick does to a book.
 
-use crate::extras::numbers_between;
 use crate::word::{self, mark, side};
 use crate::{BookKind, Venue};
 use core::hint::select_unpredictable;
 use zepto_abi::{Kind, Tick};
+use zepto_core::extras::numbers_between;
 
 /// The flag of an order that stands for a whole side.
 const TOP_OF_BOOK: u8 = 64;

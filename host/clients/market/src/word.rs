@@ -1,7 +1,8 @@
 //! The second user word of a tick: a *mark* that says what the tick is, a side, and an id.
 
-use crate::Extras;
+use crate::{Extras, Venue};
 use zepto_abi::{Kind, Tick};
+use zepto_core::sale::{Conditions, Sale, flag};
 
 /// The lower bits of a word: an id, a venue, or the tag of an exchange.
 pub const ID_MASK: u64 = (1 << 48) - 1;
@@ -34,6 +35,10 @@ pub mod mark {
     /// Every mark from this value on is also a trade with its id. The lower seven bits are part of
     /// the tag of its exchange.
     pub const TRADE_WITH_TAG: u8 = 0x80;
+    /// A tick of the kind `other` that cancels the trade with its id, venue, price and size.
+    pub const TRADE_CANCELLED: u8 = b'X';
+    /// One that follows such a tick, with the values that the trade should have had.
+    pub const TRADE_CORRECTED: u8 = b'Y';
     /// A best price.
     pub const BEST: u8 = b'Q';
     /// A best price that precedes all trades of its time.
@@ -108,6 +113,9 @@ fn side_and_id(tick: &Tick) -> Option<(u8, Option<u64>)> {
     let id = match (tick.kind, mark) {
         (Kind::TRADE, mark::TRADE) => None,
         (Kind::TRADE, mark::TRADE_WITH_ID | mark::TRADE_WITH_TAG..) => Some(id),
+        (Kind::OTHER, mark::TRADE_CANCELLED | mark::TRADE_CORRECTED) => {
+            Some(id).filter(|id| *id != ID_MASK)
+        }
         (Kind::OTHER, mark::ADD | mark::MODIFY | mark::CANCEL) | (Kind::FILL, mark::FILL) => {
             order_id(tick.user[1], Extras::of(tick))
         }
@@ -130,4 +138,21 @@ pub fn side_of(tick: &Tick) -> Option<&'static str> {
 #[inline]
 pub fn id_of(tick: &Tick) -> Option<u64> {
     side_and_id(tick)?.1
+}
+
+/// The sale conditions of a trade, if its source has any.
+#[inline]
+pub fn conditions_of(tick: &Tick) -> Option<Conditions> {
+    Extras::of(tick).conditions
+}
+
+/// Gives a trade a venue and sale conditions. They take its first user word, and
+/// [four bits](flag) of its flags. A trade without a mark gets that of an unknown side.
+pub fn set_sale(trade: &mut Tick, venue: Option<Venue>, sale: Sale) {
+    if parts(trade.user[1]).0 == 0 {
+        trade.user[1] = of(mark::TRADE, side::UNKNOWN, trade.user[1]);
+    }
+    trade.user[0] =
+        Extras { venue, conditions: Some(sale.conditions), ..Extras::default() }.word(0);
+    trade.flags = trade.flags & !(flag::LIMITS | flag::EXTENDED_HOURS) | sale.flags;
 }

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use zepto_abi::Tick;
+use zepto_core::sale::Sale;
 use zepto_market::word::{self, ID_MASK, mark};
 use zepto_market::{Extras, UnknownVenue, Venue};
 
@@ -16,6 +17,7 @@ fn any_extras() -> impl Strategy<Value = Extras> {
             is_restated,
             follows_gap,
             upper_id,
+            conditions: None,
         },
     )
 }
@@ -45,6 +47,14 @@ fn stored_form_stays() {
     let extras = Extras { follows_gap: true, upper_id: Some(0xabcd), ..Extras::default() };
     assert_eq!(extras.word(1), 0x7e5c_abcd_0000_3800);
     assert_eq!(Extras::default().word(3), 3);
+    for (sale, word) in [
+        (Sale::of_letters("F I".bytes()), 0x7e5d_0049_2046_1807),
+        (Sale::of_numbers([0, 37].into_iter()), 0x7e5d_0000_2601_1c07),
+    ] {
+        let conditions = Some(sale.conditions);
+        let extras = Extras { venue: Venue::numbered(7), conditions, ..Extras::default() };
+        assert_eq!((extras.word(3), Extras::of(&tick(extras, 35)), sale.flags), (word, extras, 6));
+    }
 }
 
 #[test]

@@ -11,6 +11,7 @@ use zepto_client::lease::Lease;
 use zepto_client::{ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::FEED_POSITIONS_MAX;
 use zepto_feed::{Feed, FeedError, Flag};
+use zepto_load::corrections::{Applied, Corrections};
 use zepto_load::inputs::{self, Input};
 use zepto_load::overlap::{Counts, Gate, Overlap, OverlapError, Replacement};
 use zepto_load::pump::{self, BATCH_ROWS, Finished, Pumped, SendError, Sent, Target};
@@ -26,6 +27,7 @@ use outcome::HALF_REPLACED;
 pub use outcome::{Outcome, unfinished};
 pub use spare::SpareProducer;
 
+mod corrections;
 mod names;
 mod outcome;
 mod retention;
@@ -45,6 +47,8 @@ pub struct Plan {
     pub spare: SpareProducer,
     /// With `--overlap replace`: begun by the first input, and finished by the last one.
     replacement: Option<Replacement>,
+    /// The cancellations and corrections of the input, or of all inputs of the replacement.
+    corrections: Corrections,
     /// Keeps other commands from comparing or replacing ticks of the table meanwhile.
     lease: Option<Lease>,
 }
@@ -71,6 +75,7 @@ impl Plan {
             counts_rest: false,
             spare: SpareProducer::default(),
             replacement: None,
+            corrections: Corrections::default(),
             lease: None,
         })
     }
@@ -133,7 +138,15 @@ impl Plan {
             }
             None => Pumped::nothing(from.map_or(0, |from| from.rows), Ok(())),
             Some(producer) => {
+                let may_cancel = feed.may_cancel_trades();
+                let mut in_pauses = corrections::InPauses::default();
                 let mut note = |sent: Sent<'_>| {
+                    if may_cancel {
+                        self.corrections.note(sent, table);
+                    }
+                    if sent.is_pause && overlap != Overlap::Replace {
+                        in_pauses.apply(&mut self.corrections, cluster, say);
+                    }
                     if watch.note(sent.rows) && reports_early {
                         retention::report(&watch, say);
                     }
@@ -152,11 +165,18 @@ impl Plan {
             let known = pumped.account.accepted + gate.counts().left_out();
             unread = (gate.rows_read() + count_rest(&mut *feed)).saturating_sub(known);
         }
-        if matches!(pumped.end, Err(pump::PumpError::Feed(_)))
+        let is_abandoned = matches!(pumped.end, Err(pump::PumpError::Feed(_)))
             && unacknowledged(&pumped).is_none()
-            && overlap != Overlap::Replace
-        {
+            && overlap != Overlap::Replace;
+        if is_abandoned {
             gate.abandon(cluster, feed.names());
+        }
+        let mut applied = Applied::default();
+        // A replacement deletes its old trades first, corrected ones among them.
+        if is_abandoned || is_acknowledged(&pumped) && closed.is_ok() && self.replacement.is_none()
+        {
+            (applied, closed) = self.apply_corrections(cluster);
+            corrections::warnings(&name, applied).for_each(say);
         }
         watch.gone = gate.counts().gone;
         let counts = gate.counts().clone();
@@ -172,6 +192,7 @@ impl Plan {
             pumped,
             feed,
             counts,
+            applied,
             unread,
             closed,
             watch,
@@ -180,6 +201,16 @@ impl Plan {
             can_repeat,
             is_stopped,
         })
+    }
+
+    /// Applies the rest of the cancellations and corrections, and forgets them all.
+    fn apply_corrections(&mut self, cluster: Blocking<'_>) -> (Applied, Result<(), ClientError>) {
+        let mut all = core::mem::take(&mut self.corrections);
+        let result = match self.choices.overlap {
+            Overlap::Skip => all.apply_again(cluster),
+            _ => all.apply(cluster),
+        };
+        (all.applied(), result.map_err(|error| corrections::failure(&error)))
     }
 
     /// Says what the user should know about an input that was sent.

@@ -3,11 +3,12 @@
 use serde_json::{Value, json};
 use zepto_client::{Client, ClientError};
 use zepto_feed::{Feed, Flag, Unfinished};
+use zepto_load::corrections::Applied;
 use zepto_load::overlap::{Counts, Overlap};
 use zepto_load::pump::{PumpError, Pumped, SendError};
 use zepto_load::retention::Watch;
 
-use super::retention;
+use super::{corrections, retention};
 use crate::failure::Failure;
 use crate::pumped::{explain_refusals, unacknowledged};
 use crate::{format, overlap};
@@ -36,6 +37,7 @@ pub struct Outcome {
     /// The feed at its end.
     pub feed: Box<dyn Feed>,
     pub(super) counts: Counts,
+    pub(super) applied: Applied,
     /// Rows that never reached the producer because of an error; 0 without `Plan::counts_rest`.
     pub(super) unread: u64,
     /// The result of the steps after the last row.
@@ -67,6 +69,9 @@ impl Outcome {
             "unfinished_line": feed.unfinished().map(|last| last.line),
             "ignored_columns": feed.ignored_columns(),
             "notes": feed.notes().counts(),
+            "cancelled_trades": self.applied.cancelled,
+            "corrected_trades": self.applied.corrected,
+            "unmatched_reports": self.applied.unmatched + self.applied.ambiguous,
             "beyond_retention": retention::json(watch),
             "ticks_per_s": format::per_second(account.settled, pumped.elapsed),
             "seconds": pumped.elapsed.as_millis() as f64 / 1e3,
@@ -79,7 +84,7 @@ impl Outcome {
     pub fn sentence(&self) -> String {
         let Pumped { account, elapsed, .. } = &self.pumped;
         format!(
-            "{} rows sent, {} acknowledged, {} refused, {} unknown in {} ({} ticks/s){}",
+            "{} rows sent, {} acknowledged, {} refused, {} unknown in {} ({} ticks/s){}{}",
             format::count(account.accepted),
             format::count(account.settled),
             format::count(account.refused_total()),
@@ -87,6 +92,7 @@ impl Outcome {
             format::seconds(*elapsed),
             format::count(format::per_second(account.settled, *elapsed)),
             overlap::clauses(&self.counts),
+            corrections::clauses(self.applied),
         )
     }
 

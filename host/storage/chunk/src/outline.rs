@@ -2,6 +2,7 @@
 
 use crate::chunk::{Chunk, series_of};
 
+use zepto_core::counting::TradeRule;
 use zepto_core::kinds::KindSet;
 use zepto_core::{Kind, slot};
 use zepto_store::cold::{Bounds, Outline};
@@ -25,7 +26,8 @@ impl Chunk {
 
     #[inline(always)]
     fn sum_up(&self) -> Option<Outline> {
-        let [series, sequences, times, _, kinds, flags, prices, sizes, ..] = &self.columns;
+        let [series, sequences, times, _, kinds, flags, prices, sizes, first_words, words] =
+            &self.columns;
         let mut digest = 0u64;
         for tick in self.ticks() {
             digest = digest.wrapping_add(slot::digest(&slot::slot_of(&tick)));
@@ -57,7 +59,10 @@ impl Chunk {
                 let time_ns = times[row];
                 let sequence = sequences[row];
                 let price = prices[row] as i64;
-                trades.add(Edge { time_ns, sequence, price }, sizes[row]);
+                let user = [first_words[row], words[row]];
+                let eligibility =
+                    TradeRule::Eligible.eligibility(Kind::TRADE, flags[row] as u8, user);
+                trades.add_eligible(Edge { time_ns, sequence, price }, sizes[row], eligibility);
                 marks &= marks - 1;
             }
         }

@@ -9,6 +9,7 @@ use crate::totals::{self, Total};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use zepto_abi::Kind;
+use zepto_core::counting::Eligibility;
 use zepto_store::query::{Edge, Summary};
 
 /// What a check has found to be right.
@@ -123,7 +124,7 @@ fn summarize(source: &Source) -> Result<(Summaries, u64), SnapshotError> {
             summary.last_time_ns = summary.last_time_ns.max(times().max());
             for tick in same.iter().filter(|tick| tick.kind == Kind::TRADE) {
                 let edge = Edge { time_ns: tick.event_time_ns, sequence: 0, price: tick.price };
-                summary.trades.add(edge, tick.size);
+                summary.trades.add_eligible(edge, tick.size, Eligibility::of(tick));
             }
         }
         batch.clear();

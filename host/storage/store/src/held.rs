@@ -15,6 +15,7 @@ use core::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 
 use zepto_abi::Tick;
+use zepto_core::counting::Counting;
 use zepto_core::fetch::SeriesKey;
 
 use crate::ReadError;
@@ -195,7 +196,7 @@ impl HeldSeries {
 impl HeldTicks {
     /// The summary of the ticks in a range of event time.
     pub fn summary(&self, range: TimeRange) -> Result<Summary, ReadError> {
-        scan::summary(&self.0, range)
+        scan::summary(&self.0, range, Counting::default())
     }
 
     /// The earliest event time from `from_ns` on.

@@ -7,8 +7,11 @@
 
 use serde::{Deserialize, Serialize};
 use zepto_abi::Tick;
+use zepto_core::counting::Eligibility;
 pub use zepto_core::kinds::KindSet;
 use zepto_core::time_unit::{Contradiction, contradiction};
+
+pub use crate::read::filter::Filter;
 
 /// A half-open range of event times: `from_ns <= t < to_ns`; [`TimeRange::NO_END`] includes all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,10 +84,20 @@ pub struct Edge {
     pub price: i64,
 }
 
+impl Edge {
+    /// The place and the price of a tick.
+    #[inline]
+    pub fn of(tick: &Tick) -> Self {
+        Self { time_ns: tick.event_time_ns, sequence: tick.sequence, price: tick.price }
+    }
+}
+
 /// Open, high, low, close, volume and notional of some ticks; merges in any order.
 ///
 /// A tick of size 0 has no trade and no quote behind it: it reports that a price level is gone. It
-/// counts as a tick, but its price is never first, last, highest or lowest.
+/// counts as a tick, but its price is never first, last, highest or lowest. A trade with
+/// [sale conditions](zepto_core::sale) is a tick, too, whatever else it counts for. So there may be
+/// volume without prices, or a high and a low without a first and a last price.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Aggregate {
     /// Number of ticks.
@@ -96,9 +109,9 @@ pub struct Aggregate {
     pub notional: i128,
     /// The upper part of that sum, which exactly is `notional + notional_carry * 2^128`.
     pub notional_carry: i64,
-    /// First tick in order that has a size; `None` without volume, as are the next three.
+    /// First tick in order whose price counts.
     pub first: Option<Edge>,
-    /// Last tick in order that has a size.
+    /// Last tick in order whose price counts.
     pub last: Option<Edge>,
     /// Highest price.
     pub high: Option<i64>,
@@ -107,14 +120,27 @@ pub struct Aggregate {
 }
 
 impl Aggregate {
-    /// Adds one tick.
+    /// Adds one tick that counts for everything.
     #[inline]
     pub fn add(&mut self, edge: Edge, size: u64) {
+        self.add_eligible(edge, size, Eligibility::FULL);
+    }
+
+    /// Adds one tick to the figures for which it is eligible.
+    #[inline(always)]
+    pub fn add_eligible(&mut self, edge: Edge, size: u64, eligibility: Eligibility) {
         self.count = self.count.saturating_add(1);
-        self.size = self.size.saturating_add(u128::from(size));
-        if size > 0 {
+        if size == 0 {
+            return;
+        }
+        if eligibility.volume {
+            self.size = self.size.saturating_add(u128::from(size));
             self.add_notional(i128::from(edge.price) * i128::from(size), 0);
+        }
+        if eligibility.last {
             self.stretch(edge, edge);
+        }
+        if eligibility.range {
             self.widen(edge.price, edge.price);
         }
     }

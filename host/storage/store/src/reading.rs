@@ -9,13 +9,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use zepto_abi::{Epoch, PartitionId};
+use zepto_core::counting::Counting;
 use zepto_core::defect::Defect;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::{BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 
 use crate::cold::walk::Patience;
 use crate::partition::SeriesList;
-use crate::query::{KindSet, Position, Summary, TimeRange};
+use crate::query::{Filter, KindSet, Position, Summary, TimeRange};
 use crate::read::block::BlockBuilder;
 pub use crate::read::block::{Block, BlockSeries, ColumnSet, StoredChunk};
 use crate::read::merge::{self, Piece, Sink};
@@ -44,6 +45,30 @@ pub enum Wanted {
     /// As [`Self::Ticks`], but those on the disk may come as [`Page::chunks`]. They are a sixth of
     /// the bytes, and the reader decodes them instead of the node.
     Chunks(ColumnSet),
+    /// As [`Self::Last`], for one venue or with another rule for trades.
+    CountedLast(Counting),
+    /// As [`Self::Summaries`], for one venue or with another rule for trades.
+    CountedSummaries(Counting),
+}
+
+impl Wanted {
+    /// The last tick, in the form that the oldest nodes know.
+    pub fn last(counting: Counting) -> Self {
+        if counting == Counting::default() { Self::Last } else { Self::CountedLast(counting) }
+    }
+
+    /// The summaries, in the form that the oldest nodes know.
+    pub fn summaries(counting: Counting) -> Self {
+        let is_usual = counting == Counting::default();
+        if is_usual { Self::Summaries } else { Self::CountedSummaries(counting) }
+    }
+
+    fn counting(self) -> Counting {
+        match self {
+            Self::CountedLast(counting) | Self::CountedSummaries(counting) => counting,
+            _ => Counting::default(),
+        }
+    }
 }
 
 /// What a scan reads.
@@ -387,24 +412,26 @@ impl Reading {
         page: &mut Page,
     ) -> Result<Option<(Position, u64)>, ReadError> {
         let Question { times, kinds, wanted, .. } = self.question;
+        let counting = wanted.counting();
+        let filter = Filter { kinds, counting };
         let counted = match wanted {
             Wanted::Ticks(_) | Wanted::Chunks(_) => return self.ticks(view, after),
-            Wanted::Last => {
-                range::last(view, times, &kinds, false)?
+            Wanted::Last | Wanted::CountedLast(_) => {
+                range::last(view, times, &filter, false)?
                     .iter()
                     .for_each(|tick| self.block.add_tick(tick));
                 0
             }
-            Wanted::Summaries => {
-                let summary = scan::summary(view, times)?;
+            Wanted::Summaries | Wanted::CountedSummaries(_) => {
+                let summary = scan::summary(view, times, counting)?;
                 let ticks = summary.ticks;
                 page.summaries.push((view.table, view.symbol, String::new(), summary));
                 ticks
             }
             Wanted::Count => {
                 let ticks = match kinds {
-                    KindSet::ALL => scan::summary(view, times)?.ticks,
-                    _ => scan::aggregate(view, times, &kinds)?.count,
+                    KindSet::ALL => scan::summary(view, times, counting)?.ticks,
+                    _ => scan::aggregate(view, times, &filter)?.count,
                 };
                 page.counts.entry(view.table).or_default().add(Count { symbols: 1, ticks });
                 ticks

@@ -1,6 +1,6 @@
 //! Deletes ticks by table, symbol, event time and kind, or one by its sequence or trade id.
 
-use crate::connection::ask::{answer, if_supported, impossible, mismatch};
+use crate::connection::ask::{answer, if_supported, impossible};
 use crate::message::{DeleteRequest, Deleted, Request, Response};
 use crate::query::{KindSet, check_table, time_range};
 use crate::scan::{self, ColumnSet, Cut, Selection};
@@ -185,11 +185,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::Unsupported`] while a node runs an older program.
     pub async fn check_corrections(&self) -> Result<(), ClientError> {
-        self.allow_time_for(Version::CORRECTIONS).await?;
-        match self.cluster_version().await? {
-            cluster if cluster.can_correct() => Ok(()),
-            cluster => Err(mismatch(&Response::Version { cluster, program: Version::NEWEST })),
-        }
+        self.check_version(Version::CORRECTIONS).await
     }
 
     async fn ask_deletion(

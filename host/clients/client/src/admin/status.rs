@@ -1,7 +1,7 @@
 //! What a member knows about itself and the cluster.
 
 use super::{Problem, ProblemKind, Uploads};
-use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
+use crate::connection::ask::{TRY_PAUSES, answer, if_supported, mismatch};
 use crate::connection::placement::ANSWER_WITHIN;
 use crate::message::{
     Activity, Emptied, Gaps, HistoryStatus, JournalStatus, MemberStatus, Request, Response,
@@ -243,6 +243,18 @@ impl Client {
         match if_supported(self.ask(Request::Version).await)? {
             Some(response) => answer!(response, Response::Version { cluster, .. } => cluster),
             None => Ok(Version::FIRST),
+        }
+    }
+
+    /// Checks that the cluster has a version.
+    ///
+    /// # Errors
+    /// [`ClientError::Unsupported`] while a node runs an older program.
+    #[doc(hidden)]
+    pub async fn check_version(&self, version: Version) -> Result<(), ClientError> {
+        match self.allow_time_for(version).await? {
+            cluster if cluster >= version => Ok(()),
+            cluster => Err(mismatch(&Response::Version { cluster, program: Version::NEWEST })),
         }
     }
 

@@ -1,14 +1,15 @@
-//! Bars of quotes or of one venue, and bars for the intervals that have none.
+//! Bars of quotes, and bars for the intervals that have none.
 
 use super::quotes::Changes;
 use super::{BookKind, Flaws, Limit, MarketError, PAGE_ROWS, Quote};
-use crate::query::{Aggregate, Bar, Bars, Calendar, Edge, KindSet, Series, time_range};
-use crate::scan::{Scan, Selection, TimeRange};
-use crate::{Client, Tick};
+use crate::Client;
+use crate::query::{Aggregate, Bar, Bars, Calendar, Edge, Series, time_range};
+use crate::scan::TimeRange;
 use core::ops::RangeBounds;
 use std::collections::VecDeque;
 
-/// What an interval without a price gets. Such a bar has no ticks and no volume.
+/// What an interval without a price gets. Such a bar has ticks and volume only from trades whose
+/// sale conditions set no price.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fill {
     /// A bar whose four prices are the last one before it, also from before the range.
@@ -43,7 +44,7 @@ impl QuotePrice {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BarOptions {
     /// If set, each interval of the range has a bar. An open range is filled only from the first to
-    /// the last bar that has a price.
+    /// the last bar that has a price or volume.
     pub fill: Option<Fill>,
     /// If set, the bars are made of this price of the [quotes](Client::quotes). They count quotes,
     /// and have no volume.
@@ -66,7 +67,6 @@ pub struct BarReader {
 enum Source {
     Owner(Box<Bars>),
     Quotes(Box<QuoteBars>),
-    Venue(Box<VenueBars>),
 }
 
 impl Client {
@@ -95,24 +95,12 @@ impl Client {
                 price,
                 intervals: Intervals { calendar, open: None },
             }))
-        } else if self.venue.is_some() {
-            if let Some(gaps) = gaps.as_mut().filter(|it| it.repeats && times.from_ns > 0) {
-                let before = time_range(..times.from_ns);
-                let last = self.last_matching(series.clone(), before, 1, |it| it.size > 0).await?;
-                gaps.previous = last.first().map(edge_of);
-            }
-            let kinds = series.kinds.unwrap_or(KindSet::TRADES);
-            let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };
-            Source::Venue(Box::new(VenueBars {
-                client: self.clone(),
-                scan: self.uncounted_scan(None, Selection { times, kinds, ..all }).await?,
-                intervals: Intervals { calendar, open: None },
-            }))
         } else {
             if let Some(gaps) = gaps.as_mut().filter(|it| it.repeats && times.from_ns > 0) {
                 gaps.previous = self.aggregate(series.clone(), ..times.from_ns).await?.last;
             }
             let bars = self.bars(series, times.from_ns..times.to_ns, calendar);
+            let bars = if fill.is_some() { bars.with_unpriced() } else { bars };
             // One bar beyond the limit gives `next_start_ns`.
             Source::Owner(Box::new(bars.limit(limit.left.saturating_add(1))))
         };
@@ -165,6 +153,11 @@ impl BarReader {
         self.limit.next_ns
     }
 
+    /// As [`Bars::unpriced`]. With a fill, there are none.
+    pub fn unpriced(&self) -> u64 {
+        if let Source::Owner(bars) = &self.source { bars.unpriced() } else { 0 }
+    }
+
     /// For bars of quotes, as [`Quotes::has_beginning`](super::Quotes::has_beginning).
     pub fn has_beginning(&self) -> bool {
         self.flaws().has_beginning()
@@ -173,7 +166,7 @@ impl BarReader {
     /// For bars of quotes, as [`Quotes::flaws`](super::Quotes::flaws).
     pub fn flaws(&self) -> Flaws {
         match &self.source {
-            Source::Owner(_) | Source::Venue(_) => Flaws::default(),
+            Source::Owner(_) => Flaws::default(),
             Source::Quotes(bars) => bars.changes.flaws,
         }
     }
@@ -184,7 +177,6 @@ impl Source {
         match self {
             Self::Owner(bars) => Ok(bars.next_page().await?),
             Self::Quotes(bars) => bars.next_page().await,
-            Self::Venue(bars) => bars.next_page().await,
         }
     }
 
@@ -202,10 +194,6 @@ fn flat(edge: Edge, count: u64) -> Aggregate {
     Aggregate { count, first, last: first, high, low: high, ..Aggregate::default() }
 }
 
-fn edge_of(tick: &Tick) -> Edge {
-    Edge { time_ns: tick.event_time_ns, sequence: tick.sequence, price: tick.price }
-}
-
 /// Sums up prices that come in order of time.
 #[derive(Debug)]
 struct Intervals {
@@ -218,7 +206,7 @@ impl Intervals {
     /// The sums of the interval with this time. Appends the bar before it, if that has ended.
     fn at(&mut self, time_ns: u64, page: &mut Vec<Bar>) -> &mut Aggregate {
         let ended = self.open.take_if(|(_, end_ns)| end_ns.is_some_and(|it| time_ns >= it));
-        page.extend(ended.and_then(with_price));
+        page.extend(ended.map(|(bar, _)| bar));
         let (bar, _) = self.open.get_or_insert_with(|| {
             let start_ns = self.calendar.start_of(time_ns);
             (Bar { start_ns, aggregate: Aggregate::default() }, self.calendar.next_start(time_ns))
@@ -228,33 +216,7 @@ impl Intervals {
 
     /// The page with the last bar, unless that was taken.
     fn end(&mut self) -> Option<Vec<Bar>> {
-        self.open.take().map(|open| Vec::from_iter(with_price(open)))
-    }
-}
-
-/// As in the bars of an owner, an interval whose ticks all have size 0 has no bar.
-fn with_price((bar, _): (Bar, Option<u64>)) -> Option<Bar> {
-    bar.aggregate.first.map(|_| bar)
-}
-
-/// The bars of the client's venue, from a scan of all venues.
-#[derive(Debug)]
-struct VenueBars {
-    client: Client,
-    scan: Scan,
-    intervals: Intervals,
-}
-
-impl VenueBars {
-    async fn next_page(&mut self) -> Result<Option<Vec<Bar>>, MarketError> {
-        let Some(block) = self.scan.next_block().await? else { return Ok(self.intervals.end()) };
-        let mut page = Vec::new();
-        let ticks = block.ticks().map(|(_, tick)| tick);
-        for tick in ticks.filter(|tick| self.client.has_venue_of(tick)) {
-            self.intervals.at(tick.event_time_ns, &mut page).add(edge_of(&tick), tick.size);
-        }
-        block.recycle();
-        Ok(Some(page))
+        self.open.take().map(|(bar, _)| vec![bar])
     }
 }
 
@@ -344,10 +306,13 @@ impl Gaps {
             && let Some(start_ns) = self.next_ns
             && (!self.bars.is_empty() || fills_end && start_ns < to_ns)
         {
-            let bar = self.bars.pop_front_if(|bar| bar.start_ns <= start_ns).unwrap_or_else(|| {
-                let repeated = self.previous.filter(|_| self.repeats).map(|edge| flat(edge, 0));
-                Bar { start_ns, aggregate: repeated.unwrap_or_default() }
-            });
+            let stored = self.bars.pop_front_if(|bar| bar.start_ns <= start_ns);
+            let mut bar = stored.unwrap_or(Bar { start_ns, aggregate: Aggregate::default() });
+            if let Some(edge) = self.previous.filter(|_| self.repeats)
+                && bar.aggregate.last.is_none()
+            {
+                bar.aggregate.merge(&flat(edge, 0));
+            }
             self.previous = bar.aggregate.last;
             self.next_ns = self.calendar.next_start(start_ns);
             page.push(bar);

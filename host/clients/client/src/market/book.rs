@@ -129,7 +129,7 @@ impl Client {
 
     /// A builder for the results of [`Self::scan_book`].
     pub(super) fn builder(&self, kind: Option<BookKind>, holes: Vec<Hole>) -> Builder {
-        Builder::new(kind).with_holes(holes).at_venue(self.venue)
+        Builder::new(kind).with_holes(holes).at_venue(self.counting.venue)
     }
 
     /// The deletions in the times of a scan. The deletion of a single tick corrects a book, so it

@@ -3,7 +3,7 @@
 
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Extent, Selection, TimeRange};
-use crate::{Client, ClientError, Kind, Tick};
+use crate::{Client, ClientError, Tick};
 use core::ops::RangeBounds;
 use std::collections::VecDeque;
 
@@ -15,7 +15,7 @@ const GROWTH: u64 = 16;
 
 impl Client {
     /// Up to `count` ticks at the end of a range, the oldest first. The last of them is that of
-    /// [`Client::last`]: by default they are trades, and a trade of size 0 is none.
+    /// [`Client::last`]: by default they are trades that set the last price.
     ///
     /// # Errors
     /// Those of a [scan](Client::scan).
@@ -25,7 +25,7 @@ impl Client {
         range: impl RangeBounds<u64>,
         count: usize,
     ) -> Result<Vec<Tick>, ClientError> {
-        let counts = |tick: &Tick| tick.kind != Kind::TRADE || tick.size > 0;
+        let counts = |tick: &Tick| self.counting.may_be_last(tick);
         self.last_matching(series.into(), time_range(range), count, counts).await
     }
 
@@ -36,7 +36,7 @@ impl Client {
         Series { table, symbol, kinds }: Series,
         times: TimeRange,
         count: usize,
-        filter: fn(&Tick) -> bool,
+        filter: impl Fn(&Tick) -> bool,
     ) -> Result<Vec<Tick>, ClientError> {
         let kinds = kinds.unwrap_or(KindSet::TRADES);
         let selection = Selection { table, kinds, times, ..Selection::of(&*symbol) };
@@ -55,7 +55,9 @@ impl Client {
             let mut found = VecDeque::new();
             while let Some(block) = extent.next_block().await? {
                 let ticks = block.ticks().map(|(_, tick)| tick);
-                found.extend(ticks.filter(|tick| filter(tick) && self.has_venue_of(tick)));
+                found.extend(
+                    ticks.filter(|tick| filter(tick) && self.counting.has_venue_of(tick.user)),
+                );
                 found.drain(..found.len().saturating_sub(wanted));
             }
             found.into_iter().rev().for_each(|tick| all.push_front(tick));

@@ -32,6 +32,7 @@ pub use pace::Speed;
 pub use quotes::{QuoteOptions, Quotes};
 pub use replay::Replay;
 pub use trades::{TradeOptions, Trades};
+pub use zepto_core::sale::{Conditions, Sale};
 pub use zepto_market::{
     Book, BookError, BookKind, Flaws, JoinOptions, Level, Quote, TradePage, UnknownVenue, Venue,
     effective_ns, word,

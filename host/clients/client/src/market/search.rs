@@ -31,7 +31,9 @@ impl Search<'_> {
         if to_ns == 0 {
             return Ok(None);
         }
-        let mut found = self.client.last_ticks(self.selection(kinds, time_range(..to_ns))).await?;
+        // The ticks of other venues decide when the chosen one lapses.
+        let client = self.client.at_venue(None);
+        let mut found = client.last_ticks(self.selection(kinds, time_range(..to_ns))).await?;
         Ok(found.pop().map(|(_, tick)| tick))
     }
 
@@ -108,7 +110,7 @@ impl Search<'_> {
 
     /// Whether other venues than those of these ticks may count.
     fn has_venues(&self, ticks: &[Tick]) -> bool {
-        self.client.venue.is_some() || ticks.iter().any(|tick| Venue::of(tick).is_some())
+        self.client.counting.venue.is_some() || ticks.iter().any(|tick| Venue::of(tick).is_some())
     }
 
     /// A time after which each venue that has not lapsed has a tick, and both of its best prices.
@@ -131,7 +133,7 @@ impl Search<'_> {
         let counts = |clear: &Tick| {
             BookKind::of(clear) == Some(kind)
                 && !Extras::of(clear).is_restated
-                && self.client.has_venue_of(clear)
+                && self.client.counting.has_venue_of(clear.user)
         };
         let clears = self.selection(KindSet::of(Kind::CLEAR), times);
         let mut scan = self.client.uncounted_scan(None, clears).await?;

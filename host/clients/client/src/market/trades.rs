@@ -61,7 +61,10 @@ impl Client {
         let (scan, join) = if let Some(mut options) = quotes {
             let needed = TimeRange { to_ns: options.end_ns(times.to_ns), ..times };
             let (scan, holes) = self.scan_book(&series, kinds, needed, &mut options.book).await?;
-            (scan, Some(Join::new(times, &options)?.with_holes(holes).at_venue(self.venue)))
+            (
+                scan,
+                Some(Join::new(times, &options)?.with_holes(holes).at_venue(self.counting.venue)),
+            )
         } else {
             let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };
             (self.uncounted_scan(None, Selection { times, kinds, ..all }).await?, None)
@@ -69,7 +72,7 @@ impl Client {
         Ok(Trades {
             scan,
             join,
-            venue: self.venue,
+            venue: self.counting.venue,
             limit: Limit::new(limit),
             rest: Bookmark::after_range(times),
             end: None,
@@ -108,10 +111,8 @@ impl Trades {
         let page = match &mut self.join {
             Some(join) => ticks.try_for_each(|tick| join.add(&tick)).and_then(|()| join.take())?,
             None => {
-                let mut trades = Vec::from_iter(ticks.by_ref());
-                if self.venue.is_some() {
-                    trades.retain(|trade| Venue::of(trade) == self.venue);
-                }
+                let of_venue = ticks.by_ref().filter(|it| Venue::admits(self.venue, it.user));
+                let trades = of_venue.collect();
                 TradePage { trades, quotes: Vec::new() }
             }
         };

@@ -4,12 +4,12 @@
 //! shorter ones that add up to those of the [`Calendar`], and merges them page by page.
 
 use super::{Bar, Calendar, Selection, Series, mismatch};
-use crate::message::{PartialResult, SeriesQuery};
+use crate::message::{Figure, PartialResult};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use zepto_core::limits::BARS_MAX;
 
-/// Reads the bars that have volume, in order. It holds one page at a time.
+/// Reads the bars that have prices, in order. It holds one page at a time.
 #[derive(Clone, Debug)]
 pub struct Bars {
     selection: Selection,
@@ -52,6 +52,18 @@ impl Bars {
         self
     }
 
+    /// Also gives the bars that have only volume.
+    pub(crate) fn with_unpriced(mut self) -> Self {
+        self.merge.keeps_unpriced = true;
+        self
+    }
+
+    /// The intervals so far that have volume but no bar, because sale conditions keep all their
+    /// trades from setting prices.
+    pub fn unpriced(&self) -> u64 {
+        self.merge.unpriced
+    }
+
     /// After the last page: the start of the first bar beyond the limit, if there is one.
     pub fn next_start_ns(&self) -> Option<u64> {
         if let Then::End { next_ns } = self.then { next_ns } else { None }
@@ -65,8 +77,7 @@ impl Bars {
         let merge = &mut self.merge;
         of.range.from_ns = from_ns;
         let interval_ns = merge.calendar.unit_ns();
-        let kinds = of.priced();
-        let query = SeriesQuery::Bars { interval_ns, kinds, limit: merge.limit() };
+        let query = of.figure(Figure::Bars { interval_ns, limit: merge.limit() });
         let PartialResult::Bars { bars, next_ns } = of.ask(query).await? else {
             return Err(mismatch());
         };
@@ -96,6 +107,9 @@ struct Merge {
     left: u64,
     /// The last bar, if the next page may add to it.
     open: Option<Bar>,
+    keeps_unpriced: bool,
+    /// The bars that were left out although they have volume.
+    unpriced: u64,
 }
 
 /// Complete bars, and what follows them.
@@ -115,7 +129,7 @@ enum Then {
 
 impl Merge {
     fn new(calendar: Calendar, limit: u64) -> Self {
-        Self { calendar, left: limit, open: None }
+        Self { calendar, left: limit, open: None, keeps_unpriced: false, unpriced: 0 }
     }
 
     /// The number of bars to ask the owner for.
@@ -136,8 +150,11 @@ impl Merge {
         }
         let next_start_ns = next_ns.map(|next_ns| self.calendar.start_of(next_ns));
         self.open = merged.pop_if(|last| Some(last.start_ns) == next_start_ns);
-        // Without volume there was no trade, so there is no price to show.
-        merged.retain(|bar| bar.aggregate.first.is_some());
+        merged.retain(|Bar { aggregate, .. }| {
+            let is_unpriced = aggregate.first.is_none() && aggregate.size > 0;
+            self.unpriced += u64::from(is_unpriced && !self.keeps_unpriced);
+            aggregate.first.is_some() || is_unpriced && self.keeps_unpriced
+        });
         let wanted = usize::try_from(self.left).unwrap_or(usize::MAX).min(merged.len());
         let beyond = merged.get(wanted).map(|bar| bar.start_ns);
         merged.truncate(wanted);

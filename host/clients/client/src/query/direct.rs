@@ -11,6 +11,7 @@ use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use zepto_cluster::topology::Member;
+use zepto_core::counting::Counting;
 use zepto_core::env::Env;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
@@ -79,7 +80,7 @@ impl Client {
             .inner
             .ids
             .get(&series.symbol)
-            .filter(|_| self.given.is_none() && self.venue.is_none())?;
+            .filter(|_| self.given.is_none() && self.counting == Counting::default())?;
         super::check_table(series.table).ok()?;
         let view = self.inner.views.load();
         let owner = view.owner(view.partition(series.table, id)).filter(|it| it.takes_part())?;

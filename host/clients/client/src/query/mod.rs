@@ -17,21 +17,24 @@ pub(crate) use direct::DirectConnections;
 pub use gaps::GapCheck;
 pub use pages::{TickPage, Ticks};
 pub(crate) use route::SymbolIds;
+pub use zepto_core::counting::{Eligibility, TradeRule};
 pub use zepto_store::query::{
     Aggregate, Bar, Edge, KIND_NAMES, KindSet, Position, Summary, price_of,
 };
 
 use crate::connection::ask::{if_supported, impossible};
-use crate::message::{Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery};
+use crate::message::{
+    Answer, AnswerBody, Figure, Missing, PartialResult, Query, QueryKind, SeriesQuery,
+};
 use crate::{Client, ClientError};
 use core::ops::{Bound, RangeBounds};
 use core::time::Duration;
 use zepto_core::limits::TABLES_MAX;
 use zepto_core::{Tick, slot, symbols};
-use zepto_store::query::TimeRange;
+use zepto_store::query::{Filter, TimeRange};
 
 const NO_VENUES: &str =
-    "this query does not tell venues apart; books, quotes, trades, bars and the last ticks do";
+    "a range of ticks has all venues; ask for the trades or quotes of this one, or for a scan";
 
 /// The ticks of one symbol in one table. A name converts to the series of table 0.
 ///
@@ -81,9 +84,10 @@ impl Selection {
         Self { client: client.clone(), series, range: time_range(range) }
     }
 
-    /// The kinds whose prices count.
-    fn priced(&self) -> KindSet {
-        self.series.kinds.unwrap_or(KindSet::TRADES)
+    /// The query for a figure of the ticks whose prices count.
+    fn figure(&self, figure: Figure) -> SeriesQuery {
+        let kinds = self.series.kinds.unwrap_or(KindSet::TRADES);
+        SeriesQuery::of(figure, Filter { kinds, counting: self.client.counting })
     }
 
     /// Unpacks the ticks of an answer, and keeps those of the selected kinds.
@@ -93,10 +97,11 @@ impl Selection {
     }
 
     fn last(&self) -> SeriesQuery {
-        if self.client.is_unconfirmed {
-            SeriesQuery::UnconfirmedLast(self.priced())
-        } else {
-            SeriesQuery::Last(self.priced())
+        match self.figure(Figure::Last) {
+            SeriesQuery::Last(kinds) if self.client.is_unconfirmed => {
+                SeriesQuery::UnconfirmedLast(kinds)
+            }
+            query => query,
         }
     }
 
@@ -112,7 +117,7 @@ impl Selection {
     pub(crate) async fn ask(&self, of: SeriesQuery) -> Result<PartialResult, ClientError> {
         check_table(self.series.table)?;
         let client = &self.client;
-        if client.venue.is_some() {
+        if client.counting.venue.is_some() && !matches!(of, SeriesQuery::Counted { .. }) {
             return Err(impossible(NO_VENUES.into()));
         }
         let ask = self.question(of);
@@ -184,7 +189,7 @@ impl Client {
         range: impl RangeBounds<u64>,
     ) -> Result<Aggregate, ClientError> {
         let of = Selection::new(self, series.into(), range);
-        let part = of.ask(SeriesQuery::Aggregate(of.priced())).await?;
+        let part = of.ask(of.figure(Figure::Aggregate)).await?;
         if let PartialResult::Aggregate(all) = part { Ok(all) } else { Err(mismatch()) }
     }
 
@@ -200,7 +205,8 @@ impl Client {
         }
     }
 
-    /// The last tick in the order of event time and sequence, if there is one.
+    /// The last tick in the order of event time and sequence, if there is one. It passes over
+    /// trades of size 0, and those whose [sale conditions](Self::with_trades) set no last price.
     pub async fn last(
         &self,
         series: impl Into<Series>,
@@ -209,7 +215,7 @@ impl Client {
         let of = Selection::new(self, series.into(), range);
         let part = match if_supported(of.ask(of.last()).await)? {
             Some(part) => part,
-            None => of.ask(SeriesQuery::Last(of.priced())).await?,
+            None => of.ask(of.figure(Figure::Last)).await?,
         };
         let PartialResult::Last(last) = part else {
             return Err(mismatch());
@@ -223,7 +229,8 @@ impl Client {
         series: impl Into<Series>,
         range: impl RangeBounds<u64>,
     ) -> Result<Summary, ClientError> {
-        let part = Selection::new(self, series.into(), range).ask(SeriesQuery::Summary).await?;
+        let of = Selection::new(self, series.into(), range);
+        let part = of.ask(of.figure(Figure::Summary)).await?;
         if let PartialResult::Summary(summary) = part { Ok(summary) } else { Err(mismatch()) }
     }
 

@@ -35,7 +35,7 @@ pub use split::Split;
 pub use zepto_store::query::{KindSet, TimeRange};
 pub use zepto_store::reading::{Block, BlockSeries, ColumnSet, Count};
 
-use crate::query::{check_table, time_range};
+use crate::query::{Summary, check_table, time_range};
 use crate::task::Task;
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
@@ -121,13 +121,23 @@ impl Client {
         &self,
         selection: Selection,
     ) -> Result<Vec<(String, Tick)>, ClientError> {
-        let mut pages = self.begin(None, &selection, Wanted::Last).await?;
+        let mut pages = self.begin(None, &selection, Wanted::last(self.counting)).await?;
         let mut all = Vec::new();
         while let Some(page) = pages.next().await? {
             all.extend(page.block.ticks().map(|(name, tick)| (name.to_owned(), tick)));
         }
         all.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         Ok(all)
+    }
+
+    /// The summary of each selected symbol, sorted by name. It covers all kinds.
+    pub async fn summaries_of(
+        &self,
+        selection: Selection,
+    ) -> Result<Vec<(String, Summary)>, ClientError> {
+        let pages = self.begin(None, &selection, Wanted::Summaries).await?;
+        let rows = pages.summaries(self.counting).await?.rows;
+        Ok(rows.into_iter().map(|(_, name, summary)| (name, summary)).collect())
     }
 
     /// Any owner may have retention, also one that takes over later. So every scan counts first.

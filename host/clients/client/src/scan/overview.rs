@@ -9,6 +9,7 @@ use crate::message::{Missing, ReadAnswer, ReadRequest, Request, Response};
 use crate::query::Summaries;
 use crate::{Client, ClientError};
 use std::collections::BTreeMap;
+use zepto_core::counting::Counting;
 use zepto_core::limits::SCAN_SYMBOLS_MAX;
 use zepto_store::reading::{Question, Wanted};
 
@@ -40,7 +41,11 @@ impl Client {
 
     /// The summary of every symbol in every table.
     pub async fn summaries(&self) -> Result<Summaries, ClientError> {
-        let paged = async { self.pages_of_all(Wanted::Summaries).await?.summaries().await };
+        let paged =
+            async { self.pages_of_all(Wanted::Summaries).await?.summaries(self.counting).await };
+        if self.counting != Counting::default() {
+            return paged.await;
+        }
         if self.has_many_symbols().await?
             && let Some(summaries) = if_supported(paged.await)?
         {

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
+use zepto_core::counting::Counting;
 use zepto_core::partitions::Partitions;
 use zepto_core::symbols::for_programs;
 use zepto_store::reading::{Page, Question, Step, StepError, Wanted};
@@ -129,8 +130,8 @@ impl Pages {
     }
 
     /// Sums up what is left instead of reading it.
-    pub async fn summaries(mut self) -> Result<Summaries, ClientError> {
-        self.progress.question.wanted = Wanted::Summaries;
+    pub async fn summaries(mut self, counting: Counting) -> Result<Summaries, ClientError> {
+        self.progress.question.wanted = Wanted::summaries(counting);
         let mut rows = Vec::new();
         while let Some(page) = self.next().await? {
             rows.extend(page.summaries.into_iter().map(|(table, _, name, of)| (table, name, of)));

@@ -7,6 +7,7 @@ use crate::query::Summary;
 use crate::{Client, ClientError, Kind};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use zepto_core::counting::Counting;
 use zepto_store::reading::Wanted;
 
 /// A long series is counted in pieces of this part of a split, which are then joined.
@@ -54,7 +55,7 @@ impl Scan {
     /// The summary of each selected symbol in the selected times, sorted by name. It covers all
     /// kinds.
     pub async fn summaries(&self) -> Result<Vec<(String, Summary)>, ClientError> {
-        let rows = self.start.clone().summaries().await?.rows;
+        let rows = self.start.clone().summaries(Counting::default()).await?.rows;
         Ok(rows.into_iter().map(|(_, name, summary)| (name, summary)).collect())
     }
 

@@ -274,7 +274,12 @@ impl Row {
 fn quote(row: &Row, side: usize, level: Level, word: u64) -> Row {
     let (price, size) = level.unwrap_or_default();
     let flags = row.flags & !NO_PRICE | if level.is_none() { NO_PRICE } else { 0 };
-    Row { kind: [Kind::BID, Kind::ASK][side], price, size, flags, word, ..*row }
+    let mut quote = Row { kind: [Kind::BID, Kind::ASK][side], price, size, flags, word, ..*row };
+    // Those belong to the trade of the same record.
+    if quote.extras.conditions.take().is_some() {
+        quote.flags &= NO_PRICE;
+    }
+    quote
 }
 
 /// The beginning of a book of levels at the times of a row.

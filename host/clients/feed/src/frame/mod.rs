@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
-use arrow_schema::SchemaRef;
+use arrow_schema::{Field, SchemaRef};
 
 use crate::error::{FeedError, HeaderError, Place};
 use crate::file::{FileFeed, Share, Step};
@@ -62,8 +62,14 @@ impl Frame {
 
     fn layout(&self, options: &Options) -> Result<(Layout, Vec<Option<Meaning>>), HeaderError> {
         let fields = self.schema.fields().iter();
+        let meaning = |field: &Field| match field.data_type() {
+            of if texts::is_list(of) && options.may_have_conditions(field.name()) => {
+                Some(Meaning::Text)
+            }
+            of => values::meaning(of),
+        };
         let (names, meanings): (Vec<_>, Vec<_>) =
-            fields.map(|field| (field.name().clone(), values::meaning(field.data_type()))).unzip();
+            fields.map(|field| (field.name().clone(), meaning(field))).unzip();
         Ok((typed::layout(names, &meanings, options)?.strict(options), meanings))
     }
 }

@@ -1,20 +1,13 @@
-//! Dictionary-encodes string arrays. A text keeps its index across batches, so that the reader of
-//! rows looks up each symbol or kind only once.
-
-use std::hash::{BuildHasher as _, Hasher as _};
+//! Dictionary-encodes arrays of texts, and of lists, which become texts with commas.
 
 use arrow_array::cast::AsArray as _;
-use arrow_array::{Array, downcast_dictionary_array};
+use arrow_array::{Array, GenericListArray, OffsetSizeTrait, downcast_dictionary_array};
 use arrow_buffer::ArrowNativeType as _;
 use arrow_schema::DataType;
-use foldhash::fast::FixedState;
-use hashbrown::HashTable;
 
-use crate::table::column::Texts;
-
-/// The dictionary is cleared above this size, so that unique values, such as times, cannot grow it
-/// without bound.
-const TEXTS_MAX: usize = 1 << 16;
+use crate::table::Record as _;
+use crate::table::column::{Cells, Column, Texts};
+use crate::table::distinct::Distinct;
 
 /// Whether [`Dictionary::encode`] takes a type.
 pub(super) fn is_text(of: &DataType) -> bool {
@@ -23,17 +16,16 @@ pub(super) fn is_text(of: &DataType) -> bool {
     matches!(plain, Utf8 | LargeUtf8 | Utf8View | Null)
 }
 
+/// The same for a list.
+pub(super) fn is_list(of: &DataType) -> bool {
+    let (DataType::List(field) | DataType::LargeList(field)) = of else { return false };
+    is_text(field.data_type()) || field.data_type().is_integer()
+}
+
 /// Finds the index of a text among those of a column.
 #[derive(Default)]
 pub(super) struct Dictionary {
-    indexes: HashTable<i32>,
-}
-
-#[inline]
-fn hash(text: &[u8]) -> u64 {
-    let mut hasher = FixedState::default().build_hasher();
-    hasher.write(text);
-    hasher.finish()
+    distinct: Distinct,
 }
 
 /// The first and last bytes of a text, which together cover any text of up to 16 bytes. Most rows
@@ -53,11 +45,13 @@ fn ends(text: &[u8]) -> (u64, u64) {
 impl Dictionary {
     /// Replaces `out` with the index of each row's text. That of a missing one is arbitrary.
     pub(super) fn encode(&mut self, array: &dyn Array, texts: &mut Texts, out: &mut Vec<i32>) {
-        if texts.len() > TEXTS_MAX {
-            texts.truncate(0);
-            self.indexes.clear();
-        }
+        self.distinct.begin_batch(texts);
         out.clear();
+        if let Some(lists) = array.as_list_opt::<i32>() {
+            return self.add_lists(lists, texts, out);
+        } else if let Some(lists) = array.as_list_opt::<i64>() {
+            return self.add_lists(lists, texts, out);
+        }
         downcast_dictionary_array! {
             array => {
                 let values = array.values();
@@ -72,6 +66,30 @@ impl Dictionary {
                 }
             }
             _ => self.add(array, 0..array.len(), texts, out),
+        }
+    }
+
+    fn add_lists<O: OffsetSizeTrait>(
+        &mut self,
+        lists: &GenericListArray<O>,
+        texts: &mut Texts,
+        out: &mut Vec<i32>,
+    ) {
+        let offsets = lists.value_offsets();
+        let first = offsets[0].as_usize();
+        let all = lists.values().slice(first, offsets[lists.len()].as_usize() - first);
+        let mut values = Column::default();
+        values.meaning = super::values::meaning(all.data_type()).unwrap_or_default();
+        super::values::convert(&all, &mut Self::default(), &mut values);
+        let columns = [values];
+        let mut list = Vec::new();
+        for ends in offsets.windows(2) {
+            list.clear();
+            for row in ends[0].as_usize() - first..ends[1].as_usize() - first {
+                list.extend((!list.is_empty()).then_some(b','));
+                list.extend_from_slice(Cells { columns: &columns, row, before: 0 }.text(0));
+            }
+            out.push(self.distinct.index(&list, texts));
         }
     }
 
@@ -111,21 +129,10 @@ impl Dictionary {
             if text.len() != last.len() || ends != last_ends || text.len() > 16 && text != last {
                 last = text;
                 last_ends = ends;
-                index = self.index(text.trim_ascii(), texts);
+                index = self.distinct.index(text.trim_ascii(), texts);
             }
             *out = index;
         }
-    }
-
-    #[inline(never)]
-    fn index(&mut self, text: &[u8], texts: &mut Texts) -> i32 {
-        let is_same = |index: &i32| texts.get(*index as usize) == text;
-        if let Some(index) = self.indexes.find(hash(text), is_same) {
-            return *index;
-        }
-        let index = texts.push(text);
-        self.indexes.insert_unique(hash(text), index, |index| hash(texts.get(*index as usize)));
-        index
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The keys of the first lines are the columns. A line is one record, or has a list of them, which
 //! share its other keys. A line without any price or size, such as a heartbeat, is counted.
-//! `levels` reads lines that have both sides of a book.
+//! `levels` reads lines that have both sides of a book, and `alpaca` those of that vendor.
 
 use std::io;
 use std::ops::Range;
@@ -15,13 +15,15 @@ use super::csv::BYTE_ORDER_MARK;
 use super::error::{FeedError, HeaderError, Place, UnclearError, clip};
 use super::file::{FileFeed, Step};
 use super::growth::Growth;
-use super::options::{Column, Direction, Options, Vendor};
+use super::options::{Column, Direction, Options, Role, Vendor};
 use super::source::Source;
 use super::table::{FormatName, Header, Input, Layout, Reader, Record, Rows, Table};
 use super::{Fault, Row, Rules};
+use alpaca::{Message, Stream};
 use levels::{Lists, Part};
 use values::{Keys, Values};
 
+mod alpaca;
 mod levels;
 mod values;
 
@@ -39,7 +41,13 @@ pub(super) fn start(
     let is_pipe = source.total_bytes.is_none();
     let mut buffer = Buffer::new(2 * JSON_LINE_BYTES_MAX);
     let mut sample = Sample { keys: Keys::new(), values: Values::default(), bytes: 0, lines: 0 };
-    let (layout, lists) = loop {
+    sample.keys.join("conditions");
+    for (_, column) in options.columns.iter().filter(|(role, _)| *role == Role::Conditions) {
+        if let Column::Named(name) = column {
+            sample.keys.join(name);
+        }
+    }
+    let Found { layout, lists, stream, options } = loop {
         let filled = buffer.fill(|room| source.read(room));
         filled.map_err(|error| source.error(Place::Line(0), error))?;
         let refused = |reason| FeedError::header(source.file.clone(), reason);
@@ -62,8 +70,7 @@ pub(super) fn start(
     (0..uses.len()).filter(|at| layout.uses(*at)).for_each(|at| uses[at] = Use::Other);
     let numbers = layout.numbers().chain(lists.iter().flat_map(Lists::numbers));
     numbers.for_each(|column| uses[column] = Use::Number);
-    // Reversed, the clear of a book would follow its levels. Their times put the lines in order.
-    let direction = if lists.is_some() { Some(Direction::Forward) } else { options.direction };
+    let options = &options;
     let json = Json {
         guessed: guessed(&layout.header, &sample.keys, options),
         buffer,
@@ -75,13 +82,14 @@ pub(super) fn start(
         deeper: Vec::new(),
         lists,
         of_book: Vec::new(),
+        stream,
+        messages: Vec::new(),
         has_depth: options.depth,
         lines: 0,
         bytes: 0,
         ignored: options.ignored.clone(),
         growth: Growth::of(&source, options),
     };
-    let options = &Options { direction, ..options.clone() };
     let rows =
         Rows::new(source.file.clone(), layout, options, Input { is_pipe, ..Input::default() });
     Ok(FileFeed::new(source, Table::new(json, rows?)))
@@ -110,6 +118,15 @@ fn line_of(held: &[u8], has_ended: bool) -> Option<(&[u8], usize)> {
     let bytes = memchr(b'\n', held).map(|end| end + 1).or(is_rest.then_some(held.len()))?;
     let line = &held[..bytes];
     Some((line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line).trim_ascii(), bytes))
+}
+
+/// How the lines of a file are read.
+struct Found {
+    layout: Layout,
+    lists: Option<Lists>,
+    stream: Option<Stream>,
+    /// The user's, and those that the form of the lines implies.
+    options: Options,
 }
 
 /// The keys of the first lines.
@@ -143,10 +160,23 @@ impl Sample {
         Ok(true)
     }
 
-    /// The layout of the keys so far, and the lists of a book if the keys have no other prices.
-    fn layout(&mut self, options: &Options) -> Result<(Layout, Option<Lists>), HeaderError> {
+    /// The layout of the keys so far. It has the lists of a book if the keys have no other prices.
+    fn layout(&mut self, options: &Options) -> Result<Found, HeaderError> {
+        let mut keys = self.keys.clone();
+        if let Some((stream, options)) = Stream::find(&mut keys, options) {
+            let mut layout = Layout::of(Header::nested(keys.paths.clone()), &options)?;
+            layout.add_uses(stream.uses());
+            self.keys = keys;
+            return Ok(Found { layout, lists: None, stream: Some(stream), options });
+        }
+        let found = |layout, lists, direction| Found {
+            layout,
+            lists,
+            stream: None,
+            options: Options { direction, ..options.clone() },
+        };
         let refusal = match Layout::of(Header::nested(self.keys.paths.clone()), options) {
-            Ok(layout) => return Ok((layout, None)),
+            Ok(layout) => return Ok(found(layout, None, options.direction)),
             Err(refusal) if options.rules < Rules::Current => return Err(refusal),
             Err(refusal) => refusal,
         };
@@ -154,7 +184,8 @@ impl Sample {
         let lists = Lists::find(&mut keys, options).ok_or(refusal)?;
         let layout = lists.layout(&keys, options)?;
         self.keys = keys;
-        Ok((layout, Some(lists)))
+        // Reversed, the clear of a book would follow its levels. Their times put the lines in order.
+        Ok(found(layout, Some(lists), Some(Direction::Forward)))
     }
 
     /// Adds keys that the user has named, and that may still come.
@@ -200,6 +231,9 @@ pub(super) struct Json {
     /// `parts`.
     lists: Option<Lists>,
     of_book: Vec<Part>,
+    /// Set for Alpaca's stream, whose records are in `messages` instead.
+    stream: Option<Stream>,
+    messages: Vec<Message>,
     /// By column: the text of the record.
     cells: Vec<Range<usize>>,
     /// Lines that were taken, and the bytes of the one that is being read.
@@ -251,6 +285,14 @@ impl Json {
                 return Ok(Step::End);
             }
             return rows.account.refuse(place, Fault::NotJson, line).map(|()| Step::Taken);
+        }
+        if let Some(stream) = &self.stream {
+            self.values
+                .all
+                .retain(|it| self.uses.get(it.column).is_some_and(|it| *it != Use::None));
+            self.values.all.sort_by_key(|value| value.part);
+            stream.find_messages(&self.values, &mut self.messages, &mut rows.account.notes);
+            return Ok(Step::Taken);
         }
         self.find_parts(&rows.layout).map_err(|why| rows.account.unclear(place, why))?;
         if self.parts.is_empty() && self.lists.is_none() && !self.values.all.is_empty() {
@@ -382,6 +424,12 @@ impl Reader for Json {
         // All levels of a line leave together, so that a batch does not end within a book.
         while let Some(part) = self.of_book.pop() {
             self.take_of_book(part, rows, out)?;
+        }
+        while let Some(message) = self.messages.pop() {
+            self.fill_cells(message.part());
+            self.stream.iter().for_each(|stream| stream.fill(message, &mut self.cells));
+            let record = self.cells();
+            rows.take(&record, out).map(drop).or_else(|bad| rows.refuse(&record, bad))?;
         }
         if self.parts.is_empty() {
             self.buffer.take(self.bytes);

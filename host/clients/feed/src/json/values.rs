@@ -15,6 +15,7 @@ use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use zepto_core::limits::{JSON_DEPTH_MAX, JSON_KEYS_MAX, JSON_PATH_BYTES_MAX};
 
+use super::is_named;
 use super::levels::is_side;
 
 const SEED: u64 = 0x7a65_7074_6f5f_6a73;
@@ -28,12 +29,19 @@ pub(super) struct Keys {
     columns: HashMap<String, usize, FixedState>,
     /// The paths of the lists that may be a side of a book, and have had a level.
     pub(super) sides: Vec<String>,
+    /// The keys or paths of the lists that are also one value, with commas between theirs.
+    joined: Vec<String>,
 }
 
 impl Keys {
     pub(super) fn new() -> Self {
         let columns = HashMap::with_hasher(FixedState::with_seed(SEED));
-        Self { paths: Vec::new(), columns, sides: Vec::new() }
+        Self { paths: Vec::new(), columns, sides: Vec::new(), joined: Vec::new() }
+    }
+
+    /// From now on, the list with this key or path is also one value.
+    pub(super) fn join(&mut self, name: &str) {
+        self.joined.push(name.to_owned());
     }
 
     /// The column of a path; `None` if there are too many.
@@ -175,6 +183,18 @@ impl Walk<'_> {
         Ok(())
     }
 
+    /// Adds the values from this index on as one, at the current path.
+    fn join(&mut self, first: usize) {
+        let Values { text, all, path, .. } = self.values;
+        let Some(column) = self.keys.column(path) else { return };
+        let from = text.len();
+        for value in &all[first..] {
+            text.extend((text.len() > from).then_some(','));
+            text.extend_from_within(value.text.clone());
+        }
+        all.push(Value { part: self.part, column, text: from..text.len() });
+    }
+
     /// Notes that the current path is that of a list of levels.
     fn note_side(&mut self, has_levels: bool) {
         let Values { text, path, sides, .. } = self.values;
@@ -213,6 +233,7 @@ impl<'de> Visitor<'de> for Walk<'_> {
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<(), A::Error> {
         let mut has_parts = None;
         let mut index = 0;
+        let first = self.values.all.len();
         while let Some(value) = list.next_element::<&RawValue>()? {
             let taken = if *has_parts.get_or_insert(is_container(value)) {
                 self.values.parents.push(self.part);
@@ -222,6 +243,10 @@ impl<'de> Visitor<'de> for Walk<'_> {
             };
             taken.map_err(serde::de::Error::custom)?;
             index += 1;
+        }
+        let is_joined = |name: &String| is_named(&self.values.path, name);
+        if has_parts != Some(true) && self.keys.joined.iter().any(is_joined) {
+            self.join(first);
         }
         if has_parts != Some(false) && is_side(&self.values.path) {
             self.note_side(index > 0);

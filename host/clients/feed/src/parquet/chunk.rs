@@ -9,6 +9,7 @@ use parquet::schema::types::ColumnDescPtr;
 use zepto_core::time::DAY_NS;
 
 use super::binary::Binary;
+use super::lists::Lists;
 use crate::table::column::{Column, Meaning, UNKNOWN, WIDER};
 
 const JULIAN_DAY_OF_1970: i128 = 2_440_588;
@@ -25,6 +26,7 @@ pub(super) struct Chunk {
 
 enum Values {
     Binary(Box<Binary>),
+    Lists(Box<Lists>),
     Other(Box<ColumnReader>),
 }
 
@@ -75,6 +77,7 @@ impl Chunk {
     pub(super) fn new(column: ColumnDescPtr, pages: Box<dyn PageReader>) -> Self {
         let present = column.max_def_level();
         let reader = match column.physical_type() {
+            _ if column.max_rep_level() > 0 => Values::Lists(Lists::new(column, pages).into()),
             Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY => {
                 Values::Binary(Binary::new(column, pages).into())
             }
@@ -96,6 +99,7 @@ impl Chunk {
             Values::Binary(binary) => {
                 binary.read(rows, levels, texts, indexes, *meaning == Meaning::Text)?
             }
+            Values::Lists(lists) => return lists.read(rows, texts, indexes),
             Values::Other(reader) => match &mut **reader {
                 ColumnReader::Int64ColumnReader(reader) => {
                     reader.read_records(rows, Some(levels), None, numbers)?.0

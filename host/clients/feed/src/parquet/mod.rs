@@ -10,6 +10,7 @@ use std::sync::Arc;
 use parquet::basic::Compression;
 use parquet::errors::ParquetError;
 use parquet::file::reader::{FileReader, SerializedFileReader};
+use parquet::schema::types::ColumnDescPtr;
 use percent_encoding::percent_decode_str;
 
 use super::Row;
@@ -27,6 +28,7 @@ use pages::{Stored, guarded};
 mod binary;
 mod budget;
 mod chunk;
+mod lists;
 mod pages;
 mod types;
 mod unpack;
@@ -53,8 +55,11 @@ pub(super) fn start(
         refused(HeaderError::ParquetFooter { reason })
     })?;
     let schema = file.metadata().file_metadata().schema_descr();
-    let meanings: Vec<_> = schema.columns().iter().map(|column| types::meaning(column)).collect();
-    let mut names: Vec<_> = schema.columns().iter().map(|column| column.path().string()).collect();
+    let describe = |column: &ColumnDescPtr| match lists::name_of(column) {
+        Some(list) if options.may_have_conditions(&list) => (list, Some(Meaning::Text)),
+        _ => (column.path().string(), types::meaning(column)),
+    };
+    let (mut names, meanings): (Vec<_>, Vec<_>) = schema.columns().iter().map(describe).unzip();
     let mut columns: Vec<_> = names.iter().map(|_| Column::default()).collect();
     for (key, value) in path.into_iter().flat_map(folder_values) {
         if !names.contains(&key) {

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, BufReader, Read};
+use std::iter::Peekable;
 use std::os::unix::fs::FileExt;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Arc, Once};
@@ -77,12 +78,16 @@ impl ChunkReader for Stored {
 }
 
 /// Pages that are read one after the other.
-pub(super) struct Pages(Box<dyn Iterator<Item = Result<Page>> + Send>);
+pub(super) struct Pages(Peekable<Box<dyn Iterator<Item = Result<Page>> + Send>>);
 
 impl Pages {
+    fn boxed(pages: Box<dyn Iterator<Item = Result<Page>> + Send>) -> Box<dyn PageReader> {
+        Box::new(Self(pages.peekable()))
+    }
+
     /// Pages in memory.
     pub(super) fn listed(pages: Vec<Page>) -> Box<dyn PageReader> {
-        Box::new(Self(Box::new(pages.into_iter().map(Ok))))
+        Self::boxed(Box::new(pages.into_iter().map(Ok)))
     }
 
     /// Refuses a dictionary page that claims more entries than it has bytes, because the library
@@ -96,7 +101,7 @@ impl Pages {
             }
             _ => Ok(page),
         };
-        Box::new(Self(Box::new(pages.map(move |page| page.and_then(check)))))
+        Self::boxed(Box::new(pages.map(move |page| page.and_then(check))))
     }
 }
 
@@ -114,7 +119,12 @@ impl PageReader for Pages {
     }
 
     fn peek_next_page(&mut self) -> Result<Option<PageMetadata>> {
-        Err(ParquetError::General("only lists need to look ahead".into()))
+        Err(ParquetError::General("no page is skipped, so none is looked at before".into()))
+    }
+
+    /// Whether the list that the last page ends with is complete.
+    fn at_record_boundary(&mut self) -> Result<bool> {
+        Ok(self.0.peek().is_none())
     }
 
     fn skip_next_page(&mut self) -> Result<()> {

@@ -6,6 +6,7 @@
 //! Records with unusual values are always parsed in full.
 
 use zepto_abi::Kind;
+use zepto_core::sale::Conditions;
 use zepto_market::{Extras, Venue};
 use zepto_store::query::NO_PRICE;
 
@@ -36,6 +37,7 @@ struct Known {
     kind: u8,
     flags: u8,
     venue: Option<Venue>,
+    conditions: Option<Conditions>,
 }
 
 /// Some rows of a file's columns.
@@ -129,6 +131,7 @@ impl Batch {
         let record = Cells { columns: &self.columns, row: self.row, before: self.before };
         match rows.take(&record, out) {
             Ok(Entry { is_snapshot: true, .. }) => {}
+            Ok(_) if rows.has_noted_sale => {}
             Ok(entry) => self.remember(&entry.row, &rows.layout),
             Err(bad) => rows.refuse(&record, bad)?,
         }
@@ -150,6 +153,7 @@ impl Batch {
                 kind,
                 flags,
                 venue: extras.venue,
+                conditions: extras.conditions,
             };
         }
     }
@@ -229,12 +233,12 @@ impl Usual<'_> {
         let event_time_ns = self.times[row];
         let receive_time_ns = self.received.map_or(0, |times| times[row]);
         let known = &self.known[slot(key)];
-        let Known { symbol, kind, flags, word, venue, .. } = *known;
+        let Known { symbol, kind, flags, word, venue, conditions, .. } = *known;
         let is_usual = (known.key, known.revision) == (key, self.revision)
             && !matches!(event_time_ns, 0 | UNKNOWN_NS)
             && receive_time_ns != UNKNOWN_NS;
         let times = Row { event_time_ns, receive_time_ns, ..Row::default() };
-        let extras = Extras { venue, ..Extras::default() };
+        let extras = Extras { venue, conditions, ..Extras::default() };
         is_usual.then_some(Row { symbol, kind, flags, word, extras, ..times })
     }
 }

@@ -315,11 +315,11 @@ fn units_of_single(value: f64) -> i64 {
 }
 
 /// One row of some columns.
-pub(super) struct Cells<'a> {
-    pub(super) columns: &'a [Column],
-    pub(super) row: usize,
+pub(crate) struct Cells<'a> {
+    pub(crate) columns: &'a [Column],
+    pub(crate) row: usize,
     /// Rows of the file before those of the columns.
-    pub(super) before: u64,
+    pub(crate) before: u64,
 }
 
 impl Record for Cells<'_> {

@@ -230,6 +230,10 @@ impl Details {
                 notes.count("trade whose id is no whole number below 2^48, kept without it");
             }
             row.word = id.map_or(kinds::trade(side), |id| word::of(mark::TRADE_WITH_ID, side, id));
+        } else if let (mark @ (mark::TRADE_CANCELLED | mark::TRADE_CORRECTED), side, _) =
+            word::parts(row.word)
+        {
+            row.word = word::of(mark, side, record.whole(column).unwrap_or(ID_MASK).min(ID_MASK));
         }
     }
 }

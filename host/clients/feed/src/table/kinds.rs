@@ -39,9 +39,11 @@ pub(super) const fn trade(side: u8) -> u64 {
     word::of(mark::TRADE, side, 0)
 }
 
-/// Whether a row may lack its price: it clears the book, or Databento's action is N.
+/// Whether a row may lack its price: it clears the book or cancels a trade, or Databento's action
+/// is N.
 pub(super) fn may_lack_price(kind: u8, row_word: u64) -> bool {
-    kind == Kind::CLEAR || word::parts(row_word).0 == b'N'
+    kind == Kind::CLEAR
+        || matches!(word::parts(row_word).0, mark::NO_ACTION | mark::TRADE_CANCELLED)
 }
 
 impl Kinds {
@@ -63,7 +65,8 @@ impl Kinds {
                     if has_quote && field.eq_ignore_ascii_case(b"quote") {
                         return Ok(None);
                     }
-                    return Err(Bad::Value(Fault::KindUnknown, column));
+                    let report = report_of(record.text(column), names);
+                    return report.map(Some).ok_or(Bad::Value(Fault::KindUnknown, column));
                 };
                 let taker = side.filter(|_| kind == Kind::TRADE).and_then(taker_of);
                 (kind, taker.map_or(0, trade))
@@ -139,6 +142,17 @@ impl Kinds {
             Self::Flags(_) => "quotes, and trades where the last price is new",
         }
     }
+}
+
+/// The kind and the word of a record that the user has named as a report about an earlier trade.
+#[cold]
+fn report_of(value: &[u8], names: &[KindName]) -> Option<(u8, u64)> {
+    let mark = match names.iter().find(|name| name.value.as_bytes() == value)?.kind {
+        KindName::CANCEL => mark::TRADE_CANCELLED,
+        KindName::CORRECTED => mark::TRADE_CORRECTED,
+        _ => return None,
+    };
+    Some((Kind::OTHER, word::of(mark, side::UNKNOWN, word::ID_MASK)))
 }
 
 /// The value of a kind's column, or the kind that the user has given for it.

@@ -11,6 +11,7 @@ use super::header::{self, Header};
 use super::kinds::Kinds;
 use super::numbering::Numbering;
 use super::numbers::Scale;
+use super::sales::Sales;
 use super::search::Search;
 use super::{vendors, wide};
 use crate::Rules;
@@ -81,6 +82,7 @@ pub(crate) struct Layout {
     pub(super) kind: Kinds,
     pub(super) side: Option<usize>,
     pub(super) correction: Option<usize>,
+    pub(super) sales: Option<Sales>,
     /// A trade or a changed level.
     pub(super) event: Option<Pair>,
     /// The column of its size, if only a name such as `volume` has chosen that.
@@ -159,6 +161,9 @@ impl Layout {
         let path = event.filter(|_| header.has_names()).map(|pair| &*header.fields()[pair.price]);
         let in_path = path.and_then(if has_marks { details::side_in_path } else { side_in_path });
         let kind = kind.unwrap_or(Kinds::Constant(in_path.map_or(Kind::TRADE, |side| side.kind)));
+        let has_trades = event.is_some() && kind.may_be_trade() && !is_exported;
+        let has_sales = has_trades && options.rules == Rules::Current;
+        let sales = if has_sales { Sales::find(&mut search, exchange)? } else { None };
         let contract = CONTRACT.split(' ').filter_map(|name| search.special(name)).collect();
         let zone = zone(&search, options, time.time)?;
         check_left(&search, quote)?;
@@ -210,6 +215,7 @@ impl Layout {
             kind,
             side,
             correction,
+            sales,
             event,
             possible_total,
             quote,
@@ -233,7 +239,7 @@ impl Layout {
         if self.zone == Zone::Unsaid {
             self.zone = Zone::Unknown("the lack of a zone".into());
         }
-        self.is_strict = self.vendor.is_none();
+        self.is_strict = matches!(self.vendor, None | Some(Vendor::Alpaca));
         // Beside a date, a unit would turn a small number into a time since midnight.
         if self.is_strict && self.time.date.is_none() && options.date.is_none() {
             self.unit = options.time_unit.unwrap_or(Unit::Nanoseconds);
@@ -273,7 +279,8 @@ impl Layout {
 
     /// The oldest rules that are sure to make the same rows as the current ones.
     pub(super) fn oldest_rules(&self) -> Rules {
-        if self.quote.is_some() || self.details.have_books() || self.exchange.is_some() {
+        let has_extras = self.exchange.is_some() || self.sales.is_some();
+        if self.quote.is_some() || self.details.have_books() || has_extras {
             Rules::Current
         } else if self.has_details {
             Rules::OneBook
@@ -291,10 +298,15 @@ impl Layout {
         rules.reading(options.depth && self.may_have_levels())
     }
 
-    /// Makes the events the levels of a book, whose clears have marks, too. `more` are columns
-    /// that the reader uses itself, each with its use.
+    /// Adds columns that the reader uses itself, each with its use.
+    pub(crate) fn add_uses<'a>(&mut self, more: impl IntoIterator<Item = (&'a str, usize)>) {
+        self.used.extend(more.into_iter().map(|(role, column)| (role.to_owned(), column)));
+    }
+
+    /// Makes the events the levels of a book, whose clears have marks, too. `more` are for
+    /// [`Self::add_uses`].
     pub(crate) fn of_levels(mut self, numbers: Option<Numbering>, more: &[(&str, usize)]) -> Self {
-        self.used.extend(more.iter().map(|(role, column)| ((*role).to_owned(), *column)));
+        self.add_uses(more.iter().copied());
         self.details.mark = mark::LEVEL;
         self.details.marks_clears = true;
         self.details.numbering = numbers;
@@ -333,6 +345,7 @@ impl Layout {
             .flatten()
             .chain(self.contract.iter().copied())
             .chain(self.details.labels())
+            .chain(self.sales.into_iter().flat_map(Sales::labels))
             .chain(self.filters.iter().map(|filter| filter.column))
     }
 

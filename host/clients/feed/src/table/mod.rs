@@ -15,7 +15,7 @@ use crate::error::{Fault, FeedError, Place, UnclearError};
 use crate::file::{Account, Fact, Format, Share, Step};
 use crate::growth::Growth;
 use crate::position::Position;
-use crate::{OnBadRow, Row, Unfinished};
+use crate::{KindName, OnBadRow, Row, Unfinished};
 pub(crate) use batch::Batch;
 pub use calendar::parse_zone;
 pub(crate) use header::Header;
@@ -28,6 +28,7 @@ mod batch;
 mod calendar;
 pub(crate) mod column;
 mod details;
+pub(crate) mod distinct;
 mod facts;
 mod header;
 mod kinds;
@@ -37,6 +38,7 @@ mod numbering;
 mod numbers;
 mod order;
 mod rows;
+mod sales;
 mod search;
 mod sides;
 mod spill;
@@ -253,13 +255,23 @@ impl<R: Reader> Format for Table<R> {
         correction.is_some() && matches!(vendor, Some(Vendor::Massive | Vendor::Taq))
     }
 
+    fn may_cancel_trades(&self) -> bool {
+        self.rows.options.kind_names.iter().any(|name| name.kind == KindName::CANCEL)
+    }
+
     fn unfinished(&self) -> Option<Unfinished> {
         self.reader.growth()?.unfinished()
     }
 
     fn ignored_columns(&self) -> Vec<String> {
         let layout = &self.rows.layout;
-        let unread = layout.left.iter().filter(|column| !layout.uses(**column));
+        let is_read = |column: usize| {
+            // JSON also has a column for each value of a list.
+            let list = layout.header.shown(column);
+            let list = list.rsplit_once('.').map(|(list, _)| layout.header.find(&list.into()));
+            layout.uses(column) || list.into_iter().flatten().any(|list| layout.uses(list))
+        };
+        let unread = layout.left.iter().filter(|column| !is_read(**column));
         unread.map(|column| layout.header.shown(*column)).collect()
     }
 

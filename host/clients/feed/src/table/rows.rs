@@ -58,6 +58,8 @@ pub(crate) struct Rows {
     size_steps: SizeSteps,
     /// Whether the first record was compared with the layout.
     is_checked: bool,
+    /// Whether a note has counted the sale conditions of the last record.
+    pub(super) has_noted_sale: bool,
     /// Whether a note says that dates may be wrong.
     has_warned: bool,
 }
@@ -106,6 +108,7 @@ impl Rows {
             levels: Vec::new(),
             size_steps: SizeSteps::new(layout.event.is_some_and(is_last)),
             is_checked: false,
+            has_noted_sale: false,
             has_warned: false,
             layout,
         })
@@ -132,6 +135,9 @@ impl Rows {
         if let Some(column) = self.layout.exchange.filter(|_| self.options.rules == Rules::Current)
         {
             set_venue(&mut entry, record.text(column));
+        }
+        if let Some(sales) = self.layout.sales.filter(|_| entry.has_event) {
+            self.has_noted_sale = sales.read(record, &mut entry.row, &mut self.account.notes);
         }
         if let Some(numbering) = self.layout.details.numbering {
             let has_gap = self.updates.take(numbering, record, entry.row.symbol);

@@ -25,7 +25,7 @@ pub(super) struct Search<'a> {
 
 impl<'a> Search<'a> {
     pub(super) fn new(header: &'a Header, options: &Options) -> Result<Self, HeaderError> {
-        let vendor = vendors::of(header, options.vendor)?;
+        let vendor = vendors::of(header, options)?;
         let mut search =
             Self { header, vendor, said: Vec::new(), ignored: Vec::new(), used: Vec::new() };
         // An ignored column need not exist, because one command may feed files with different
@@ -171,7 +171,7 @@ impl<'a> Search<'a> {
             return Ok(Some(column));
         }
         // Skip the rare names for a known vendor, whose files may use them with other meanings.
-        let rare = if self.vendor.is_none() { rare } else { "" };
+        let rare = if matches!(self.vendor, None | Some(Vendor::Alpaca)) { rare } else { "" };
         match self.only(role, |name| is_among(name, rare))? {
             None if role == Role::Time => self.only(role, header::is_zoned_time),
             found => Ok(found),

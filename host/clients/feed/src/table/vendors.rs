@@ -2,8 +2,9 @@
 
 use super::details::Taker;
 use super::header::Header;
+use crate::Rules;
 use crate::error::HeaderError;
-use crate::options::{Role, Vendor};
+use crate::options::{Options, Role, Vendor};
 
 /// Columns that only one vendor writes. The first line that fits counts.
 const SIGNATURES: &[(Vendor, &str)] = &[
@@ -15,6 +16,7 @@ const SIGNATURES: &[(Vendor, &str)] = &[
     (Vendor::Taq, "time exchange symbol offerprice quotecondition"),
     (Vendor::Massive, "siptimestamp participanttimestamp"),
     (Vendor::Massive, "siptimestamp ticker"),
+    (Vendor::Alpaca, "timestamp exchange price size conditions tape"),
     (Vendor::Tardis, "exchange localtimestamp"),
     (Vendor::Binance, "isbuyermaker"),
     (Vendor::Binance, "firstupdateid updatetype"),
@@ -26,7 +28,8 @@ const SIGNATURES: &[(Vendor, &str)] = &[
 ];
 
 /// Vendors whose headers need no signature, because their columns have the usual names.
-const UNSIGNED: [Vendor; 7] = [
+const UNSIGNED: [Vendor; 8] = [
+    Vendor::Alpaca,
     Vendor::Kraken,
     Vendor::Taq,
     Vendor::MetaTrader,
@@ -39,6 +42,9 @@ const UNSIGNED: [Vendor; 7] = [
 /// The names that a vendor has for a value, best first. They go before the usual ones.
 const NAMES: &[(Vendor, Role, &str)] = &[
     (Vendor::Massive, Role::Time, "participanttimestamp siptimestamp"),
+    (Vendor::Massive, Role::Conditions, "conditions"),
+    (Vendor::Alpaca, Role::Conditions, "conditions"),
+    (Vendor::Taq, Role::Conditions, "trscond salecondition cond"),
     (Vendor::Taq, Role::Time, "timem time"),
     (Vendor::Taq, Role::Symbol, "symroot"),
     (Vendor::Taq, Role::Exchange, "ex"),
@@ -65,9 +71,13 @@ const NAMES: &[(Vendor, Role, &str)] = &[
 ///
 /// # Errors
 /// The header is not that of the vendor that the user named.
-pub(super) fn of(header: &Header, wanted: Option<Vendor>) -> Result<Option<Vendor>, HeaderError> {
+pub(super) fn of(header: &Header, options: &Options) -> Result<Option<Vendor>, HeaderError> {
+    let wanted = options.vendor;
     let fits = |names: &str| names.split(' ').all(|name| header.position(name).is_some());
-    let found = SIGNATURES.iter().find(|(_, names)| fits(names)).map(|(vendor, _)| *vendor);
+    // Earlier releases did not know Alpaca, and a user's other vendor stays as it was for them.
+    let knows_alpaca = options.rules == Rules::Current && wanted.is_none();
+    let mut known = SIGNATURES.iter().filter(|(it, _)| *it != Vendor::Alpaca || knows_alpaca);
+    let found = known.find(|(_, names)| fits(names)).map(|(vendor, _)| *vendor);
     let is_bracketed = header.fields().iter().any(|name| name == "<BID>");
     let found = found.or(is_bracketed.then_some(Vendor::MetaTrader));
     match wanted {

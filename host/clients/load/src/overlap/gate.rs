@@ -22,9 +22,11 @@ use std::sync::Arc;
 use zepto_client::blocking::Blocking;
 use zepto_client::scan::{Cut, Selection};
 use zepto_client::sending::{KnownPositions, STALLED_AFTER, SendError, Sending};
-use zepto_client::{ClientError, FeedPosition};
+use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_cluster::view::View;
 use zepto_core::Tick;
+use zepto_core::sale::limits_of;
+use zepto_core::version::Version;
 use zepto_feed::Position;
 
 /// Time for the cut before an input. Only a warning depends on it.
@@ -57,6 +59,14 @@ impl FedBefore {
         }
         Ok(())
     }
+}
+
+/// Older nodes count all trades, and would keep those sums in their checkpoints after an upgrade.
+#[cold]
+fn check_conditions(sending: &mut Sending<'_>) -> Result<(), OverlapError> {
+    let check =
+        |client: Client| async move { client.patient().check_version(Version::CHECKS).await };
+    sending.ask(check).map_err(OverlapError::SaleConditions)
 }
 
 /// Which ticks a gate sends. All modes but the first compare the input with the stored ticks.
@@ -125,6 +135,8 @@ pub struct Gate<'a> {
     footprint: Footprint,
     counts: Counts,
     rows_read: u64,
+    /// Whether all nodes are known to count trades by their sale conditions.
+    takes_conditions: bool,
 }
 
 impl<'a> Gate<'a> {
@@ -375,6 +387,10 @@ impl<'a> Gate<'a> {
         names: Names<'_>,
         tick: &Tick,
     ) -> Result<(), OverlapError> {
+        if limits_of(tick.kind, tick.flags, tick.user) != 0 && !self.takes_conditions {
+            check_conditions(sending)?;
+            self.takes_conditions = true;
+        }
         self.footprint.extent.add(tick);
         self.footprint.quoted.add_sent(tick);
         self.footprint.sent += 1;

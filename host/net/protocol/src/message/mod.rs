@@ -35,7 +35,7 @@ pub use plugins::{
     DeployAnswer, DeployNode, DeployReport, DeployRequest, ListedPlugin, ModulePart, PluginList,
 };
 pub use query::{
-    Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
+    Answer, AnswerBody, Figure, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
 };
 pub use reading::{ReadAnswer, ReadRequest, SubscribeRequest};
 pub use recovery::{Forks, KnownDeletions, NewsRequest, RecoveryReport};

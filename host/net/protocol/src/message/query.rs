@@ -3,8 +3,9 @@
 use core::fmt;
 use serde::{Deserialize, Serialize};
 use zepto_core::Epoch;
+use zepto_core::counting::Counting;
 use zepto_core::version::Version;
-use zepto_store::query::{Aggregate, Bar, KindSet, Position, Summary, TimeRange};
+use zepto_store::query::{Aggregate, Bar, Filter, KindSet, Position, Summary, TimeRange};
 
 /// A query over the whole cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,9 +72,47 @@ pub enum SeriesQuery {
     },
     /// As [`Self::Last`], but the owner does not ask its replicas whether it still is the owner.
     UnconfirmedLast(KindSet),
+    /// As one of the first four, for one venue or with another rule for trades.
+    Counted {
+        /// What to return.
+        figure: Figure,
+        /// The kinds. A summary has all.
+        kinds: KindSet,
+        /// The venue and the rule.
+        counting: Counting,
+    },
+}
+
+/// What an owner makes of the ticks that count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Figure {
+    /// As [`SeriesQuery::Summary`].
+    Summary,
+    /// As [`SeriesQuery::Aggregate`].
+    Aggregate,
+    /// As [`SeriesQuery::Last`].
+    Last,
+    /// As [`SeriesQuery::Bars`].
+    Bars {
+        /// Length of a bar in nanoseconds, not zero.
+        interval_ns: u64,
+        /// Most bars to return.
+        limit: u32,
+    },
 }
 
 impl SeriesQuery {
+    /// The query for a figure, in the form that the oldest nodes know.
+    pub fn of(figure: Figure, Filter { kinds, counting }: Filter) -> Self {
+        match figure {
+            _ if counting != Counting::default() => Self::Counted { figure, kinds, counting },
+            Figure::Summary => Self::Summary,
+            Figure::Aggregate => Self::Aggregate(kinds),
+            Figure::Last => Self::Last(kinds),
+            Figure::Bars { interval_ns, limit } => Self::Bars { interval_ns, kinds, limit },
+        }
+    }
+
     /// The first version that knows this query.
     pub(super) fn since(&self) -> Version {
         match self {
@@ -84,6 +123,7 @@ impl SeriesQuery {
             | Self::Range { .. }
             | Self::Since { .. } => Version::FIRST,
             Self::UnconfirmedLast(_) => Version::LEAN,
+            Self::Counted { .. } => Version::CHECKS,
         }
     }
 }

@@ -38,9 +38,11 @@ pub enum ReadRequest {
 impl ReadRequest {
     pub(super) const fn since(&self) -> Version {
         match self {
-            Self::Step(step) if matches!(step.question.wanted, Wanted::Chunks(_)) => {
-                Version::HISTORY
-            }
+            Self::Step(step) => match step.question.wanted {
+                Wanted::CountedLast(_) | Wanted::CountedSummaries(_) => Version::CHECKS,
+                Wanted::Chunks(_) => Version::HISTORY,
+                _ => Version::SCANS,
+            },
             Self::PartialEnds(_) => Version::CORRECTIONS,
             _ => Version::SCANS,
         }

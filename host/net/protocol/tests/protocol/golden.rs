@@ -626,6 +626,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_activity(),
             of_checks(),
             of_sessions(),
+            of_counting(),
         ])
         .collect()
 }
@@ -835,6 +836,29 @@ fn of_sessions() -> (Vec<Request>, Vec<Response>) {
         ],
         vec![Response::ProducerNames(vec![named]), Response::WaitingProducers(300)],
     )
+}
+
+fn of_counting() -> (Vec<Request>, Vec<Response>) {
+    use zepto_core::counting::{Counting, TradeRule};
+    use zepto_protocol::message::Figure;
+    let counting = |trades| Counting { venue: "N".parse().ok(), trades };
+    let range = TimeRange { from_ns: 1, to_ns: 2 };
+    let query = |figure| {
+        let counting = counting(TradeRule::ExtendedHours);
+        let of = SeriesQuery::Counted { figure, kinds: KindSet::TRADES, counting };
+        let ask = QueryKind::Series { table: 3, symbol: "a".into(), range, of };
+        Request::Query(Query { ask, partial: false })
+    };
+    let step = |wanted| {
+        let question = Question { table: None, times: range, kinds: KindSet::NONE, wanted };
+        let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
+        Request::Read(ReadRequest::Step(step))
+    };
+    let bars = Figure::Bars { interval_ns: 60, limit: 10 };
+    let queries = [Figure::Summary, Figure::Aggregate, Figure::Last, bars].map(query);
+    let last = Wanted::CountedLast(counting(TradeRule::Eligible));
+    let steps = [last, Wanted::CountedSummaries(counting(TradeRule::All))].map(step);
+    (queries.into_iter().chain(steps).collect(), Vec::new())
 }
 
 fn of_writers() -> (Vec<Request>, Vec<Response>) {

@@ -13,10 +13,10 @@ use zepto_control::State;
 use zepto_core::limits::{BARS_MAX, RANGE_ROWS_MAX};
 use zepto_core::slot;
 use zepto_core::{Epoch, NodeId, PartitionId, Refusal, fence};
-use zepto_protocol::message::{PartialResult, SeriesQuery};
+use zepto_protocol::message::{Figure, PartialResult, SeriesQuery};
 use zepto_rpc::Rejection;
 use zepto_store::StoreReader;
-use zepto_store::query::TimeRange;
+use zepto_store::query::{Filter, KindSet, TimeRange};
 
 /// Ticks that a scan may read, and that a page may return, in about the time of any request.
 const SHORT_SCAN_ROWS: usize = 16_384;
@@ -106,9 +106,11 @@ impl Scan {
             }
             SeriesQuery::Range { limit, .. } if limit as usize <= SHORT_PAGE_ROWS => return false,
             SeriesQuery::Range { .. } => SHORT_PAGE_ROWS,
-            SeriesQuery::Summary | SeriesQuery::Aggregate(_) | SeriesQuery::Bars { .. } => {
-                SHORT_SCAN_ROWS
-            }
+            // The last tick of a rare venue may be far back.
+            SeriesQuery::Summary
+            | SeriesQuery::Aggregate(_)
+            | SeriesQuery::Bars { .. }
+            | SeriesQuery::Counted { .. } => SHORT_SCAN_ROWS,
         };
         self.reader.scans_more_than(self.table, self.symbol, self.range, rows)
     }
@@ -222,25 +224,18 @@ fn read(
         return Err(Rejection::new(Refusal::Malformed, found.to_string()));
     }
     let rows = |limit: u32| (limit as usize).clamp(1, RANGE_ROWS_MAX);
+    let figure = |figure, filter| read_figure(reader, table, symbol, range, figure, filter);
     Ok(match of {
-        SeriesQuery::Summary => {
-            PartialResult::Summary(reader.symbol_summary(table, symbol, range).map_err(unread)?)
-        }
-        SeriesQuery::Aggregate(kinds) => {
-            PartialResult::Aggregate(reader.aggregate(table, symbol, range, kinds).map_err(unread)?)
-        }
+        SeriesQuery::Summary => figure(Figure::Summary, (&KindSet::ALL).into())?,
+        SeriesQuery::Aggregate(kinds) => figure(Figure::Aggregate, kinds.into())?,
         SeriesQuery::Last(kinds) | SeriesQuery::UnconfirmedLast(kinds) => {
-            let last = reader.last(table, symbol, range, kinds).map_err(unread)?;
-            PartialResult::Last(last.as_ref().map(slot::slot_of))
+            figure(Figure::Last, kinds.into())?
         }
-        SeriesQuery::Bars { interval_ns, kinds, limit } => {
-            let interval = NonZeroU64::new(*interval_ns);
-            let interval =
-                interval.ok_or(Rejection::new(Refusal::Malformed, "the interval must not be 0"))?;
-            let limit = (*limit as usize).clamp(1, BARS_MAX);
-            let bars =
-                reader.ohlcv(table, symbol, range, interval, kinds, limit).map_err(unread)?;
-            PartialResult::Bars { bars: bars.bars, next_ns: bars.next_start_ns }
+        &SeriesQuery::Bars { interval_ns, ref kinds, limit } => {
+            figure(Figure::Bars { interval_ns, limit }, kinds.into())?
+        }
+        &SeriesQuery::Counted { figure: wanted, kinds, counting } => {
+            figure(wanted, Filter { kinds, counting })?
         }
         SeriesQuery::Range { after, limit } => {
             let page = reader.range(table, symbol, range, *after, rows(*limit)).map_err(unread)?;
@@ -256,6 +251,37 @@ fn read(
             PartialResult::Since { ticks, life: base_epoch, next: new.next }
         }
     })
+}
+
+fn read_figure(
+    reader: &StoreReader,
+    table: u16,
+    symbol: u32,
+    range: TimeRange,
+    figure: Figure,
+    filter: Filter,
+) -> Result<PartialResult, Rejection> {
+    let read = match figure {
+        Figure::Summary => reader
+            .counted_summary(table, symbol, range, filter.counting)
+            .map(PartialResult::Summary),
+        Figure::Aggregate => {
+            reader.aggregate(table, symbol, range, filter).map(PartialResult::Aggregate)
+        }
+        Figure::Last => {
+            let last = reader.last(table, symbol, range, filter);
+            last.map(|last| PartialResult::Last(last.as_ref().map(slot::slot_of)))
+        }
+        Figure::Bars { interval_ns, limit } => {
+            let interval = NonZeroU64::new(interval_ns);
+            let interval =
+                interval.ok_or(Rejection::new(Refusal::Malformed, "the interval must not be 0"))?;
+            let limit = (limit as usize).clamp(1, BARS_MAX);
+            let bars = reader.ohlcv(table, symbol, range, interval, filter, limit);
+            bars.map(|bars| PartialResult::Bars { bars: bars.bars, next_ns: bars.next_start_ns })
+        }
+    };
+    read.map_err(unread)
 }
 
 /// A reader that gives up cold ticks at a deadline.

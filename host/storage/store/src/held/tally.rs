@@ -12,6 +12,7 @@ use crate::cold::{Bounds, ColdRows};
 use crate::query::Summary;
 use crate::read::scan::{run_summary, tick_summary};
 use crate::series::ReadView;
+use zepto_core::counting::Counting;
 
 /// The totals of one series, overall and by day.
 #[derive(Debug, Default)]
@@ -80,20 +81,22 @@ impl Collector for ByDay {
     }
 
     fn add_saved(&self, tally: &mut Tally, rows: &ColdRows) {
-        tally.summary.merge(&run_summary(rows.rows()));
+        tally.summary.merge(&run_summary(rows.rows(), Counting::default()));
         self.count(tally, rows.ticks(), false);
     }
 
     fn add_hot(&self, tally: &mut Tally, view: &ReadView) {
         for rows in view.segments(0, u64::MAX) {
-            tally.summary.merge(&run_summary(rows));
+            tally.summary.merge(&run_summary(rows, Counting::default()));
             self.count(
                 tally,
                 (0..rows.len()).map(|row| rows.tick(row, view.table, view.symbol)),
                 true,
             );
         }
-        view.staged().iter().for_each(|tick| tally.summary.merge(&tick_summary(tick)));
+        view.staged()
+            .iter()
+            .for_each(|tick| tally.summary.merge(&tick_summary(tick, Counting::default())));
         self.count(tally, view.staged().iter().copied(), true);
     }
 }

@@ -12,8 +12,8 @@ use zepto_core::limits::BARS_MAX;
 
 use crate::ReadError;
 use crate::cold::walk::BY_TIME;
-use crate::query::{Aggregate, Bar, Bars, KindSet, TimeRange};
-use crate::read::scan::{each_run_of, edge_of, run_aggregate};
+use crate::query::{Aggregate, Bar, Bars, Filter, KindSet, TimeRange};
+use crate::read::scan::{each_run_of, run_aggregate};
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 
@@ -22,7 +22,7 @@ pub(crate) fn bars(
     view: &ReadView,
     range: TimeRange,
     interval_ns: NonZeroU64,
-    kinds: &KindSet,
+    filter: &Filter,
     limit: usize,
 ) -> Result<Bars, ReadError> {
     let Some(last_ns) = range.last_ns() else { return Ok(Bars::default()) };
@@ -33,14 +33,14 @@ pub(crate) fn bars(
         while let Some(node) = walk.pop().filter(|node| !first.is_beyond(node.bounds().times.0)) {
             let start = start_of(node.bounds().times.0, interval_ns);
             let latest = node.bounds().times.1;
-            let is_one_bar = *kinds == KindSet::TRADES && latest - start < interval_ns.get();
-            match walk.summary(&node).filter(|_| is_one_bar) {
-                _ if !node.may_have(kinds) => {}
+            let is_one_bar = filter.kinds == KindSet::TRADES && latest - start < interval_ns.get();
+            match walk.summary(&node).filter(|_| is_one_bar && filter.agrees_with_outline(&node)) {
+                _ if !node.may_have(&filter.kinds) => {}
                 Some(summary) => first.add(start, &summary.trades),
                 None => {
                     for rows in walk.open(&node)? {
                         each_run_of(rows.rows(), range.from_ns, last_ns, |run| {
-                            first.add_run(run, interval_ns, kinds)
+                            first.add_run(run, interval_ns, filter)
                         });
                     }
                 }
@@ -54,12 +54,12 @@ pub(crate) fn bars(
             }
             continue;
         }
-        each_run_of(rows, range.from_ns, last_ns, |run| first.add_run(run, interval_ns, kinds));
+        each_run_of(rows, range.from_ns, last_ns, |run| first.add_run(run, interval_ns, filter));
     }
     for tick in view.staged() {
-        if range.contains(tick.event_time_ns) && kinds.contains(tick.kind) {
+        if range.contains(tick.event_time_ns) && filter.has(tick) {
             let mut one = Aggregate::default();
-            one.add(edge_of(tick), tick.size);
+            filter.add(&mut one, tick);
             first.add(start_of(tick.event_time_ns, interval_ns), &one);
         }
     }
@@ -84,7 +84,7 @@ impl FirstBars {
             && self.bars.last_key_value().is_some_and(|(start, _)| *start <= time_ns)
     }
 
-    fn add_run(&mut self, run: Rows<'_>, interval_ns: NonZeroU64, kinds: &KindSet) {
+    fn add_run(&mut self, run: Rows<'_>, interval_ns: NonZeroU64, filter: &Filter) {
         let mut from = 0;
         let (earliest, latest) = run.time_bounds();
         while let Some(time) = run.times.get(from) {
@@ -96,7 +96,7 @@ impl FirstBars {
                 true => run_len(&run.times[from..], inside),
                 false => run.times[from..].iter().take_while(|time| inside(time)).count(),
             };
-            let aggregate = run_aggregate(run.slice(from, from + len), kinds);
+            let aggregate = run_aggregate(run.slice(from, from + len), filter);
             if aggregate.count > 0 {
                 self.add(start, &aggregate);
             }

@@ -3,6 +3,7 @@
 pub(crate) mod bars;
 pub(crate) mod block;
 pub(crate) mod extent;
+pub(crate) mod filter;
 pub(crate) mod load;
 pub(crate) mod merge;
 pub(crate) mod range;

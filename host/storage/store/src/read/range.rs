@@ -2,13 +2,13 @@
 
 use core::ops::ControlFlow::{Break, Continue};
 
-use zepto_abi::{Kind, Tick};
+use zepto_abi::Tick;
 use zepto_core::limits::RANGE_ROWS_MAX;
 
 use crate::ReadError;
 use crate::cold::TimeBounds;
 use crate::cold::walk::LATEST_FIRST;
-use crate::query::{KindSet, Position, RangePage, TimeRange};
+use crate::query::{Filter, KindSet, Position, RangePage, TimeRange};
 use crate::read::merge::{self, Piece};
 use crate::read::scan::each_run_of;
 use crate::series::ReadView;
@@ -42,12 +42,12 @@ pub(crate) fn page(
     Ok(RangePage { ticks, next })
 }
 
-/// The last tick of the given kinds in a range. A search `at_once` fails with `Stopped` if it would
+/// The last tick in a range that can be one. A search `at_once` fails with `Stopped` if it would
 /// have to visit too many segments.
 pub(crate) fn last(
     view: &ReadView,
     range: TimeRange,
-    kinds: &KindSet,
+    filter: &Filter,
     at_once: bool,
 ) -> Result<Option<Tick>, ReadError> {
     let Some(last_ns) = range.last_ns() else { return Ok(None) };
@@ -55,9 +55,8 @@ pub(crate) fn last(
     if at_once && !view.ordered && view.segments(0, u64::MAX).nth(AT_ONCE_SEGMENTS).is_some() {
         return Err(ReadError::Stopped);
     }
-    let mut last = Last { view, times: (range.from_ns, last_ns), kinds, best: None };
-    let wanted =
-        |tick: &&Tick| range.contains(tick.event_time_ns) && last.counts(tick.kind, tick.size);
+    let mut last = Last { view, times: (range.from_ns, last_ns), filter, best: None };
+    let wanted = |tick: &&Tick| range.contains(tick.event_time_ns) && last.counts(tick);
     last.best = view.staged().iter().filter(wanted).max_by_key(|tick| Position::of(tick)).copied();
     for (visited, rows) in view.segments(range.from_ns, last_ns).rev().enumerate() {
         if at_once && visited == AT_ONCE_SEGMENTS {
@@ -76,14 +75,14 @@ pub(crate) fn last(
 struct Last<'a> {
     view: &'a ReadView,
     times: TimeBounds,
-    kinds: &'a KindSet,
+    filter: &'a Filter,
     best: Option<Tick>,
 }
 
 impl Last<'_> {
-    /// Whether a tick can be the result. A trade of size 0 does not count as a trade.
-    fn counts(&self, kind: u8, size: u64) -> bool {
-        self.kinds.contains(kind) && (kind != Kind::TRADE || size > 0)
+    /// Whether a tick can be the result.
+    fn counts(&self, tick: &Tick) -> bool {
+        self.filter.kinds.contains(tick.kind) && self.filter.counting.may_be_last(tick)
     }
 
     fn is_later(&self, position: Position) -> bool {
@@ -94,7 +93,9 @@ impl Last<'_> {
     fn search(&mut self, rows: Rows<'_>) -> bool {
         let mut found = false;
         each_run_of(rows, self.times.0, self.times.1, |run| {
-            let counted = |row: &usize| self.counts(run.kinds[*row], run.sizes[*row]);
+            let counted = |row: &usize| {
+                self.filter.kinds.contains(run.kinds[*row]) && self.counts(&run.tick(*row, 0, 0))
+            };
             let mut kept = (0..run.len()).rev().filter(counted);
             let row =
                 if run.ordered { kept.next() } else { kept.max_by_key(|row| run.position(*row)) };
@@ -116,7 +117,7 @@ impl Last<'_> {
         while let Some(node) = walk.pop()
             && self.is_later(node.bounds().positions().1)
         {
-            if node.may_have(self.kinds)
+            if node.may_have(&self.filter.kinds)
                 && let Some(rows) = walk.open(&node)?.pop()
             {
                 self.search(rows.rows());

@@ -8,13 +8,14 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use zepto_abi::{Epoch, PartitionId, Tick};
+use zepto_core::counting::Counting;
 use zepto_core::hash::partition_of;
 use zepto_core::time_unit::Contradiction;
 
 use crate::cold::walk::{ALL_SERIES, Patience};
 use crate::partition::Partition;
 use crate::pause::pause;
-use crate::query::{Aggregate, Bars, KindSet, NewTicks, Position, RangePage, Summary, TimeRange};
+use crate::query::{Aggregate, Bars, Filter, NewTicks, Position, RangePage, Summary, TimeRange};
 use crate::read::bars;
 use crate::read::load;
 use crate::read::range;
@@ -83,7 +84,11 @@ impl StoreReader {
             let list = partition.series_list();
             for key in list.keys(ALL_SERIES, usize::MAX, &self.patience)? {
                 let view = list.view(key, watermark, &self.patience);
-                summaries.push((key.0, key.1, scan::summary(&view, TimeRange::ALL)?));
+                summaries.push((
+                    key.0,
+                    key.1,
+                    scan::summary(&view, TimeRange::ALL, Counting::default())?,
+                ));
             }
         }
         summaries.sort_unstable_by_key(|(table, symbol, _)| (*table, *symbol));
@@ -92,7 +97,18 @@ impl StoreReader {
 
     /// The summary of a symbol in a range of event time.
     pub fn symbol_summary(&self, table: u16, symbol: u32, range: TimeRange) -> Result<Summary> {
-        scan::summary(&self.view(table, symbol), range)
+        self.counted_summary(table, symbol, range, Counting::default())
+    }
+
+    /// The same for one venue, or with another rule for trades.
+    pub fn counted_summary(
+        &self,
+        table: u16,
+        symbol: u32,
+        range: TimeRange,
+        counting: Counting,
+    ) -> Result<Summary> {
+        scan::summary(&self.view(table, symbol), range, counting)
     }
 
     /// How the unit of a range differs from that of the ticks of a symbol, if it does.
@@ -121,9 +137,9 @@ impl StoreReader {
         table: u16,
         symbol: u32,
         range: TimeRange,
-        kinds: &KindSet,
+        filter: impl Into<Filter>,
     ) -> Result<Aggregate> {
-        scan::aggregate(&self.view(table, symbol), range, kinds)
+        scan::aggregate(&self.view(table, symbol), range, &filter.into())
     }
 
     /// The last tick, in order of (event time, sequence), of some kinds in a range.
@@ -132,12 +148,12 @@ impl StoreReader {
         table: u16,
         symbol: u32,
         range: TimeRange,
-        kinds: &KindSet,
+        filter: impl Into<Filter>,
     ) -> Result<Option<Tick>> {
         range::last(
             &self.view(table, symbol),
             range,
-            kinds,
+            &filter.into(),
             matches!(self.patience, Patience::None),
         )
     }
@@ -151,10 +167,10 @@ impl StoreReader {
         symbol: u32,
         range: TimeRange,
         interval_ns: NonZeroU64,
-        kinds: &KindSet,
+        filter: impl Into<Filter>,
         limit: usize,
     ) -> Result<Bars> {
-        bars::bars(&self.view(table, symbol), range, interval_ns, kinds, limit)
+        bars::bars(&self.view(table, symbol), range, interval_ns, &filter.into(), limit)
     }
 
     /// A page of a symbol's ticks in a range, in order of (event time, sequence): the first `limit`

@@ -2,56 +2,62 @@
 //!
 //! A full segment keeps its summary, which has the aggregate of its trades. Other rows are summed
 //! by the fastest loop that is exact for their numbers: that of `vectors`, that of `sums`, or one
-//! that has room for any numbers.
+//! that has room for any numbers. Rows whose venues or sale conditions matter go to `filter`.
 //!
 //! A tick of size 0 counts, but has no price: see [`Aggregate`].
 
 use zepto_abi::{Kind, Tick};
+use zepto_core::counting::Counting;
 use zepto_core::time_unit::{Contradiction, nanoseconds};
 
 use crate::ReadError;
 use crate::cold::TimeBounds;
 use crate::cold::walk::AS_STORED;
-use crate::query::{Aggregate, Edge, KindSet, Summary, TimeRange};
+use crate::query::{Aggregate, Edge, Filter, KindSet, Summary, TimeRange};
 use crate::read::sums::{Numbers, Sums, count_where};
 use crate::read::vectors;
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 
-/// The aggregate of a view's ticks of some kinds in a range of event time.
+/// The aggregate of some of a view's ticks in a range of event time.
 pub(crate) fn aggregate(
     view: &ReadView,
     range: TimeRange,
-    kinds: &KindSet,
+    filter: &Filter,
 ) -> Result<Aggregate, ReadError> {
     let mut whole = Aggregate::default();
-    each_cold(view, range, kinds, *kinds == KindSet::TRADES, |part| match part {
+    each_cold(view, range, filter, filter.kinds == KindSet::TRADES, |part| match part {
         Part::Summed(summary) => whole.merge(&summary.trades),
-        Part::Rows(run) => whole.merge(&read_aggregate(run, kinds)),
+        Part::Rows(run) => whole.merge(&read_aggregate(run, filter)),
     })?;
-    each_run(view, range, |run| whole.merge(&run_aggregate(run, kinds)));
+    each_run(view, range, |run| whole.merge(&run_aggregate(run, filter)));
     for tick in view.staged() {
-        if range.contains(tick.event_time_ns) && kinds.contains(tick.kind) {
-            whole.add(edge_of(tick), tick.size);
+        if range.contains(tick.event_time_ns) && filter.has(tick) {
+            filter.add(&mut whole, tick);
         }
     }
     Ok(whole)
 }
 
 /// The summary of a view's ticks in a range of event time.
-pub(crate) fn summary(view: &ReadView, range: TimeRange) -> Result<Summary, ReadError> {
+pub(crate) fn summary(
+    view: &ReadView,
+    range: TimeRange,
+    counting: Counting,
+) -> Result<Summary, ReadError> {
+    let filter = Filter { kinds: KindSet::ALL, counting };
     let mut whole = Summary::default();
-    each_cold(view, range, &KindSet::ALL, true, |part| match part {
+    each_cold(view, range, &filter, true, |part| match part {
         Part::Summed(summary) => whole.merge(summary),
-        Part::Rows(run) => whole.merge(&run_summary(run)),
+        Part::Rows(run) => whole.merge(&run_summary(run, counting)),
     })?;
-    each_run(view, range, |run| match kept_summary(run) {
+    each_run(view, range, |run| match kept_summary(run, &filter) {
         Some(kept) => whole.merge(kept),
-        None => whole.merge(&run_summary(run)),
+        None => whole.merge(&run_summary(run, counting)),
     });
     for tick in view.staged() {
         if range.contains(tick.event_time_ns) {
-            whole.merge(&tick_summary(tick));
+            whole.merge(&tick_summary(tick, counting));
         }
     }
     Ok(whole)
@@ -63,11 +69,11 @@ enum Part<'a> {
     Rows(Rows<'a>),
 }
 
-/// Gives the cold ticks in a range, apart from chunks without some kinds.
+/// Gives the cold ticks in a range, apart from chunks without the filter's kinds.
 fn each_cold(
     view: &ReadView,
     range: TimeRange,
-    kinds: &KindSet,
+    filter: &Filter,
     takes_summaries: bool,
     mut give: impl FnMut(Part<'_>),
 ) -> Result<(), ReadError> {
@@ -75,9 +81,10 @@ fn each_cold(
     let Some(last_ns) = range.last_ns() else { return Ok(()) };
     let mut walk = cold.walk((range.from_ns, last_ns), AS_STORED);
     while let Some(node) = walk.pop() {
-        if let Some(summary) = walk.summary(&node).filter(|_| takes_summaries) {
+        let takes_summary = takes_summaries && filter.agrees_with_outline(&node);
+        if let Some(summary) = walk.summary(&node).filter(|_| takes_summary) {
             give(Part::Summed(summary));
-        } else if node.may_have(kinds)
+        } else if node.may_have(&filter.kinds)
             && let Some(rows) = walk.open(&node)?.pop()
         {
             each_run_of(rows.rows(), range.from_ns, last_ns, |run| give(Part::Rows(run)));
@@ -170,22 +177,27 @@ pub(crate) fn each_run_of(
     }
 }
 
-/// The aggregate of those rows that have one of the kinds.
-pub(crate) fn run_aggregate(rows: Rows<'_>, kinds: &KindSet) -> Aggregate {
-    if *kinds == KindSet::TRADES
-        && let Some(kept) = kept_summary(rows)
+/// The aggregate of those rows that count.
+pub(crate) fn run_aggregate(rows: Rows<'_>, filter: &Filter) -> Aggregate {
+    if filter.kinds == KindSet::TRADES
+        && let Some(kept) = kept_summary(rows, filter)
     {
         return kept.trades.clone();
     }
-    read_aggregate(rows, kinds)
+    read_aggregate(rows, filter)
 }
 
-/// The summary of the rows, if they are all rows of a segment that keeps it.
-fn kept_summary(rows: Rows<'_>) -> Option<&Summary> {
-    rows.segment()?.summary(rows.len(), || run_summary(rows))
+/// The summary of the rows, if they are all rows of a segment that keeps one which fits the filter.
+fn kept_summary<'a>(rows: Rows<'a>, filter: &Filter) -> Option<&'a Summary> {
+    let kept = rows.segment()?.summary(rows.len(), || run_summary(rows, Counting::default()));
+    kept.filter(|_| filter.agrees_with_segment(rows))
 }
 
-fn read_aggregate(rows: Rows<'_>, kinds: &KindSet) -> Aggregate {
+fn read_aggregate(rows: Rows<'_>, filter: &Filter) -> Aggregate {
+    if !filter.needs_only_kinds(rows) {
+        return filter.aggregate(rows);
+    }
+    let kinds = &filter.kinds;
     // Copies of the loop, so that the usual queries need one comparison per row.
     if *kinds == KindSet::TRADES && rows.segment().is_some_and(|it| !it.has_trade_without_size()) {
         aggregate_where::<false>(rows, kinds, |kind| kind == Kind::TRADE)
@@ -198,7 +210,12 @@ fn read_aggregate(rows: Rows<'_>, kinds: &KindSet) -> Aggregate {
     }
 }
 
-pub(crate) fn run_summary(rows: Rows<'_>) -> Summary {
+pub(crate) fn run_summary(rows: Rows<'_>, counting: Counting) -> Summary {
+    if counting.venue.is_some() {
+        let mut whole = Summary::default();
+        (0..rows.len()).for_each(|row| whole.merge(&tick_summary(&rows.tick(row, 0, 0), counting)));
+        return whole;
+    }
     let count = |wanted: u8| count_where(rows.kinds, |kind| kind == wanted) as u64;
     let (first, last) = match rows.times {
         [first, .., last] if rows.ordered => (Some(*first), Some(*last)),
@@ -210,14 +227,17 @@ pub(crate) fn run_summary(rows: Rows<'_>) -> Summary {
         asks: count(Kind::ASK),
         first_time_ns: first,
         last_time_ns: last,
-        trades: read_aggregate(rows, &KindSet::TRADES),
+        trades: read_aggregate(rows, &Filter { kinds: KindSet::TRADES, counting }),
     }
 }
 
-pub(crate) fn tick_summary(tick: &Tick) -> Summary {
+pub(crate) fn tick_summary(tick: &Tick, counting: Counting) -> Summary {
+    if !counting.has_venue_of(tick.user) {
+        return Summary::default();
+    }
     let mut trades = Aggregate::default();
     if tick.kind == Kind::TRADE {
-        trades.add(edge_of(tick), tick.size);
+        Filter { kinds: KindSet::TRADES, counting }.add(&mut trades, tick);
     }
     Summary {
         ticks: 1,
@@ -227,10 +247,6 @@ pub(crate) fn tick_summary(tick: &Tick) -> Summary {
         last_time_ns: Some(tick.event_time_ns),
         trades,
     }
-}
-
-pub(crate) fn edge_of(tick: &Tick) -> Edge {
-    Edge { time_ns: tick.event_time_ns, sequence: tick.sequence, price: tick.price }
 }
 
 /// `keep` tells whether a kind is in `kinds`. `ZEROS` means that a size may be 0.

@@ -10,8 +10,12 @@ use std::num::NonZeroU64;
 
 use proptest::prelude::*;
 use zepto_abi::{Epoch, Kind, PartitionId, Tick};
+use zepto_core::counting::{Counting, TradeRule};
+use zepto_core::extras::Venue;
 use zepto_core::hash::partition_of;
-use zepto_store::query::{Aggregate, Bar, Edge, KindSet, Position, RangePage, Summary, TimeRange};
+use zepto_store::query::{
+    Aggregate, Bar, Edge, Filter, KindSet, Position, RangePage, Summary, TimeRange,
+};
 use zepto_store::{Retention, Store, StoreConfig, StoreError, StoreReader, open};
 
 const BITS: u8 = 1;
@@ -34,6 +38,7 @@ struct Query {
     symbol: u32,
     range: TimeRange,
     kinds: KindSet,
+    counting: Counting,
     interval: NonZeroU64,
     limit: usize,
 }
@@ -68,6 +73,10 @@ fn tick() -> impl Strategy<Value = (u32, Tick)> {
         30 => Just((0u64, 0u8, [0u64; 2])),
         1 => (any::<u64>(), any::<u8>(), any::<[u64; 2]>()),
         1 => Just((0, 0, [1, 0])),
+        // Sale conditions and venues. They count only beside a mark.
+        3 => (any::<u8>(), 0u64..2, 0u64..3, 0u64..4).prop_map(|(flags, key, venue, mark)| {
+            (0, flags, [(0x7e5c + key) << 48 | venue, mark << 56])
+        }),
     ];
     let time = prop_oneof![30 => 0u64..60, 1 => Just(u64::MAX), 1 => Just(0)];
     let trade = Just(Kind::TRADE);
@@ -140,8 +149,14 @@ fn query() -> impl Strategy<Value = Query> {
         Just(KindSet::of(Kind::BID).union(KindSet::of(Kind::ASK))),
         any::<u8>().prop_map(KindSet::of),
     ];
-    (0..SYMBOLS, range, kinds, 1u64..40, 1usize..50).prop_map(
-        |(symbol, range, kinds, interval, limit)| Query {
+    let rules = vec![TradeRule::Eligible, TradeRule::ExtendedHours, TradeRule::All];
+    let counting = (0u64..6, prop::sample::select(rules)).prop_map(|(venue, trades)| Counting {
+        venue: Venue::numbered(venue.saturating_sub(3)),
+        trades,
+    });
+    (0..SYMBOLS, range, (kinds, counting), 1u64..40, 1usize..50).prop_map(
+        |(symbol, range, (kinds, counting), interval, limit)| Query {
+            counting,
             symbol,
             range,
             kinds,
@@ -298,20 +313,25 @@ impl Harness {
     }
 
     fn check_query(&self, query: &Query) {
-        let Query { symbol, range, kinds, interval, limit } = *query;
+        let Query { symbol, range, kinds, counting, interval, limit } = *query;
         let rows = self.rows(symbol, range);
-        let kept: Vec<Tick> = rows.iter().filter(|t| kinds.contains(t.kind)).copied().collect();
+        let mut counted = rows.clone();
+        counted.retain(|tick| counting.venue.is_none_or(|it| Venue::of(tick) == Some(it)));
+        let kept: Vec<Tick> = counted.iter().filter(|t| kinds.contains(t.kind)).copied().collect();
         let reader = &self.reader;
+        let filter = Filter { kinds, counting };
+        let rule = counting.trades;
 
         assert_eq!(
-            reader.aggregate(TABLE, symbol, range, &kinds).expect("in memory"),
-            naive_aggregate(&kept)
+            reader.aggregate(TABLE, symbol, range, filter).expect("in memory"),
+            naive_aggregate(&kept, rule)
         );
-        let last = kept.iter().rfind(|tick| tick.kind != Kind::TRADE || tick.size > 0);
-        assert_eq!(reader.last(TABLE, symbol, range, &kinds).expect("in memory"), last.copied());
+        let last =
+            kept.iter().rfind(|tick| tick.kind != Kind::TRADE || counts(tick, rule, NO_LAST));
+        assert_eq!(reader.last(TABLE, symbol, range, filter).expect("in memory"), last.copied());
         assert_eq!(
-            reader.symbol_summary(TABLE, symbol, range).expect("in memory"),
-            naive_summary(&rows)
+            reader.counted_summary(TABLE, symbol, range, counting).expect("in memory"),
+            naive_summary(&counted, rule)
         );
 
         let mut bars: BTreeMap<u64, Vec<Tick>> = BTreeMap::new();
@@ -319,12 +339,13 @@ impl Harness {
             let start = tick.event_time_ns / interval * interval.get();
             bars.entry(start).or_default().push(*tick);
         }
-        let mut bars = bars
-            .iter()
-            .map(|(start_ns, rows)| Bar { start_ns: *start_ns, aggregate: naive_aggregate(rows) });
+        let mut bars = bars.iter().map(|(start_ns, rows)| Bar {
+            start_ns: *start_ns,
+            aggregate: naive_aggregate(rows, rule),
+        });
         let expected: Vec<Bar> = bars.by_ref().take(limit).collect();
         let answer =
-            reader.ohlcv(TABLE, symbol, range, interval, &kinds, limit).expect("in memory");
+            reader.ohlcv(TABLE, symbol, range, interval, filter, limit).expect("in memory");
         assert_eq!(answer.bars, expected);
         assert_eq!(answer.next_start_ns, bars.next().map(|bar| bar.start_ns));
 
@@ -350,7 +371,10 @@ impl Harness {
         self.reader.summary(&open).expect("in memory").expect("open").iter().for_each(
             |(table, symbol, summary)| {
                 assert_eq!(*table, TABLE);
-                assert_eq!(*summary, naive_summary(&self.rows(*symbol, TimeRange::ALL)));
+                assert_eq!(
+                    *summary,
+                    naive_summary(&self.rows(*symbol, TimeRange::ALL), TradeRule::Eligible)
+                );
             },
         );
         if let Some((_, epoch)) = open.last_mut() {
@@ -377,12 +401,26 @@ impl Harness {
     }
 }
 
+const NO_LAST: u8 = 2;
+const NO_RANGE: u8 = 4;
+const NO_VOLUME: u8 = 16;
+
+/// Whether a tick has a size, and counts for the figure that this flag would keep it from.
+fn counts(tick: &Tick, rule: TradeRule, flag: u8) -> bool {
+    let has_conditions =
+        tick.kind == Kind::TRADE && tick.user[0] >> 48 == 0x7e5d && tick.user[1] >> 56 != 0;
+    let is_lifted =
+        rule == TradeRule::All || rule == TradeRule::ExtendedHours && tick.flags & 64 != 0;
+    tick.size > 0 && (!has_conditions || is_lifted || tick.flags & flag == 0)
+}
+
 /// Sums the two halves of each product separately, so that nothing can overflow. Ticks of size 0
 /// have no price.
-fn naive_aggregate(rows: &[Tick]) -> Aggregate {
+fn naive_aggregate(rows: &[Tick], rule: TradeRule) -> Aggregate {
+    let with = |flag| rows.iter().filter(move |tick| counts(tick, rule, flag));
     let mut high_half = 0i128;
     let mut low_half = 0u128;
-    for tick in rows {
+    for tick in with(NO_VOLUME) {
         let product = i128::from(tick.price) * i128::from(tick.size);
         high_half += product >> 64;
         low_half += (product as u128) & u128::from(u64::MAX);
@@ -394,20 +432,19 @@ fn naive_aggregate(rows: &[Tick]) -> Aggregate {
         sequence: tick.sequence,
         price: tick.price,
     };
-    let priced: Vec<&Tick> = rows.iter().filter(|tick| tick.size > 0).collect();
     Aggregate {
         count: rows.len() as u64,
-        size: rows.iter().map(|tick| u128::from(tick.size)).sum(),
+        size: with(NO_VOLUME).map(|tick| u128::from(tick.size)).sum(),
         notional,
         notional_carry: ((high_half - (notional >> 64)) >> 64) as i64,
-        first: priced.first().copied().map(edge),
-        last: priced.last().copied().map(edge),
-        high: priced.iter().map(|tick| tick.price).max(),
-        low: priced.iter().map(|tick| tick.price).min(),
+        first: with(NO_LAST).next().map(edge),
+        last: with(NO_LAST).next_back().map(edge),
+        high: with(NO_RANGE).map(|tick| tick.price).max(),
+        low: with(NO_RANGE).map(|tick| tick.price).min(),
     }
 }
 
-fn naive_summary(rows: &[Tick]) -> Summary {
+fn naive_summary(rows: &[Tick], rule: TradeRule) -> Summary {
     let of = |kind: u8| rows.iter().filter(|tick| tick.kind == kind).copied().collect::<Vec<_>>();
     Summary {
         ticks: rows.len() as u64,
@@ -415,7 +452,7 @@ fn naive_summary(rows: &[Tick]) -> Summary {
         asks: of(Kind::ASK).len() as u64,
         first_time_ns: rows.first().map(|tick| tick.event_time_ns),
         last_time_ns: rows.last().map(|tick| tick.event_time_ns),
-        trades: naive_aggregate(&of(Kind::TRADE)),
+        trades: naive_aggregate(&of(Kind::TRADE), rule),
     }
 }
 

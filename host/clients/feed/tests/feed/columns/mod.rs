@@ -18,6 +18,7 @@ mod json_books;
 mod meaning;
 mod order;
 mod parquet;
+mod sales;
 mod scales;
 mod sources;
 mod times;

@@ -104,7 +104,10 @@ fn refusals_name_their_cause() {
     let plain = Options::default();
     let duckdb = fs::read(sample("duckdb")).unwrap();
     refused(&duckdb[..duckdb.len() - 1], &plain, "cut off, damaged, or still being written");
-    refused(&duckdb, &named("size=conditions.list.element", ""), "has lists");
+    let sizes =
+        "group size (LIST) { repeated group list { optional int64 element; } } optional int32 more";
+    let lists = written(&[TRADES[0], TRADES[1], TRADES[2], sizes], &[], 0);
+    refused(lists, &named("size=size.list.element", ""), "has lists");
     refused(&duckdb, &named("time=date", ""), "--columns time=date+time");
     let error = |file: Vec<u8>| rows(&mut *open(file, &plain).unwrap()).unwrap_err().to_string();
     assert!(error(trades(&["1", "NaN"])).starts_with("in.csv: row 2: price is empty"));

@@ -1,0 +1,63 @@
+//! When a feed applies the cancellations and corrections of its rows, and what it says of them.
+
+use core::time::Duration;
+
+use tokio::time::Instant;
+use zepto_client::ClientError;
+use zepto_client::blocking::Blocking;
+use zepto_load::corrections::{Applied, Corrections};
+
+use crate::format::counted;
+
+/// The time between two attempts of a pipe, after one has failed.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+
+/// Applies reports whenever a pipe has no more rows. A failure does not end its feed.
+#[derive(Default)]
+pub(super) struct InPauses {
+    failed_at: Option<Instant>,
+}
+
+impl InPauses {
+    pub fn apply(&mut self, all: &mut Corrections, cluster: Blocking<'_>, say: &impl Fn(String)) {
+        if !all.are_waiting() || self.failed_at.is_some_and(|at| at.elapsed() < RETRY_AFTER) {
+            return;
+        }
+        let failure = all.apply(cluster).err().filter(|_| !cluster.gauges.is_stopped());
+        if let (Some(error), None) = (&failure, self.failed_at) {
+            say(format!(
+                "cancelled or corrected trades still count, until a retry succeeds: {error}"
+            ));
+        }
+        self.failed_at = failure.map(|_| Instant::now());
+    }
+}
+
+/// The error of an input whose reports were not all applied.
+pub(super) fn failure(error: &ClientError) -> ClientError {
+    ClientError::Failed(format!(
+        "cancelled or corrected trades still count: {error}; feed the same rows again to apply them"
+    ))
+}
+
+/// What the user should know about the reports of an input.
+pub(super) fn warnings(name: &str, applied: Applied) -> impl Iterator<Item = String> {
+    let all = [
+        (applied.unmatched, "found no stored trade; an earlier feed may have deleted it"),
+        (
+            applied.ambiguous,
+            "fitted several trades, and changed none; `delete --sequence` removes one",
+        ),
+    ];
+    let some = all.into_iter().filter(|(count, _)| *count > 0);
+    some.map(move |(count, what)| {
+        format!("{name}: {} of cancelled or corrected trades {what}", counted(count, "report"))
+    })
+}
+
+/// The counts that are not zero, for the end of a sentence.
+pub(super) fn clauses(Applied { cancelled, corrected, .. }: Applied) -> String {
+    let all = [(cancelled, "cancelled"), (corrected, "corrected")];
+    let some = all.iter().filter(|(trades, _)| *trades > 0);
+    some.map(|(trades, what)| format!("; {} {what}", counted(*trades, "trade"))).collect()
+}
