@@ -294,6 +294,18 @@
 // It gets a bar whose count, prices and times of ticks are 0. Since 1.15.
 #define ZEPTO_FILL_EMPTY 2
 
+// The stored ticks lack the beginning of the book, or a deleted part of it. Since 1.17.
+#define ZEPTO_FLAW_LACKS_BEGINNING 1
+
+// The source has lost changes of the book. Since 1.17.
+#define ZEPTO_FLAW_GAP 2
+
+// The book has the ticks of two sources that do not fit together. Since 1.17.
+#define ZEPTO_FLAW_MIXED 4
+
+// A venue's bid is above its own ask. Since 1.17.
+#define ZEPTO_FLAW_CROSSED 8
+
 // Nothing is wrong.
 #define ZEPTO_PROBLEM_NONE 0
 
@@ -1810,6 +1822,31 @@ ZEPTO_API uint32_t zepto_trades_have_beginning(const struct zepto_trades *trades
 // Requirements:
 // `trades` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API void zepto_trades_free(struct zepto_trades *trades);
+
+// Returns the `ZEPTO_FLAW_*` bits of a book; 0 if nothing is known against it, and for NULL.
+// Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `book` must be NULL or a valid handle.
+ZEPTO_API uint32_t zepto_book_flaws(const struct zepto_book *book);
+
+// Like `zepto_book_flaws`, for the books of all quotes. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `quotes` must be NULL or a valid handle.
+ZEPTO_API uint32_t zepto_quotes_flaws(const struct zepto_quotes *quotes);
+
+// Like `zepto_book_flaws`, for bars of quotes. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `bars` must be NULL or a valid handle.
+ZEPTO_API uint32_t zepto_bars_flaws(const struct zepto_bars *bars);
+
+// Like `zepto_book_flaws`, for the quotes of trades. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `trades` must be NULL or a valid handle.
+ZEPTO_API uint32_t zepto_trades_flaws(const struct zepto_trades *trades);
 
 // Returns the venue and the sale conditions of a tick. Since 1.17. [any thread] [callback-safe]
 //

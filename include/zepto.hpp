@@ -406,6 +406,7 @@ struct market_options {
   uint32_t fill = 0;     // for bars: ZEPTO_FILL_*; 0 leaves gaps
   std::string zone{};    // of the intervals; empty is UTC
   nanoseconds offset{};  // they begin this much after the full interval, midnight or Monday
+  uint32_t *flaws = nullptr;  // if set, the call writes the ZEPTO_FLAW_* bits of its books there
 
   zepto_market_options raw() const && = delete;  // the result points into this object
   zepto_market_options raw() const & {
@@ -432,6 +433,7 @@ struct join_options {
   uint32_t book = 0;                // as in market_options
   nanoseconds tolerance{};          // a quote has no sides if its book is older; 0 is no limit
   std::vector<nanoseconds> after{};  // for markouts: further quotes at these times after a trade
+  uint32_t *flaws = nullptr;         // as in market_options
 };
 
 // Trades, and for the one at index i its quotes: before[i], and after[0][i] and so on.
@@ -1120,6 +1122,7 @@ class client {
     market_rows<zepto_aggregate> all;
     detail::collect(all, zepto_bars_at, got.get());
     all.has_beginning = zepto_bars_have_beginning(got.get()) != 0;
+    if (options.flaws) *options.flaws = zepto_bars_flaws(got.get());
     return all;
   }
   // The best bid and ask at each change, or with a length at the start of each interval.
@@ -1130,6 +1133,7 @@ class client {
     market_rows<zepto_quote> all;
     detail::collect(all, zepto_quotes_at, got.get());
     all.has_beginning = zepto_quotes_have_beginning(got.get()) != 0;
+    if (options.flaws) *options.flaws = zepto_quotes_flaws(got.get());
     return all;
   }
   // The trades, each with the best bid and ask from before its time.
@@ -1149,6 +1153,7 @@ class client {
     const tick *first = zepto_trades_data(got.get());
     quoted_trades made{{first, first + zepto_trades_count(got.get())}, {}, {},
                        zepto_trades_have_beginning(got.get()) != 0};
+    if (options.flaws) *options.flaws = zepto_trades_flaws(got.get());
     detail::collect(made.before, zepto_trades_quote, got.get(), size_t{0});
     for (size_t i = 1; i <= after.size(); i++)
       detail::collect(made.after.emplace_back(), zepto_trades_quote, got.get(), i);
@@ -1163,6 +1168,7 @@ class client {
       const query &question, const market_options &options = {}) const {
     const auto got = market<zepto_book, zepto_book_free>(zepto_book_get, question, options.raw());
     zepto::book made{{}, {}, zepto_book_has_beginning(got.get()) != 0};
+    if (options.flaws) *options.flaws = zepto_book_flaws(got.get());
     detail::collect(made.bids, zepto_book_at, got.get(), uint8_t{ZEPTO_KIND_BID});
     detail::collect(made.asks, zepto_book_at, got.get(), uint8_t{ZEPTO_KIND_ASK});
     return {std::move(made), detail::position(zepto_book_position, got.get())};

@@ -8,7 +8,7 @@ use crate::query::{ParsedQuery, aggregate_of, with_query, zepto_aggregate, zepto
 use crate::sized;
 use crate::status::*;
 use crate::text::zepto_str;
-use ::zepto_client::market::BarOptions;
+use ::zepto_client::market::{BarOptions, Flaws};
 use ::zepto_client::query::{Bar, BarLength, Calendar, CalendarError};
 use core::time::Duration;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub struct zepto_bars {
     bars: Vec<Bar>,
     next_ns: u64,
-    pub(crate) has_beginning: bool,
+    pub(crate) flaws: Flaws,
 }
 
 /// Returns the bars of a series, one for each `interval_ns` that has a price. If one page cannot
@@ -109,7 +109,7 @@ pub(crate) unsafe fn bars(
         let mut pages = shared.block_on(client.bars_with(series, range, calendar, options))??;
         let bars = shared.block_on(pages.all())??;
         let next_ns = pages.next_start_ns().unwrap_or(0);
-        out.put(zepto_bars { bars, next_ns, has_beginning: pages.has_beginning() })
+        out.put(zepto_bars { bars, next_ns, flaws: pages.flaws() })
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }

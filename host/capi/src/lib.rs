@@ -13,6 +13,7 @@ pub mod client;
 pub mod delete;
 pub mod error;
 pub mod event;
+pub mod flaws;
 mod fork;
 pub mod gaps;
 mod handle;

@@ -10,8 +10,8 @@ use crate::status::*;
 use crate::text::zepto_str;
 use crate::tick::{ZEPTO_KIND_ASK, ZEPTO_KIND_BID};
 use ::zepto_client::market::{
-    BarOptions, BookError, BookKind, Fill, Level, MarketError, Quote, QuoteOptions, QuotePrice,
-    Venue,
+    BarOptions, BookError, BookKind, Fill, Flaws, Level, MarketError, Quote, QuoteOptions,
+    QuotePrice, Venue,
 };
 use ::zepto_client::query::Calendar;
 use ::zepto_client::subscriber::Position;
@@ -131,13 +131,14 @@ pub struct zepto_book {
     asks: Vec<Level>,
     pub(crate) position: Position,
     has_beginning: bool,
+    pub(crate) flaws: Flaws,
 }
 
 /// Quotes in order of time. Free them with `zepto_quotes_free`.
 pub struct zepto_quotes {
     quotes: Vec<Quote>,
     next_ns: u64,
-    has_beginning: bool,
+    pub(crate) flaws: Flaws,
 }
 
 /// Market options, checked and converted.
@@ -262,7 +263,14 @@ pub unsafe extern "C" fn zepto_book_get(
         let bids = book.bids().take(limit as usize);
         let asks = book.asks().take(limit as usize);
         let has_beginning = book.has_beginning();
-        out.put(zepto_book { bids: bids.collect(), asks: asks.collect(), position, has_beginning })
+        let flaws = book.flaws();
+        out.put(zepto_book {
+            bids: bids.collect(),
+            asks: asks.collect(),
+            position,
+            has_beginning,
+            flaws,
+        })
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }
@@ -337,8 +345,7 @@ pub unsafe extern "C" fn zepto_quotes_get(
         let mut pages = shared.block_on(client.quotes(series, range, options))??;
         let quotes = shared.block_on(pages.all())??;
         let next_ns = pages.next_ns().unwrap_or(0);
-        let has_beginning = pages.has_beginning();
-        out.put(zepto_quotes { quotes, next_ns, has_beginning })
+        out.put(zepto_quotes { quotes, next_ns, flaws: pages.flaws() })
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }
@@ -379,7 +386,7 @@ pub unsafe extern "C" fn zepto_quotes_next_ns(quotes: *const zepto_quotes) -> u6
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_quotes_have_beginning(quotes: *const zepto_quotes) -> u32 {
     // SAFETY: guaranteed by the caller.
-    unsafe { quotes.as_ref() }.is_some_and(|quotes| quotes.has_beginning).into()
+    unsafe { quotes.as_ref() }.is_some_and(|quotes| quotes.flaws.has_beginning()).into()
 }
 
 /// Frees quotes. Since 1.15. [any thread] [callback-safe]
@@ -419,5 +426,5 @@ pub unsafe extern "C" fn zepto_ohlcv_with(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_bars_have_beginning(bars: *const zepto_bars) -> u32 {
     // SAFETY: guaranteed by the caller.
-    unsafe { bars.as_ref() }.is_some_and(|bars| bars.has_beginning).into()
+    unsafe { bars.as_ref() }.is_some_and(|bars| bars.flaws.has_beginning()).into()
 }

@@ -8,7 +8,7 @@ use crate::query::{ParsedQuery, with_query, zepto_query};
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::tick::zepto_tick;
-use ::zepto_client::market::{JoinOptions, MarketError, TradeOptions, TradePage, Trades};
+use ::zepto_client::market::{Flaws, JoinOptions, MarketError, TradeOptions, TradePage, Trades};
 use ::zepto_client::subscriber::Position;
 use core::time::Duration;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub struct zepto_trades {
     page: TradePage,
     pub(crate) position: Position,
     next_ns: u64,
-    has_beginning: bool,
+    pub(crate) flaws: Flaws,
 }
 
 /// # Safety
@@ -71,7 +71,7 @@ async fn read(mut pages: Trades, limit: usize) -> Result<zepto_trades, MarketErr
     let position =
         next.map_or_else(|| pages.position(), |at| pages.position_before(&page.trades[at]));
     page.truncate(next.unwrap_or(usize::MAX));
-    Ok(zepto_trades { page, position, next_ns, has_beginning: pages.has_beginning() })
+    Ok(zepto_trades { page, position, next_ns, flaws: pages.flaws() })
 }
 
 /// Returns trades, each with the best bid and ask from before its time. There are up to `limit`,
@@ -161,7 +161,7 @@ pub unsafe extern "C" fn zepto_trades_next_ns(trades: *const zepto_trades) -> u6
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_trades_have_beginning(trades: *const zepto_trades) -> u32 {
     // SAFETY: guaranteed by the caller.
-    unsafe { trades.as_ref() }.is_some_and(|trades| trades.has_beginning).into()
+    unsafe { trades.as_ref() }.is_some_and(|trades| trades.flaws.has_beginning()).into()
 }
 
 /// Frees trades. Since 1.15. [any thread] [callback-safe]

@@ -25,6 +25,7 @@ const SOURCES: &[&str] = &[
     "bars",
     "market",
     "trades",
+    "flaws",
     "sale",
     "gaps",
     "problem",

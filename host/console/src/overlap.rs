@@ -212,7 +212,7 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
 }
 
 fn mixed(name: &str, counts: &Counts) -> Option<String> {
-    let (Mixed { symbol, time_ns }, others) = counts.mixed.as_ref()?.split_first()?;
+    let (Mixed { symbol, time_ns, .. }, others) = counts.mixed.as_ref()?.split_first()?;
     let others = match others.len() {
         0 => String::new(),
         count => format!(" (and in {})", counted(count as u64, "other book")),

@@ -131,11 +131,13 @@ impl Extras {
     /// The extras of the tick with these user words.
     #[inline(always)]
     pub fn of_words(user: [u64; 2]) -> Self {
-        if has_extras(user, KEY) || has_conditions(user) {
-            Self::of_word(user[0])
-        } else {
-            Self::default()
-        }
+        if Self::are_in(user) { Self::of_word(user[0]) } else { Self::default() }
+    }
+
+    /// Whether these user words have extras.
+    #[inline(always)]
+    pub fn are_in(user: [u64; 2]) -> bool {
+        has_extras(user, KEY) || has_conditions(user)
     }
 
     /// Reads the result of [`Self::word`].

@@ -94,6 +94,8 @@ pub const INTERN_BATCH_MAX: usize = 4096;
 pub const TABLES_MAX: u16 = 256;
 /// Feeds whose last position the control log keeps.
 pub const FEED_POSITIONS_MAX: usize = 4096;
+/// Mixed books that the control log keeps.
+pub const MIXTURES_MAX: usize = 16_384;
 /// Bytes of a node's text id or of a zone.
 pub const NODE_NAME_BYTES_MAX: usize = 64;
 /// Bytes of an advertised address.
@@ -511,12 +513,14 @@ const _: () = {
     assert!(FEED_NUMBERS_MAX * 16 + FEED_POSITIONS_MAX * 64 < LOG_ENTRY_BYTES_MAX);
     assert!((1 << PARTITION_BITS_MAX) * 33 + JOURNAL_INCARNATIONS_MAX * 11 < LOG_ENTRY_BYTES_MAX);
     assert!(4 * ((1 << PARTITION_BITS_MAX) + DELETED_SYMBOLS_MAX) < DELETION_WORDS_MAX);
+    assert!(MIXTURES_MAX * 30 < LOG_ENTRY_BYTES_MAX);
     assert!(SNAPSHOT_CHUNK_BYTES < LOG_ENTRY_BYTES_MAX);
     assert!(SYMBOLS_MAX as usize * SYMBOL_NAME_BYTES_MAX <= u32::MAX as usize);
     // Room for all names with their lengths, all assignments, members and feed positions.
     assert!(
         SYMBOLS_MAX as usize * (SYMBOL_NAME_BYTES_MAX + 1)
             + FEED_POSITIONS_MAX * 64
+            + MIXTURES_MAX * 40
             + (1 << PARTITION_BITS_MAX) * (10 + 5 * COPIES_MAX + 256)
             + (FEED_NUMBERS_MAX + POSITION_NUMBERS_MAX) * 16
             + DELETION_WORDS_MAX * 16

@@ -58,13 +58,21 @@ def test_us_trades_count_for_what_their_conditions_allow(db):
     frame = {"timestamp": [START_NS + n for n in range(4)], "price": [50, 51, 52, 53], "size": 10}
     frame |= {"exchange": "Q", "conditions": conditions, "tape": "C"}
     db.write(pd.DataFrame(frame), symbol="A")
-    for rule, last, volume in [({}, 50, 30), ({"extended_hours": True}, 51, 30), ({"all_trades": True}, 53, 40)]:
+    for rule, last, volume in [
+        ({}, 50, 30),
+        ({"extended_hours": True}, 51, 30),
+        ({"all_trades": True}, 53, 40),
+    ]:
         for rows in db.ohlcv("A", **rule), db.summary(**rule), db.summary("A", venue="Q", **rule):
             assert rows.to_pandas()[["high", "volume"]].values.tolist() == [[last, volume]]
         for rows in db.last_n("A", 1, **rule), db.last_ticks(**rule):
             assert rows.to_pandas()["price"].tolist() == [last]
         assert db.last("A", **rule).price == last
-    assert (db.vwap("A"), db.vwap("A", all_trades=True), db.vwap("A", venue="N")) == (51, 51.5, None)
+    assert (db.vwap("A"), db.vwap("A", all_trades=True), db.vwap("A", venue="N")) == (
+        51,
+        51.5,
+        None,
+    )
     columns = ["venue", "conditions", "sets_last", "adds_volume"]
     for rows in db.trades("A", with_conditions=True), db.ticks(columns=columns):
         assert rows.to_pandas()[columns].values.tolist()[2] == ["Q", "@I", False, True]

@@ -159,6 +159,14 @@ fn journal_steps() -> Vec<Command> {
             holder: 7,
             step: WriterStep::Keep { position: 9, numbers: [(PartitionId(1), 3)].into() },
         },
+        Command::NoteMixtures {
+            mixtures: vec![zepto_cluster::topology::mixtures::Mixture {
+                table: 1,
+                symbol: 2,
+                first_ns: 3,
+                last_ns: 4,
+            }],
+        },
         Command::Claim { id: zepto_core::ProducerId(7), identity: "a".into() },
         offer(Vec::new()),
         offer(vec![HoledCopy { partition: PartitionId(3), ticks: 2, settled: 8 }]),

@@ -24,9 +24,9 @@ const TABLE: [&str; 6] = [
      Retention Journal History.Status Balance Jobs Outlook Plugins Loads Snapshot.List Whoami \
      Activity News WaitingProducers",
     "Query Intern Deletions DeletionsAfter Gaps.OfSeries Read.Ends Read.PartialEnds Read.Step \
-     Read.Subscribe Read.Find Read.Names Read.List ReadAt",
+     Read.Subscribe Read.Find Read.Names Read.List ReadAt Mixtures",
     "FeedPositions KeepFeedPosition Sync Writers Writer ProducerNames OpenLane.Producer \
-     OpenLane.SyncedProducer",
+     OpenLane.SyncedProducer NoteMixtures",
     "Delete DeleteBelow DecideAlone Verify MakePlan History.Keep History.Discard Deploy.Report \
      Snapshot.Delete Snapshot.MayRestore Snapshot.CancelReturn Operate.Drain Operate.Remove \
      Operate.Pin Operate.Unpin Operate.Weight Operate.Zone Operate.Recover Operate.CancelDrain \

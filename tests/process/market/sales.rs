@@ -4,6 +4,7 @@ use super::vendors::{desk_with, fields, text_of, units};
 use super::{Desk, csv};
 use crate::history::{evict_all, found};
 use crate::upgrade::released::FOURTH;
+use rustix::process::Signal;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +13,7 @@ use std::process::Command;
 use zepto_tests::harness::data::real_file;
 use zepto_tests::harness::host::plain_arguments;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Host, LONG, Process, eventually};
+use zepto_tests::harness::{Cluster, Host, LONG, Process, eventually};
 
 /// A day with a trade before the open, an odd lot, a late report, an average price, and the closing
 /// auction with its repeat.
@@ -227,4 +228,52 @@ fn user_names_the_rows_that_cancel_a_trade() {
     let rows = csv("type,id,price,size", "00:09,bust,8,,");
     desk.feed_text("busts.csv", &rows, "--map-kinds bust=cancel");
     assert_eq!(desk.rows("query trades A"), ["00:01,50,1,,7"]);
+}
+
+#[test]
+fn killed_feeds_and_a_killed_node_leave_each_trade_right() {
+    let mut cluster = Cluster::fast();
+    let mut stream = String::new();
+    let mut right = Vec::new();
+    for id in 1..=600 {
+        let time = format!("{:02}:{:02}", id / 60, id % 60);
+        let trade = format!(r#""i":{id},"p":{id},"s":1,"c":["@"]"#);
+        let correction = format!(r#""oi":{id},"op":{id},"os":1,"ci":{id},"cp":{id},"cs":2"#);
+        let (report, size) = match id % 10 {
+            0 => (message("x", "30:00", &trade), None),
+            1 => (message("c", "30:00", &correction), Some(2)),
+            _ => (String::new(), Some(1)),
+        };
+        let symbol = format!("S{}", id / 100);
+        stream += &(message("t", &time, &trade) + &report).replace("\"A\"", &format!("{symbol:?}"));
+        right.extend(size.map(|size| format!("{symbol},{time},trade,{id},{size}")));
+    }
+    let file = cluster.path().join("stream.jsonl");
+    fs::write(&file, stream).expect("a file");
+    for round in 1..=6 {
+        let feed = cluster.start_feed(&file, &[]);
+        eventually("more trades are deleted", LONG, || {
+            (cluster.get("a").process.stderr().matches("deleted 1 tick").count() >= 12 * round)
+                .then_some(())
+        });
+        if round == 3 {
+            cluster.take("c").kill();
+        }
+        feed.signal(Signal::KILL);
+        feed.wait_for_any_end(LONG);
+        if round == 3 {
+            let node = cluster.node("c");
+            cluster.nodes.push(node);
+            cluster.wait_balanced(3);
+        }
+    }
+    cluster.feed(&file, &[]).code(0);
+    let export = cluster.get("a").run(&["export", "--kinds", "trade"]).code(0).stdout;
+    let short = |line: &str| {
+        let all = fields(line);
+        format!("{},{},{}", all[0], &all[1][14..19], all[2..5].join(","))
+    };
+    let mut stored = Vec::from_iter(export.lines().skip(1).map(short));
+    stored.sort();
+    assert_eq!(stored, right);
 }

@@ -81,6 +81,11 @@ fn file_of_one_venue_replaces_no_other() {
     desk.feed(&own, &format!("{} --overlap replace", desk.path("other.csv")));
     assert_eq!(desk.0.ticks(), 3);
 
+    // The file of P is about another symbol.
+    fs::write(desk.path("b.csv"), trades("00:02,P,8,1").replace("A,", "B,")).expect("a file");
+    let flags = format!("{} --overlap replace", desk.path("b.csv"));
+    desk.feeding(&own, &flags).code(1).reports(&["`A` from venue P"]);
+
     // The only print of P was a bad one, which the corrected tape lacks.
     desk.feed_text("tape.csv", &trades("00:01,N,9,1 00:03,K,9,2"), "--overlap replace");
     assert_eq!(desk.rows("query trades A"), ["00:01,9,1,,", "00:03,9,2,,"]);
@@ -137,6 +142,37 @@ fn crossed_book_warns_in_every_answer() {
     }
     assert_eq!(desk.run("query book A --to @00:03 --json").json()["is_crossed"], true);
     assert_eq!(desk.rows("query quotes A --from @00:05"), [""; 0]);
+}
+
+#[test]
+fn queries_repeat_that_a_feed_has_mixed_a_book_until_it_is_replaced() {
+    let quotes = |rows| csv("bid,ask", rows);
+    let desk = Desk::with(&quotes("00:00,9,11 00:02,8,11 00:04,7,11 09:00,5,6"));
+    desk.feed_text("trades.csv", &csv("price,size", "00:03,10,1"), "--json");
+    desk.feed_text("other.csv", &quotes("00:01,3,12 00:03,3,13"), "--json");
+    let queries =
+        ["book A --to @00:03", "quotes A", "trades A --with-quotes", "ohlcv A --price bid"];
+    for query in queries {
+        let ended = desk.run(&format!("query {query}")).code(0);
+        ended.reports(&["mixed the quotes of two sources from 2024-08-09T10:00:02"]);
+    }
+    assert_eq!(desk.rows("query book A --to @00:01"), ["bid,1,9,0,", "ask,1,11,0,"]);
+    assert_eq!(desk.rows("query book A"), ["bid,1,5,0,", "ask,1,6,0,"]);
+    desk.feed(&desk.path("ticks.csv"), "--overlap replace");
+    for query in queries {
+        assert!(!desk.rows(&format!("query {query}")).is_empty());
+    }
+}
+
+#[test]
+fn skipped_row_is_a_gap_in_its_book_until_the_next_snapshot() {
+    let desk = Desk::with(&csv("price,size", "00:00,1,1"));
+    let rows = "00:00,true,bid,9,1 00:01,false,bid,9,zero 00:02,false,ask,11,1 00:03,true,bid,8,1";
+    let of_b = "B,2024-08-09T10:00:00,true,bid,5,1\nB,2024-08-09T10:00:04,false,bid,5,2\n";
+    desk.feed_text("levels.csv", &(csv("is_snapshot,side,price,size", rows) + of_b), "--skip-bad");
+    desk.run("query book A --to @00:03").code(0).reports(&["its feed has skipped"]);
+    assert_eq!(desk.rows("query book A"), ["bid,1,8,1,"]);
+    assert_eq!(desk.rows("query book B"), ["bid,1,5,2,"]);
 }
 
 #[test]

@@ -195,6 +195,9 @@ static void test_books_and_replays() {
   EXPECT(!joined.before[1].has_ask && joined.before[2].ask == 103 && !joined.has_beginning);
   EXPECT(joined.after.at(0).at(0).ask == 103 && joined.after.at(1).at(2).bid == 101);
   EXPECT(!client.trades_with_quotes({"B"}, {0, 1ns, {1s}}).after[0][0].has_bid);
+  uint32_t flaws = 0;
+  EXPECT(!client.trades_with_quotes({"B"}, {0, {}, {}, &flaws}).has_beginning);
+  EXPECT(flaws == ZEPTO_FLAW_LACKS_BEGINNING);
   trade.event_time_ns = start + 3'000'000'000;
   trade.size = 1;
   for (const char *conditions : {"@", "@ T", "@F I"}) {
@@ -238,7 +241,7 @@ static void test_books_and_replays() {
       count++;
     }
   }
-  EXPECT(count == 50'008 && replayed.poll().value().kind == ZEPTO_EVENT_ENDED);
+  EXPECT(count == 50'010 && replayed.poll().value().kind == ZEPTO_EVENT_ENDED);
   EXPECT(client.replay_from(all, replayed.position()).wait(60s).value().kind == ZEPTO_EVENT_ENDED);
   THROWS(ZEPTO_E_INVALID, client.replay(all, -1));
   auto slow = client.replay({{"B"}, start + 4}, 1e-6);

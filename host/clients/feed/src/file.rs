@@ -239,7 +239,7 @@ pub struct Account {
     on_bad_row: OnBadRow,
     pub(super) names: Names,
     pub(super) exchanges: Exchanges,
-    skipped: Skipped,
+    pub(super) skipped: Skipped,
     pub(super) notes: Notes,
 }
 

@@ -55,16 +55,19 @@ impl Names {
     /// The index of a name. A new name is checked and gets the next index.
     #[inline]
     pub(super) fn intern(&mut self, name: &[u8]) -> Result<u32, NameError> {
-        let hash = self.hasher.hash_one(name);
-        let list = &self.list;
-        match self.index.find(hash, |index| list[*index as usize].as_bytes() == name) {
-            Some(index) => Ok(*index),
-            None => self.add(hash, name),
-        }
+        self.find(name).map_or_else(|| self.add(name), Ok)
+    }
+
+    /// The index of a name, unless it is new.
+    #[inline]
+    pub(super) fn find(&self, name: &[u8]) -> Option<u32> {
+        let is_it = |index: &u32| self.list[*index as usize].as_bytes() == name;
+        self.index.find(self.hasher.hash_one(name), is_it).copied()
     }
 
     #[cold]
-    fn add(&mut self, hash: u64, name: &[u8]) -> Result<u32, NameError> {
+    fn add(&mut self, name: &[u8]) -> Result<u32, NameError> {
+        let hash = self.hasher.hash_one(name);
         let name = vet(name, self.allows_quotes).map_err(NameError::Fault)?;
         let index = u32::try_from(self.list.len()).unwrap_or(u32::MAX);
         if index >= self.max {

@@ -80,7 +80,7 @@ impl Options {
         of_roles.chain(self.conditions.iter().map(|condition| &condition.column))
     }
 
-    /// Whether a list with this name may have sale conditions. Its values are then read as one text.
+    /// Whether a list with this name may have sale conditions, and so is read as one text.
     pub(super) fn may_have_conditions(&self, name: &str) -> bool {
         let is_named = |(role, column): &(Role, Column)| {
             *role == Role::Conditions && matches!(column, Column::Named(it) if it == name)

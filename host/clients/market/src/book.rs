@@ -1,6 +1,7 @@
 //! The book of one symbol: the sum of the books of its venues.
 
 use crate::change::{Action, Change, Side};
+use crate::flaws::History;
 use crate::levels::Level;
 use crate::venue_book::VenueBook;
 use crate::{Extras, Flaws, Venue};
@@ -126,13 +127,15 @@ pub struct Book {
     others: Vec<VenueBook>,
     /// If set, the ticks of other venues do not count.
     pub(crate) only: Option<Venue>,
+    /// From this time on, a feed has found it mixed.
+    pub(crate) mixed_ns: Option<u64>,
     changed_ns: Option<u64>,
 }
 
 impl Book {
     pub(crate) fn new(wanted: Option<BookKind>) -> Self {
         let current = VenueBook::new(wanted, None);
-        Self { current, others: Vec::new(), only: None, changed_ns: None }
+        Self { current, others: Vec::new(), only: None, mixed_ns: None, changed_ns: None }
     }
 
     /// The bids, the highest first.
@@ -197,18 +200,29 @@ impl Book {
     #[inline]
     pub fn flaws(&self) -> Flaws {
         let is_crossed = self.all().any(VenueBook::is_crossed);
-        Flaws { crossed_ns: self.changed_ns.filter(|_| is_crossed), ..self.flaws_of_history() }
+        Flaws {
+            crossed_ns: self.changed_ns.filter(|_| is_crossed),
+            mixed_ns: self.mixed_ns.filter(|time_ns| self.changed_ns >= Some(*time_ns)),
+            ..self.history().into()
+        }
     }
 
     /// The flaws that the prices do not show.
     #[inline(always)]
-    pub(crate) fn flaws_of_history(&self) -> Flaws {
-        let mut flaws = self.current.flaws();
+    pub(crate) fn history(&self) -> History {
+        let own = self.current.history();
+        if self.others.is_empty() { own } else { self.history_of_all(own) }
+    }
+
+    #[inline(never)]
+    fn history_of_all(&self, mut all: History) -> History {
         for other in &self.others {
-            flaws.merge(other.flaws());
-            flaws.mixes_sources |= other.venue.is_some() != self.current.venue.is_some();
+            let History { lacks_beginning, has_gap, .. } = other.history();
+            all.lacks_beginning |= lacks_beginning;
+            all.has_gap |= has_gap;
+            all.mixes_sources |= other.venue.is_some() != self.current.venue.is_some();
         }
-        flaws
+        all
     }
 
     #[inline(always)]

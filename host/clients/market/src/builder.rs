@@ -47,6 +47,13 @@ impl Builder {
         Self { holes: Holes::new(holes), ..self }
     }
 
+    /// Tells it from when on a feed has found the book mixed, if at all.
+    #[must_use]
+    pub fn mixed_from(mut self, time_ns: Option<u64>) -> Self {
+        self.book.mixed_ns = time_ns;
+        self
+    }
+
     /// Takes the next tick, of any kind.
     ///
     /// # Errors
@@ -158,20 +165,46 @@ impl Builder {
         if self.book.has_venue_of(tick) {
             self.events.take(tick, self.book.is_changed_by(tick), &mut due);
         }
-        let applied = due.drain(..).try_for_each(|tick| self.change_book(time_ns, &tick, changed));
+        let applied = due
+            .drain(..)
+            .try_for_each(|tick| self.change_book_with_extras(time_ns, &tick, changed));
         self.due = due;
         applied
     }
 
-    /// One copy serves both callers, so that the lookups in its maps are inlined into it.
-    #[inline(never)]
+    #[inline(always)]
     fn change_book(
         &mut self,
         time_ns: u64,
         tick: &Tick,
         changed: &mut impl FnMut(&Book),
     ) -> Result<(), BookError> {
-        let extras = Extras::of(tick);
+        // Most ticks have no extras, and their copy of the code tests none.
+        if Extras::are_in(tick.user) {
+            self.change_book_with_extras(time_ns, tick, changed)
+        } else {
+            self.change_book_by(time_ns, tick, Extras::default(), changed)
+        }
+    }
+
+    #[inline(never)]
+    fn change_book_with_extras(
+        &mut self,
+        time_ns: u64,
+        tick: &Tick,
+        changed: &mut impl FnMut(&Book),
+    ) -> Result<(), BookError> {
+        self.change_book_by(time_ns, tick, Extras::of(tick), changed)
+    }
+
+    #[inline(always)]
+    fn change_book_by(
+        &mut self,
+        time_ns: u64,
+        tick: &Tick,
+        extras: Extras,
+        changed: &mut impl FnMut(&Book),
+    ) -> Result<(), BookError> {
         let Some(change) = self.book.statement(tick, extras.venue) else { return Ok(()) };
         if extras.is_restated {
             return Ok(());

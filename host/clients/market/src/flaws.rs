@@ -10,8 +10,26 @@ pub struct Flaws {
     pub has_gap: bool,
     /// The book has ticks with and without venues, so it may count one market twice.
     pub mixes_sources: bool,
+    /// The first time at which a feed has found the prices of two sources in the book.
+    pub mixed_ns: Option<u64>,
     /// The first time at which a venue's bid was above its own ask.
     pub crossed_ns: Option<u64>,
+}
+
+/// Those of the [`Flaws`] that follow from a book's ticks, but not from its prices. A join copies
+/// them for each time, so they are kept small.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct History {
+    pub lacks_beginning: bool,
+    pub has_gap: bool,
+    pub mixes_sources: bool,
+}
+
+impl From<History> for Flaws {
+    #[inline]
+    fn from(History { lacks_beginning, has_gap, mixes_sources }: History) -> Self {
+        Self { lacks_beginning, has_gap, mixes_sources, mixed_ns: None, crossed_ns: None }
+    }
 }
 
 impl Flaws {
@@ -27,6 +45,7 @@ impl Flaws {
         self.lacks_beginning |= later.lacks_beginning;
         self.has_gap |= later.has_gap;
         self.mixes_sources |= later.mixes_sources;
+        self.mixed_ns = self.mixed_ns.or(later.mixed_ns);
         self.crossed_ns = self.crossed_ns.or(later.crossed_ns);
     }
 
@@ -38,7 +57,7 @@ impl Flaws {
                  prices that have not changed since may be missing or outdated",
             ),
             self.has_gap.then_some(
-                "the source has lost changes of the book, as its flags or sequence numbers show, \
+                "the source has lost changes of the book, or its feed has skipped or misplaced some, \
                  so prices may be missing or outdated until its next snapshot",
             ),
             self.mixes_sources.then_some(
@@ -46,6 +65,13 @@ impl Flaws {
                  choose a venue, or give each source its own symbol",
             ),
         ];
+        let mixed = self.mixed_ns.map(|time_ns| {
+            format!(
+                "a feed has mixed the quotes of two sources from {} on, so the book may have prices \
+                 of both; replace them with a file that covers both",
+                show_time(time_ns)
+            )
+        });
         let crossed = self.crossed_ns.map(|time_ns| {
             format!(
                 "the book is crossed at {}: a bid is above the ask of the same source; outside an \
@@ -53,6 +79,6 @@ impl Flaws {
                 show_time(time_ns)
             )
         });
-        texts.into_iter().flatten().map(str::to_owned).chain(crossed).collect()
+        texts.into_iter().flatten().map(str::to_owned).chain(mixed).chain(crossed).collect()
     }
 }

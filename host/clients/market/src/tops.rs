@@ -1,5 +1,6 @@
 //! The best prices of each venue at one moment, which a join keeps while the book goes on.
 
+use crate::flaws::History;
 use crate::venue_book::VenueBook;
 use crate::{Book, Flaws, Quote, Venue};
 use zepto_abi::{Kind, Tick};
@@ -23,7 +24,7 @@ impl Top {
 pub(crate) struct Tops {
     first: Top,
     others: Vec<Top>,
-    of_history: Flaws,
+    history: History,
 }
 
 impl Tops {
@@ -36,7 +37,7 @@ impl Tops {
         if !others.is_empty() {
             self.others.extend(others.iter().map(Top::of));
         }
-        self.of_history = book.flaws_of_history();
+        self.history = book.history();
     }
 
     /// Applies a best price.
@@ -67,6 +68,6 @@ impl Tops {
     pub fn flaws(&self) -> Flaws {
         let mut all = core::iter::once(&self.first).chain(&self.others);
         let crossed = all.find(|top| top.quote.is_crossed());
-        Flaws { crossed_ns: crossed.map(|top| top.quote.time_ns), ..self.of_history }
+        Flaws { crossed_ns: crossed.map(|top| top.quote.time_ns), ..self.history.into() }
     }
 }

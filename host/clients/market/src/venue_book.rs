@@ -1,9 +1,10 @@
 //! The book of one venue, and what each tick does to it.
 
 use crate::change::{Action, Change, Side};
+use crate::flaws::History;
 use crate::levels::{Level, Levels, clear_map};
 use crate::word::order_id;
-use crate::{BookError, BookKind, Extras, Flaws, Quote, Venue};
+use crate::{BookError, BookKind, Extras, Quote, Venue};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
@@ -106,12 +107,12 @@ impl VenueBook {
 
     /// What its history lacks.
     #[inline(always)]
-    pub fn flaws(&self) -> Flaws {
+    pub fn history(&self) -> History {
         let is_incomplete = !self.has_beginning() && self.changed_ns.is_some();
-        Flaws {
+        History {
             lacks_beginning: is_incomplete && !self.has_gap,
             has_gap: is_incomplete && self.has_gap,
-            ..Flaws::default()
+            mixes_sources: false,
         }
     }
 
@@ -174,7 +175,7 @@ impl VenueBook {
         };
     }
 
-    #[inline]
+    #[inline(always)]
     fn change_price(
         &mut self,
         side: Side,

@@ -171,7 +171,14 @@ impl Topology {
                 placement.keep_drain(*node, *incarnation, *lasts).map(|()| Vec::new())
             }
             Command::Journal(step) => self.step_journal(epoch, step),
-            Command::Delete(deletion) => placement.delete(epoch, deletion),
+            Command::Delete(deletion) => {
+                let events = placement.delete(epoch, deletion)?;
+                Arc::make_mut(&mut self.mixtures).follow(deletion);
+                Ok(events)
+            }
+            Command::NoteMixtures { mixtures } => {
+                Arc::make_mut(&mut self.mixtures).note(epoch, mixtures).map(|()| Vec::new())
+            }
             Command::Deploy(step) => {
                 Arc::make_mut(&mut self.deploys).apply(epoch.0, step, placement)
             }

@@ -215,6 +215,11 @@ pub enum Command {
         /// The name of the identity.
         identity: String,
     },
+    /// Keeps the books that a feed has mixed.
+    NoteMixtures {
+        /// The books and their times.
+        mixtures: Vec<super::mixtures::Mixture>,
+    },
 }
 
 /// Whether partitions and copies move to give every member its share. Replicas take over and are
@@ -248,6 +253,7 @@ impl Command {
             Self::Snapshot(_) => Version::SNAPSHOTS,
             Self::Writer { step, .. } => step.since(),
             Self::Claim { .. } => Version::ROLES,
+            Self::NoteMixtures { .. } => Version::CHECKS,
             Self::AutoRestore(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
             Self::Recovery(step) if matches!(**step, RecoveryStep::Alone(_)) => Version::CHECKS,
@@ -311,6 +317,7 @@ impl Command {
             self,
             Self::Intern { .. }
                 | Self::Claim { .. }
+                | Self::NoteMixtures { .. }
                 | Self::KeepFeedPosition { .. }
                 | Self::EndJob { .. }
                 | Self::LimitBalancing { .. }

@@ -19,6 +19,7 @@ mod feeds;
 pub mod history;
 pub mod jobs;
 pub mod journals;
+pub mod mixtures;
 pub mod restores;
 pub mod snapshots;
 pub mod strategy;
@@ -251,6 +252,8 @@ pub struct Topology {
     pub writers: Writers,
     /// The identities of feeds and writers.
     pub claims: claims::Claims,
+    /// The books that feeds have mixed.
+    pub mixtures: Arc<mixtures::Mixtures>,
 }
 
 impl Placement {
@@ -322,6 +325,7 @@ impl Topology {
             strategy: strategy::State::default(),
             writers: Writers::default(),
             claims: claims::Claims::default(),
+            mixtures: Arc::default(),
         }
     }
 }

@@ -154,6 +154,11 @@ impl Version {
         self >= Self::CHECKS
     }
 
+    /// Whether the log keeps the books that feeds have mixed.
+    pub fn keeps_mixtures(self) -> bool {
+        self >= Self::CHECKS
+    }
+
     /// Whether all nodes tell which files of their snapshots are missing.
     pub fn tells_snapshot_parts(self) -> bool {
         self >= Self::CHECKS

@@ -124,6 +124,7 @@ impl Subject {
             | Command::KeepDrain { .. }
             | Command::Writer { .. }
             | Command::Claim { .. }
+            | Command::NoteMixtures { .. }
             | Command::Strategy(_) => Vec::new(),
             Command::Join { name, .. } => vec![match placement.member_named(name) {
                 Some(member) => Self::Member(member.id),

@@ -10,6 +10,8 @@ use crate::subscriber::Position;
 use crate::{Client, ClientError, Kind};
 use core::ops::RangeTo;
 use zepto_cluster::topology::deletions::Deletion;
+use zepto_cluster::topology::mixtures::Mixture;
+use zepto_core::limits::MIXTURES_MAX;
 use zepto_market::{Builder, Follower, Hole};
 use zepto_protocol::message::{Request, Response};
 
@@ -95,7 +97,8 @@ impl Client {
         let times = time_range(before);
         let moment = TimeRange { from_ns: before.end, to_ns: before.end };
         let (mut scan, holes) = self.scan_book(series, KindSet::NONE, moment, &mut kind).await?;
-        let builder = build(&mut scan, self.builder(kind, holes), most).await?;
+        let builder = self.builder(kind, holes).mixed_from(self.mixed_ns(series, &scan).await?);
+        let builder = build(&mut scan, builder, most).await?;
         Ok((builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?, scan))
     }
 
@@ -132,15 +135,63 @@ impl Client {
         Builder::new(kind).with_holes(holes).at_venue(self.counting.venue)
     }
 
+    /// The first time at which a feed has mixed the book that a scan has the ticks of.
+    pub(super) async fn mixed_ns(
+        &self,
+        series: &Series,
+        scan: &Scan,
+    ) -> Result<Option<u64>, ClientError> {
+        let Some((symbol, applied)) = self.symbol_and_index(series, scan).await? else {
+            return Ok(None);
+        };
+        let asked = self.ask(Request::Mixtures { table: series.table, symbol, applied }).await;
+        let Some(response) = if_supported(asked)? else { return Ok(None) };
+        let TimeRange { from_ns, to_ns } = scan.selection().times;
+        let all = answer!(response, Response::Mixtures(all) => all)?.into_iter();
+        Ok(all
+            .filter(|it| it.last_ns >= from_ns && it.first_ns < to_ns)
+            .map(|it| it.first_ns)
+            .min())
+    }
+
+    /// Has the cluster keep the books that a feed has mixed, so that queries warn of them. An older
+    /// cluster keeps none.
+    ///
+    /// # Errors
+    /// The control log has not kept them.
+    #[doc(hidden)]
+    pub async fn note_mixtures(&self, all: &[Mixture]) -> Result<(), ClientError> {
+        for some in all.chunks(MIXTURES_MAX) {
+            let asked = self.ask(Request::NoteMixtures(some.to_vec())).await;
+            let Some(response) = if_supported(asked)? else { break };
+            if !matches!(response, Response::Version { .. }) {
+                answer!(response, Response::Mixtures(_) => ())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The cluster's id of a scan's symbol, and the index of the log at its cut. A partial cut has
+    /// neither if no owner has answered.
+    async fn symbol_and_index(
+        &self,
+        series: &Series,
+        scan: &Scan,
+    ) -> Result<Option<(u32, u64)>, ClientError> {
+        let (cut, _) = scan.part_of(None)?;
+        let symbol = self.known_ids(core::slice::from_ref(&series.symbol)).await?.pop();
+        Ok(symbol.filter(|_| !cut.ends.is_empty()).map(|symbol| (symbol, cut.index)))
+    }
+
     /// The deletions in the times of a scan. The deletion of a single tick corrects a book, so it
     /// is no hole.
     async fn holes(&self, series: &Series, scan: &Scan) -> Result<Vec<Hole>, ClientError> {
-        let (cut, view) = scan.part_of(None)?;
+        let (_, view) = scan.part_of(None)?;
         let times = scan.selection().times;
-        let symbol = self.known_ids(core::slice::from_ref(&series.symbol)).await?.pop();
-        // A partial cut has no partitions if no owner has answered.
-        let Some(symbol) = symbol.filter(|_| !cut.ends.is_empty()) else { return Ok(Vec::new()) };
-        let asked = self.ask(Request::DeletionsAfter { after: 0, applied: cut.index }).await;
+        let Some((symbol, applied)) = self.symbol_and_index(series, scan).await? else {
+            return Ok(Vec::new());
+        };
+        let asked = self.ask(Request::DeletionsAfter { after: 0, applied }).await;
         let Some(response) = if_supported(asked)? else { return Ok(Vec::new()) };
         let hole = |(_, deletion): &(u64, Deletion)| {
             let of = &deletion.selector;

@@ -116,7 +116,8 @@ impl Changes {
         mut kind: Option<BookKind>,
     ) -> Result<Self, MarketError> {
         let (scan, holes) = client.scan_book(series, KindSet::NONE, times, &mut kind).await?;
-        let builder = Ok(Some(client.builder(kind, holes)));
+        let mixed_ns = client.mixed_ns(series, &scan).await?;
+        let builder = Ok(Some(client.builder(kind, holes).mixed_from(mixed_ns)));
         Ok(Self {
             scan,
             times,

@@ -24,6 +24,8 @@ pub struct Trades {
     scan: Scan,
     join: Option<Join>,
     venue: Option<Venue>,
+    /// As [`Flaws::mixed_ns`].
+    mixed_ns: Option<u64>,
     limit: Limit,
     /// Where the range or the limit ends the trades.
     rest: Option<Bookmark>,
@@ -69,7 +71,9 @@ impl Client {
             let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };
             (self.uncounted_scan(None, Selection { times, kinds, ..all }).await?, None)
         };
+        let mixed_ns = if join.is_some() { self.mixed_ns(&series, &scan).await? } else { None };
         Ok(Trades {
+            mixed_ns,
             scan,
             join,
             venue: self.counting.venue,
@@ -155,6 +159,8 @@ impl Trades {
 
     /// The flaws of the books behind the quotes so far.
     pub fn flaws(&self) -> Flaws {
-        self.join.as_ref().map(Join::flaws).unwrap_or_default()
+        let mut flaws = self.join.as_ref().map(Join::flaws).unwrap_or_default();
+        flaws.mixed_ns = self.mixed_ns;
+        flaws
     }
 }

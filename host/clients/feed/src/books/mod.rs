@@ -246,6 +246,9 @@ impl Books {
                 )
             });
             notes.count(NOTE.as_str());
+            if self.rules == Rules::Current {
+                source::mark_gap(&mut out[rows_before..]);
+            }
         }
     }
 }

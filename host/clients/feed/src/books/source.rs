@@ -108,8 +108,9 @@ impl Books {
             self.emit_twice(index, entry, effective_ns, out, notes);
         }
         let source = &mut self.all[index].source;
-        if source.has_gap {
-            source.has_gap = !mark_gap(&mut out[first..], notes);
+        if source.has_gap && mark_gap(&mut out[first..]) {
+            notes.count("change after a gap in the source, so queries warn of its book");
+            source.has_gap = false;
         }
         if entry.venue_of_trade.is_some() {
             let trades = out[first..].iter_mut().filter(|row| row.kind == Kind::TRADE);
@@ -181,12 +182,11 @@ impl Book {
 
 /// Marks the last of these rows that changes the book. Returns false if there is none.
 #[cold]
-fn mark_gap(rows: &mut [Row], notes: &mut Notes) -> bool {
+pub(super) fn mark_gap(rows: &mut [Row]) -> bool {
     let Some(row) = rows.iter_mut().rfind(|row| is_change(row) && !row.extras.is_restated) else {
         return false;
     };
     row.extras.follows_gap = true;
-    notes.count("change after a gap in the source, so queries warn of its book");
     true
 }
 

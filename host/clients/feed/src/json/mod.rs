@@ -184,7 +184,7 @@ impl Sample {
         let lists = Lists::find(&mut keys, options).ok_or(refusal)?;
         let layout = lists.layout(&keys, options)?;
         self.keys = keys;
-        // Reversed, the clear of a book would follow its levels. Their times put the lines in order.
+        // Reversed, a book's clear would follow its levels. Their times put the lines in order.
         Ok(found(layout, Some(lists), Some(Direction::Forward)))
     }
 

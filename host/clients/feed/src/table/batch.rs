@@ -195,6 +195,7 @@ impl Batch {
                     details.read_unlabelled(&record, &mut entry, books, &mut account.notes);
                     entry.follows_gap =
                         details.numbering.is_some_and(|it| updates.take(it, &record, row.symbol));
+                    rows.note_skips(&mut entry);
                     rows.emit(&entry, out);
                 }
                 at += 1;

@@ -41,6 +41,7 @@ mod rows;
 mod sales;
 mod search;
 mod sides;
+mod skips;
 mod spill;
 mod symbols;
 mod times;

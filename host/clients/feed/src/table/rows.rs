@@ -14,6 +14,7 @@ use super::numbering::Updates;
 use super::numbers::{Numbers, Scale, UNDEFINED, UNDEFINED_SIZE};
 use super::order::{Order, Release};
 use super::sides::is_missing;
+use super::skips::Skips;
 use super::symbols::Symbols;
 use super::times::Times;
 use super::totals::SizeSteps;
@@ -52,6 +53,8 @@ pub(crate) struct Rows {
     symbols: Symbols,
     pub(super) books: Books,
     pub(super) updates: Updates,
+    /// Only for rows that each depend on those before them.
+    skips: Option<Skips>,
     /// The further levels of the record that is being read.
     levels: Vec<[Level; 2]>,
     /// Watches the sizes of the held entries, if they may be a running total.
@@ -105,6 +108,10 @@ impl Rows {
             symbols,
             books: Books::new(&options.with_rules(rules)),
             updates: Updates::default(),
+            skips: (layout.details.have_books()
+                && layout.quote.is_none()
+                && rules == Rules::Current)
+                .then(Skips::default),
             levels: Vec::new(),
             size_steps: SizeSteps::new(layout.event.is_some_and(is_last)),
             is_checked: false,
@@ -143,12 +150,21 @@ impl Rows {
             let has_gap = self.updates.take(numbering, record, entry.row.symbol);
             entry.follows_gap = has_gap && !entry.is_snapshot && entry.row.kind != Kind::CLEAR;
         }
+        self.note_skips(&mut entry);
         if self.options.depth {
             self.pass_with_levels(record, entry, out)?
         } else {
             self.pass(&entry, out)?
         }
         Ok(entry)
+    }
+
+    /// Marks an entry whose book may have lost a change in a skipped row.
+    #[inline]
+    pub(super) fn note_skips(&mut self, entry: &mut Entry) {
+        if let Some(skips) = &mut self.skips {
+            entry.follows_gap |= skips.precede(entry, self.account.skipped.total());
+        }
     }
 
     /// Takes an update of a book that has no levels, for its number.
@@ -252,7 +268,15 @@ impl Rows {
                 let reason = UnclearError::Row(BadRow { place, fault, field: clip(field) });
                 Err(self.account.unclear(place, reason))
             }
-            _ => self.account.refuse(place, fault, field),
+            _ => {
+                self.account.refuse(place, fault, field)?;
+                if let Some(skips) = &mut self.skips
+                    && let Some(symbol) = self.symbols.find(record, &self.account)
+                {
+                    skips.attribute(symbol);
+                }
+                Ok(())
+            }
         }
     }
 

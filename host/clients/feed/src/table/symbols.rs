@@ -140,6 +140,14 @@ impl Symbols {
         Ok(symbol)
     }
 
+    /// The index of a record's symbol, if an earlier record has had it.
+    pub(super) fn find(&mut self, record: &impl Record, account: &Account) -> Option<u32> {
+        match self.source {
+            SymbolSource::Column(column) => account.names.find(self.join(record, column)),
+            SymbolSource::Constant(constant) => Some(constant),
+        }
+    }
+
     /// A name of several parts: `binance:BTCUSDT`, `BRK.B`.
     fn join(&mut self, record: &impl Record, column: usize) -> &[u8] {
         let part =

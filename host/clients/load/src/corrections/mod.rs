@@ -88,7 +88,7 @@ impl Corrections {
     /// Some reports still wait. Those of other symbols were tried.
     pub fn apply(&mut self, cluster: Blocking<'_>) -> Result<(), ClientError> {
         if self.are_waiting() {
-            cluster.wait(cluster.client.check_role(Role::Admin))?;
+            cluster.wait(cluster.client.check_role(Role::Operator))?;
         }
         let mut result = Ok(());
         for name in self.waiting.clone() {

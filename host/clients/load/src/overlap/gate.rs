@@ -9,7 +9,7 @@
 
 use super::compare::Comparison;
 use super::extent::Extent;
-use super::mixture::{Before, Quoted};
+use super::mixture::{self, Before, Quoted};
 use super::pairing::Equality;
 use super::replace::Coverage;
 use super::retention::Room;
@@ -544,8 +544,8 @@ impl<'a> Gate<'a> {
         }
         let quoted = core::mem::take(&mut self.footprint.quoted);
         let before = Before { client, cut, replaced };
-        self.counts.mixed = Some(quoted.check(before, names).await?);
-        Ok(())
+        let mixed = self.counts.mixed.insert(quoted.check(before, names).await?);
+        mixture::keep(client, mixed).await
     }
 
     /// Keeps the error of an optional check for the report, instead of failing the input.

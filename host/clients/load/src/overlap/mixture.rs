@@ -12,6 +12,7 @@ use zepto_client::Client;
 use zepto_client::market::BookKind;
 use zepto_client::query::Series;
 use zepto_client::scan::{Cut, KindSet, Scan, Selection, TimeRange};
+use zepto_cluster::topology::mixtures::Mixture;
 use zepto_core::symbols::for_cluster;
 use zepto_core::{Kind, Tick};
 use zepto_market::{Builder, Extras, Hole, Overlay, Source};
@@ -144,12 +145,26 @@ impl Quoted {
                 if let Some((scan, holes)) = scan
                     && let Some(time_ns) = book.first_mixed(scan, holes, &mut compared).await?
                 {
-                    all.push(Mixed { symbol: book.series.symbol.clone(), time_ns });
+                    let Series { table, ref symbol, .. } = book.series;
+                    let last_ns = book.span.last_ns.max(time_ns);
+                    all.push(Mixed { table, symbol: symbol.clone(), time_ns, last_ns });
                 }
             }
         }
         Ok(all)
     }
+}
+
+/// Has the cluster keep mixed books, so that queries warn of them.
+pub(super) async fn keep(client: &Client, all: &[Mixed]) -> Result<(), OverlapError> {
+    if all.is_empty() {
+        return Ok(());
+    }
+    let ids = client.find_symbols(&Vec::from_iter(all.iter().map(|it| it.symbol.clone()))).await?;
+    let mixture = |(&Mixed { table, time_ns, last_ns, .. }, id): (&Mixed, Option<u32>)| {
+        Some(Mixture { table, symbol: for_cluster(id?), first_ns: time_ns, last_ns })
+    };
+    Ok(client.note_mixtures(&Vec::from_iter(all.iter().zip(ids).filter_map(mixture))).await?)
 }
 
 /// The cluster before an input.

@@ -91,10 +91,14 @@ pub struct Counts {
 /// An order book whose stored ticks yield neither the input's book nor the previously stored book.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mixed {
+    /// Its table.
+    pub table: u16,
     /// Its symbol.
     pub symbol: String,
     /// The first time at which that was found.
     pub time_ns: u64,
+    /// That of the input's last quote for the book, if it is later.
+    pub last_ns: u64,
 }
 
 impl Counts {

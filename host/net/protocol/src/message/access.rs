@@ -165,6 +165,7 @@ impl Request {
             Self::ReadAt(_, ReadRequest::Subscribe(_)) => Role::Node,
             Self::Deletions
             | Self::DeletionsAfter { .. }
+            | Self::Mixtures { .. }
             | Self::Query(_)
             | Self::Read(_)
             | Self::ReadAt(..)
@@ -175,6 +176,7 @@ impl Request {
             | Self::Writer(_, WriterStep::HandOver { .. }) => Role::Operator,
             Self::FeedPositions
             | Self::KeepFeedPosition(_)
+            | Self::NoteMixtures(_)
             | Self::Sync
             | Self::Writers
             | Self::ProducerNames

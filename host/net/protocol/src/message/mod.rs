@@ -53,6 +53,7 @@ pub use zepto_store::Retention;
 use encoding::bounded_names;
 use serde::{Deserialize, Serialize};
 use zepto_cluster::topology::deletions::Deletion;
+use zepto_cluster::topology::mixtures::Mixture;
 use zepto_cluster::topology::writers::{NamedWriter, Numbers, Writer, WriterStep};
 use zepto_cluster::topology::{Balancing, FeedPosition, Placement};
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress};
@@ -239,6 +240,17 @@ pub enum Request {
     ProducerNames,
     /// How many producers wait for a place in the shards of the node.
     WaitingProducers,
+    /// Has the control log keep the books that a feed has mixed.
+    NoteMixtures(Vec<Mixture>),
+    /// The times in which the book of a series is mixed.
+    Mixtures {
+        /// Its table.
+        table: u16,
+        /// The cluster's id of its symbol.
+        symbol: u32,
+        /// The node first applies the log up to this index.
+        applied: u64,
+    },
 }
 
 impl Request {
@@ -256,6 +268,8 @@ impl Request {
             Self::ProducerNumbers(_)
             | Self::News(_)
             | Self::ProducerNames
+            | Self::NoteMixtures(_)
+            | Self::Mixtures { .. }
             | Self::WaitingProducers => Version::CHECKS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
@@ -485,6 +499,8 @@ pub enum Response {
     ProducerNames(Vec<NamedWriter>),
     /// To [`Request::WaitingProducers`].
     WaitingProducers(u64),
+    /// To [`Request::Mixtures`], and empty to [`Request::NoteMixtures`].
+    Mixtures(Vec<Mixture>),
 }
 
 /// A command of an operator about plugins.

@@ -627,6 +627,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_checks(),
             of_sessions(),
             of_counting(),
+            of_mixtures(),
         ])
         .collect()
 }
@@ -861,6 +862,13 @@ fn of_counting() -> (Vec<Request>, Vec<Response>) {
     (queries.into_iter().chain(steps).collect(), Vec::new())
 }
 
+fn of_mixtures() -> (Vec<Request>, Vec<Response>) {
+    use zepto_cluster::topology::mixtures::Mixture;
+    let all = vec![Mixture { table: 1, symbol: 2, first_ns: 3, last_ns: 300 }];
+    let asked = Request::Mixtures { table: 1, symbol: 2, applied: 300 };
+    (vec![Request::NoteMixtures(all.clone()), asked], vec![Response::Mixtures(all)])
+}
+
 fn of_writers() -> (Vec<Request>, Vec<Response>) {
     use zepto_cluster::topology::writers::{Scope, Writer, WriterStep};
     let numbers = || [(PARTITION, 6)].into();
@@ -915,13 +923,13 @@ fn requests_keep_their_access() {
     assert_eq!(
         group(Access::Read),
         "Activity Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps \
-         HashAt HistoryStatus Jobs Journal Leader Loads News Outlook Ping Placement PlacementNews \
-         Plugins ProducerNames Query Read ReadAt \
+         HashAt HistoryStatus Jobs Journal Leader Loads Mixtures News Outlook Ping Placement \
+         PlacementNews Plugins ProducerNames Query Read ReadAt \
          Recovery Retention SecondCluster SnapshotList Status Version WaitingProducers Whoami Writers"
     );
     assert_eq!(
         group(Access::Write),
-        "Intern KeepFeedPosition LaneProducer LaneSyncedProducer Sync Writer"
+        "Intern KeepFeedPosition LaneProducer LaneSyncedProducer NoteMixtures Sync Writer"
     );
     assert_eq!(
         group(Access::Operate),

@@ -134,6 +134,17 @@ fn every_command() -> Vec<(Command, &'static str)> {
             Command::Claim { id: zepto_core::ProducerId(300), identity: "a".into() },
             "19 20 ac02 0161",
         ),
+        (
+            Command::NoteMixtures {
+                mixtures: vec![zepto_cluster::topology::mixtures::Mixture {
+                    table: 1,
+                    symbol: 2,
+                    first_ns: 3,
+                    last_ns: 300,
+                }],
+            },
+            "1b 21 01 01 02 03 ac02",
+        ),
     ]
 }
 
@@ -361,6 +372,7 @@ fn number(command: &Command) -> usize {
         Command::KeepDrain { .. } => 30,
         Command::Writer { .. } => 31,
         Command::Claim { .. } => 32,
+        Command::NoteMixtures { .. } => 33,
     }
 }
 
@@ -377,7 +389,7 @@ fn bytes_of_every_command_are_stable() {
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes).as_ref(), Ok(command));
     }
-    assert_eq!(commands.len(), 33);
+    assert_eq!(commands.len(), 34);
     let snapshots = snapshot_steps().into_iter();
     let snapshots = snapshots.map(|(step, pinned)| (Command::Snapshot(Box::new(step)), pinned));
     let auto_restores = auto_restore_steps().into_iter();

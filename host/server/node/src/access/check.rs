@@ -102,6 +102,7 @@ fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> 
     let table = |table| lacking_table(own, table);
     let symbol = |name: &String| lacking_symbol(own, name);
     let lacks = |table, id| state.and_then(|it| is_within(it, own, table, id)) == Some(false);
+    let series = |of, id| table(of).or_else(|| lacks(of, id).then(|| "the right to a book".into()));
     match request {
         Request::Query(Query {
             ask: QueryKind::Series { table: of, symbol: name, .. }, ..
@@ -109,6 +110,8 @@ fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> 
         | Request::Gaps { series: Some((of, name)) } => table(*of).or_else(|| symbol(name)),
         Request::Intern { names } => names.iter().find_map(symbol),
         Request::KeepFeedPosition(position) => table(position.table),
+        Request::Mixtures { table, symbol, .. } => series(*table, *symbol),
+        Request::NoteMixtures(all) => all.iter().find_map(|it| series(it.table, it.symbol)),
         Request::Writer(_, WriterStep::Take { scope: Scope::Lease(Some(of)), .. }) => table(*of),
         Request::Read(read) | Request::ReadAt(_, read) => match read {
             ReadRequest::Step(step) => {

@@ -129,7 +129,7 @@ pub(crate) async fn step(
 
 /// Waits until this node knows everything that was decided before the call. If the cluster is too
 /// old, returns its version as the answer.
-async fn older_cluster(
+pub(super) async fn older_cluster(
     log: &Log,
     within: Duration,
     is_enough: impl Fn(Version) -> bool,

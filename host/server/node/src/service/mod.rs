@@ -5,6 +5,7 @@
 
 pub(crate) mod feeds;
 mod lost_position;
+mod mixtures;
 pub(crate) mod operate;
 pub(crate) mod placement;
 pub(crate) mod reading;
@@ -222,6 +223,9 @@ impl Service {
             Request::DeletionsAfter { after, applied } => {
                 delete::after(log()?, after, applied, left).await?
             }
+            Request::Mixtures { table, symbol, applied } => {
+                mixtures::of(log()?, table, symbol, applied, left).await?
+            }
             Request::Deletions => delete::known(log()?, left).await?,
             Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
@@ -272,6 +276,7 @@ impl Service {
             Request::KeepFeedPosition(position) => {
                 feeds::keep(joined()?, peers, position, deadline).await?
             }
+            Request::NoteMixtures(all) => mixtures::note(log()?, all, left).await?,
             Request::Writer(holder, step) => {
                 if let WriterStep::HandOver { identity } = &step {
                     access::check_known(local.access.as_ref(), identity).await?;

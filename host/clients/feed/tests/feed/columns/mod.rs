@@ -15,6 +15,7 @@ mod databento;
 mod files;
 mod json;
 mod json_books;
+mod markets;
 mod meaning;
 mod order;
 mod parquet;

@@ -44,10 +44,10 @@ pub(super) struct Scope {
     /// When the ticks of the inputs take effect: the last time of each span by its first one. No
     /// two spans overlap.
     times: BTreeMap<u64, u64>,
-    /// The venues of all symbols. Inputs without any stand for every venue.
-    venues: BTreeSet<Venue>,
-    /// Whether one input has several venues. It may then have lost one with its few bad prints.
-    has_tape: bool,
+    /// The venues of each input that has any. Inputs without any stand for every venue.
+    venues: Vec<BTreeSet<Venue>>,
+    /// By symbol: the indexes in `venues` of the inputs that name it.
+    inputs: BTreeMap<String, Vec<usize>>,
 }
 
 impl Scope {
@@ -61,8 +61,12 @@ impl Scope {
         if let Some((first_ns, last_ns)) = input.times {
             self.add_times(first_ns, last_ns);
         }
-        self.has_tape |= input.venues.len() > 1;
-        self.venues.extend(input.venues);
+        if !input.venues.is_empty() {
+            for name in names {
+                self.inputs.entry(name.clone()).or_default().push(self.venues.len());
+            }
+            self.venues.push(input.venues);
+        }
     }
 
     fn add_times(&mut self, mut first_ns: u64, mut last_ns: u64) {
@@ -86,15 +90,18 @@ impl Scope {
             let kinds = self.kinds(deleted.table, name);
             kinds.has(BookKind::Orders) || kinds.excludes(BookKind::Levels)
         };
-        let is_at_risk = |name: &&String| !self.venues.is_empty() || is_book_at_risk(name);
+        let is_at_risk = |name: &&String| self.inputs.contains_key(*name) || is_book_at_risk(name);
         let symbols =
             Symbols::Named(names_of(deleted).iter().filter(is_at_risk).cloned().collect());
         let selection = Selection { symbols, columns: ColumnSet::ALL, ..*deleted };
-        let mut strangers = 0;
+        let mut strangers = BTreeMap::<u32, u64>::new();
         let mut check = |name: &str, tick: &Tick| {
-            if let Some(venue) = Venue::of(tick).filter(|venue| !self.has_venue(*venue)) {
-                strangers += 1;
-                if !self.has_tape || strangers > BAD_PRINTS_MAX {
+            if let Some(venue) = Venue::of(tick).filter(|venue| !self.has_venue(name, *venue)) {
+                let count = strangers.entry(tick.symbol).or_default();
+                *count += 1;
+                // An input with several venues may have lost one with its few bad prints.
+                let has_tape = self.venues_of(name).any(|venues| venues.len() > 1);
+                if !has_tape || *count > BAD_PRINTS_MAX {
                     return Err(OverlapError::ReplacesVenue { symbol: name.into(), venue });
                 }
             }
@@ -103,8 +110,12 @@ impl Scope {
         stored.scan(&selection, &mut check).map(drop)
     }
 
-    fn has_venue(&self, venue: Venue) -> bool {
-        self.venues.is_empty() || self.venues.contains(&venue)
+    fn venues_of(&self, name: &str) -> impl Iterator<Item = &BTreeSet<Venue>> {
+        self.inputs.get(name).into_iter().flatten().map(|input| &self.venues[*input])
+    }
+
+    fn has_venue(&self, name: &str, venue: Venue) -> bool {
+        !self.inputs.contains_key(name) || self.venues_of(name).any(|all| all.contains(&venue))
     }
 
     fn kinds(&self, table: u16, name: &str) -> BookKinds {

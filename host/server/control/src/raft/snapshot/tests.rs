@@ -167,6 +167,15 @@ fn claims_are_read_back() {
 }
 
 #[test]
+fn mixtures_are_read_back() {
+    let mixture =
+        zepto_cluster::topology::mixtures::Mixture { table: 1, symbol: 2, first_ns: 3, last_ns: 4 };
+    let note = Command::NoteMixtures { mixtures: vec![mixture] };
+    let noted = after(topology(), [Command::Upgrade { version: Version::CHECKS }, note]);
+    assert!(decode(&encode(&noted).unwrap()).unwrap().mixtures.of(1, 2).eq([mixture]));
+}
+
+#[test]
 fn bytes_of_holes_are_stable() {
     let node = NodeId(1);
     let incarnation = Incarnation(3);
