@@ -125,7 +125,7 @@ class _Quotes(_Source):
         for symbol in connection.last_ticks(changes)[0]["symbol"].to_pylist():
             one = selected._replace(symbols=[symbol])
             try:
-                rows = of_books(*_native.quotes(connection, one, None, self.book, None))
+                rows = of_books(*_native.quotes(connection, one, None, self.book))
             except InputError as error:
                 raise InputError(f"{symbol}: {error}", argument=error.argument) from None
             yield from rows.to_arrow().to_batches()
