@@ -1854,9 +1854,10 @@ ZEPTO_API uint32_t zepto_trades_flaws(const struct zepto_trades *trades);
 // `tick` must be readable, `out` writable with `struct_size` set.
 ZEPTO_API zepto_status zepto_tick_sale(const struct zepto_tick *tick, struct zepto_sale *out);
 
-// Gives a trade its venue and up to four sale conditions of the US tapes, such as "@F I". Either
-// may be empty. They take its first user word, and the bits 2, 4, 16 and 64 of its flags. Set its
-// second user word before. Since 1.17. [any thread] [callback-safe]
+// Gives a trade its venue and up to four sale conditions of the US tapes, such as "@F I", or
+// Massive's "14,37" if the venue is a number. Either may be empty. They take its first user word,
+// and the bits 2, 4, 16 and 64 of its flags. Set its second user word before.
+// Since 1.17. [any thread] [callback-safe]
 //
 // Requirements:
 // `trade` must be writable, `venue` and `conditions` valid texts, `error` NULL or writable.

@@ -8,7 +8,7 @@ use crate::status::*;
 use crate::text::zepto_str;
 use crate::tick::{ZEPTO_KIND_TRADE, zepto_tick};
 use ::zepto_client::market::word::{conditions_of, set_sale};
-use ::zepto_client::market::{Conditions, Sale, Venue};
+use ::zepto_client::market::{Conditions, Digits, Venue, sale_of_text};
 use ::zepto_client::query::Eligibility;
 use core::ffi::c_char;
 use zepto_core::slot;
@@ -71,9 +71,10 @@ pub unsafe extern "C" fn zepto_tick_sale(
     unsafe { call(None, core::ptr::null_mut(), body) }
 }
 
-/// Gives a trade its venue and up to four sale conditions of the US tapes, such as "@F I". Either
-/// may be empty. They take its first user word, and the bits 2, 4, 16 and 64 of its flags. Set its
-/// second user word before. Since 1.17. [any thread] [callback-safe]
+/// Gives a trade its venue and up to four sale conditions of the US tapes, such as "@F I", or
+/// Massive's "14,37" if the venue is a number. Either may be empty. They take its first user word,
+/// and the bits 2, 4, 16 and 64 of its flags. Set its second user word before.
+/// Since 1.17. [any thread] [callback-safe]
 ///
 /// # Safety
 /// `trade` must be writable, `venue` and `conditions` valid texts, `error` NULL or writable.
@@ -89,18 +90,22 @@ pub unsafe extern "C" fn zepto_tick_set_sale(
         let trade = unsafe { trade.as_mut() }.ok_or_else(|| Failure::null("trade"))?;
         // SAFETY: guaranteed by the caller.
         let conditions = unsafe { conditions.read("conditions") }?;
-        let sale = Sale::of_letters(conditions.bytes());
+        // SAFETY: guaranteed by the caller.
+        let venue = unsafe { venue_of(venue) }?;
+        let is_numbered = venue.is_some_and(|it| it.to_string().parse::<u16>().is_ok());
+        let digits = if is_numbered { Digits::Numbers } else { Digits::Unknown };
+        let sale = sale_of_text(conditions.as_bytes(), digits);
         if trade.kind != ZEPTO_KIND_TRADE {
             return Err(Failure::invalid("only a trade has sale conditions; set its kind first"));
         }
         if sale.has_more {
             let most = Conditions::CODES_MAX;
-            let why = format!("the conditions {conditions:?} are not up to {most} characters");
+            let why =
+                format!("the conditions {conditions:?} are not up to {most} codes or numbers");
             return Err(Failure::invalid(why));
         }
         let mut tick = slot::tick_of(trade.slot());
-        // SAFETY: guaranteed by the caller.
-        set_sale(&mut tick, unsafe { venue_of(venue) }?, sale);
+        set_sale(&mut tick, venue, sale);
         *trade = zepto_tick::of(&tick);
         Ok(())
     };

@@ -24,8 +24,9 @@ pub struct InputArgs {
     pub skip_bad: bool,
     /// Columns by name or number, such as time=when,price=px,size=3; the others are recognised by
     /// their names. Values: time, received, symbol, kind, side, id, price, size, bid-price,
-    /// bid-size, ask-price, ask-size, date, nanos, zone, prefix, suffix, exchange, correction. Also
-    /// time=DATE+TIME, symbol=exchange+symbol, size=none, and nested keys such as price=data.p
+    /// bid-size, ask-price, ask-size, date, nanos, zone, prefix, suffix, exchange, correction,
+    /// conditions. Also time=DATE+TIME, symbol=exchange+symbol, size=none, and nested keys such as
+    /// price=data.p
     #[arg(long, value_name = "VALUE=COLUMN", value_delimiter = ',', value_parser = parse_column)]
     pub columns: Vec<(Role, Column)>,
     /// Columns that are not looked at, whatever their names say
@@ -85,8 +86,8 @@ pub struct InputArgs {
     /// Keep all levels of mbp-10 and of files with a column for each level, not only the best
     #[arg(long)]
     pub depth: bool,
-    /// Vendor of a file whose header does not show it: binance, bitmex, bybit, coinbase, databento,
-    /// dukascopy, histdata, kraken, massive, mt5, okx, tardis, taq
+    /// Vendor of a file whose header does not show it: alpaca, binance, bitmex, bybit, coinbase,
+    /// databento, dukascopy, histdata, kraken, massive, mt5, okx, tardis, taq
     #[arg(long = "format", value_name = "VENDOR", value_parser = parse_vendor)]
     pub vendor: Option<Vendor>,
     /// Time that orders ticks and bars: event, or recv, as Databento does [default: event]

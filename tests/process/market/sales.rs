@@ -62,7 +62,9 @@ fn volume_without_a_price_is_named_and_can_be_shown() {
     desk.run("query ohlcv A").code(0).reports(&["no bar for 2 intervals", "--extended-hours"]);
     let filled = ["00:00,,,,,100,49,1", "01:00,50,50,50,50,1000,50,1", "02:00,50,50,50,50,10,53,1"];
     assert_eq!(desk.rows("query ohlcv A --fill previous --to @03"), filled);
-    desk.run("query last A --to @01").code(0).reports(&["sale conditions of 1 tick"]);
+    for times in ["--to @01", "--from @04"] {
+        desk.run(&format!("query last A {times}")).code(0).reports(&["sale conditions of 1 tick"]);
+    }
     desk.run("query quotes A --all-trades").code(2).reports(&["only for summary"]);
 }
 
@@ -105,6 +107,9 @@ fn released_client_gets_the_right_totals_and_a_released_node_no_conditions() {
     let line = ["feed", &desk.path("ticks.csv"), "--to", &node.address];
     zepto_tests::harness::run(line, LONG).code(1).reports(&["sale conditions need this version"]);
     assert_eq!(node.ticks(), 0);
+    fs::write(desk.path("day.jsonl"), trades() + &reports()).expect("a file");
+    let line = ["feed", &desk.path("day.jsonl"), "--to", &node.address];
+    zepto_tests::harness::run(line, LONG).code(1).reports(&["corrected trades still count"]);
 }
 
 /// Open, high, low, close and volume of each minute that has an open, by the lists of conditions
@@ -201,6 +206,69 @@ fn same_command_applies_the_reports_that_an_interrupted_one_has_only_stored() {
     assert_eq!(stored(&desk).len(), 3);
     desk.feeding(&desk.path("ticks.csv"), "--json").code(0).reports(&["continues after row 3"]);
     assert_eq!(stored(&desk), RIGHT);
+}
+
+#[test]
+fn malformed_correction_leaves_its_trade_until_it_is_repaired() {
+    let desk = Desk::with(&trades());
+    let file = desk.path("later.jsonl");
+    fs::write(&file, reports().replace(r#""cp":50"#, r#""cp":"5O""#)).expect("a file");
+    for (flags, code) in [("--json", 1), ("--skip-bad", 0)] {
+        desk.feeding(&file, flags).code(code);
+        assert_eq!(stored(&desk), [RIGHT[0], "00:03,53,100,,3,D,'@,true,true,true"]);
+    }
+    desk.feed_text("later.jsonl", &reports(), "--json");
+    assert_eq!(stored(&desk), RIGHT);
+}
+
+#[test]
+fn earlier_file_undoes_no_report_of_a_later_one() {
+    let desk = Desk::with(&trades());
+    let correct = |time, [old, new]: [u32; 2]| {
+        message("c", time, &format!(r#""oi":2,"op":{old},"os":100,"ci":2,"cp":{new},"cs":100"#))
+    };
+    desk.feed_text("second.jsonl", &correct("01:00", [52, 60]), "--json");
+    // The newest line comes first.
+    let last = reports() + &correct("03:00", [61, 52]) + &correct("02:00", [60, 61]);
+    desk.feed_text("third.jsonl", &last, "--json");
+    let right = ["00:02,52,100,,2", "00:03,50,10,,4"];
+    for flags in ["--json", "--overlap skip", "--overlap replace"] {
+        for file in ["second.jsonl", "ticks.csv"] {
+            assert_eq!(desk.rows("query trades A"), right, "before {file} {flags}");
+            desk.feed(&desk.path(file), flags);
+        }
+    }
+    assert_eq!(desk.rows("query trades A"), right);
+}
+
+#[test]
+fn conditions_on_rows_keep_reports_whole() {
+    for flags in ["--where T=t,c,x", "--where c!=Z --where tks!=S", "--where p=51,52,53,50"] {
+        let desk = Desk::with(&csv("kind,price,size", "00:00,bid,1,1"));
+        desk.feed_text("day.jsonl", &(trades() + &reports()), flags);
+        assert_eq!(stored(&desk), RIGHT, "{flags}");
+    }
+    let desk = Desk::with(&csv("id,price,size,cond", "00:01,7,50,1,a 00:02,8,51,1,a"));
+    let rows = csv("type,id,price,size,cond", "00:09,bust,8,,,");
+    desk.feed_text("busts.csv", &rows, "--map-kinds bust=cancel --where cond=a");
+    assert_eq!(desk.rows("query trades A"), ["00:01,50,1,,7"]);
+}
+
+#[test]
+fn feeds_that_correct_the_same_trades_at_once_leave_each_once() {
+    let of_all = |lines: String| {
+        String::from_iter((0..8).map(|n| lines.replace("\"A\"", &format!("\"S{n}\""))))
+    };
+    let desk = Desk::with(&of_all(trades()));
+    let file = desk.path("later.jsonl");
+    fs::write(&file, of_all(reports())).expect("a file");
+    let feed = || Process::spawn(zepto_host(["feed", &file, "--to", &desk.0.address]));
+    [feed(), feed(), feed()].into_iter().for_each(|feed| drop(feed.wait(LONG)));
+    desk.feed(&file, "--json");
+    for n in 0..8 {
+        let right = RIGHT.map(|trade| format!("S{n},2024-08-09T10:{trade}"));
+        assert_eq!(desk.rows(&format!("query trades S{n} --with-conditions")), right);
+    }
 }
 
 #[test]

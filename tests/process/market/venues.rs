@@ -173,6 +173,9 @@ fn skipped_row_is_a_gap_in_its_book_until_the_next_snapshot() {
     desk.run("query book A --to @00:03").code(0).reports(&["its feed has skipped"]);
     assert_eq!(desk.rows("query book A"), ["bid,1,8,1,"]);
     assert_eq!(desk.rows("query book B"), ["bid,1,5,2,"]);
+    let rows = csv("is_snapshot,side,price,size", "00:09,true,bid,9,one 00:09,true,bid,8,1");
+    desk.feed_text("first.csv", &rows, "--skip-bad");
+    desk.run("query book A").code(0).reports(&["its feed has skipped"]);
 }
 
 #[test]

@@ -206,6 +206,9 @@ static void test_books_and_replays() {
     EXPECT(producer.ingest_wait(trade, 60s) == zepto::ok && producer.flush(60s));
   }
   THROWS(ZEPTO_E_INVALID, zepto::set_sale(trade, "7", "@FTIX"));
+  zepto::set_sale(trade, "7", "2,14");
+  EXPECT(std::string(zepto::sale_of(trade).conditions) == "2,14");
+  EXPECT(!zepto::sale_of(trade).sets_last);
   zepto::query of_venue{"B"};
   of_venue.venue = "7";
   const zepto_sale odd_lot = zepto::sale_of(client.trades_with_quotes(of_venue).trades.at(2));

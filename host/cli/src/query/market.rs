@@ -192,13 +192,19 @@ pub(super) async fn note_unpriced(
     let TimeRange { from_ns, to_ns } = args.times()?;
     let is_of_quotes = series.kinds.is_some_and(|kinds| kinds != KindSet::TRADES);
     let client = client.with_trades(TradeRule::Eligible);
-    let (Some(all), _) = args.result(client.aggregate(series, from_ns..to_ns).await)? else {
+    let (Some(all), _) = args.result(client.aggregate(series.clone(), from_ns..to_ns).await)?
+    else {
         return Ok(());
     };
     let ticks = format::counted(all.count, "tick");
+    // An older cluster refuses the rule, and knows no sale conditions either.
+    let has_sizes = async || {
+        let unlimited = client.with_trades(TradeRule::All).aggregate(series, from_ns..to_ns).await;
+        unlimited.is_ok_and(|all| all.size > 0)
+    };
     if all.count == 0 {
         note_venue(args);
-    } else if all.size == 0 {
+    } else if all.size == 0 && !has_sizes().await {
         let hint = if is_of_quotes {
             "for bars of quotes, write --price bid, ask or mid instead of --kinds"
         } else {

@@ -133,7 +133,7 @@ impl KindName {
     /// The record cancels the trade with its id. A file's own value never means that by itself,
     /// because it might cancel an order.
     pub const CANCEL: &str = "cancel";
-    /// The record has the right values of the trade that the record before it has cancelled.
+    /// The record has the right values of the trade that the next record cancels.
     pub(crate) const CORRECTED: &str = "corrected";
 }
 

@@ -12,6 +12,7 @@
 mod book;
 mod builder;
 mod change;
+mod conditions;
 mod events;
 mod flaws;
 mod follower;
@@ -27,6 +28,7 @@ pub mod word;
 pub use book::{Book, BookError, BookKind, Quote, SIDE_REPEATS_AFTER_NS, VENUE_LAPSES_AFTER_NS};
 pub use builder::Builder;
 pub use change::{LAST, SnapshotCount, effective_ns, is_of_snapshot};
+pub use conditions::{Digits, sale_of_text};
 pub use flaws::Flaws;
 pub use follower::{Arrival, Follower};
 pub use holes::Hole;

@@ -37,7 +37,7 @@ pub mod mark {
     pub const TRADE_WITH_TAG: u8 = 0x80;
     /// A tick of the kind `other` that cancels the trade with its id, venue, price and size.
     pub const TRADE_CANCELLED: u8 = b'X';
-    /// One that follows such a tick, with the values that the trade should have had.
+    /// One that precedes such a tick, with the values that the trade should have had.
     pub const TRADE_CORRECTED: u8 = b'Y';
     /// A best price.
     pub const BEST: u8 = b'Q';

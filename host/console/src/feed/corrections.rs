@@ -12,6 +12,9 @@ use crate::format::counted;
 /// The time between two attempts of a pipe, after one has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
+/// So many reports take seconds.
+const MANY_REPORTS: u64 = 100;
+
 /// Applies reports whenever a pipe has no more rows. A failure does not end its feed.
 #[derive(Default)]
 pub(super) struct InPauses {
@@ -33,6 +36,18 @@ impl InPauses {
     }
 }
 
+/// Whether reports have deleted any trade.
+pub(super) fn have_acted(applied: Applied) -> bool {
+    applied.cancelled + applied.corrected > 0
+}
+
+/// Says why a feed goes on after its last row, if it has many reports without a trade so far.
+pub(super) fn announcement(name: &str, Applied { unmatched, .. }: Applied) -> Option<String> {
+    let reports = counted(unmatched, "report");
+    (unmatched >= MANY_REPORTS)
+        .then(|| format!("{name}: applying {reports} of cancelled or corrected trades, one by one"))
+}
+
 /// The error of an input whose reports were not all applied.
 pub(super) fn failure(error: &ClientError) -> ClientError {
     ClientError::Failed(format!(
@@ -43,7 +58,10 @@ pub(super) fn failure(error: &ClientError) -> ClientError {
 /// What the user should know about the reports of an input.
 pub(super) fn warnings(name: &str, applied: Applied) -> impl Iterator<Item = String> {
     let all = [
-        (applied.unmatched, "found no stored trade; an earlier feed may have deleted it"),
+        (
+            applied.unmatched,
+            "found no stored trade with that id, price and size; it may be deleted already",
+        ),
         (
             applied.ambiguous,
             "fitted several trades, and changed none; `delete --sequence` removes one",

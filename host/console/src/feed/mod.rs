@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 use zepto_client::blocking::Blocking;
 use zepto_client::lease::Lease;
 use zepto_client::{ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
@@ -132,7 +133,7 @@ impl Plan {
         let mut watch = Handle::current().block_on(Watch::begin(cluster.client, &target));
         // A pipe may never end, so the warning about retention cannot wait for its end.
         let reports_early = feed.progress().total.is_none();
-        let pumped = match producer {
+        let mut pumped = match producer {
             None if cluster.gauges.is_stopped() => {
                 Pumped::nothing(0, Err(SendError::Stopped.into()))
             }
@@ -171,15 +172,26 @@ impl Plan {
         if is_abandoned {
             gate.abandon(cluster, feed.names());
         }
+        let has_deleted_in_pauses = corrections::have_acted(self.corrections.applied());
         let mut applied = Applied::default();
         // A replacement deletes its old trades first, corrected ones among them.
         if is_abandoned || is_acknowledged(&pumped) && closed.is_ok() && self.replacement.is_none()
         {
+            let began = Instant::now();
+            corrections::announcement(&name, self.corrections.applied()).into_iter().for_each(say);
             (applied, closed) = self.apply_corrections(cluster);
+            pumped.elapsed += began.elapsed();
             corrections::warnings(&name, applied).for_each(say);
+            // The outcome names only the first error.
+            if is_abandoned && let Err(error) = &closed {
+                say(format!("{name}: {error}"));
+            }
         }
         watch.gone = gate.counts().gone;
-        let counts = gate.counts().clone();
+        let mut counts = gate.counts().clone();
+        if has_deleted_in_pauses && let Some(why) = &mut counts.unchecked {
+            *why = "its reports have changed the stored trades meanwhile".into();
+        }
         self.warn(&name, &*feed, &pumped, &watch, &counts, say);
         self.choices.first_row += pumped.rows;
         self.choices.skip_rows = 0;
@@ -206,10 +218,9 @@ impl Plan {
     /// Applies the rest of the cancellations and corrections, and forgets them all.
     fn apply_corrections(&mut self, cluster: Blocking<'_>) -> (Applied, Result<(), ClientError>) {
         let mut all = core::mem::take(&mut self.corrections);
-        let result = match self.choices.overlap {
-            Overlap::Skip => all.apply_again(cluster),
-            _ => all.apply(cluster),
-        };
+        let is_appended = self.choices.overlap == Overlap::Append;
+        let recalled = if is_appended { Ok(()) } else { all.recall(cluster) };
+        let result = recalled.and_then(|()| all.apply(cluster));
         (all.applied(), result.map_err(|error| corrections::failure(&error)))
     }
 

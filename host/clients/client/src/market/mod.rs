@@ -34,8 +34,8 @@ pub use replay::Replay;
 pub use trades::{TradeOptions, Trades};
 pub use zepto_core::sale::{Conditions, Sale};
 pub use zepto_market::{
-    Book, BookError, BookKind, Flaws, JoinOptions, Level, Quote, TradePage, UnknownVenue, Venue,
-    effective_ns, word,
+    Book, BookError, BookKind, Digits, Flaws, JoinOptions, Level, Quote, TradePage, UnknownVenue,
+    Venue, effective_ns, sale_of_text, word,
 };
 
 use crate::ClientError;

@@ -1,7 +1,8 @@
 //! Alpaca's stream: lists of messages whose key `T` says what they are.
 //!
-//! A trade, a quote and a cancellation are one record each. A correction is two: the cancellation
-//! of the trade, and its right values. Other messages are counted.
+//! A trade, a quote and a cancellation are one record each. A correction is two: the right values,
+//! and then the cancellation of the trade. So no cancellation is stored without them. Other
+//! messages are counted.
 
 use std::ops::Range;
 
@@ -32,9 +33,9 @@ pub(super) enum Message {
     /// The part of the line with this index is a record as it is.
     Plain(usize),
     /// The first record of the correction in this part.
-    Original(usize),
-    /// Its second record.
     Corrected(usize),
+    /// Its second record.
+    Original(usize),
 }
 
 impl Message {
@@ -112,14 +113,15 @@ impl Stream {
         self.corrected.iter().flat_map(of)
     }
 
-    /// Appends the records of a line, the last one first.
+    /// Appends the records of a line, the last one first. Its values are sorted by their parts.
     pub(super) fn find_messages(&self, values: &Values, out: &mut Vec<Message>, notes: &mut Notes) {
-        for value in values.all.iter().rev().filter(|value| value.column == self.kind) {
-            let part = value.part;
-            match &values.text[value.text.clone()] {
+        for message in values.all.chunk_by(|a, b| a.part == b.part).rev() {
+            let part = message[0].part;
+            let kind = message.iter().find(|value| value.column == self.kind);
+            match kind.map_or("", |value| &values.text[value.text.clone()]) {
                 "t" | "x" if self.has_trades => out.push(Message::Plain(part)),
                 "c" if self.has_trades => {
-                    out.extend([Message::Corrected(part), Message::Original(part)]);
+                    out.extend([Message::Original(part), Message::Corrected(part)]);
                 }
                 "q" if self.has_quotes => out.push(Message::Plain(part)),
                 "t" | "x" | "c" | "q" => notes.count("message whose prices are not named, no tick"),

@@ -17,7 +17,7 @@ use super::file::{FileFeed, Step};
 use super::growth::Growth;
 use super::options::{Column, Direction, Options, Role, Vendor};
 use super::source::Source;
-use super::table::{FormatName, Header, Input, Layout, Reader, Record, Rows, Table};
+use super::table::{Bad, FormatName, Header, Input, Layout, Reader, Record, Rows, Table};
 use super::{Fault, Row, Rules};
 use alpaca::{Message, Stream};
 use levels::{Lists, Part};
@@ -394,6 +394,32 @@ impl Json {
         rows.take(&record, out).map(drop).or_else(|bad| rows.refuse(&record, bad))
     }
 
+    /// Gives a record of Alpaca's stream to `rows`.
+    fn take_message(
+        &mut self,
+        message: Message,
+        rows: &mut Rows,
+        out: &mut Vec<Row>,
+    ) -> Result<(), FeedError> {
+        if let Message::Corrected(part) = message
+            && rows.check_wanted(&self.message(Message::Original(part))).is_err()
+        {
+            return Ok(());
+        }
+        let Err(bad) = rows.take(&self.message(message), out) else { return Ok(()) };
+        // A correction that cannot be read must not cancel its trade.
+        if matches!((message, &bad), (Message::Corrected(_), Bad::Value(..))) {
+            self.messages.pop();
+        }
+        rows.refuse(&self.cells(), bad)
+    }
+
+    fn message(&mut self, message: Message) -> Cells<'_> {
+        self.fill_cells(message.part());
+        self.stream.iter().for_each(|stream| stream.fill(message, &mut self.cells));
+        self.cells()
+    }
+
     /// A part of the line, with the values around it.
     fn record(&mut self, part: usize) -> Cells<'_> {
         self.fill_cells(part);
@@ -426,10 +452,7 @@ impl Reader for Json {
             self.take_of_book(part, rows, out)?;
         }
         while let Some(message) = self.messages.pop() {
-            self.fill_cells(message.part());
-            self.stream.iter().for_each(|stream| stream.fill(message, &mut self.cells));
-            let record = self.cells();
-            rows.take(&record, out).map(drop).or_else(|bad| rows.refuse(&record, bad))?;
+            self.take_message(message, rows, out)?;
         }
         if self.parts.is_empty() {
             self.buffer.take(self.bytes);
@@ -444,6 +467,11 @@ impl Reader for Json {
 
     fn place(&self) -> Place {
         Place::Line(self.lines)
+    }
+
+    fn list_of(&self, column: usize) -> Option<usize> {
+        let (list, index) = self.keys.paths.get(column)?.rsplit_once('.')?;
+        index.parse::<usize>().ok().and(self.keys.paths.iter().position(|path| path == list))
     }
 
     fn growth(&self) -> Option<&Growth> {

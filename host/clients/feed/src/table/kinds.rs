@@ -47,6 +47,11 @@ pub(super) fn may_lack_price(kind: u8, row_word: u64) -> bool {
 }
 
 impl Kinds {
+    /// Whether a record is a report about an earlier trade.
+    pub(super) fn is_report(self, record: &impl Record, names: &[KindName]) -> bool {
+        matches!(self, Self::Column(column) if report_of(record.text(column), names).is_some())
+    }
+
     /// The kind and the word of a record's event; `None` if it only changes the quote.
     #[inline(always)]
     pub(super) fn read(

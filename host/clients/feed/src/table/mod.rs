@@ -145,6 +145,11 @@ pub(crate) trait Reader: Send {
         None
     }
 
+    /// The column that has a whole list, if this one has one of its values.
+    fn list_of(&self, _column: usize) -> Option<usize> {
+        None
+    }
+
     /// What is known about a last line without its end.
     fn growth(&self) -> Option<&Growth> {
         None
@@ -267,10 +272,7 @@ impl<R: Reader> Format for Table<R> {
     fn ignored_columns(&self) -> Vec<String> {
         let layout = &self.rows.layout;
         let is_read = |column: usize| {
-            // JSON also has a column for each value of a list.
-            let list = layout.header.shown(column);
-            let list = list.rsplit_once('.').map(|(list, _)| layout.header.find(&list.into()));
-            layout.uses(column) || list.into_iter().flatten().any(|list| layout.uses(list))
+            layout.uses(column) || self.reader.list_of(column).is_some_and(|it| layout.uses(it))
         };
         let unread = layout.left.iter().filter(|column| !is_read(**column));
         unread.map(|column| layout.header.shown(*column)).collect()

@@ -125,10 +125,7 @@ impl Rows {
     /// direction of the file is unknown or backward.
     #[inline(always)]
     pub(crate) fn take(&mut self, record: &impl Record, out: &mut Vec<Row>) -> Result<Entry, Bad> {
-        let is_unmet = |it: &Filter| !it.condition.is_met_by(record.text(it.column));
-        if let Some(index) = self.layout.filters.iter().position(is_unmet) {
-            return Err(Bad::Unwanted(index));
-        }
+        self.check_wanted(record)?;
         if !self.is_checked {
             self.check_first(record)?;
         }
@@ -157,6 +154,19 @@ impl Rows {
             self.pass(&entry, out)?
         }
         Ok(entry)
+    }
+
+    /// Refuses a record that does not meet the user's conditions. A report about a trade meets
+    /// those on the values that it lacks.
+    #[inline(always)]
+    pub(crate) fn check_wanted(&self, record: &impl Record) -> Result<(), Bad> {
+        let is_report = || self.layout.kind.is_report(record, &self.options.kind_names);
+        let is_met = |it: &Filter| {
+            it.condition.is_met_by(record.text(it.column))
+                || record.is_empty(it.column) && is_report()
+        };
+        let unmet = self.layout.filters.iter().position(|it| !is_met(it));
+        unmet.map_or(Ok(()), |index| Err(Bad::Unwanted(index)))
     }
 
     /// Marks an entry whose book may have lost a change in a skipped row.
@@ -270,10 +280,14 @@ impl Rows {
             }
             _ => {
                 self.account.refuse(place, fault, field)?;
-                if let Some(skips) = &mut self.skips
-                    && let Some(symbol) = self.symbols.find(record, &self.account)
-                {
-                    skips.attribute(symbol);
+                if let Some(skips) = &mut self.skips {
+                    // With a time and a kind, it is no garbage, and may be its symbol's first row.
+                    let symbol = if self.layout.numbers().any(|number| number == column) {
+                        self.symbols.read(record, &mut self.account).ok()
+                    } else {
+                        self.symbols.find(record, &self.account)
+                    };
+                    symbol.into_iter().for_each(|symbol| skips.attribute(symbol));
                 }
                 Ok(())
             }

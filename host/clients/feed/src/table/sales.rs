@@ -1,17 +1,14 @@
-//! Reads the sale conditions of US trades, in the forms that vendors and programs write them.
+//! Gives US trades the sale conditions in their records.
 
 use zepto_abi::Kind;
-use zepto_core::sale::{Conditions, Sale};
 use zepto_market::word::{self, mark, side};
+use zepto_market::{Digits, sale_of_text};
 
 use super::search::Search;
 use super::{Record, kinds};
 use crate::error::HeaderError;
 use crate::options::{Role, Vendor};
 use crate::{Notes, Row};
-
-/// What R, pandas and databases write for a missing value. `NA` would be two conditions.
-const MISSING: [&[u8]; 5] = [b"na", b"nan", b"none", b"null", b"<na>"];
 
 /// The columns that say what a trade counts for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +18,8 @@ pub(super) struct Sales {
     tape: Option<usize>,
     /// Where exchanges have numbers, conditions have Massive's.
     exchange: Option<usize>,
-    is_of_massive: bool,
+    /// What digits mean without such an exchange.
+    digits: Digits,
 }
 
 impl Sales {
@@ -33,9 +31,13 @@ impl Sales {
     ) -> Result<Option<Self>, HeaderError> {
         let Some(conditions) = search.find(Role::Conditions)? else { return Ok(None) };
         let is_of = |vendor| search.vendor == Some(vendor);
-        let is_of_massive = is_of(Vendor::Massive);
+        let digits = match search.vendor {
+            Some(Vendor::Massive) => Digits::Numbers,
+            Some(Vendor::Taq | Vendor::Alpaca) => Digits::Codes,
+            _ => Digits::Unknown,
+        };
         let tape = if is_of(Vendor::Alpaca) { search.special("tape z") } else { None };
-        Ok(Some(Self { conditions, tape, exchange, is_of_massive }))
+        Ok(Some(Self { conditions, tape, exchange, digits }))
     }
 
     /// The columns that decide the result.
@@ -50,8 +52,17 @@ impl Sales {
         if !is_trade || self.tape.is_some_and(|tape| record.is_empty(tape)) {
             return false;
         }
-        let is_numbered = || self.exchange.is_some_and(|column| record.whole(column).is_some());
-        let sale = parse(record.text(self.conditions), self.is_of_massive || is_numbered());
+        let digits = match self.exchange {
+            Some(column) if record.whole(column).is_some() => Digits::Numbers,
+            Some(_) if self.digits == Digits::Unknown => Digits::Codes,
+            _ => self.digits,
+        };
+        let text = record.text(self.conditions);
+        let sale = sale_of_text(text, digits);
+        let is_guess = digits == Digits::Unknown && matches!(text, [b'0'..=b'9']);
+        if is_guess {
+            notes.count("trade whose sale condition is one digit, read as a code of the tapes");
+        }
         row.extras.conditions = Some(sale.conditions);
         row.flags |= sale.flags;
         // Only a tick with a mark has extras.
@@ -64,24 +75,6 @@ impl Sales {
         if sale.has_more {
             notes.count("trade with sale conditions that all count, but are not all kept");
         }
-        sale.has_unknown || sale.has_more
+        sale.has_unknown || sale.has_more || is_guess
     }
-}
-
-/// Reads `F I`, `['@', 'I']`, or if they may be numbers `14,37`, `[14 37]` and `37.0`.
-fn parse(text: &[u8], may_be_numbers: bool) -> Sale {
-    let is_missing = MISSING.iter().any(|word| text.eq_ignore_ascii_case(word));
-    let text = if is_missing { &[] } else { text };
-    let is_code = |byte: &u8| !b" ,;|[]{}()'\"".contains(byte);
-    if may_be_numbers && !text.iter().any(|byte| byte.is_ascii_alphabetic() || *byte == b'@') {
-        let number = |word: &[u8]| {
-            let digits = word.strip_suffix(b".0").unwrap_or(word);
-            crate::decimal::parse_whole(digits).unwrap_or(u64::MAX)
-        };
-        let words = text.split(|byte| !is_code(byte)).filter(|word| !word.is_empty());
-        return Sale::of_numbers(words.map(number));
-    }
-    let is_of_tape =
-        text.len() <= Conditions::CODES_MAX && text.iter().all(|it| is_code(it) || *it == b' ');
-    Sale::of_letters(text.iter().copied().filter(|byte| is_of_tape || is_code(byte)))
 }

@@ -17,6 +17,7 @@ use crate::file::Account;
 use crate::flag::Flag;
 use crate::names::NameError;
 use crate::options::Options;
+use crate::options::Vendor;
 
 /// Where the symbol of a record comes from.
 enum SymbolSource {
@@ -39,6 +40,8 @@ pub(super) struct Symbols {
     prefix: Option<usize>,
     suffix: Option<usize>,
     has_apostrophes: bool,
+    /// Whether the suffix `NA` is none. R writes it into TAQ's files, which have no such suffix.
+    is_na_empty: bool,
     /// Whether a name is the text of its column.
     is_plain: bool,
     exchange: Option<usize>,
@@ -91,6 +94,7 @@ impl Symbols {
             prefix,
             suffix,
             has_apostrophes,
+            is_na_empty: layout.vendor == Some(Vendor::Taq) && options.rules == Rules::Current,
             is_plain: prefix.is_none() && suffix.is_none() && !has_apostrophes,
             exchange,
             has_quotes: quote.is_some(),
@@ -161,7 +165,7 @@ impl Symbols {
             self.name.extend(prefix.iter().chain(b":"));
         }
         self.name.extend(if self.has_apostrophes { exported::symbol(name) } else { name });
-        if let Some(suffix) = part(self.suffix) {
+        if let Some(suffix) = part(self.suffix).filter(|it| !(self.is_na_empty && *it == b"NA")) {
             self.name.extend(b".".iter().chain(suffix));
         }
         &self.name

@@ -1,20 +1,20 @@
 //! Decides what the cancellations and corrections of one symbol do to its stored trades.
 //!
 //! Invariant: the same reports change nothing in their own result, and complete a result that was
-//! stored only in part. So they may be applied again after any interruption.
+//! stored only in part, or twice. So they may be applied again after any interruption.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
-use zepto_client::query::price_of;
 use zepto_core::{Kind, Tick};
 use zepto_market::word::{self, ID_MASK, mark};
 use zepto_market::{Extras, Venue};
 
 /// How long before its report a trade may be. Tapes correct trades only on their own day, and use
 /// their ids again on the next one.
-const BEFORE_NS: u64 = 20 * 3_600_000_000_000;
-/// How long after it, because the clocks of both may differ.
-const AFTER_NS: u64 = 60_000_000_000;
+pub(super) const REACH_NS: u64 = 20 * HOUR_NS;
+/// The same for a report without a price. An id alone must not reach across the night.
+const REACH_OF_ID_NS: u64 = 8 * HOUR_NS;
+const HOUR_NS: u64 = 3_600_000_000_000;
 
 /// A source's report that one of its trades was wrong.
 #[derive(Clone, Copy, Debug)]
@@ -25,49 +25,71 @@ pub(super) struct Report {
     pub corrected: Option<Tick>,
 }
 
-/// What a report has found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Tells a report from the others of its symbol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ReportKey {
+    time_ns: u64,
+    id: Option<u64>,
+}
+
+impl ReportKey {
+    pub fn of(cancellation: &Tick) -> Self {
+        Self { time_ns: cancellation.event_time_ns, id: word::id_of(cancellation) }
+    }
+}
+
+/// What a report has found. Of its several attempts, the greatest finding counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Finding {
-    Cancelled,
-    Corrected,
-    /// The right values are stored already.
-    Done,
     NoTrade,
     /// Trades of several times fit, so none is changed.
     Ambiguous,
+    /// The right values are stored already.
+    Done,
+    Cancelled,
+    Corrected,
 }
 
 impl Report {
-    /// The earliest and the latest time of its trade.
-    pub fn times(&self) -> (u64, u64) {
-        let time_ns = self.cancellation.event_time_ns;
-        (time_ns.saturating_sub(BEFORE_NS), time_ns.saturating_add(AFTER_NS))
-    }
-
-    /// The ids of the trades that it concerns.
-    pub fn ids(&self) -> impl Iterator<Item = u64> {
-        [Some(&self.cancellation), self.corrected.as_ref()]
-            .into_iter()
-            .filter_map(|it| word::id_of(it?))
-    }
-
-    /// Whether a trade with the id of `named` is the one that it describes.
-    fn fits(&self, named: &Tick, trade: &Tick) -> bool {
-        let (first_ns, last_ns) = self.times();
-        // A trade that a released feed has stored has no venue.
-        let venues = Venue::of(named).zip(Venue::of(trade));
-        (first_ns..=last_ns).contains(&trade.event_time_ns)
-            && venues.is_none_or(|(named, stored)| named == stored)
-            && price_of(named).is_none_or(|price| price == trade.price)
-            && (named.size == 0 || named.size == trade.size)
+    /// The reports in the ticks of their marks, which are in the order of a scan.
+    pub fn all(ticks: &[Tick]) -> Vec<Self> {
+        let mut all = Vec::new();
+        for same_time in ticks.chunk_by(|a, b| a.event_time_ns == b.event_time_ns) {
+            let mut corrected = VecDeque::new();
+            for tick in same_time {
+                if word::parts(tick.user[1]).0 == mark::TRADE_CORRECTED {
+                    corrected.push_back(*tick);
+                } else {
+                    all.push(Self { cancellation: *tick, corrected: corrected.pop_front() });
+                }
+            }
+        }
+        all
     }
 }
 
-/// The trades to store, and then the stored ones to delete.
-#[derive(Debug, Default, PartialEq, Eq)]
+/// Whether a trade with the id of a report's tick is the one that it describes. A price or size
+/// of 0 says nothing.
+fn describes(named: &Tick, trade: &Tick) -> bool {
+    let Some(age_ns) = named.event_time_ns.checked_sub(trade.event_time_ns) else { return false };
+    let fits = match named.price {
+        // The trade that takes its place may follow with the same id and time.
+        0 => age_ns <= REACH_OF_ID_NS && (age_ns > 0 || trade.sequence < named.sequence),
+        price => price == trade.price && age_ns <= REACH_NS,
+    };
+    // A trade that a released feed has stored has no venue.
+    let venues = Venue::of(named).zip(Venue::of(trade));
+    fits && venues.is_none_or(|(named, stored)| named == stored)
+        && (named.size == 0 || named.size == trade.size)
+}
+
+/// The trades to store, and then the stored ones to delete. None is stored without a deletion.
+#[derive(Debug)]
 pub(super) struct Changes {
     pub added: Vec<Tick>,
     pub deleted: Vec<Tick>,
+    /// One for each report.
+    pub findings: Vec<(ReportKey, Finding)>,
 }
 
 /// The trades that reports concern, as the reports so far leave them.
@@ -84,18 +106,24 @@ impl Trades {
         self.present.entry(word::id_of(&trade)).or_default().push(trade);
     }
 
-    pub fn apply(&mut self, report: &Report) -> Finding {
-        let Report { cancellation, corrected } = report;
+    /// What some reports change, in their order.
+    pub fn follow(mut self, reports: &[Report]) -> Changes {
+        let apply = |report: &Report| (ReportKey::of(&report.cancellation), self.apply(report));
+        let mut findings = Vec::from_iter(reports.iter().map(apply));
+        let deleted = Vec::from_iter(self.removed.into_values().flatten());
+        if deleted.is_empty() {
+            findings.iter_mut().for_each(|(_, finding)| *finding = Finding::Done.min(*finding));
+        }
+        let added = self.present.into_values().flatten().filter(|it| it.sequence == 0).collect();
+        Changes { added, deleted, findings }
+    }
+
+    fn apply(&mut self, Report { cancellation, corrected }: &Report) -> Finding {
         let Some(id) = word::id_of(cancellation) else { return Finding::NoTrade };
         let same_id = self.present.entry(Some(id)).or_default();
-        let fits = |trade: &Tick| report.fits(cancellation, trade);
+        let fits = |trade: &Tick| describes(cancellation, trade);
         let Some(original) = same_id.iter().copied().find(fits) else {
-            let is_stored = |right: &Tick| {
-                let same_id = self.present.get(&word::id_of(right));
-                same_id.is_some_and(|all| all.iter().any(|trade| report.fits(right, trade)))
-            };
-            let is_done = corrected.as_ref().is_some_and(is_stored);
-            return if is_done { Finding::Done } else { Finding::NoTrade };
+            return corrected.map_or(Finding::NoTrade, |right| self.confirm(&right));
         };
         let place = |trade: &Tick| (trade.event_time_ns, Venue::of(trade));
         if same_id.iter().any(|trade| fits(trade) && place(trade) != place(&original)) {
@@ -108,24 +136,35 @@ impl Trades {
         Finding::Corrected
     }
 
-    /// Makes sure that there is such a trade, if possible one that is stored.
-    fn keep(&mut self, trade: Tick) {
-        let values = |it: &Tick| (it.event_time_ns, it.price, it.size, it.flags, Extras::of(it));
-        let is_equal = |other: &Tick| values(other) == values(&trade);
-        let id = word::id_of(&trade);
-        let present = self.present.entry(id).or_default();
-        if !present.iter().any(is_equal) {
-            let removed = self.removed.entry(id).or_default();
-            present.push(removed.iter().position(is_equal).map_or(trade, |at| removed.remove(at)));
-        }
+    /// Looks for a corrected trade, and removes its copies.
+    fn confirm(&mut self, right: &Tick) -> Finding {
+        let id = word::id_of(right);
+        let same_id = self.present.entry(id).or_default();
+        let Some(first) = same_id.iter().copied().find(|trade| describes(right, trade)) else {
+            return Finding::NoTrade;
+        };
+        let is_copy = |it: &mut Tick| it.sequence > first.sequence && are_equal(it, &first);
+        self.removed.entry(id).or_default().extend(same_id.extract_if(.., is_copy));
+        Finding::Done
     }
 
-    pub fn changes(self) -> Changes {
-        Changes {
-            added: self.present.into_values().flatten().filter(|it| it.sequence == 0).collect(),
-            deleted: self.removed.into_values().flatten().collect(),
-        }
+    /// Makes sure that there is such a trade once, if possible one that is stored.
+    fn keep(&mut self, trade: Tick) {
+        let is_equal = |other: &Tick| are_equal(other, &trade);
+        let id = word::id_of(&trade);
+        let present = self.present.entry(id).or_default();
+        let removed = self.removed.entry(id).or_default();
+        removed.extend(present.extract_if(.., |it| is_equal(it)).filter(|it| it.sequence != 0));
+        // All feeds keep the same one of several.
+        let stored = (0..removed.len()).filter(|at| is_equal(&removed[*at]));
+        let first = stored.min_by_key(|at| removed[*at].sequence);
+        present.push(first.map_or(trade, |at| removed.remove(at)));
     }
+}
+
+fn are_equal(a: &Tick, b: &Tick) -> bool {
+    let values = |it: &Tick| (it.event_time_ns, it.price, it.size, it.flags, Extras::of(it));
+    values(a) == values(b)
 }
 
 /// A trade with its right values. It keeps its times and its side, and its id if it gets no other.
@@ -165,14 +204,11 @@ mod tests {
     fn changes(stored: &[Tick], reports: &[Report]) -> Changes {
         let mut trades = Trades::default();
         (1..).zip(stored).for_each(|(sequence, it)| trades.add(Tick { sequence, ..*it }));
-        for report in reports {
-            trades.apply(report);
-        }
-        trades.changes()
+        trades.follow(reports)
     }
 
     /// The stored trades after the first `steps` of some changes.
-    fn after(stored: &[Tick], Changes { added, deleted }: &Changes, steps: usize) -> Vec<Tick> {
+    fn after(stored: &[Tick], Changes { added, deleted, .. }: &Changes, steps: usize) -> Vec<Tick> {
         let deleted = &deleted[..steps.saturating_sub(added.len()).min(deleted.len())];
         let stays = |sequence: u64| deleted.iter().all(|it| it.sequence != sequence);
         let kept = (1..).zip(stored).filter(|(sequence, _)| stays(*sequence)).map(|(_, it)| it);
@@ -208,7 +244,11 @@ mod tests {
                 let rest = changes(&partial, &reports);
                 assert_eq!(after(&partial, &rest, usize::MAX), expected, "seed {seed}, {steps}");
             }
-            assert_eq!(changes(&expected, &reports), Changes::default(), "seed {seed}");
+            let doubled = [&expected[..], &all.added].concat();
+            let rest = changes(&doubled, &reports);
+            assert_eq!(after(&doubled, &rest, usize::MAX), expected, "seed {seed}, doubled");
+            let rest = changes(&expected, &reports);
+            assert!(rest.added.is_empty() && rest.deleted.is_empty(), "seed {seed}");
         }
     }
 
@@ -223,6 +263,20 @@ mod tests {
         }
         assert_eq!(trades.apply(&report(7, 11, None)), Finding::NoTrade);
         assert_eq!(trades.apply(&report(7, 10, None)), Finding::Ambiguous);
-        assert_eq!(trades.changes(), Changes::default());
+        assert_eq!(trades.follow(&[]).deleted, []);
+    }
+
+    #[test]
+    fn id_alone_names_no_trade_of_the_day_before_and_no_later_one() {
+        let now_ns = 30 * HOUR_NS;
+        let named = tick(Kind::OTHER, mark::TRADE_CANCELLED, now_ns, 7, 0);
+        let named = Tick { sequence: 5, ..named };
+        let is_named = |time_ns, sequence| {
+            let trade = tick(Kind::TRADE, mark::TRADE_WITH_ID, time_ns, 7, 10);
+            describes(&named, &Tick { sequence, ..trade })
+        };
+        assert!(is_named(now_ns - 7 * HOUR_NS, 9) && is_named(now_ns, 4));
+        assert!(!is_named(now_ns - 9 * HOUR_NS, 1));
+        assert!(!is_named(now_ns, 6) && !is_named(now_ns + 1, 6));
     }
 }

@@ -1,27 +1,30 @@
 //! Makes the cancellations and corrections of a stream act on their trades.
 //!
-//! A feed stores each report as a tick of the kind `other`, like any row. Once the rows before it
-//! are acknowledged, this module finds its trade in the cluster, stores the corrected one if there
-//! is any, and then deletes the wrong one. So the trade may be from any earlier input.
+//! A feed stores each report as a tick of the kind `other`, like any row. Once its rows are
+//! acknowledged, this module reads all stored reports near their times, and the trades that these
+//! name. It stores the corrected trades, and then deletes the wrong ones. So the result depends
+//! neither on the input that had a report or a trade, nor on how often it was fed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use zepto_client::admin::Symbols;
 use zepto_client::blocking::Blocking;
 use zepto_client::message::Role;
-use zepto_client::query::KindSet;
-use zepto_client::scan::{Selection, TimeRange};
 use zepto_client::sending::{STALLED_AFTER, SendError, Sending};
-use zepto_client::{Client, ClientError, Durability, ProducerOptions};
+use zepto_client::{ClientError, Durability, ProducerOptions};
+use zepto_core::sale::limits_of;
 use zepto_core::symbols::for_cluster;
+use zepto_core::version::Version;
 use zepto_core::{Kind, Tick};
 use zepto_market::word::{self, mark};
 
 use crate::pump::Sent;
 use crate::survey::despite_deletions;
-use changes::{Changes, Finding, Report, Trades};
+use changes::{Changes, Finding, ReportKey};
+use stored::Span;
 
 mod changes;
+mod stored;
 
 /// What the reports of some inputs have done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,43 +39,34 @@ pub struct Applied {
     pub ambiguous: u64,
 }
 
-/// The reports of some inputs, in their order.
+/// The reports of some inputs for one table.
 #[derive(Debug, Default)]
 pub struct Corrections {
-    by_symbol: BTreeMap<String, OfSymbol>,
-    /// The symbols with reports that were not applied yet.
-    waiting: BTreeSet<String>,
-}
-
-#[derive(Debug, Default)]
-struct OfSymbol {
-    reports: Vec<Report>,
-    /// One for each report that was applied.
-    findings: Vec<Finding>,
+    table: u16,
+    /// By symbol: what each report has found so far.
+    findings: BTreeMap<String, BTreeMap<ReportKey, Finding>>,
+    /// By symbol: the times of the reports that were not applied yet.
+    waiting: BTreeMap<String, Span>,
+    /// By symbol: the times of all rows.
+    times: BTreeMap<String, Span>,
 }
 
 impl Corrections {
     /// Takes the reports among some rows of a table.
-    pub fn note(&mut self, Sent { names, ids, rows, .. }: Sent<'_>, table: u16) {
-        for row in rows.iter().filter(|row| row.kind == Kind::OTHER) {
+    pub fn note(&mut self, Sent { names, rows, .. }: Sent<'_>, table: u16) {
+        self.table = table;
+        for row in rows {
+            let time = Span::at(row.event_time_ns);
             let name = &names[row.symbol as usize];
-            let tick = Tick { table, symbol: ids[row.symbol as usize], ..row.tick(0) };
-            match word::parts(row.word).0 {
-                mark::TRADE_CANCELLED => {
-                    let report = Report { cancellation: tick, corrected: None };
-                    self.by_symbol.entry(name.clone()).or_default().reports.push(report);
-                    self.waiting.insert(name.clone());
-                }
-                // Both rows of a correction come in the same batch.
-                mark::TRADE_CORRECTED => {
-                    let last = self.by_symbol.get_mut(name).and_then(|it| it.reports.last_mut());
-                    let is_its =
-                        |it: &&mut Report| it.cancellation.event_time_ns == row.event_time_ns;
-                    last.filter(is_its)
-                        .into_iter()
-                        .for_each(|report| report.corrected = Some(tick));
-                }
-                _ => {}
+            if let Some(times) = self.times.get_mut(name) {
+                times.include(time);
+            } else {
+                self.times.insert(name.clone(), time);
+            }
+            if row.kind == Kind::OTHER && word::parts(row.word).0 == mark::TRADE_CANCELLED {
+                let findings = self.findings.entry(name.clone()).or_default();
+                findings.entry(ReportKey::of(&row.tick(0))).or_insert(Finding::NoTrade);
+                self.waiting.entry(name.clone()).or_insert(time).include(time);
             }
         }
     }
@@ -82,22 +76,28 @@ impl Corrections {
         !self.waiting.is_empty()
     }
 
+    /// Lets all stored reports wait that may concern the rows. A comparison or a replacement may
+    /// have brought their trades back.
+    ///
+    /// # Errors
+    /// The cluster does not give its reports.
+    pub fn recall(&mut self, cluster: Blocking<'_>) -> Result<(), ClientError> {
+        let find = || stored::symbols_with_reports(cluster.client, self.table, &self.times);
+        let found = despite_deletions(cluster, |_| true, || cluster.persist(find))?;
+        let concerned = self.times.iter().filter(|(name, _)| found.contains(*name));
+        self.waiting.extend(concerned.map(|(name, times)| (name.clone(), *times)));
+        Ok(())
+    }
+
     /// Applies the waiting reports. Call it only when all rows before them are acknowledged.
     ///
     /// # Errors
     /// Some reports still wait. Those of other symbols were tried.
     pub fn apply(&mut self, cluster: Blocking<'_>) -> Result<(), ClientError> {
-        if self.are_waiting() {
-            cluster.wait(cluster.client.check_role(Role::Operator))?;
-        }
         let mut result = Ok(());
-        for name in self.waiting.clone() {
-            let Some(of) = self.by_symbol.get_mut(&name) else { continue };
-            match apply(cluster, &name, &of.reports[of.findings.len()..]) {
-                Ok(findings) => {
-                    of.findings.extend(findings);
-                    self.waiting.remove(&name);
-                }
+        for (name, times) in self.waiting.clone() {
+            match self.apply_to(cluster, &name, times) {
+                Ok(()) => _ = self.waiting.remove(&name),
                 Err(error) if cluster.gauges.is_stopped() => return Err(error),
                 Err(error) => result = Err(error),
             }
@@ -105,23 +105,35 @@ impl Corrections {
         result
     }
 
-    /// Applies all reports once more, because a comparison may have sent their trades later.
-    ///
-    /// # Errors
-    /// As for [`Self::apply`].
-    pub fn apply_again(&mut self, cluster: Blocking<'_>) -> Result<(), ClientError> {
-        for (name, of) in self.by_symbol.iter_mut().filter(|(_, it)| !it.findings.is_empty()) {
-            let again = apply(cluster, name, &of.reports[..of.findings.len()])?;
-            for (first, again) in of.findings.iter_mut().zip(again) {
-                *first = if *first == Finding::NoTrade { again } else { *first };
+    /// Applies the stored reports of one symbol around some times.
+    fn apply_to(
+        &mut self,
+        cluster: Blocking<'_>,
+        name: &str,
+        times: Span,
+    ) -> Result<(), ClientError> {
+        let table = self.table;
+        let decide = || {
+            let read = || cluster.persist(|| stored::read(cluster.client, table, name, times));
+            despite_deletions(cluster, |_| true, read).map(|it| it.trades.follow(&it.reports))
+        };
+        let changes = decide()?;
+        carry_out(cluster, name, &changes)?;
+        let findings = self.findings.entry(name.to_owned()).or_default();
+        for &(report, finding) in &changes.findings {
+            // Of the reports of other inputs, only those count that have acted now.
+            if findings.contains_key(&report) || finding > Finding::Done {
+                let best = findings.entry(report).or_insert(finding);
+                *best = finding.max(*best);
             }
         }
-        self.apply(cluster)
+        // Another feed may have stored the same trades meanwhile. The later one sees both.
+        if changes.added.is_empty() { Ok(()) } else { carry_out(cluster, name, &decide()?) }
     }
 
     /// What the reports have done.
     pub fn applied(&self) -> Applied {
-        let all = || self.by_symbol.values().flat_map(|of| &of.findings);
+        let all = || self.findings.values().flat_map(BTreeMap::values);
         let count = |finding| all().filter(|it| **it == finding).count() as u64;
         Applied {
             cancelled: count(Finding::Cancelled),
@@ -132,56 +144,30 @@ impl Corrections {
     }
 }
 
-/// Applies some reports about one symbol.
-fn apply(
-    cluster: Blocking<'_>,
-    name: &str,
-    reports: &[Report],
-) -> Result<Vec<Finding>, ClientError> {
-    let Some(&Report { cancellation: Tick { table, symbol, .. }, .. }) = reports.first() else {
-        return Ok(Vec::new());
-    };
+/// Stores and deletes trades of one symbol.
+fn carry_out(cluster: Blocking<'_>, name: &str, changes: &Changes) -> Result<(), ClientError> {
+    let Changes { added, deleted, .. } = changes;
+    let Some(&Tick { table, symbol, .. }) = deleted.first() else { return Ok(()) };
     let client = cluster.client;
     // A corrected trade must not stay beside one that cannot be deleted.
+    cluster.wait(client.check_role(Role::Operator))?;
     let view = client.view();
     let partition = view.partition(table, for_cluster(symbol));
     if let Some(why) = view.placement().hinders_deletion(partition) {
         return Err(ClientError::Failed(why));
     }
-    let read = || cluster.persist(|| stored_trades(client, table, name, reports));
-    let mut trades = despite_deletions(cluster, |_| true, read)?;
-    let findings = reports.iter().map(|report| trades.apply(report)).collect();
-    let Changes { added, deleted } = trades.changes();
-    if !added.is_empty() {
-        store(cluster, &added)?;
+    // Older nodes would save sums that count such a trade for everything.
+    if added.iter().any(|trade| limits_of(trade.kind, trade.flags, trade.user) != 0) {
+        cluster.persist(|| client.check_version(Version::CHECKS))?;
     }
-    for Tick { sequence, event_time_ns, .. } in deleted {
+    if !added.is_empty() {
+        store(cluster, added)?;
+    }
+    for &Tick { sequence, event_time_ns, .. } in deleted {
         let trade = Symbols::named(table, [name]).at_sequence(sequence);
         cluster.persist(|| client.delete(trade.clone(), event_time_ns..=event_time_ns))?;
     }
-    Ok(findings)
-}
-
-/// The stored trades with the ids that the reports name.
-async fn stored_trades(
-    client: &Client,
-    table: u16,
-    name: &str,
-    reports: &[Report],
-) -> Result<Trades, ClientError> {
-    let ids = BTreeSet::from_iter(reports.iter().flat_map(Report::ids));
-    let all = reports.iter().map(Report::times);
-    let (from_ns, last_ns) = all.fold((u64::MAX, 0), |a, b| (a.0.min(b.0), a.1.max(b.1)));
-    let times = TimeRange { from_ns, to_ns: last_ns.saturating_add(1) };
-    let selection = Selection { table, times, kinds: KindSet::TRADES, ..Selection::of(name) };
-    let mut scan = client.uncounted_scan(None, selection).await?;
-    let mut trades = Trades::default();
-    while let Some(block) = scan.next_block().await? {
-        let ticks = block.ticks().map(|(_, tick)| tick);
-        let is_named = |trade: &Tick| word::id_of(trade).is_some_and(|id| ids.contains(&id));
-        ticks.filter(is_named).for_each(|trade| trades.add(trade));
-    }
-    Ok(trades)
+    Ok(())
 }
 
 /// Stores trades, and waits until they are on the disks if the cluster has any.

@@ -53,17 +53,36 @@ fn each_vendor_has_its_form() {
 }
 
 #[test]
+fn missing_suffix_of_r_is_none() {
+    let header = "DATE,TIME_M,EX,SYM_ROOT,SYM_SUFFIX,TR_SCOND,SIZE,PRICE";
+    let text = file(header, "20240809,9:30:00,N,A,#,@,1,2", &["NA", "B"]);
+    let mut feed = open(text, &Options::default()).unwrap();
+    rows(&mut *feed).unwrap();
+    assert_eq!(feed.names(), ["A", "A.B"]);
+}
+
+#[test]
 fn other_sources_need_the_column_named() {
     let text = file("ts_ns,symbol,price,size,conditions", &format!("{TIME_NS},A,2,1,#"), &["I"]);
     assert_eq!(open(&text, &Options::default()).unwrap().ignored_columns(), ["conditions"]);
     assert_eq!(sales(open(&text, &Options::default())), ["-:lrv"]);
     assert_eq!(sales(open(&text, &named("conditions=conditions", ""))), ["I:v"]);
 
+    let values = ["12", "c(14, 41)", "4", "\\N", "#N/A", "c('@', 'I')"];
+    let text = file("ts_ns,symbol,price,size,cond", &format!("{TIME_NS},A,2,1,\"#\""), &values);
+    let options = named("conditions=cond", "");
+    assert_eq!(sales(open(&text, &options)), ["12:v", "14,41:lrv", "4:rv", ":lrv", ":lrv", "@I:v"]);
+    let mut feed = open(&text, &options).unwrap();
+    rows(&mut *feed).unwrap();
+    assert!(feed.notes().to_string().starts_with("1 x trade whose sale condition is one digit"));
+
     let line = format!(r#"{{"sym":"A","x":4,"p":2,"s":1,"t":{TIME_NS}#}}"#);
     let socket = file("", &line, &["", r#","c":[2,41]"#, r#","c":[]"#]);
     let options = named("time=t,price=p,size=s,exchange=x,conditions=c", "");
     assert_eq!(sales(open(&socket, &options)), [":lrv", "2,41:v", ":lrv"]);
     assert_eq!(open(&socket, &options).unwrap().ignored_columns(), [""; 0]);
+    let repeated = format!("ts_ns,symbol,price,size,size.old\n{TIME_NS},A,1,2,3\n");
+    assert_eq!(open(repeated, &Options::default()).unwrap().ignored_columns(), ["size.old"]);
 }
 
 #[test]
@@ -146,7 +165,7 @@ const STREAM: &str = concat!(
     r#""t":"2024-08-09T13:30:02Z","c":["R"],"z":"C"},"#,
     r#"{"T":"b","S":"A","o":5,"h":5,"l":5,"c":5,"v":1,"t":"2024-08-09T13:30:00Z"}]"#,
     "\n",
-    r#"[{"T":"i","S":"A","p":9,"z":"C","t":"2024-08-09T13:30:03Z"},"#,
+    r#"[{"S":"A","p":8},{"T":"i","S":"A","p":9,"z":"C","t":"2024-08-09T13:30:03Z"},"#,
     r#"{"T":"t","S":"A240816C5","x":"N","p":1,"s":2,"c":"I","t":"2024-08-09T13:30:04Z"}]"#,
     "\n",
     r#"[{"T":"c","S":"A","x":"D","oi":7,"op":5,"os":1,"oc":["@","I"],"#,
@@ -160,7 +179,7 @@ fn stream_of_alpaca_needs_no_flag() {
         Vec::from_iter(lines(STREAM, options).iter().map(|line| line[17..].to_owned()))
     };
     let trades =
-        ["01Z A trade 5 1", "04Z A240816C5 trade 1 2", "05Z A other 5 1", "05Z A other 5.5 100"];
+        ["01Z A trade 5 1", "04Z A240816C5 trade 1 2", "05Z A other 5.5 100", "05Z A other 5 1"];
     let all = [&trades[..1], &["02Z A bid 4 1", "02Z A ask 6 4"], &trades[1..]].concat();
     assert_eq!(short(&Options::default()), all);
     assert_eq!(sales(open(STREAM, &Options::default()))[..4], ["@I:v", "-:lrv", "-:lrv", "-:lrv"]);
@@ -168,6 +187,6 @@ fn stream_of_alpaca_needs_no_flag() {
     assert_eq!(short(&named("time=t,symbol=S,price=p,size=s", "")), trades);
     let mut feed = open(STREAM, &Options::default()).unwrap();
     let ids = Vec::from_iter(rows(&mut *feed).unwrap().iter().map(|row| word::id_of(&row.tick(0))));
-    assert_eq!(ids[4..], [Some(7), Some(8)]);
-    assert_eq!(feed.notes().to_string(), "3 x message that is no trade or quote, no tick");
+    assert_eq!(ids[4..], [Some(8), Some(7)]);
+    assert_eq!(feed.notes().to_string(), "4 x message that is no trade or quote, no tick");
 }
