@@ -181,10 +181,11 @@ impl Plan {
             corrections::announcement(&name, self.corrections.applied()).into_iter().for_each(say);
             (applied, closed) = self.apply_corrections(cluster);
             pumped.elapsed += began.elapsed();
-            corrections::warnings(&name, applied).for_each(say);
-            // The outcome names only the first error.
-            if is_abandoned && let Err(error) = &closed {
-                say(format!("{name}: {error}"));
+            match &closed {
+                Ok(()) => corrections::warnings(&name, applied).for_each(say),
+                // The outcome names only the first error.
+                Err(error) if is_abandoned => say(format!("{name}: {error}")),
+                Err(_) => {}
             }
         }
         watch.gone = gate.counts().gone;
