@@ -38,16 +38,22 @@ fn with_unsynced_ticks() -> (Site, Process) {
 #[test]
 fn power_cut_loses_no_synced_tick() {
     const ROWS: u64 = 200_000;
-    let mut site = journaled(3, SHORT_LOG);
-    set_all(&site, Fault::JournalSyncMillis, 20);
-    let stalled = stalled_feed(&site, 1, 1_100_000, ROWS, &["--durability", "synced"]);
-    cut_power(&mut site);
-    let acknowledged = interrupt(stalled);
-    site.start(site.all());
-    let stored = first_rows(&mut site);
-    assert!(0 < acknowledged && acknowledged <= stored, "{stored} of {acknowledged} ticks");
-    feed(&site, ROWS);
-    assert_rows(&mut site, ROWS);
+    let acknowledged_before_cut = |written_bytes| {
+        let mut site = journaled(3, SHORT_LOG);
+        set_all(&site, Fault::JournalSyncMillis, 20);
+        let stalled = stalled_feed(&site, 1, written_bytes, ROWS, &["--durability", "synced"]);
+        cut_power(&mut site);
+        let acknowledged = interrupt(stalled);
+        site.start(site.all());
+        let stored = first_rows(&mut site);
+        assert!(acknowledged <= stored, "{stored} of {acknowledged} ticks");
+        feed(&site, ROWS);
+        assert_rows(&mut site, ROWS);
+        acknowledged
+    };
+    // On a slow disk, a cut may come before the first sync has ended. That one proves too little.
+    let mut cuts = [1_100_000, 1_600_000, 2_100_000].into_iter();
+    assert!(cuts.any(|written_bytes| acknowledged_before_cut(written_bytes) > 0));
 }
 
 /// More partitions lose ticks of the producer than it may have ids.
