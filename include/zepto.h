@@ -366,6 +366,9 @@
 // New producers wait, because a shard or their identity has too many. Since 1.17.
 #define ZEPTO_PROBLEM_WAITING_PRODUCERS 19
 
+// The disks have no room to rebuild the copies of a node, if it is lost. Since 1.17.
+#define ZEPTO_PROBLEM_LITTLE_DISK_ROOM 20
+
 // Select all symbols of the table, instead of names or a prefix. Since 1.8.
 #define ZEPTO_SELECT_ALL_SYMBOLS 1
 

@@ -66,6 +66,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within two weeks"
           description: See `zepto-host history status`. Enlarge the disk, add a node, or run `zepto-host history keep`.
+      - alert: ZeptoCannotAbsorbLoss
+        expr: max by (job) (zepto_history_shortfall_bytes) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has no disk space to rebuild the copies of a lost node"
+          description: See `zepto-host history status`. Enlarge the disks, add a node, or run `zepto-host history keep`.
       - alert: ZeptoHistoryDamaged
         expr: zepto_history_damaged_ticks > 0
         for: 5m

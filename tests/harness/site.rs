@@ -44,6 +44,21 @@ pub struct Node {
 }
 
 impl Node {
+    /// The node at a place of a site, which has an IP address and a directory.
+    fn new(place: usize, ip: &str, directory: &Path) -> Self {
+        let name = char::from(b'a' + (place % 26) as u8).to_string().repeat(1 + place / 26);
+        Self {
+            address: format!("{ip}:{}", FIRST_PORT + place),
+            folder: directory.join(format!("snap-{name}")),
+            name,
+            more: Vec::new(),
+            config: String::new(),
+            disk: None,
+            process: None,
+            logged: String::new(),
+        }
+    }
+
     /// What all processes of this node have logged.
     pub fn log(&self) -> String {
         self.logged.clone() + &self.process.as_ref().map(Process::stderr).unwrap_or_default()
@@ -113,21 +128,7 @@ impl Site {
     pub fn new(nodes: usize) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let ip = own_address();
-        let node = |(place, letter): (usize, char)| {
-            let name = letter.to_string().repeat(1 + place / 26);
-            let folder = format!("snap-{name}");
-            Node {
-                name,
-                address: format!("{ip}:{}", FIRST_PORT + place),
-                folder: directory.path().join(folder),
-                more: Vec::new(),
-                config: String::new(),
-                disk: None,
-                process: None,
-                logged: String::new(),
-            }
-        };
-        let nodes = ('a'..='z').cycle().take(nodes).enumerate().map(node).collect();
+        let nodes = (0..nodes).map(|place| Node::new(place, &ip, directory.path())).collect();
         let program = binary::path();
         Self {
             nodes,
@@ -144,9 +145,20 @@ impl Site {
         }
     }
 
-    /// Puts the journal of each node on a [`Disk`].
+    /// Adds a node that does not run yet, with a [`Disk`] if the first one has that. Returns its
+    /// place.
+    pub fn add_node(&mut self) -> usize {
+        let (ip, _) = self.nodes[0].address.rsplit_once(':').expect("an address");
+        self.nodes.push(Node::new(self.nodes.len(), ip, self.directory.path()));
+        if self.nodes[0].disk.is_some() {
+            self.add_disks();
+        }
+        self.nodes.len() - 1
+    }
+
+    /// Puts the journal of each node on a [`Disk`], unless it has one.
     pub fn add_disks(&mut self) {
-        for node in &mut self.nodes {
+        for node in self.nodes.iter_mut().filter(|node| node.disk.is_none()) {
             let data_dir = self.directory.path().join(&node.name);
             let disk = Disk::new(&data_dir.with_extension("disk"), &data_dir.join("journal"));
             if self.is_apart {

@@ -14,7 +14,7 @@ use zepto_tests::harness::site::Site;
 use zepto_tests::harness::{LONG, data, pause};
 
 /// Several times what the memory of these nodes holds.
-const ROWS: u64 = 300_000;
+pub const ROWS: u64 = 300_000;
 /// The empty table keeps the harness from adding its settings, so all others are the defaults.
 const SMALL: &str = "memory = \"4MiB\"\n[retention]\n";
 
@@ -30,39 +30,39 @@ pub fn found(nodes: usize, config: &str, flags: &[&str]) -> Site {
     site
 }
 
-fn fill(site: &Site) -> Value {
+pub fn fill(site: &Site) -> Value {
     let made = data::make(site.path(), ROWS);
     site.feed(&made.file).wait(LONG).code(0);
     made.expected
 }
 
-fn history(site: &Site) -> Value {
+pub fn history(site: &Site) -> Value {
     site.run(0, &["history", "status", "--json"]).code(0).json()["nodes"][0]["history"].take()
 }
 
-fn restart(site: &mut Site, node: usize) {
+pub fn restart(site: &mut Site, node: usize) {
     assert!(site.end([node], Signal::TERM));
     site.start([node]);
     site.wait_calm();
 }
 
-fn filled_ticks(site: &Site) -> u64 {
+pub fn filled_ticks(site: &Site) -> u64 {
     let of = |node| site.status(node).expect("a status")["shards"][0]["rows_filled"].as_u64();
     site.running().into_iter().map(|node| of(node).expect("a number")).sum()
 }
 
 /// A row that takes about nine bytes in a checkpoint.
-fn noise(row: u64) -> (String, data::Trade) {
+pub fn noise(row: u64) -> (String, data::Trade) {
     let [price, size] = [row, !row].map(|it| zepto_core::hash::mix(it) >> 33);
     (format!("S{}", row % 200), (data::START_NS + row, price, size))
 }
 
-fn now_ns() -> u64 {
+pub fn now_ns() -> u64 {
     jiff::Timestamp::now().as_nanosecond() as u64
 }
 
 /// Feeds 1,000 ticks at each of these times.
-fn feed_at(site: &Site, table: &str, times: impl Iterator<Item = u64>) {
+pub fn feed_at(site: &Site, table: &str, times: impl Iterator<Item = u64>) {
     let file = site.path().join(format!("{}.csv", now_ns()));
     data::write(
         &file,
@@ -71,7 +71,7 @@ fn feed_at(site: &Site, table: &str, times: impl Iterator<Item = u64>) {
     site.feed_with(&file, &["--table", table]).wait(LONG).code(0);
 }
 
-fn ticks(site: &Site, table: &str) -> usize {
+pub fn ticks(site: &Site, table: &str) -> usize {
     site.run(0, &["export", "--table", table]).code(0).stdout.lines().count() - 1
 }
 
@@ -203,25 +203,6 @@ fn full_history_refuses_ticks_by_name_and_drops_none() {
 }
 
 #[test]
-fn full_node_gives_its_history_away_and_frees_its_disk() {
-    let mut site = found(2, "", &["--copies=1"]);
-    let file = site.path().join("noise.csv");
-    data::write(&file, (0..ROWS).map(noise));
-    site.feed(&file).wait(LONG).code(0);
-    site.nodes[0].config += "[history]\nmax_bytes = \"1MiB\"\n";
-    assert!(site.end([0], Signal::TERM));
-    site.start([0]);
-    site.until("a has left", |site| {
-        site.status(0).filter(|it| {
-            it["members"][0]["state"] == "LEAVING"
-                && it["members"][0]["copies"] == 0
-                && it["journal"]["state"] == "on"
-        })
-    });
-    assert_eq!(ticks(&site, "0") as u64, ROWS);
-}
-
-#[test]
 fn drain_counts_disks_and_not_memory() {
     let mut site = found(2, "[history]\nmax_bytes = \"2MiB\"\n", &["--copies=1"]);
     let file = site.path().join("noise.csv");
@@ -236,23 +217,19 @@ fn drain_counts_disks_and_not_memory() {
 
 #[test]
 fn rolling_restart_copies_no_history() {
-    for copies in ["--copies=1", "--copies=2"] {
-        let mut site = found(3, "", &[copies]);
-        let expected = fill(&site);
-        // A copy gets the ticks of its last second again.
-        zepto_tests::harness::pause(core::time::Duration::from_secs(3));
-        for node in site.all() {
-            assert!(site.end([node], Signal::TERM));
-            if copies == "--copies=2" {
-                feed_at(&site, "1", [now_ns()].into_iter());
-            }
-            site.start([node]);
-            site.wait_calm();
-            assert!(filled_ticks(&site) < 10_000, "{copies}: {} ticks", filled_ticks(&site));
-        }
-        site.run(0, &["delete", "--all-symbols", "--table=1", "--yes"]).code(0);
-        assert_summary(&mut site, &expected);
+    let mut site = found(3, "", &[]);
+    let expected = fill(&site);
+    // A copy gets the ticks of its last second again.
+    pause(Duration::from_secs(3));
+    for node in site.all() {
+        assert!(site.end([node], Signal::TERM));
+        feed_at(&site, "1", [now_ns()].into_iter());
+        site.start([node]);
+        site.wait_calm();
+        assert!(filled_ticks(&site) < 10_000, "{} ticks", filled_ticks(&site));
     }
+    site.run(0, &["delete", "--all-symbols", "--table=1", "--yes"]).code(0);
+    assert_summary(&mut site, &expected);
 }
 
 #[test]
@@ -299,7 +276,7 @@ fn keep_works_while_one_copy_is_damaged() {
 }
 
 /// Damages the first chunk of the largest file of a node, all of whose ticks are cold.
-fn damage(site: &Site, node: usize) {
+pub fn damage(site: &Site, node: usize) {
     let disk = site.nodes[node].disk();
     disk.flip_bit(&disk.files(".ticks").into_iter().max().expect("a file").1, |_| 30);
 }

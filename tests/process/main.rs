@@ -51,6 +51,7 @@ mod shutdown;
 mod snapshot_files;
 mod snapshot_history;
 mod snapshots;
+mod space;
 mod start_log;
 mod startup;
 mod storm;

@@ -121,14 +121,16 @@ impl World {
             Ok(draft) if self.healed || !self.rng.chance(LOST_PPM) => draft,
             _ => Err(NoPage::Later),
         };
-        let page = draft.and_then(|draft| match draft.encode() {
-            Err(DraftError::Read(_)) => Err(NoPage::Later),
-            page => Ok(page.expect("a page")),
+        let page = draft.and_then(|draft| {
+            let holes = draft.holes.clone();
+            match draft.encode() {
+                Err(DraftError::Read(_)) => Err(NoPage::Later),
+                page => Ok((page.expect("a page"), holes)),
+            }
         });
-        Some(
-            page.map(|page| {
-                Fetched::decode(&request.fetch, page, self.plan.bits).expect("its ticks")
-            }),
-        )
+        Some(page.map(|(page, holes)| {
+            let fetched = Fetched::decode(&request.fetch, page, self.plan.bits);
+            fetched.and_then(|it| it.with_holes(&request.fetch, &holes)).expect("its ticks")
+        }))
     }
 }

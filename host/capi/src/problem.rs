@@ -47,6 +47,8 @@ pub const ZEPTO_PROBLEM_PAUSED_RETENTION: u32 = 17;
 pub const ZEPTO_PROBLEM_ACCESS: u32 = 18;
 /// New producers wait, because a shard or their identity has too many. Since 1.17.
 pub const ZEPTO_PROBLEM_WAITING_PRODUCERS: u32 = 19;
+/// The disks have no room to rebuild the copies of a node, if it is lost. Since 1.17.
+pub const ZEPTO_PROBLEM_LITTLE_DISK_ROOM: u32 = 20;
 
 /// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
 /// `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
@@ -110,6 +112,7 @@ mod tests {
             (PausedRetention, ZEPTO_PROBLEM_PAUSED_RETENTION),
             (Access, ZEPTO_PROBLEM_ACCESS),
             (WaitingProducers, ZEPTO_PROBLEM_WAITING_PRODUCERS),
+            (LittleDiskRoom, ZEPTO_PROBLEM_LITTLE_DISK_ROOM),
         ];
         for (kind, number) in kinds {
             assert_eq!(kind as u32, number, "{kind:?}");

@@ -16,7 +16,7 @@ pub enum Departure {
     Free,
     /// These partitions have to move first, and there are members to take them.
     Holds(Vec<PartitionId>),
-    /// No other member takes these partitions: none stays, or they wait for a restart.
+    /// No other member takes these partitions: none stays.
     Last(Vec<PartitionId>),
 }
 
@@ -41,9 +41,7 @@ pub fn departure(
         partitions.filter(|(_, a)| depends(a)).map(|(partition, _)| partition).collect();
     if held.is_empty() || Defect::LeavesWithLastCopy.planted() {
         Departure::Free
-    } else if has_next_owner(placement, node)
-        && !held.iter().all(|it| placement.stays_for_restart(*it))
-    {
+    } else if has_next_owner(placement, node) {
         Departure::Holds(held)
     } else {
         Departure::Last(held)

@@ -28,5 +28,6 @@ pub mod member_settings;
 mod paged;
 pub mod recovery;
 pub mod room;
+pub mod space;
 pub mod topology;
 pub mod view;

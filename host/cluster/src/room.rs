@@ -1,13 +1,15 @@
 //! Whether ticks fit the memory or the disks of the members, before any of them moves.
 
 use crate::forecast::Forecast;
+use crate::space::PartitionBytes;
 use crate::topology::{Member, Placement};
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
 use zepto_abi::{NodeId, PartitionId};
+use zepto_core::disk_use::high_water;
 use zepto_core::reserve::{ceiling, usable};
 
-/// The memory of a member.
+/// The memory or the disk of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Memory {
     /// Bytes in use.
@@ -16,21 +18,6 @@ pub struct Memory {
     pub limit: u64,
     /// Bytes that its retention keeps.
     pub kept: Option<u64>,
-}
-
-impl Memory {
-    /// Whether the member has no room for copies once it uses this many bytes.
-    pub fn is_full_at(&self, bytes: u64) -> bool {
-        bytes >= self.room()
-    }
-
-    fn room(&self) -> u64 {
-        ceiling(self.limit, self.kept).unwrap_or(usable(self.limit))
-    }
-
-    fn free(&self) -> u64 {
-        self.room().saturating_sub(self.used)
-    }
 }
 
 /// The sizes in a cluster. What is unknown is assumed to fit.
@@ -45,6 +32,30 @@ pub struct Sizes {
 }
 
 impl Sizes {
+    /// The disks as members have reported them to the log. A partition that is not `known` counts
+    /// as an average copy of its holders.
+    pub fn reported(placement: &Placement, known: &PartitionBytes) -> Self {
+        let members = placement.spaces.iter().map(|(node, report)| {
+            (*node, Memory { used: report.disk.live, limit: report.disk.capacity, kept: None })
+        });
+        let average =
+            |node| placement.space_of(node).map(|it| it.disk.live / u64::from(it.copies.max(1)));
+        let partitions = (0..).map(PartitionId).zip(&placement.assignments).map(|(id, it)| {
+            let estimate = || it.in_sync().filter_map(average).max();
+            (id, known.get(&id).copied().or_else(estimate).unwrap_or(0))
+        });
+        Self { members: members.collect(), partitions: partitions.collect(), are_on_disk: true }
+    }
+
+    /// The bytes up to which a member takes copies.
+    pub fn room_of(&self, &Memory { limit, kept, .. }: &Memory) -> u64 {
+        if self.are_on_disk {
+            high_water(limit)
+        } else {
+            ceiling(limit, kept).unwrap_or(usable(limit))
+        }
+    }
+
     /// The bytes that a member uses after all moves, if they all succeed.
     pub fn used_after(&self, forecast: &Forecast, node: NodeId) -> Option<u64> {
         let held = |placement: &Placement| -> u64 {
@@ -60,7 +71,7 @@ impl Sizes {
     pub fn overfull(&self, forecast: &Forecast) -> Vec<(NodeId, u64)> {
         let overfull = |(node, memory): (&NodeId, &Memory)| {
             let after = self.used_after(forecast, *node)?;
-            (after > memory.used && memory.is_full_at(after)).then_some((*node, after))
+            (after > memory.used && after >= self.room_of(memory)).then_some((*node, after))
         };
         self.members.iter().filter_map(overfull).collect()
     }
@@ -69,7 +80,8 @@ impl Sizes {
     /// partition has this many copies. Unlike a balanced placement, these copies may go anywhere.
     pub fn missing(&self, placement: &Placement, leaving: &[NodeId], copies: u8) -> u64 {
         let stays = |member: &&Member| member.can_hold() && !leaving.contains(&member.id);
-        let free_of = |node| self.members.get(&node).map_or(u64::MAX, Memory::free);
+        let free = |memory: &Memory| self.room_of(memory).saturating_sub(memory.used);
+        let free_of = |node| self.members.get(&node).map_or(u64::MAX, free);
         let staying = placement.members.iter().filter(stays);
         let mut free: BTreeMap<NodeId, u64> = staying.map(|m| (m.id, free_of(m.id))).collect();
         let wanted = usize::from(copies).min(free.len());

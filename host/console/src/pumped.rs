@@ -23,6 +23,10 @@ pub async fn explain_refusals(
             let full = client.within(ROOM_WITHIN).explain_overload().await;
             Err(Failure::Failed(format!("{text}; {full}")))
         }
+        Err(Failure::Failed(text)) if account.parked_for == Some(Refusal::NotReady) => {
+            let disks = client.within(ROOM_WITHIN).full_disks().await;
+            Err(Failure::Failed(disks.into_iter().fold(text, |text, it| format!("{text}; {it}"))))
+        }
         Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::UnknownProducer) => {
             Err(Failure::Failed(format!(
                 "{text}; another command with the same input may have taken over; repeat the command \

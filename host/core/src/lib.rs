@@ -22,6 +22,7 @@ pub mod counting;
 pub mod dedupe;
 pub mod defect;
 pub mod destination;
+pub mod disk_use;
 pub mod env;
 pub mod extras;
 pub mod feeds;

@@ -6,6 +6,7 @@
 use zepto_cluster::recovery::RecoveryStep;
 use zepto_cluster::recovery::disks::{DiskReport, DiskState};
 use zepto_cluster::recovery::holes::{HoledCopy, Repaired};
+use zepto_cluster::space::SpaceReport;
 use zepto_cluster::topology::auto_restores::{AutoRestoreStep, FeedNumbers, Outcome, Source};
 use zepto_cluster::topology::deletions::{Deletion, Selector};
 use zepto_cluster::topology::deploys::{Answer, DeployChange, DeployStep, Module};
@@ -18,6 +19,7 @@ use zepto_cluster::topology::{
     Applied, AssignmentChange, Balancing, ChangeKind, Command, FeedPosition, Topology,
 };
 use zepto_control::entry;
+use zepto_core::disk_use::DiskUse;
 use zepto_core::partitions::Partitions;
 use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
@@ -140,6 +142,15 @@ fn journal_steps() -> Vec<Command> {
             node,
             incarnation,
             DiskReport::of("d".into(), DiskState::Full, 5),
+        ))),
+        Command::Recovery(Box::new(RecoveryStep::Space(
+            node,
+            incarnation,
+            SpaceReport {
+                disk: DiskUse { live: 9, dead: 1, capacity: 10 },
+                copies: 2,
+                is_tight: true,
+            },
         ))),
         Command::KeepDrain { node, incarnation, lasts: true },
         Command::Writer {

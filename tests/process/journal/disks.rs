@@ -4,9 +4,11 @@ use super::{
     SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, interrupt, journal,
     journaled, kill_all, one_copy, stalled_feed,
 };
+use core::time::Duration;
 use rustix::io::Errno;
 use rustix::process::Signal;
 use std::fs;
+use std::io::Write;
 use std::process::Command;
 use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::disk::Disk;
@@ -14,7 +16,7 @@ use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Cluster, Host, LONG, Process, SOON, binary, data, eventually, skipped, system,
+    Cluster, Host, LONG, Process, SOON, binary, data, eventually, pause, skipped, system,
 };
 
 /// Runs the arguments with a disk of 160 MiB at `$0`, of which a node leaves 128 MiB free.
@@ -59,6 +61,39 @@ fn other_nodes_take_over_while_a_disk_is_full() {
     eventually("no problem", SOON, || cluster.get("a").status()["problem"].is_null().then_some(()));
     wait_balanced(b, 3);
     assert_eq!(b.summary(), data::made_summary(0..20_000));
+}
+
+/// Another program fills the disk of b during a piped feed: into its reserve, or to its last byte.
+fn fill_disk_during_a_feed(bytes: usize) {
+    const ROWS: u64 = 120_000;
+    let Some((cluster, other)) = with_small_disk(&["a", "c"]) else { return };
+    let file = cluster.path().join("ticks.csv");
+    data::write_made(&file, 0..ROWS);
+    let text = fs::read(&file).expect("a file");
+    let mut feed =
+        Process::spawn(zepto_host(["feed", "-", "--json", "--to", &cluster.get("a").address]));
+    let mut pipe = feed.take_stdin();
+    for (place, part) in text.chunks(text.len() / 60).enumerate() {
+        pipe.write_all(part).expect("a pipe");
+        pause(Duration::from_millis(50));
+        if place == 5 {
+            let written = fs::write(&other, vec![1; bytes]);
+            assert_eq!(written.is_ok(), bytes < 100 << 20, "{written:?}");
+        }
+    }
+    drop(pipe);
+    assert_eq!(feed.wait(LONG).code(0).acknowledged(), ROWS);
+    assert_eq!(cluster.get("a").summary(), data::made_summary(0..ROWS));
+}
+
+#[test]
+fn ticks_wait_while_the_others_take_over_from_a_full_disk() {
+    fill_disk_during_a_feed(40 << 20);
+}
+
+#[test]
+fn ticks_wait_while_the_others_take_over_from_a_disk_without_a_byte() {
+    fill_disk_during_a_feed(160 << 20);
 }
 
 #[test]

@@ -33,6 +33,7 @@ pub const SLIPS: &[Operation] = &[
     row("clock-jump", 1, |o| o.site.has_history, surroundings::clock_jump),
     row("narrowed-key", 1, |o| o.has_roles, surroundings::narrowed_key),
     row("producers", 1, always, super::producers::come_and_go),
+    row("tight-disk", 1, super::space::has_spare_node, super::space::tight_disk),
 ];
 
 /// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.

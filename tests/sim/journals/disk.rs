@@ -291,7 +291,8 @@ impl State {
     }
 
     fn used(&self) -> u64 {
-        self.names.values().map(|file| self.files[*file].cached.len() as u64).sum()
+        let files = std::collections::BTreeSet::from_iter(self.names.values());
+        files.into_iter().map(|file| self.files[*file].cached.len() as u64).sum()
     }
 
     fn free(&self) -> u64 {
@@ -397,6 +398,12 @@ impl Disk for SimDisk {
         let mut state = self.0.locked();
         state.call()?;
         state.find(from).map(|file| state.rename(file, Some(from), Some(to)))
+    }
+
+    fn link(&self, existing: &str, new: &str) -> io::Result<()> {
+        let mut state = self.0.locked();
+        state.call()?;
+        state.find(existing).map(|file| state.rename(file, None, Some(new)))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {

@@ -8,7 +8,8 @@ use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use zepto_cluster::controllers::full_disk::FullDisk;
+use zepto_cluster::space::{Patience, Situation};
+use zepto_cluster::topology::Topology;
 use zepto_core::Incarnation;
 use zepto_core::dedupe::Producers;
 use zepto_core::time::Nanos;
@@ -31,8 +32,9 @@ pub struct Workers {
     threads: Vec<Thread>,
     /// When the node ends, because its journal has failed.
     ends_at: Option<u64>,
-    /// With the time of its next step.
-    full_disk: (FullDisk, u64),
+    patience: Patience,
+    /// When the node looks at its disk next.
+    looks_at: u64,
 }
 
 struct Thread {
@@ -73,7 +75,7 @@ impl Workers {
             );
             ends.push((recorder, producers));
         }
-        (Self { journal, threads, ends_at: None, full_disk: <_>::default() }, ends)
+        (Self { journal, threads, ends_at: None, patience: Patience::default(), looks_at: 0 }, ends)
     }
 
     /// Whether the journal has all ticks of its node.
@@ -158,19 +160,24 @@ impl World {
         self.after(pause, Event::Journal(Step::Work(node, incarnation)));
     }
 
-    /// A node leaves while its disk is full.
+    /// A node reports its disk, and decides whether ticks wait for it.
     fn look_at_space(&mut self, node: usize) {
         let now = self.now();
+        let Topology { version, balancing, .. } = *self.log.topology();
         let machine = &mut self.machines[node];
         let workers = machine.process.as_mut().and_then(|it| it.workers.as_mut());
-        let Some(workers) = workers.filter(|it| it.full_disk.1 <= now) else { return };
+        let Some(workers) = workers.filter(|it| it.looks_at <= now) else { return };
+        workers.looks_at = now + SPACE_EVERY_NS;
         let view = machine.view.load();
-        let (controller, due) = &mut workers.full_disk;
         let placement = view.placement();
-        let space = workers.journal.space();
         let me = placement.member(machine.id).filter(|me| me.incarnation == machine.incarnation);
-        *due = now + SPACE_EVERY_NS;
-        if let Some(command) = me.and_then(|me| controller.step(placement, me, space)) {
+        let Some(me) = me.filter(|_| version.plans_disk_space()) else { return };
+        let journal = &workers.journal;
+        let disk = journal.disk_use(|partition| placement.needs_bytes_of(me.id, partition));
+        let is_full = journal.space().is_full;
+        let situation = Situation { placement, balancing, me: me.id, disk, is_full };
+        journal.expect_room(workers.patience.step(machine.clock.read(now), &situation));
+        if let Some(command) = placement.report_space(me, disk) {
             self.propose(command);
         }
     }

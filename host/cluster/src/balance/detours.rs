@@ -1,18 +1,38 @@
 //! Copies that a partition needs go to another member if the chosen one has no room.
 //!
-//! The log chooses members without knowing their memory. The owner learns it when a copy is
-//! refused, and tries the other members in turn. If none has room, the copy waits at the last one.
+//! The log chooses members without knowing the size of a copy. The owner learns that it does not
+//! fit when a member refuses it or becomes tight, and tries the other members in turn. If none has
+//! room, the copy waits at the last one.
+//!
+//! A member is tried again only with more room on its disk than it had at any attempt. So a copy
+//! that fits nowhere does not travel forever.
 
-use super::{is_leaving, is_optional};
+use super::{change, is_leaving, is_optional};
 use crate::topology::jobs::Obstacle;
 use crate::topology::{Assignment, AssignmentChange, ChangeKind, Member, Placement};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use zepto_abi::{Incarnation, NodeId, PartitionId};
 use zepto_core::hash::mix64;
 
-/// The members that had no room for the partitions of one owner.
+/// The members that had no room for the partitions of one owner, each with the most room on its
+/// disk at the start of an attempt.
 #[derive(Debug, Default)]
-pub struct Detours(BTreeMap<PartitionId, BTreeSet<(NodeId, Incarnation)>>);
+pub struct Detours(BTreeMap<PartitionId, BTreeMap<(NodeId, Incarnation), u64>>);
+
+/// The changes that give up the copies which tight members are getting from `me`.
+pub(crate) fn without_disk(placement: &Placement, me: NodeId) -> Vec<AssignmentChange> {
+    let owned = placement.owned_by(me).filter(|_| placement.counts_bytes());
+    let changes = owned.filter_map(|partition| {
+        let mut filling = placement.assignment(partition)?.filling();
+        let node = filling.find(|node| placement.lacks_disk_for(partition, *node))?;
+        Some(change(placement, partition, ChangeKind::GiveUp(node, Obstacle::NoRoom)))
+    });
+    changes.collect()
+}
+
+fn disk_room(placement: &Placement, node: NodeId) -> u64 {
+    placement.space_of(node).map_or(0, |report| report.disk.room())
+}
 
 impl Detours {
     /// Notes the copies that the shards of `me` found no room for, and forgets partitions that need
@@ -23,7 +43,8 @@ impl Detours {
                 && let Some(member) = placement.member(node)
                 && placement.assignment(change.partition).is_some_and(|a| a.epoch == change.epoch)
             {
-                self.0.entry(change.partition).or_default().insert((node, member.incarnation));
+                let tried = self.0.entry(change.partition).or_default();
+                tried.entry((node, member.incarnation)).or_insert(disk_room(placement, node));
             }
         }
         self.0.retain(|partition, _| {
@@ -36,6 +57,22 @@ impl Detours {
 
     /// Returns the change to propose: the given one, redirected if its member had no room.
     pub fn redirect(
+        &mut self,
+        placement: &Placement,
+        change: AssignmentChange,
+    ) -> Option<AssignmentChange> {
+        let change = self.redirected(placement, change)?;
+        if let ChangeKind::Fill(node) | ChangeKind::Move(node) = change.what
+            && let Some(member) = placement.member(node)
+            && let Some(tried) = self.0.get_mut(&change.partition)
+        {
+            let now = disk_room(placement, node);
+            tried.entry((node, member.incarnation)).and_modify(|room| *room = now.max(*room));
+        }
+        Some(change)
+    }
+
+    fn redirected(
         &self,
         placement: &Placement,
         change: AssignmentChange,
@@ -45,7 +82,11 @@ impl Detours {
         else {
             return Some(change);
         };
-        let is_tried = |member: &Member| tried.contains(&(member.id, member.incarnation));
+        let is_tried = |member: &Member| {
+            let room = tried.get(&(member.id, member.incarnation));
+            room.is_some_and(|room| disk_room(placement, member.id) <= *room)
+                || placement.lacks_disk_for(partition, member.id)
+        };
         let is_new = |node: NodeId| !a.holds(node) && !a.is_filling(node);
         let other = || {
             let zones: Vec<&str> =
@@ -60,9 +101,11 @@ impl Detours {
                 && has_leaving(placement, a)
                 && placement.member(node).is_some_and(is_tried)
         };
+        // One copy waits at a member without room. A second one would be given up at once.
+        let instead = |node| other().or(a.filling().next().is_none().then_some(node));
         let what = match change.what {
-            ChangeKind::Fill(node) if avoids(node) => ChangeKind::Fill(other().unwrap_or(node)),
-            ChangeKind::Move(node) if avoids(node) => ChangeKind::Move(other().unwrap_or(node)),
+            ChangeKind::Fill(node) if avoids(node) => ChangeKind::Fill(instead(node)?),
+            ChangeKind::Move(node) if avoids(node) => ChangeKind::Move(instead(node)?),
             // The log keeps a needed fill until another fill has begun, so begin that first.
             ChangeKind::GiveUp(_, Obstacle::NoRoom)
                 if a.count() <= usize::from(placement.copies) =>

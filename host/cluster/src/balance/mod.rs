@@ -15,7 +15,9 @@ pub mod ring;
 mod shares;
 
 pub use detours::Detours;
+pub(crate) use detours::without_disk;
 
+use crate::space::Budget;
 use crate::topology::jobs::{Jobs, PlannedMove, Role};
 use crate::topology::{
     Assignment, AssignmentChange, Balancing, ChangeKind, Member, MemberState, Placement,
@@ -58,8 +60,7 @@ pub fn planned(placement: &Placement, me: NodeId, guide: &Guide<'_>) -> Vec<Assi
     }
     let is_mine = |change: &AssignmentChange| owner_of(placement, change.partition) == Some(me);
     let mut changes: Vec<AssignmentChange> = surplus_copies(placement).filter(is_mine).collect();
-    let is_due = |it: &AssignmentChange| is_mine(it) && !placement.stays_for_restart(it.partition);
-    changes.extend(owner_moves(placement, guide.givers()).into_iter().filter(is_due));
+    changes.extend(owner_moves(placement, guide.givers()).into_iter().filter(is_mine));
     if changes.is_empty() && (guide.jobs.is_some() || is_calm(placement)) {
         changes = copy_moves(placement, guide.givers()).into_iter().filter(is_mine).collect();
     }
@@ -108,6 +109,21 @@ pub enum Scope<'a> {
 /// The next moves that give every member its share: first owners, and once all owners are in place,
 /// copies. Does not include what owners do without a plan.
 pub fn wave(placement: &Placement, scope: Scope<'_>) -> Vec<PlannedMove> {
+    wave_within(placement, scope, None)
+}
+
+/// Like [`wave`], without the moves that exceed a budget.
+pub fn wave_within(
+    placement: &Placement,
+    scope: Scope<'_>,
+    mut budget: Option<Budget<'_>>,
+) -> Vec<PlannedMove> {
+    let mut fits = |change: &AssignmentChange| match (change.what, &mut budget) {
+        (ChangeKind::Move(to) | ChangeKind::Fill(to), Some(budget)) => {
+            budget.book(change.partition, to)
+        }
+        _ => true,
+    };
     let planned = |change: AssignmentChange| {
         let from = owner_of(placement, change.partition)?;
         let (to, role) = match change.what {
@@ -130,9 +146,11 @@ pub fn wave(placement: &Placement, scope: Scope<'_>) -> Vec<PlannedMove> {
         placement.pins.contains_key(partition)
             || (rest == Rest::Balanced && !named.contains_key(partition))
     });
+    changes.retain(&mut fits);
     if rest != Rest::Stays && changes.is_empty() && moves.is_empty() && is_calm(placement) {
         changes = copy_moves(placement, Givers::Staying);
         changes.retain(|change| named.get(&change.partition) != Some(&Role::Copy));
+        changes.retain(fits);
     }
     changes.into_iter().filter_map(planned).collect()
 }
@@ -244,11 +262,13 @@ pub(crate) fn is_settled(placement: &Placement) -> bool {
 }
 
 /// How many partitions a member still has to receive: backfills and moves that are in progress, or
-/// else those that will begin next. Moves that wait for their time do not count.
+/// else those that will begin next. Moves that wait for their time or for disk space do not count.
 pub fn awaited(placement: &Placement, node: NodeId, guide: &Guide<'_>) -> usize {
-    let comes = |a: &&Assignment| a.is_filling(node) || a.target == node;
-    let coming = placement.assignments.iter().filter(comes).count();
-    if coming > 0 {
+    let comes = |(partition, a): &(PartitionId, &Assignment)| {
+        (a.is_filling(node) || a.target == node) && !placement.waits_for_disk(*partition, node)
+    };
+    let coming = (0..).map(PartitionId).zip(&placement.assignments).filter(comes).count();
+    if coming > 0 || placement.is_tight(node) {
         return coming;
     }
     let is_given = |change: &&AssignmentChange| match change.what {

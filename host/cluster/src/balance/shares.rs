@@ -148,8 +148,8 @@ pub(super) fn copy_moves(placement: &Placement, givers: Givers) -> Vec<Assignmen
         // All members below their quotas may have a copy already. A replica that has to leave then
         // goes to another member, which exceeds its quota for a while.
         let has_room = |to: usize| room[to] > 0 || (has_to_go && candidates[to].weight > 0);
-        let fits =
-            |to: &usize| has_room(*to) && !assignment.holds(members[*to].id) && (any || apart(*to));
+        let is_new = |node| !assignment.holds(node) && !assignment.is_filling(node);
+        let fits = |to: &usize| has_room(*to) && is_new(members[*to].id) && (any || apart(*to));
         let rank = |to: &usize| (room[*to] > 0, apart(*to), room[*to]);
         let Some(to) = (0..members.len()).filter(fits).max_by_key(rank) else { continue };
         excess[from] -= 1;

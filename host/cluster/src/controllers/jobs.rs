@@ -1,10 +1,11 @@
-//! Plans the moves that balance the members, and ends jobs that have nothing left to do. Runs at
+//! Plans the moves that balance the members or relieve their disks, and ends jobs that have nothing left to do. Runs at
 //! the leader of the log. The log decides, so two leaders do no harm.
 
 use super::strategy::{Answer, Outcome, Plugin, Questions, Reason, untried};
-use crate::balance::{Rest, Scope, is_settled, wave};
+use crate::balance::{Rest, Scope, is_settled, wave_within};
+use crate::space::{Budget, PartitionBytes};
 use crate::topology::jobs::{
-    Ending, Job, JobId, Jobs, Move, Plan, PlannedMove, Purpose, Requester,
+    Ending, Job, JobId, Jobs, Move, Obstacle, Plan, PlannedMove, Purpose, Requester,
 };
 use crate::topology::strategy::{Change, Choice, State};
 use crate::topology::{Balancing, Command, Placement, Topology};
@@ -33,6 +34,8 @@ pub struct Inputs<'a> {
     pub strategy: &'a State,
     /// The strategy plugin of this node, if it has one.
     pub plugin: Option<Plugin>,
+    /// The sizes of the partitions. They are needed only if [`Planner::needs_bytes`] says so.
+    pub bytes: &'a PartitionBytes,
 }
 
 impl<'a> Inputs<'a> {
@@ -42,7 +45,8 @@ impl<'a> Inputs<'a> {
         let balancing = *balancing;
         let placed = *placed;
         let version = *version;
-        Self { placement, jobs, balancing, now_ms, placed, version, strategy, plugin: None }
+        let bytes = const { &PartitionBytes::new() };
+        Self { placement, jobs, balancing, now_ms, placed, version, strategy, plugin: None, bytes }
     }
 }
 
@@ -87,6 +91,28 @@ fn balancing(input: &Inputs<'_>, moves: Vec<PlannedMove>) -> Plan {
     }
 }
 
+/// The plan that takes copies from tight members, if one is due. Moves of any job relieve them, too,
+/// so it waits for these.
+fn relief(input: &Inputs<'_>) -> Option<Plan> {
+    let Inputs { placement, jobs, now_ms, .. } = *input;
+    let relieves = |one: &Move| {
+        let assignment = placement.assignment(one.planned.partition);
+        let holds_tight =
+            assignment.is_some_and(|it| it.in_sync().any(|it| placement.is_tight(it)));
+        holds_tight && !one.waits(now_ms)
+    };
+    if !placement.may_be_relieved() || jobs.open().any(|(_, one)| relieves(one)) {
+        return None;
+    }
+    let recent =
+        jobs.iter().filter(|job| job.end.is_none_or(|end| now_ms < end.at_ms + RETRY_AFTER_MS));
+    let failed = recent.flat_map(|job| job.failed.values());
+    let failed = failed.filter(|one| one.obstacle != Some(Obstacle::Gone)).map(|one| &one.planned);
+    let moves = Budget::of(placement, input.bytes)?.relief(failed);
+    let why = "a node gives away what is beyond its high-water mark".into();
+    (!moves.is_empty()).then(|| Plan { why, ..balancing(input, moves) })
+}
+
 fn propose(plan: Plan) -> Effect {
     Effect::Propose(Command::Plan(Box::new(plan)))
 }
@@ -128,6 +154,12 @@ pub struct Planner {
 }
 
 impl Planner {
+    /// Whether the next step may make a plan that counts [`Inputs::bytes`].
+    pub fn needs_bytes(&self, placement: &Placement, jobs: &Jobs) -> bool {
+        let may_plan = jobs.is_due() || self.sequel.is_some() || placement.may_be_relieved();
+        placement.counts_bytes() && may_plan && jobs.open().all(|(_, one)| !one.has_begun())
+    }
+
     /// Decides what to do next.
     pub fn step(&mut self, input: &Inputs<'_>) -> Option<Effect> {
         let Inputs { placement, jobs, now_ms, .. } = *input;
@@ -146,6 +178,9 @@ impl Planner {
         }
         if input.balancing == Balancing::Paused {
             return None;
+        }
+        if let Some(plan) = relief(input) {
+            return Some(propose(plan));
         }
         if has_failed_before(jobs, now_ms) {
             return Some(Effect::Propose(Command::Balance { balancing: Balancing::Running }));
@@ -263,6 +298,9 @@ impl Planner {
             // No new plan is due. Only end the balancing job once it has no open moves.
             return balance.filter(|job| job.open.is_empty()).map(|job| self.end(job, input));
         }
+        if placement.awaits_space_reports() {
+            return None;
+        }
         let (rest, parallel) =
             self.sequel.as_ref().map_or((Rest::Stays, 0), |sequel| (sequel.rest, sequel.parallel));
         let nothing = BTreeMap::new();
@@ -271,13 +309,15 @@ impl Planner {
             (None, Some(Fallback::Stay)) => Scope::Rest { rest, named: &nothing, moves: &[] },
             (None, _) => Scope::All,
         };
-        let moves = untried(wave(placement, scope), jobs);
+        let moves =
+            untried(wave_within(placement, scope, Budget::of(placement, input.bytes)), jobs);
         // Pending moves of an earlier plan do not begin any more. This plan replaces them.
         let has_outdated = balance.is_some_and(|job| !job.open.values().all(Move::has_begun));
         if !moves.is_empty() || has_outdated {
             return Some(propose(Plan { parallel, ..balancing(input, moves) }));
         }
-        if scope != Scope::All && jobs.is_due() && balance.is_none() {
+        let may_lack_room = placement.counts_bytes() && is_settled(placement);
+        if (scope != Scope::All || may_lack_room) && jobs.is_due() && balance.is_none() {
             // Record that nothing moves, with an empty plan like an operator's. A new member is not
             // ready until the log has a decision.
             let for_index = input.placed;
@@ -315,7 +355,6 @@ impl Planner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::topology::jobs::Obstacle;
     use crate::topology::{Applied, AssignmentChange, ChangeKind};
     use zepto_abi::{Incarnation, NodeId};
     use zepto_core::limits::MOVE_ATTEMPTS;

@@ -6,7 +6,6 @@
 
 pub mod comparison;
 pub mod deploy;
-pub mod full_disk;
 pub mod jobs;
 pub mod leave;
 pub mod membership;

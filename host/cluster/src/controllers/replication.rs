@@ -199,12 +199,13 @@ impl Replication {
             }
             _ => *change,
         };
+        let found = [look.found, &balance::without_disk(placement, self.me)].concat();
         if look.guide.jobs.is_some() {
-            self.detours.note(placement, self.me, look.found);
+            self.detours.note(placement, self.me, &found);
         }
-        let redirect = |change| self.detours.redirect(placement, change);
+        let mut redirect = |change| self.detours.redirect(placement, change);
         let found: Vec<_> =
-            look.found.iter().filter(is_new).map(as_supported).filter_map(redirect).collect();
+            found.iter().filter(is_new).map(as_supported).filter_map(&mut redirect).collect();
         let changes = balance::proposals(placement, self.me, &found, &look.guide);
         let changes: Vec<_> = changes.into_iter().filter_map(redirect).collect();
         if changes.is_empty() {

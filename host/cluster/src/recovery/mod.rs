@@ -48,6 +48,7 @@ pub mod unfinished;
 
 pub use offline::Forecast;
 
+use crate::space::SpaceReport;
 use crate::topology::{Event, FeedPositions, MemberState, Placement, Refused};
 use disks::DiskReport;
 use fork::Fork;
@@ -100,6 +101,8 @@ pub enum RecoveryStep {
     Restore,
     /// A member goes on without a majority that may have taken or deleted ticks without it.
     Alone(NodeId),
+    /// A member tells how full its disk is.
+    Space(NodeId, Incarnation, SpaceReport),
 }
 
 impl Recovery {
@@ -136,8 +139,9 @@ impl Placement {
         feeds: &mut FeedPositions,
         symbols: u32,
     ) -> Result<Vec<Event>, Refused> {
-        if let RecoveryStep::NewLog(node, incarnation) | RecoveryStep::Disk(node, incarnation, _) =
-            *step
+        if let RecoveryStep::NewLog(node, incarnation)
+        | RecoveryStep::Disk(node, incarnation, _)
+        | RecoveryStep::Space(node, incarnation, _) = *step
         {
             let member = self.member(node).ok_or(Refused::NoMember(node))?;
             let is_late =
@@ -154,6 +158,7 @@ impl Placement {
                 report.check()?;
                 recovery.disks.insert(node, report.clone());
             }
+            RecoveryStep::Space(node, _, report) => drop(self.spaces.insert(node, report)),
             RecoveryStep::Describe { index, at_ms, ticks } => {
                 recovery.losses.describe(index, at_ms, ticks);
             }
@@ -174,6 +179,7 @@ impl Placement {
     pub(crate) fn forget_disk(&mut self, node: NodeId) {
         let recovery = Arc::make_mut(&mut self.recovery);
         recovery.disks.remove(&node);
+        self.spaces.remove(&node);
         recovery.evidence.forget(node);
         self.forget_unfinished(node);
     }

@@ -6,6 +6,7 @@
 use super::copies::Tally;
 use super::event::Event;
 use super::history::HistoryStep;
+use super::jobs::Trigger;
 use super::journals::JournalStep;
 use super::{Assignment, Balancing, Command, Member, MemberState, Placement, Refused, Topology};
 use crate::recovery::choice::Absent;
@@ -165,7 +166,12 @@ impl Topology {
                 Ok(events)
             }
             Command::Recovery(step) => {
-                placement.step_recovery(step, &mut self.feeds, self.symbols.len())
+                let were_short = placement.short_of_room();
+                let events = placement.step_recovery(step, &mut self.feeds, self.symbols.len())?;
+                if !were_short.is_subset(&placement.short_of_room()) {
+                    self.change_shares(epoch, Trigger::Room);
+                }
+                Ok(events)
             }
             Command::KeepDrain { node, incarnation, lasts } => {
                 placement.keep_drain(*node, *incarnation, *lasts).map(|()| Vec::new())

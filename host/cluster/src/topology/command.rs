@@ -256,7 +256,11 @@ impl Command {
             Self::NoteMixtures { .. } => Version::CHECKS,
             Self::AutoRestore(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
-            Self::Recovery(step) if matches!(**step, RecoveryStep::Alone(_)) => Version::CHECKS,
+            Self::Recovery(step)
+                if matches!(**step, RecoveryStep::Alone(_) | RecoveryStep::Space(..)) =>
+            {
+                Version::CHECKS
+            }
             Self::Recovery(_) | Self::KeepDrain { .. } => Version::DISKS,
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::rewinds) => {
                 Version::REWIND

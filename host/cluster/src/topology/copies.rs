@@ -186,7 +186,7 @@ impl Placement {
     }
 
     /// Drops surplus copies, but not those of the owner and of `keep`: first from leaving members,
-    /// then from the member that holds most for its weight. Since jobs exist, zones with two copies
+    /// then from tight ones, then from the member that holds most for its weight. Since jobs exist, zones with two copies
     /// lose one before that, and the earlier owner keeps its copy if possible: it can get the
     /// partition back at once.
     fn trim(
@@ -215,7 +215,9 @@ impl Placement {
                 let member = &self.members[position];
                 let leaving = member.state != MemberState::Active || member.weight == 0;
                 let load = shares.held[position] * 1000 / usize::from(member.weight.max(1));
-                Some((leaving, preference(*node), load))
+                // Of several tight members, the earlier owner is the one that a move relieves.
+                let tight = self.is_tight(*node).then_some(*node == earlier_owner);
+                Some((leaving, tight, preference(*node), load))
             };
             // The target of a move keeps its copy.
             let spare = new.replicas().filter(|node| *node != keep && *node != new.target);

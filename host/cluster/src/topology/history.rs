@@ -230,29 +230,31 @@ impl Placement {
         self.journals.history.restarting.contains_key(&node)
     }
 
-    /// Whether a member gets no earlier ticks of a partition for now: it has none yet, and all
-    /// missing copies are those of restarting members.
+    /// Whether a new copy may inherit the holes that no running member can repair. A member that is
+    /// away may have their ticks, and would lose them if the partition had all its copies when it
+    /// returns. So a missing copy waits for that member, unless the last one is about to leave.
+    #[must_use]
+    pub fn may_pass_holes(&self, partition: PartitionId) -> bool {
+        let stays = |node| self.member(node).is_some_and(Member::is_active);
+        self.members.iter().all(Member::takes_part)
+            || self.assignment(partition).is_some_and(|it| {
+                it.in_sync().count() >= self.copies.into() || !it.in_sync().any(stays)
+            })
+    }
+
+    /// Whether a member gets no earlier ticks of a partition for now: it has none yet, all missing
+    /// copies are those of restarting members, and another member stays with the partition.
     #[must_use]
     pub fn defers_fill(&self, partition: PartitionId, to: NodeId) -> bool {
         let restarting = self.journals.history.restarting.values();
         let awaited = restarting.filter(|(_, held)| held.contains(partition)).count();
         self.assignment(partition).filter(|_| awaited > 0).is_some_and(|assignment| {
             let staying = assignment.in_sync().filter(|it| !self.is_restarting(*it)).count();
-            staying + awaited >= self.copies.into()
+            staying > 0
+                && staying + awaited >= self.copies.into()
                 && !assignment.holds(to)
                 && assignment.target != to
                 && self.catches_up_from(to, partition).is_none()
-        })
-    }
-
-    /// Whether a partition goes offline with its restarting owner, because any other member would
-    /// first need all its ticks.
-    pub(crate) fn stays_for_restart(&self, partition: PartitionId) -> bool {
-        let is_taker = |node| {
-            self.member(node).is_some_and(Member::can_hold) && !self.defers_fill(partition, node)
-        };
-        self.assignment(partition).is_some_and(|it| {
-            self.is_restarting(it.copies[0]) && !it.replicas().chain(it.filling()).any(is_taker)
         })
     }
 }

@@ -33,6 +33,7 @@ pub use event::Event;
 pub use feeds::{FeedPosition, FeedPositions};
 
 use crate::recovery::Recovery;
+use crate::space::SpaceReport;
 use auto_restores::AutoRestores;
 use deletions::Deletions;
 use deploys::Deploys;
@@ -208,6 +209,9 @@ pub struct Placement {
     /// Ticks that partitions lack, and the state of the disks. Clients do not get it.
     #[serde(skip)]
     pub recovery: Arc<Recovery>,
+    /// How full the disks of the members are. Clients do not get it.
+    #[serde(skip)]
+    pub spaces: BTreeMap<NodeId, SpaceReport>,
     /// The members that go on leaving after a crash. Clients do not get it.
     #[serde(skip)]
     pub drained: BTreeSet<NodeId>,
@@ -306,6 +310,7 @@ impl Topology {
             journals: Arc::default(),
             deletions: Arc::default(),
             recovery: Arc::default(),
+            spaces: BTreeMap::new(),
             drained: BTreeSet::new(),
             tokens: Arc::default(),
             unkept: Arc::default(),

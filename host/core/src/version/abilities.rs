@@ -159,6 +159,16 @@ impl Version {
         self >= Self::CHECKS
     }
 
+    /// Whether the log knows how full the disks are, and owners let ticks wait for a full one.
+    pub fn plans_disk_space(self) -> bool {
+        self >= Self::CHECKS
+    }
+
+    /// Whether a new copy can inherit the cold holes of its owner.
+    pub fn passes_holes(self) -> bool {
+        self >= Self::CHECKS
+    }
+
     /// Whether all nodes tell which files of their snapshots are missing.
     pub fn tells_snapshot_parts(self) -> bool {
         self >= Self::CHECKS

@@ -7,7 +7,7 @@ use crate::journal::{NodeJournal, sync};
 use crate::tasks::Tasks;
 use core::time::Duration;
 use std::sync::{Arc, OnceLock};
-use zepto_protocol::message::HistoryStatus;
+use zepto_protocol::message::{HistoryStatus, SpaceStatus};
 
 /// Time for the shards of a stopping node to sync their last ticks.
 const SYNC_WITHIN: Duration = Duration::from_secs(10);
@@ -40,6 +40,11 @@ impl Storage {
     /// The status of the history; `None` until the node is a member.
     pub fn history_status(&self) -> Option<HistoryStatus> {
         self.history.get().map(|history| history.status())
+    }
+
+    /// The room on the disks; `None` until the node is a member.
+    pub fn space_status(&self) -> Option<SpaceStatus> {
+        self.history.get().map(|history| history.space())
     }
 
     /// Syncs the journal of a stopping node: ticks that were acknowledged from memory may not be

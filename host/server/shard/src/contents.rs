@@ -28,7 +28,11 @@ impl Uncounted {
                 let kept = ledger.store().kept_from(partition)?;
                 // Retention goes on, so the oldest ticks would soon be missing.
                 let safe = if kept <= 1 { kept } else { kept + end.saturating_sub(kept) / 2 };
-                (safe.max(end.saturating_sub(of.newest)).min(end), end)
+                // No copy can read a cold hole, so the comparison begins behind the last one.
+                let cold = ledger.store().cold(partition);
+                let holes = cold.iter().flat_map(|cold| &cold.saved.holes);
+                let readable = holes.map(|hole| hole.range().end).fold(safe, u64::max);
+                (readable.max(end.saturating_sub(of.newest)).min(end), end)
             }
         };
         let image = ledger.store().image(partition, false)?;

@@ -37,6 +37,8 @@ pub(crate) struct Copies {
     pub all: BTreeMap<PartitionId, CopyState>,
     /// No list is empty.
     pub holes: Holes,
+    /// The cold holes that fills have got from their owners, until the store has them.
+    pub inherited: Holes,
     /// The cuts and deletions that the next image passes to the checkpointer.
     pub changes: Changes,
     pub patches: BTreeMap<PartitionId, Vec<Patch>>,
@@ -52,6 +54,14 @@ impl Copies {
     fn cut(&mut self, partition: PartitionId, from: u64) {
         self.changes.note(partition, from);
         self.patches.remove(&partition);
+        // A fill inherits the holes of one page, and is cut either behind that page or before it.
+        if self
+            .inherited
+            .get(&partition)
+            .is_some_and(|all| all.iter().any(|it| from <= it.sequences.1))
+        {
+            self.inherited.remove(&partition);
+        }
         let mut holes = self.holes.remove(&partition).unwrap_or_default();
         holes.retain(|hole| hole.sequences.0 < from);
         holes.iter_mut().for_each(|hole| hole.sequences.1 = hole.sequences.1.min(from - 1));

@@ -13,6 +13,7 @@ use crate::format::root::Root;
 use crate::read::next_root::{judged_incarnations, next_root};
 use crate::read::recover::{Found, Recovered, ResumePoint};
 use crate::repair::aside::AsideFile;
+use crate::repair::carry;
 use crate::repair::scrub::{Findings, Pace};
 use crate::shared::{Counters, Log, Shared, Unsynced, Worker};
 use crate::slices::Grain;
@@ -25,7 +26,9 @@ use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
 use zepto_core::Incarnation;
+use zepto_core::PartitionId;
 use zepto_core::dedupe::Producers;
+use zepto_core::disk_use::DiskUse;
 use zepto_core::journaled::IncarnationRecord;
 use zepto_core::journaled::Space;
 use zepto_core::lock::Lock;
@@ -116,7 +119,7 @@ impl Journal {
     pub fn open(
         found: &Found,
         setup: &Setup,
-        shards: Vec<Recovered>,
+        mut shards: Vec<Recovered>,
     ) -> Result<(Self, Vec<Parts>)> {
         found.check_cluster(setup.cluster)?;
         let disk = Arc::clone(&found.disk);
@@ -140,10 +143,14 @@ impl Journal {
         }
         let is_copy = shards.iter().any(|shard| shard.is_copy);
         let mut starts = Vec::new();
-        for (shard, recovered) in (0..).zip(&shards) {
+        for (shard, recovered) in (0..).zip(&mut shards) {
             let stream = Stream { generation: root.generation, shard };
             let saved = recovered.log.as_ref().filter(|_| keeps_generation);
-            starts.push(begin_log(found, stream, root.format, saved)?);
+            let (log, file) = begin_log(found, stream, root.format, saved)?;
+            if !keeps_generation {
+                recovered.log = carry_on(&*disk, &log, recovered)?;
+            }
+            starts.push((log, file));
         }
         if keeps_generation {
             root.write(&*disk)?;
@@ -351,6 +358,16 @@ impl Journal {
         }
     }
 
+    /// The live and the dead bytes of the checkpoints. `needs` tells which copies the node keeps.
+    pub fn disk_use(&self, needs: impl Fn(PartitionId) -> bool) -> DiskUse {
+        self.shared.disk_use(&needs)
+    }
+
+    /// Sets whether ticks that find the disk full wait, because room is being made.
+    pub fn expect_room(&self, is_expected: bool) {
+        self.shared.expects_room.store(is_expected, Relaxed);
+    }
+
     /// The number of ticks that are set aside.
     ///
     /// # Errors
@@ -404,6 +421,21 @@ impl Journal {
     }
 }
 
+/// Takes the last checkpoint of a shard into the new generation of `log`, if it is sound.
+fn carry_on(
+    disk: &(dyn Disk + 'static),
+    log: &Log,
+    recovered: &mut Recovered,
+) -> Result<Option<ResumePoint>> {
+    let sound = recovered.log.take().filter(|it| it.is_loaded && recovered.flawed.is_empty());
+    let Some(old) = sound else { return Ok(None) };
+    let manifest = carry::link(disk, old.stream, log.stream, old.manifest, &log.inventory)?;
+    Ok(manifest.map(|manifest| {
+        log.note_manifest(&manifest);
+        ResumePoint { manifest, log_end: 0, stream: log.stream, is_loaded: true }
+    }))
+}
+
 /// Begins the next file of a log, at the end of what was replayed.
 fn begin_log(
     found: &Found,
@@ -442,6 +474,7 @@ fn begin_log(
         synced_block: 0.into(),
         checkpoint: 0.into(),
         checkpoint_bytes: 0.into(),
+        usage: Mutex::default(),
         is_converted: (format == Format::Two).into(),
         has_history: false.into(),
         saved_ticks: 0.into(),
@@ -501,7 +534,7 @@ impl Parts {
             waiting: None,
             bytes: Vec::new(),
         };
-        let manifest = log.filter(|_| !is_first).map(|saved| saved.manifest);
+        let manifest = log.map(|saved| saved.manifest);
         let checkpointer = Checkpointer::new(shared.clone(), shard, received, news, manifest)?;
         let syncer = Syncer { shared: shared.clone(), shard, due: None };
         Ok(Self { recorder, producers, writer, syncer, checkpointer })

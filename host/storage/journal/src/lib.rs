@@ -28,6 +28,7 @@ mod read;
 mod repair;
 mod shared;
 mod slices;
+mod space;
 mod write;
 
 pub use checkpoint::Checkpointer;

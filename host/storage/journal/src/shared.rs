@@ -14,6 +14,7 @@ use crate::format::symbols::SymbolFiles;
 use crate::journal::Setup;
 use crate::repair::scrub::Findings;
 use crate::slices::Grain;
+use crate::space::{Room, Usage};
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -70,6 +71,9 @@ pub(crate) struct Shared {
     /// Whether files of format 2 may be written.
     pub allows_format_two: AtomicBool,
     pub is_full: AtomicBool,
+    /// Whether room is being made, so that ticks wait for a full disk instead of being refused.
+    pub expects_room: AtomicBool,
+    pub room: Mutex<Room>,
     /// The bytes that could still be used at the last look: those beyond 9/8 of the reserve, as far
     /// as the limit of the history allows.
     pub spare: AtomicU64,
@@ -109,6 +113,7 @@ pub(crate) struct Log {
     /// The position of the last checkpoint.
     pub checkpoint: AtomicU64,
     pub checkpoint_bytes: AtomicU64,
+    pub usage: Mutex<Usage>,
     /// Whether the last checkpoint has format 2.
     pub is_converted: AtomicBool,
     pub has_history: AtomicBool,
@@ -188,6 +193,7 @@ impl Log {
             Relaxed,
         );
         self.checkpoint.store(manifest.position, Relaxed);
+        *self.usage.locked() = Usage::of(manifest);
         self.checkpoint_bytes.store(manifest.bytes(), Relaxed);
         self.is_converted.store(manifest.format() == Format::Two, Relaxed);
     }
@@ -228,6 +234,8 @@ impl Shared {
             logs,
             is_complete: is_complete.into(),
             is_full: false.into(),
+            expects_room: false.into(),
+            room: Mutex::default(),
             spare: 0.into(),
             has_disk_error: false.into(),
             is_stopping: false.into(),
@@ -286,33 +294,6 @@ impl Shared {
 
     pub fn free(&self) -> Result<u64> {
         self.disk.free().map_err(JournalError::disk("measure", "the folder"))
-    }
-
-    /// Notes whether the disk is full. It stays full until there is somewhat more room.
-    pub fn look_at_space(&self) -> Result<()> {
-        let mut free = self.free()?;
-        let enough = self.reserve + self.reserve / 8;
-        if free < enough {
-            self.logs.iter().try_for_each(|log| self.remove_spare(log))?;
-            free = self.free()?;
-        }
-        let least = if self.is_full.load(Relaxed) { enough } else { self.reserve };
-        self.is_full.store(free < least || self.history_bytes_left() == 0, Relaxed);
-        self.spare.store(free.saturating_sub(enough).min(self.history_bytes_left()), Relaxed);
-        Ok(())
-    }
-
-    pub fn has_history(&self) -> bool {
-        self.logs.iter().all(|log| log.has_history.load(Relaxed))
-    }
-
-    /// The bytes by which the configuration lets the checkpoints grow.
-    pub fn history_bytes_left(&self) -> u64 {
-        if self.has_history() {
-            self.history_bytes_max.saturating_sub(self.counters().checkpoint_bytes)
-        } else {
-            u64::MAX
-        }
     }
 
     /// Syncs all that was written to a log, and tells its shard.

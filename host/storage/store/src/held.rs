@@ -19,7 +19,7 @@ use zepto_core::counting::Counting;
 use zepto_core::fetch::SeriesKey;
 
 use crate::ReadError;
-use crate::cold::walk::{ALL_SERIES, ColdView, Patience};
+use crate::cold::walk::{ALL_SERIES, ALL_TIMES, ColdView, Patience};
 use crate::cold::{Cold, Outline, SeriesBounds};
 use crate::partition::SeriesList;
 use crate::query::{KindSet, NO_PRICE, Summary, TimeRange, price_of};
@@ -128,7 +128,9 @@ impl HeldPartition {
     /// The series that are not in memory cannot be listed.
     pub fn into_series(self) -> Result<Vec<HeldSeries>, ReadError> {
         let mut keys = Default::default();
-        self.cold(ALL_SERIES).iter().try_for_each(|cold| cold.add_keys(&mut keys, usize::MAX))?;
+        self.cold(ALL_SERIES)
+            .iter()
+            .try_for_each(|cold| cold.add_keys(&mut keys, ALL_TIMES, usize::MAX))?;
         keys.extend(self.hot.iter().map(HeldSeries::key));
         Ok(keys.into_iter().map(|key| self.series(key)).collect())
     }

@@ -13,6 +13,7 @@ use zepto_core::defect::Defect;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::hash::mix64;
 
+use crate::cold::TimeBounds;
 use crate::cold::walk::{ColdView, Patience};
 use crate::cold::{Cold, SeriesBounds};
 use crate::memory::budget::Budget;
@@ -151,9 +152,11 @@ impl SeriesList {
     }
 
     /// The first `limit` series from a lowest to a highest one, in memory or not, in order.
+    /// Those without a tick within `times` may be left out.
     pub(crate) fn keys(
         &self,
         (low, high): SeriesBounds,
+        times: TimeBounds,
         limit: usize,
         patience: &Patience,
     ) -> Result<Vec<SeriesKey>, ReadError> {
@@ -175,7 +178,7 @@ impl SeriesList {
             return Ok(keys);
         };
         let mut keys = BTreeSet::from_iter(keys);
-        cold.add_keys(&mut keys, limit)?;
+        cold.add_keys(&mut keys, times, limit)?;
         Ok(keys.into_iter().collect())
     }
 }

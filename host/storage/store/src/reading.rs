@@ -14,7 +14,7 @@ use zepto_core::defect::Defect;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::{BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 
-use crate::cold::walk::Patience;
+use crate::cold::walk::{ALL_TIMES, Patience};
 use crate::partition::SeriesList;
 use crate::query::{Filter, KindSet, Position, Summary, TimeRange};
 use crate::read::block::BlockBuilder;
@@ -290,19 +290,25 @@ impl Source<'_> {
     /// The series of the part from one on, in order. If there are fewer than `limit`, none follow.
     fn keys(
         &self,
-        table: Option<u16>,
+        &Question { table, times, wanted, .. }: &Question,
         from: SeriesKey,
         limit: usize,
     ) -> Result<Vec<SeriesKey>, ReadError> {
         let Some(symbols) = &self.part.symbols else {
             let all = (from.max((table.unwrap_or(0), 0)), (table.unwrap_or(u16::MAX), u32::MAX));
-            return self.list.keys(all, limit, self.patience);
+            // Summaries and counts also have the series without a tick at their times.
+            let times = match wanted {
+                Wanted::Summaries | Wanted::CountedSummaries(_) | Wanted::Count => ALL_TIMES,
+                _ => (times.from_ns, times.last_ns().unwrap_or(times.from_ns)),
+            };
+            return self.list.keys(all, times, limit, self.patience);
         };
         let mut named = Vec::from_iter(symbols.iter().map(|symbol| (table.unwrap_or(0), *symbol)));
         named.sort_unstable();
         let named = named.into_iter().filter(|key| *key >= from);
-        let found =
-            named.map(|key| self.list.keys((key, key), 1, self.patience).map(|mut it| it.pop()));
+        let found = named.map(|key| {
+            self.list.keys((key, key), ALL_TIMES, 1, self.patience).map(|mut it| it.pop())
+        });
         found.filter_map(Result::transpose).take(limit).collect()
     }
 
@@ -362,7 +368,7 @@ impl Reading {
         // Listing cold series takes time, and the first one may fill the page.
         let mut limit = if source.list.has_cold() { 1 } else { self.series_left + 1 };
         while let Some(first) = from {
-            let keys = source.keys(self.question.table, first, limit)?;
+            let keys = source.keys(&self.question, first, limit)?;
             for &series in &keys {
                 if let cursor @ Some(_) =
                     self.series(source, Cursor { series, within: None }, page)?

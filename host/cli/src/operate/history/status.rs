@@ -13,13 +13,14 @@ use zepto_console::format::{age, bytes, count, counted};
 use zepto_console::table::{Table, or_dash};
 
 const ONLY_EVICTS: &str = "[retention] drops no ticks: `bytes` only evicts them from memory";
+const TIGHT: &str = "its disk takes no more copies, and gives some away if other nodes have room";
 
 pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
     let all = cluster.explain("history status", cluster.client()?.histories(true).await)?;
-    let nodes = all.iter().map(|MemberHistory { member, history, .. }| {
+    let nodes = all.iter().map(|MemberHistory { member, history, space, .. }| {
         let error = history.as_ref().err().map(ToString::to_string);
         let history = history.as_ref().ok();
-        json!({"name": member.name, "history": history, "error": error})
+        json!({"name": member.name, "history": history, "space": space, "error": error})
     });
     cluster.print(&json!({"nodes": Vec::from_iter(nodes)}), text(&all).trim_end())
 }
@@ -62,6 +63,7 @@ fn text(all: &[MemberHistory]) -> String {
         .right("MEMORY", cell(|it| Some(bytes(it.memory_bytes))))
         .right("ONLY ON DISK", cell(|it| Some(count(it.disk_ticks))))
         .right("DISK", cell(|it| Some(bytes(it.disk_bytes))))
+        .right("DEAD", |one| or_dash(one.space.as_ref().map(|it| bytes(it.dead_bytes))))
         .right("FREE", cell(|it| Some(bytes(it.free_bytes))))
         .right("A DAY", cell(|it| it.bytes_per_day.map(bytes)))
         .right("FULL IN", cell(|it| Some(counted(it.days_until_full?, "day"))))
@@ -69,9 +71,12 @@ fn text(all: &[MemberHistory]) -> String {
         .left("OLDEST", cell(|it| it.oldest_ns.map(show_time)))
         .text();
     for one in all {
-        let notes = one.history.as_ref().map_or_else(|why| vec![why.to_string()], notes);
+        let mut notes = one.history.as_ref().map_or_else(|why| vec![why.to_string()], notes);
+        notes.extend(one.space.as_ref().filter(|it| it.is_tight).map(|_| TIGHT.to_owned()));
         text.extend(notes.iter().map(|note| format!("node {}: {note}\n", one.member.name)));
     }
+    let problem = all.iter().find_map(|one| Problem::of_space(one.space.as_ref()?));
+    text.extend(problem.map(|problem| format!("problem: {problem}\n")));
     text
 }
 

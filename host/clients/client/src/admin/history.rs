@@ -4,7 +4,7 @@ use super::{Operation, Problem, ProblemKind, Report};
 use crate::connection::ask::{answer, if_supported};
 use crate::message::{
     HistoryAnswer, HistoryRequest, HistoryStatus, MemberStatus, MissingTicks, OldTicks, Request,
-    Response,
+    Response, SpaceStatus,
 };
 use crate::{Client, ClientError};
 use core::time::Duration;
@@ -26,6 +26,8 @@ pub struct MemberHistory {
     pub member: MemberStatus,
     /// Its history, or why that is unknown.
     pub history: Result<HistoryStatus, ClientError>,
+    /// The room on its disk, if it has told that.
+    pub space: Option<SpaceStatus>,
 }
 
 impl Client {
@@ -47,12 +49,14 @@ impl Client {
     /// The history status of every member. `has_times` adds the oldest time and the growth, which
     /// takes longer.
     pub async fn histories(&self, has_times: bool) -> Result<Vec<MemberHistory>, ClientError> {
-        let ask = async |member: MemberStatus| MemberHistory {
-            history: match member.state {
+        let ask = async |member: MemberStatus| {
+            let node = self.at(&member.address).within(STATUS_WITHIN);
+            let history = match member.state {
                 MemberState::Dead => Err(ClientError::Failed("it does not run".into())),
-                _ => self.at(&member.address).within(STATUS_WITHIN).history_status(has_times).await,
-            },
-            member,
+                _ => node.history_status(has_times).await,
+            };
+            let space = if history.is_ok() { node.space().await.unwrap_or(None) } else { None };
+            MemberHistory { member, history, space }
         };
         Ok(join_all(self.status(self.timeout).await?.members.into_iter().map(ask)).await)
     }

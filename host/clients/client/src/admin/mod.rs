@@ -35,6 +35,7 @@ mod producers;
 mod recovery;
 mod shortage;
 mod snapshots;
+mod space;
 mod status;
 mod uploads;
 

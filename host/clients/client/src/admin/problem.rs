@@ -64,6 +64,8 @@ pub enum ProblemKind {
     Access = 18,
     /// New producers wait, because a shard or their identity has too many.
     WaitingProducers = 19,
+    /// The disks have no room to rebuild the copies of a node, if it is lost.
+    LittleDiskRoom = 20,
 }
 
 impl ProblemKind {

@@ -52,7 +52,7 @@ impl Problem {
         };
         let text = format!(
             "the disk of node {node} {what} {}; meanwhile the other nodes take its ticks, if they \
-             are enough for all copies",
+             have room and are enough for all copies",
             disk.dir
         );
         Some(Self { kind, text })

@@ -15,7 +15,8 @@ use zepto_core::{NodeId, text};
 pub(super) const ADVICE: &str = "raise --memory, add a node, or set [retention]; or keep old \
     ticks on disk with `zepto-host history on`";
 const HISTORY_ADVICE: &str = "eviction has not freed enough; raise --memory, or add a node";
-const DISK_ADVICE: &str = "free disk space, add a node, or see `zepto-host history keep`";
+pub(super) const DISK_ADVICE: &str =
+    "free disk space, add a node, or see `zepto-host history keep`";
 /// Delay that lets owners notify a full replica of the ticks that they refused on its behalf.
 const TOLD_WITHIN: Duration = Duration::from_millis(100);
 
@@ -35,7 +36,10 @@ impl Shortage {
         let needs = sizes.overfull(forecast).into_iter().filter_map(|(node, bytes)| {
             let name = &before.member(node)?.name;
             let memory = sizes.members.get(&node)?;
-            let limit = ceiling(memory.limit, memory.kept).unwrap_or(memory.limit);
+            let limit = match sizes.are_on_disk {
+                true => sizes.room_of(memory),
+                false => ceiling(memory.limit, memory.kept).unwrap_or(memory.limit),
+            };
             Some(format!("{name} would need {} and has {}", text::bytes(bytes), text::bytes(limit)))
         });
         let needs = needs.collect::<Vec<_>>().join(", ");
@@ -46,6 +50,9 @@ impl Shortage {
         let (room, advice) =
             if sizes.are_on_disk { ("disk", DISK_ADVICE) } else { ("memory", ADVICE) };
         let text = match missing {
+            0 if sizes.are_on_disk => format!(
+                "some nodes have no room on their disk for their share, so others take more: {needs}"
+            ),
             0 => format!(
                 "the ticks fit only with nodes whose {room} is full, which then refuse new ticks: \
                  {needs}; lower their weights, {advice}"
@@ -105,10 +112,14 @@ impl Client {
 
     /// Says which disk or memory is full and what helps, after ticks were refused as overloaded.
     pub async fn explain_overload(&self) -> String {
-        // Members that do not answer cannot name their disks.
-        let journals = self.journals().await.unwrap_or_default();
-        let disks: Vec<String> = journals.iter().filter_map(MemberJournal::problem).collect();
+        let disks = self.full_disks().await;
         if disks.is_empty() { self.full_memory().await } else { disks.join("; ") }
+    }
+
+    /// Says which disks take no ticks, and what helps. Members that do not answer are left out.
+    pub async fn full_disks(&self) -> Vec<String> {
+        let journals = self.journals().await.unwrap_or_default();
+        journals.iter().filter_map(MemberJournal::problem).collect()
     }
 
     /// Says which memory is full and what helps. [`Client::explain_overload`] also knows disks.
@@ -130,10 +141,12 @@ impl Client {
             let [used, limit] = [status.store.bytes, status.store_limit_bytes].map(text::bytes);
             format!("node {} ({used} of {limit})", status.name)
         });
-        let names = match names.collect::<Vec<_>>() {
-            names if names.is_empty() => "a node".to_owned(),
-            names => names.join(" and "),
-        };
+        let names = names.collect::<Vec<_>>().join(" and ");
+        if names.is_empty() {
+            return "the disk or the memory of a node was full, and that node has room again or \
+                    does not answer; see `zepto-host status`, and repeat the command"
+                .into();
+        }
         let has_history = self.has_history().await.unwrap_or(false);
         let advice = if has_history { HISTORY_ADVICE } else { ADVICE };
         format!("the memory of {names} is full; {advice}")

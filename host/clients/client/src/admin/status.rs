@@ -167,6 +167,7 @@ impl Client {
         }
         report.add_uploads(&self.inner.peers).await;
         report.add_history(self.history().await?);
+        report.add_space(self.space().await?);
         report.add_disks(&if_supported(self.recovery().await)?.unwrap_or_default().disks);
         if let Some(response) = if_supported(self.ask(Request::SecondCluster).await)? {
             let found = answer!(response, Response::SecondCluster(found) => found)?;

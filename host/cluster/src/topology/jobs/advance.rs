@@ -44,7 +44,12 @@ impl Topology {
         let renews_reason = self.version.keeps_plugins() && plan.purpose == Purpose::Balance;
         let is_again = renews_reason && plan.asked_by != Requester::Cluster && !jobs.is_due();
         let changed = jobs.changed;
-        let trigger = if is_again { Trigger::Again } else { jobs.trigger };
+        let is_relief = self.placement.counts_bytes() && plan.is_relief();
+        let trigger = match (is_relief, is_again) {
+            (true, _) => Trigger::Room,
+            (false, true) => Trigger::Again,
+            (false, false) => jobs.trigger,
+        };
         let running = jobs.list.iter_mut().find(|job| job.is_balancing());
         let job = match running.filter(|_| plan.purpose == Purpose::Balance) {
             Some(job) => job,
@@ -224,9 +229,7 @@ impl Topology {
         }
         self.placed = epoch.0;
         if let Some(trigger) = trigger_of(command) {
-            let jobs = Arc::make_mut(&mut self.jobs);
-            jobs.changed = epoch.0;
-            jobs.trigger = trigger;
+            self.change_shares(epoch, trigger);
         }
         let is_open = |partition: &PartitionId| {
             self.jobs.running().any(|job| job.open.contains_key(partition))
@@ -242,6 +245,13 @@ impl Topology {
             self.follow(epoch, partition, obstacle);
         }
         self.begin_own_jobs(epoch, command);
+    }
+
+    /// Makes a plan due.
+    pub(in super::super) fn change_shares(&mut self, epoch: Epoch, trigger: Trigger) {
+        let jobs = Arc::make_mut(&mut self.jobs);
+        jobs.changed = epoch.0;
+        jobs.trigger = trigger;
     }
 
     /// Compares the moves of a partition with its assignment.
@@ -322,6 +332,13 @@ impl Topology {
         if may_lack_copies {
             begin(Purpose::Refill, super::refilling(&self.placement));
         }
+    }
+}
+
+impl Plan {
+    /// Whether the plan relieves tight members: the cluster gives a reason for no other.
+    fn is_relief(&self) -> bool {
+        self.asked_by == Requester::Cluster && !self.why.is_empty()
     }
 }
 

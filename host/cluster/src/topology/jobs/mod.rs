@@ -65,6 +65,9 @@ pub enum Trigger {
     /// Nothing has changed, and the strategy was asked again. Since
     /// [`Version::PLUGINS`](zepto_core::version::Version::PLUGINS).
     Again,
+    /// The room on the disk of a member has changed. Since
+    /// [`Version::CHECKS`](zepto_core::version::Version::CHECKS).
+    Room,
 }
 
 /// What a move gives to its member.
@@ -124,7 +127,7 @@ impl PlannedMove {
 /// Why an attempt to move a partition ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Obstacle {
-    /// The receiving member has no memory left.
+    /// The receiving member has no room in its memory or on its disk.
     #[error("the new node has no room")]
     NoRoom,
     /// New ticks arrive faster than the earlier ones are copied.

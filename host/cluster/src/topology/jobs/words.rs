@@ -45,6 +45,7 @@ impl Trigger {
             Self::Gone(node) => format!("{} is gone", name(placement, node)),
             Self::Rules => "weights, zones or pins have changed".into(),
             Self::Again => "the strategy was asked again".into(),
+            Self::Room => "the room on a disk has changed".into(),
         }
     }
 }

@@ -155,7 +155,7 @@ impl Request {
             | Self::Emptied
             | Self::Retention
             | Self::Journal
-            | Self::History(HistoryRequest::Status { .. })
+            | Self::History(HistoryRequest::Status { .. } | HistoryRequest::Space)
             | Self::Balance
             | Self::Jobs { .. }
             | Self::Outlook

@@ -2,6 +2,7 @@
 
 use super::MissingTicks;
 use serde::{Deserialize, Serialize};
+pub use zepto_cluster::space::Shortfall;
 pub use zepto_cluster::topology::history::Keep;
 
 /// A request about history. [`HistoryAnswer`] has a variant of the same name for each.
@@ -28,6 +29,8 @@ pub enum HistoryRequest {
         /// Whether the damaged ticks are only listed, and nothing changes.
         is_dry: bool,
     },
+    /// The room on the disks.
+    Space,
 }
 
 /// The answer to the [`HistoryRequest`] of the same name.
@@ -41,6 +44,22 @@ pub enum HistoryAnswer {
     Tables(Vec<u16>),
     /// An upper bound of the number of damaged ticks, and the first entries of their list.
     Discard(u64, Vec<MissingTicks>),
+    /// The room on the disks.
+    Space(SpaceStatus),
+}
+
+/// The room on the disk of one node, and in its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpaceStatus {
+    /// The bytes in the node's files that no copy needs any more. It reclaims them when it needs
+    /// the room.
+    pub dead_bytes: u64,
+    /// Whether the node takes no copies, and gives some away if others have room.
+    pub is_tight: bool,
+    /// The members that rebuild no more copies, so that new ticks have room.
+    pub waiting: Vec<String>,
+    /// The loss of a member that the others could not absorb, if there is one.
+    pub shortfall: Option<Shortfall>,
 }
 
 /// The ticks of a table that are too old.

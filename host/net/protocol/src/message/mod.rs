@@ -21,7 +21,9 @@ mod status;
 
 pub use access::{Access, Restriction, Role, Whoami};
 pub use encoding::{MessageError, VERSION, decode, encode};
-pub use history::{HistoryAnswer, HistoryRequest, HistoryStatus, Keep, OldTicks};
+pub use history::{
+    HistoryAnswer, HistoryRequest, HistoryStatus, Keep, OldTicks, Shortfall, SpaceStatus,
+};
 pub use jobs::{
     JobReport, JobsReport, MoveReport, NamedMove, NamedPlan, NodeLoad, Outlook, PartitionLoad,
     SenderReport, SymbolLoad, Waiting,
@@ -262,6 +264,7 @@ impl Request {
             Self::Writers => Version::WRITERS,
             Self::Writer(_, step) => step.since(),
             Self::Verify { .. } | Self::Fetch(_) => Version::CHUNKS,
+            Self::History(HistoryRequest::Space) => Version::CHECKS,
             Self::History(_) => Version::HISTORY,
             Self::Whoami(_) | Self::RestrictedStep(_) => Version::ROLES,
             Self::Activity => Version::ACTIVITY,
@@ -501,6 +504,9 @@ pub enum Response {
     WaitingProducers(u64),
     /// To [`Request::Mixtures`], and empty to [`Request::NoteMixtures`].
     Mixtures(Vec<Mixture>),
+    /// To [`Request::Fetch`] of a new copy, which inherits these holes as far as they are within the
+    /// page. Only since [`Version::CHECKS`].
+    FetchedWithHoles(Box<Page>, Vec<zepto_store::cold::Bounds>),
 }
 
 /// A command of an operator about plugins.

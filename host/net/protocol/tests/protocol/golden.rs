@@ -628,6 +628,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_sessions(),
             of_counting(),
             of_mixtures(),
+            of_space(),
         ])
         .collect()
 }
@@ -869,6 +870,27 @@ fn of_mixtures() -> (Vec<Request>, Vec<Response>) {
     (vec![Request::NoteMixtures(all.clone()), asked], vec![Response::Mixtures(all)])
 }
 
+fn of_space() -> (Vec<Request>, Vec<Response>) {
+    use zepto_protocol::message::{HistoryAnswer, HistoryRequest, Shortfall, SpaceStatus};
+    let shortfall = Some(Shortfall { node: "c".into(), bytes: 300 });
+    let space = SpaceStatus { dead_bytes: 5, is_tight: true, waiting: vec!["b".into()], shortfall };
+    let page = zepto_core::fetch::Page { to: 9, settled: 9, ..Default::default() };
+    let hole = zepto_store::cold::Bounds {
+        ticks: 2,
+        digest: 3,
+        series: ((0, 4), (1, 5)),
+        sequences: (6, 7),
+        times: (8, 300),
+    };
+    (
+        vec![Request::History(HistoryRequest::Space)],
+        vec![
+            Response::History(HistoryAnswer::Space(space)),
+            Response::FetchedWithHoles(Box::new(page), vec![hole]),
+        ],
+    )
+}
+
 fn of_writers() -> (Vec<Request>, Vec<Response>) {
     use zepto_cluster::topology::writers::{Scope, Writer, WriterStep};
     let numbers = || [(PARTITION, 6)].into();
@@ -923,7 +945,7 @@ fn requests_keep_their_access() {
     assert_eq!(
         group(Access::Read),
         "Activity Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps \
-         HashAt HistoryStatus Jobs Journal Leader Loads Mixtures News Outlook Ping Placement \
+         HashAt HistorySpace HistoryStatus Jobs Journal Leader Loads Mixtures News Outlook Ping Placement \
          PlacementNews Plugins ProducerNames Query Read ReadAt \
          Recovery Retention SecondCluster SnapshotList Status Version WaitingProducers Whoami Writers"
     );

@@ -245,10 +245,13 @@ fn of_disks() -> Vec<(Command, &'static str)> {
         Command::Change { node, incarnation, changes }
     };
     let rewind = ChangeKind::Rewind { node: NodeId(2), settled: 4, end: 5 };
+    let used = zepto_core::disk_use::DiskUse { live: 1, dead: 2, capacity: 3 };
+    let space = zepto_cluster::space::SpaceReport { disk: used, copies: 4, is_tight: true };
     vec![
         (step(RecoveryStep::NewLog(node, incarnation)), "10 1d 00 07 ac02"),
         (step(RecoveryStep::Restore), "10 1d 04"),
         (step(RecoveryStep::Alone(node)), "1b 1d 05 07"),
+        (step(RecoveryStep::Space(node, incarnation, space)), "1b 1d 06 07 ac02 01 02 03 04 01"),
         (disk(DiskState::Full), "10 1d 01 07 ac02 01 0164 01 05"),
         (disk(DiskState::Failed), "10 1d 01 07 ac02 01 0164 02 05"),
         (disk(DiskState::Forked), "10 1d 01 07 ac02 01 0164 03 05"),

@@ -8,8 +8,8 @@
 //! deletions, from version 12 on deploys and the state of the strategy, from version 15 on losses,
 //! disks and drains, from version 17 on the writers that must be alone, from version 18 on holes
 //! and unfinished fills, from version 19 on history, from version 24 on the claims of identities,
-//! and from version 26 on forks, the sessions of named producers with the age of their ticks, and
-//! mixed books.
+//! and from version 26 on forks, the sessions of named producers with the age of their ticks,
+//! mixed books, and how full the disks are.
 //! From version 6 on, the first name may be empty: no symbol has its id. Clusters of
 //! version 1 use format 1, because their members may know no other. The format is stable, on disk
 //! and on the wire. A snapshot is not trusted more than a message: [`decode`] returns only a
@@ -136,6 +136,7 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
         bytes = postcard::to_extend(&placement.recovery.forks, bytes).map_err(malformed)?;
         bytes = postcard::to_extend(&topology.writers.sessions, bytes).map_err(malformed)?;
         bytes = postcard::to_extend(&*topology.mixtures, bytes).map_err(malformed)?;
+        bytes = postcard::to_extend(&placement.spaces, bytes).map_err(malformed)?;
     }
     Ok(bytes)
 }
@@ -313,6 +314,7 @@ fn take_without_names(body: &[u8], version: Version) -> Result<(Topology, &[u8])
         (Arc::make_mut(&mut topology.placement.recovery).forks, body) = take(body)?;
         (topology.writers.sessions, body) = take(body)?;
         (*Arc::make_mut(&mut topology.mixtures), body) = take(body)?;
+        (topology.placement.spaces, body) = take(body)?;
     }
     Ok((topology, body))
 }

@@ -10,6 +10,7 @@ use core::time::Duration;
 use std::sync::Arc;
 use zepto_cluster::controllers::jobs::{Effect, Inputs, Planner};
 use zepto_cluster::controllers::strategy::{Answer, Outcome, Reason, Results};
+use zepto_cluster::space::PartitionBytes;
 use zepto_cluster::topology::jobs::Jobs;
 use zepto_cluster::topology::strategy::State;
 use zepto_cluster::topology::{Balancing, Refused};
@@ -87,8 +88,9 @@ impl Known {
         Self { jobs, balancing, placed, version, strategy, view }
     }
 
-    fn inputs(&self, balancer: &Balancer) -> Inputs<'_> {
+    fn inputs<'a>(&'a self, balancer: &Balancer, bytes: &'a PartitionBytes) -> Inputs<'a> {
         Inputs {
+            bytes,
             placement: self.view.placement(),
             jobs: &self.jobs,
             balancing: self.balancing,
@@ -106,11 +108,18 @@ struct Leader<'a> {
     balancer: &'a Balancer,
     planner: Planner,
     results: Results,
+    /// The last size that was told of each partition. A new owner may not have counted it yet.
+    bytes: PartitionBytes,
 }
 
 impl<'a> Leader<'a> {
     fn new(balancer: &'a Balancer) -> Self {
-        Self { balancer, planner: Planner::default(), results: Results::default() }
+        Self {
+            balancer,
+            planner: Planner::default(),
+            results: Results::default(),
+            bytes: PartitionBytes::new(),
+        }
     }
 
     /// Does what is due. Returns whether more may be due at once.
@@ -119,11 +128,17 @@ impl<'a> Leader<'a> {
         if let (Some(strategy), Some(jobs)) = (&balancer.strategy, balancer.log.state().jobs()) {
             self.tell_results(strategy, &jobs).await;
         }
-        let known = Known::now(balancer);
+        let mut known = Known::now(balancer);
         if !known.version.keeps_jobs() {
             return false;
         }
-        match (self.planner.step(&known.inputs(balancer)), &balancer.strategy) {
+        if known.balancing == Balancing::Running
+            && self.planner.needs_bytes(known.view.placement(), &known.jobs)
+        {
+            self.bytes.extend(balancer.partition_bytes().await);
+            known = Known::now(balancer);
+        }
+        match (self.planner.step(&known.inputs(balancer, &self.bytes)), &balancer.strategy) {
             (Some(Effect::Propose(command)), _) => balancer.propose(command).await.is_ok(),
             (Some(Effect::Ask(reason)), Some(strategy)) => {
                 self.ask(strategy, reason).await;
@@ -137,7 +152,7 @@ impl<'a> Leader<'a> {
     async fn ask(&mut self, strategy: &Strategy, reason: Reason) {
         let asked = strategy.ask(self.balancer, Occasion::Leader(reason)).await;
         let known = Known::now(self.balancer);
-        let inputs = known.inputs(self.balancer);
+        let inputs = known.inputs(self.balancer, &self.bytes);
         let taken = match asked {
             Ok((answer, _)) => self.propose_plan(strategy, answer, &inputs).await,
             Err(error) => Err(error),

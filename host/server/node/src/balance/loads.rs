@@ -2,6 +2,7 @@
 //! numbers its ticks, so two readings of the number give the rate.
 
 use super::Balancer;
+use crate::journal::report::disk_use;
 use crate::shards::{ShardPort, port_of};
 use core::time::Duration;
 use futures_util::future::join_all;
@@ -9,11 +10,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
+use zepto_cluster::space::PartitionBytes;
 use zepto_cluster::topology::Member;
 use zepto_control::ControlLog;
 use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::ask;
 use zepto_protocol::message::{NodeLoad, PartitionLoad, Request, Response, SymbolLoad};
+use zepto_store::SAVED_TICK_BYTES;
 
 /// Longest time to measure.
 const WINDOW_MS_MAX: u32 = 60_000;
@@ -62,7 +65,7 @@ impl Balancer {
             .journal
             .get()
             .filter(|_| view.placement().journals.has_history)
-            .map(|it| it.space());
+            .map(|it| (it.space(), disk_use(it, view.placement(), self.node).dead));
         let measured = tokio::task::spawn_blocking(move || {
             let seconds = begun.elapsed().as_secs_f64().max(0.001);
             let rate = |ticks: u64| (ticks as f64 / seconds).round() as u64;
@@ -91,11 +94,22 @@ impl Balancer {
             partitions: measured.await.unwrap_or_default(),
             used_bytes: disk.map_or_else(
                 || self.shards.iter().map(|port| port.reader().counters().bytes).sum(),
-                |it| it.used,
+                |(space, dead)| space.used.saturating_sub(dead),
             ),
-            capacity_bytes: disk
-                .map_or(self.store_limit_bytes, |it| it.used.saturating_add(it.spare).max(1)),
+            capacity_bytes: disk.map_or(self.store_limit_bytes, |(space, _)| {
+                space.used.saturating_add(space.spare).max(1)
+            }),
         }
+    }
+
+    /// The bytes on disk of the partitions whose owners answer.
+    pub(super) async fn partition_bytes(&self) -> PartitionBytes {
+        let has_history = self.log.state().view().placement().journals.has_history;
+        let loads = self.all_loads(0, 0).await.into_values().flat_map(|load| load.partitions);
+        let bytes = |load: PartitionLoad| {
+            (load.partition, if has_history { load.bytes } else { load.ticks * SAVED_TICK_BYTES })
+        };
+        loads.map(bytes).collect()
     }
 
     /// The loads of all members that take part. Those that do not answer have no capacity.

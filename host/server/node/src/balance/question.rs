@@ -35,7 +35,7 @@ impl Occasion {
                 Trigger::Joined(_) => REASON_JOINED,
                 Trigger::Leaving(_) | Trigger::Gone(_) => REASON_LEAVING,
                 Trigger::Asked | Trigger::Rules => REASON_ASKED,
-                Trigger::Again => REASON_LOAD,
+                Trigger::Again | Trigger::Room => REASON_LOAD,
             },
         }
     }

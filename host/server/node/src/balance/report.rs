@@ -5,6 +5,7 @@ use super::strategy::Strategy;
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_cluster::recovery::disks::DiskState;
 use zepto_cluster::topology::jobs::{Ending, Job, Move, Obstacle, Purpose, Requester};
 use zepto_cluster::topology::{Balancing, Placement};
 use zepto_control::ControlLog;
@@ -165,11 +166,22 @@ fn lack_of_room<'a>(
         })
     };
     let waiting = copies.filter(|copy| copy.stage == CopyStage::NoRoom).filter(is_of_job);
-    let names: BTreeSet<String> = waiting.map(|copy| name(placement, copy.to)).collect();
-    let names = Vec::from_iter(names).join(" and ");
-    (!names.is_empty()).then(|| {
-        format!("copies wait for room in the memory of {names}; raise --memory, or add a node")
-    })
+    let nodes = BTreeSet::from_iter(waiting.map(|copy| copy.to));
+    let has_full_disk = |node: &NodeId| {
+        let disk = placement.recovery.disks.get(node);
+        placement.is_tight(*node) || disk.is_some_and(|disk| disk.state == DiskState::Full)
+    };
+    let (on_disk, in_memory): (Vec<_>, Vec<_>) = nodes.into_iter().partition(has_full_disk);
+    let lacks = [
+        (on_disk, "on the disk of", "free space there, delete ticks"),
+        (in_memory, "in the memory of", "raise --memory"),
+    ];
+    let lacks = lacks.into_iter().filter(|(nodes, ..)| !nodes.is_empty());
+    let texts = lacks.map(|(nodes, place, advice)| {
+        let names = Vec::from_iter(nodes.into_iter().map(|node| name(placement, node)));
+        format!("copies wait for room {place} {}; {advice}, or add a node", names.join(" and "))
+    });
+    texts.reduce(|first, next| format!("{first}; {next}"))
 }
 
 fn describe(job: &Job, placement: &Placement, is_paused: bool, now_ms: u64) -> JobReport {

@@ -71,6 +71,7 @@ impl History {
             HistoryRequest::Status { has_times: true } => {
                 HistoryAnswer::Status(self.status_with_times().await?.into())
             }
+            HistoryRequest::Space => HistoryAnswer::Space(self.space()),
             HistoryRequest::Tables(last_ns) => HistoryAnswer::Tables(self.tables(last_ns).await?),
             _ if !self.joined.log.state().version().can_keep_history() => {
                 return Err(refused(

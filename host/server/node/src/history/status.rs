@@ -1,10 +1,11 @@
 //! How much history a node has, and how long its disk will do.
 
 use super::History;
+use crate::journal::report::disk_use;
 use zepto_control::ControlLog;
 use zepto_core::time::DAY_NS;
 use zepto_journal::Journal;
-use zepto_protocol::message::HistoryStatus;
+use zepto_protocol::message::{HistoryStatus, SpaceStatus};
 use zepto_rpc::HandlerError;
 use zepto_store::SAVED_TICK_BYTES;
 
@@ -41,6 +42,19 @@ impl History {
             status.disk_ticks += cold;
         }
         status
+    }
+
+    /// The room on this disk, and on those of the cluster.
+    pub fn space(&self) -> SpaceStatus {
+        let view = self.joined.log.state().view();
+        let placement = view.placement();
+        let disk = self.journal.get().map(|it| disk_use(it, placement, self.joined.node));
+        SpaceStatus {
+            dead_bytes: disk.map_or(0, |disk| disk.dead),
+            is_tight: placement.is_tight(self.joined.node),
+            waiting: placement.waiting_for_disk().map(|member| member.name.clone()).collect(),
+            shortfall: placement.shortfall(),
+        }
     }
 
     /// The status with event times and growth. The growth comes from event times, so restarts and

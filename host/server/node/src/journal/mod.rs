@@ -15,7 +15,7 @@ mod files;
 pub(crate) mod location;
 mod names;
 pub(crate) mod offline;
-mod report;
+pub(crate) mod report;
 pub(crate) mod restore;
 pub(crate) mod start;
 pub(crate) mod sync;

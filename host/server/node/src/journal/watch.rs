@@ -12,7 +12,7 @@ use core::time::Duration;
 use std::sync::Arc;
 use tokio::time::sleep;
 use zepto_cluster::breakdown::{Broken, Reaction, reaction};
-use zepto_cluster::controllers::full_disk::FullDisk;
+use zepto_cluster::space::Patience;
 use zepto_control::ControlLog;
 use zepto_core::env::Env;
 use zepto_journal::{Blocked, Format, Journal, Parts, Recovered};
@@ -45,6 +45,7 @@ pub(crate) async fn run(
     for look in 0u64.. {
         let format = Format::of(state.version());
         if let Some(journal) = own.journal.get().cloned() {
+            report::expect_room(&journal, &joined, &mut disk.patience, env.now());
             disk.look(&own, journal, &joined, look, format);
         }
         tokio::select! {
@@ -53,7 +54,7 @@ pub(crate) async fn run(
         }
         let status = own.status(true);
         if !observer.condition.is_draining() {
-            report::update(&own, &joined, &mut disk.full).await;
+            report::update(&own, &joined).await;
         }
         let is_new = core::mem::replace(&mut reported, status.state) != status.state;
         match (status.state, status.problem) {
@@ -98,7 +99,7 @@ struct DiskWatch {
     looking: tokio::task::JoinSet<bool>,
     /// The number of the look at which the files are checked next.
     next_check: u64,
-    full: FullDisk,
+    patience: Patience,
     /// Consecutive looks at which the journal could not write at all.
     stuck_looks: u32,
     schedule: Schedule,
@@ -121,7 +122,10 @@ impl DiskWatch {
         }
         self.stuck_looks =
             if journal.blocked() == Some(Blocked::Log) { self.stuck_looks + 1 } else { 0 };
-        if self.stuck_looks >= STUCK_LOOKS_MAX && self.full.has_left() && has_to_end(joined) {
+        if self.stuck_looks >= STUCK_LOOKS_MAX
+            && state.view().placement().can_do_without(joined.node)
+            && has_to_end(joined)
+        {
             journal.fail("its disk has no room even to hand the partitions over");
         }
         self.schedule.step(own, &journal, look, state.view().placement().copies);

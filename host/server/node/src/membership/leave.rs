@@ -12,7 +12,7 @@ use core::fmt;
 use core::time::Duration;
 use tokio::time::Instant;
 use zepto_cluster::controllers::leave::{Effect, Inputs, Leave};
-use zepto_cluster::departure::{Departure, departure, has_next_owner};
+use zepto_cluster::departure::{Departure, departure};
 use zepto_cluster::detect::Opinion;
 use zepto_cluster::topology::{Member, MemberState};
 use zepto_control::raft::{Peer, PeerRole};
@@ -61,8 +61,6 @@ pub struct Abandoned {
 pub enum Cause {
     /// No other node stays: all others are stopping, too, or are dead.
     Alone,
-    /// Another node would first need all their history.
-    History,
     /// The time limit was reached.
     TimeUp,
     /// The caller ended the wait.
@@ -71,7 +69,7 @@ pub enum Cause {
     Leaderless,
     /// The node's own control log has failed.
     LogFailed,
-    /// The other nodes have no memory left.
+    /// The other nodes have no room in their memory or on their disks.
     NoRoom,
 }
 
@@ -83,7 +81,7 @@ impl Abandoned {
 
     /// Whether the node has done all that it could, and its stop is no failure.
     pub fn is_orderly(&self) -> bool {
-        matches!(self.why, Cause::Alone | Cause::NoRoom | Cause::History) && !self.is_refused
+        matches!(self.why, Cause::Alone | Cause::NoRoom) && !self.is_refused
     }
 }
 
@@ -91,12 +89,11 @@ impl fmt::Display for Abandoned {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let why = match self.why {
             Cause::Alone => "no other node is running",
-            Cause::History => "no other node has their history (`zepto-host drain` moves it)",
             Cause::TimeUp => "the time limit was reached (--stop-timeout)",
             Cause::Interrupted => "a second signal ended the wait",
             Cause::Leaderless => "the control log has no leader",
             Cause::LogFailed => "the control log of this node has failed",
-            Cause::NoRoom => "the other nodes have no room in their memory",
+            Cause::NoRoom => "the other nodes have no room in their memory or on their disks",
         };
         write!(f, "{} partitions were not handed over, because {why}; ", self.partitions.len())?;
         match &self.saved {
@@ -135,11 +132,6 @@ impl Leaver<'_> {
         let (partitions, why) = match self.departure() {
             Departure::Free => return None,
             Departure::Holds(partitions) => (partitions, why),
-            Departure::Last(partitions)
-                if has_next_owner(self.joined.log.state().view().placement(), self.joined.node) =>
-            {
-                (partitions, Cause::History)
-            }
             Departure::Last(partitions) => (partitions, Cause::Alone),
         };
         Some(Abandoned {

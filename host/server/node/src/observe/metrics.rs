@@ -94,6 +94,7 @@ impl Collector for Numbers {
             self.observer.snapshots().and_then(|own| own.every),
         )?;
         history::write(&mut page, &self.observer.storage.history_status().unwrap_or_default())?;
+        history::write_space(&mut page, &self.observer.storage.space_status().unwrap_or_default())?;
         journal::write(
             &mut page,
             &self.observer.journal_status(),

@@ -30,6 +30,7 @@ impl Observer {
         report.commit.clone_from(&self.commit);
         report.add_uploads(&self.local.peers).await;
         report.add_history(self.storage.history_status());
+        report.add_space(self.storage.space_status());
         report.add_disks(&joined.log.state().view().placement().reported_disks());
         report.add_second_cluster(self.second_cluster.get());
         report.add_waiting_producers(&self.local.peers).await;

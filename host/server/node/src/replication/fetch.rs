@@ -101,11 +101,12 @@ async fn request(
     let view = joined.log.state().view();
     let member = view.placement().member(node).ok_or(NoPage::Later)?;
     let bits = view.placement().bits;
-    let page =
+    let (page, holes) =
         match ask(peers, &member.address, &Request::Fetch(fetch), Duration::from_millis(FETCH_MS))
             .await
         {
-            Ok(Response::Fetched(page)) => page?,
+            Ok(Response::Fetched(page)) => (page?, Vec::new()),
+            Ok(Response::FetchedWithHoles(page, holes)) => (*page, holes),
             other => {
                 tracing::debug!(node = member.name, error = ?other.err(), "no page of ticks");
                 return Err(NoPage::Later);
@@ -117,20 +118,32 @@ async fn request(
     }
     let copier = port_of(&joined.shards, fetch.partition).copier();
     copier.received_bytes.fetch_add(page.chunks.len() as u64, Relaxed);
-    checked(copier.run(move || Fetched::decode(&fetch, page, bits)).await, fetch).await
+    let decode = move || Fetched::decode(&fetch, page, bits)?.with_holes(&fetch, &holes);
+    checked(copier.run(decode).await, fetch).await
 }
 
 /// Answers the request of another node.
-pub(crate) async fn answer(joined: &Joined, fetch: Fetch) -> Result<Page, NoPage> {
+pub(crate) async fn answer(joined: &Joined, fetch: Fetch) -> Response {
+    page_for(joined, fetch).await.unwrap_or_else(|why| Response::Fetched(Err(why)))
+}
+
+async fn page_for(joined: &Joined, fetch: Fetch) -> Result<Response, NoPage> {
     let port = port_of(&joined.shards, fetch.partition);
-    let draft =
+    let mut draft =
         port.ask(|reply| ShardCommand::Draft(fetch, reply)).await.or(Err(NoPage::Later))??;
     if draft.is_optional && joined.shards.iter().any(ShardPort::is_behind) {
         tokio::time::sleep(YIELD_FOR).await;
     }
+    if !joined.log.state().version().passes_holes() {
+        draft.holes.clear();
+    }
+    let holes = draft.holes.clone();
     let page = checked(port.copier().run(|| draft.encode()).await, fetch).await?;
     port.copier().sent_bytes.fetch_add(page.chunks.len() as u64, Relaxed);
-    Ok(page)
+    Ok(match holes.is_empty() {
+        true => Response::Fetched(Ok(page)),
+        false => Response::FetchedWithHoles(Box::new(page), holes),
+    })
 }
 
 async fn checked<T>(

@@ -347,7 +347,7 @@ impl Service {
                 lost_position::numbers(joined()?, producer).await?
             }
             Request::Cut(request) => delete::cut(joined()?, request, deadline).await?,
-            Request::Fetch(request) => Response::Fetched(fetch::answer(joined()?, request).await),
+            Request::Fetch(request) => fetch::answer(joined()?, request).await,
             Request::Copies => {
                 let (copies, bytes_per_s) = self.parts()?.balancer.copies().await;
                 Response::Copies { copies, bytes_per_s }

@@ -62,7 +62,7 @@ pub(super) fn draft(ledger: &Ledger, fetch: Fetch, size: PageSize) -> Option<Dra
     else {
         return None;
     };
-    let journal = ledger.journal().filter(|journal| !journal.is_sealed())?;
+    let journal = ledger.journal().filter(|it| !it.is_sealed() && !it.is_inheriting(partition))?;
     let copy = journal.copy(partition).filter(|copy| copy.base_epoch == base_epoch)?;
     let image = ledger.store().image(partition, false)?;
     let to = Some(to.min(image.end)).filter(|to| from < *to)?;
@@ -75,5 +75,5 @@ pub(super) fn draft(ledger: &Ledger, fetch: Fetch, size: PageSize) -> Option<Dra
     let has_holes = journal.holes(partition).iter().any(overlaps);
     let settled = if ledger.is_complete(partition) { image.end } else { copy.settled };
     let page = Page { to, settled, deleted: copy.deleted, has_holes, ..Page::default() };
-    Some(Draft { fetch, image, size, page, is_optional: false })
+    Some(Draft { fetch, image, size, page, is_optional: false, holes: Vec::new() })
 }

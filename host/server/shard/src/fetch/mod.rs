@@ -37,6 +37,7 @@ use zepto_core::fetch::{Fetch, NoPage, Purpose};
 use zepto_core::limits::FETCH_MS;
 use zepto_core::time::Nanos;
 use zepto_core::{NodeId, PartitionId};
+use zepto_store::cold::Bounds;
 use zepto_transport::Transport;
 
 /// Copies that a shard fetches for at a time, each with one page.
@@ -94,7 +95,8 @@ pub(crate) struct Fetcher {
     /// The copies that wait for a transfer, each with whether it is optional. Optional ones sort
     /// last.
     queue: BTreeSet<(bool, PartitionId)>,
-    /// The copies that wait for the next view, because a member with their ticks is restarting.
+    /// The copies that wait for the next view, because a member with their ticks is restarting,
+    /// or because the disk has no room for them.
     deferred: BTreeSet<PartitionId>,
     /// Deferred copies whose view has come. They join the queue in the next step.
     resumed: BTreeSet<PartitionId>,
@@ -231,10 +233,17 @@ impl Fetcher {
         let next = match &repair {
             Some(repair) => repair.next(placement),
             None if matches!(transfer, Transfer::Ready)
-                && placement.defers_fill(partition, self.node) =>
+                && (placement.defers_fill(partition, self.node)
+                    || placement.waits_for_disk(partition, self.node)) =>
             {
                 self.deferred.insert(partition);
                 return None;
+            }
+            None if matches!(transfer, Transfer::Ready)
+                && Self::pauses(self.node, partition, ledger, placement) =>
+            {
+                *transfer = Transfer::Paused(now.after(AGAIN_AFTER));
+                return Some(true);
             }
             None => Some(ledger.next_page(self.node, partition)?),
         };
@@ -280,6 +289,18 @@ impl Fetcher {
         }
         *transfer = Transfer::Ready;
         Some(true)
+    }
+
+    /// Whether a fill waits a moment before its next page: for a checkpoint, or because the disk
+    /// has reached the limit for copies, which the log learns only a second later.
+    fn pauses(
+        me: NodeId,
+        partition: PartitionId,
+        ledger: &mut Ledger,
+        placement: &Placement,
+    ) -> bool {
+        ledger.copy_mut(partition).inherit_holes()
+            || placement.spares_room_for_new_ticks(partition, me) && !ledger.disk_takes_copies()
     }
 
     /// The steps that are stored in the open block of the journal.
@@ -338,7 +359,19 @@ impl<T: Transport> Shard<T> {
             Purpose::Fill { attempt, .. } if attempt.0 != self.identity.incarnation => {
                 Err(NoPage::End)
             }
-            Purpose::Fill { node, .. } => self.send_lanes.draft(&mut self.ledger, node, fetch),
+            Purpose::Fill { node, .. } => {
+                let draft = self.send_lanes.draft(&mut self.ledger, node, fetch)?;
+                Ok(Draft { holes: self.heritable_holes(fetch.partition), ..draft })
+            }
         }
+    }
+
+    /// The cold holes that a new copy of a partition gets in place of their ticks.
+    fn heritable_holes(&self, partition: PartitionId) -> Vec<Bounds> {
+        let may_pass =
+            self.ledger.view().is_some_and(|it| it.placement().may_pass_holes(partition));
+        let cold = self.ledger.store().cold(partition).filter(|_| may_pass);
+        let holes = cold.iter().flat_map(|cold| &cold.saved.holes);
+        holes.filter(|it| self.fetcher.patcher.is_beyond_repair(partition, it)).copied().collect()
     }
 }

@@ -10,6 +10,7 @@ use zepto_core::limits::{
 };
 use zepto_core::slot::Expired;
 use zepto_core::{Kind, Tick};
+use zepto_store::cold::Bounds;
 use zepto_store::{ColdImage, PartitionImage, ReadError, SeriesRows};
 
 /// The most ticks of a chunk and of a page. Only tests want small ones.
@@ -37,6 +38,8 @@ pub struct Draft {
     pub(crate) page: Page,
     /// Whether the copy only balances the nodes, so that the page can wait.
     pub is_optional: bool,
+    /// The cold holes that a new copy may inherit. The receiver must get them with the page.
+    pub holes: Vec<Bounds>,
 }
 
 /// A decoded page that was validated against its request.
@@ -46,6 +49,8 @@ pub struct Fetched {
     pub ticks: Vec<Tick>,
     /// The page, without its chunks.
     pub page: Page,
+    /// The holes of the owner within the page, which a new copy inherits.
+    pub holes: Vec<Bounds>,
 }
 
 /// Why a page was not made.
@@ -63,9 +68,10 @@ impl Draft {
     /// Makes the page.
     ///
     /// # Errors
-    /// A page for a hole passes over damaged ticks, and says so. One for a new copy fails.
+    /// A page for a hole passes over damaged ticks, and says so. One for a new copy fails,
+    /// unless they are among [`Self::holes`].
     pub fn encode(self) -> Result<Page, DraftError> {
-        let Self { fetch, image, mut size, mut page, .. } = self;
+        let Self { fetch, image, mut size, mut page, holes, .. } = self;
         let from = fetch.from;
         let kept_from = image.kept_from;
         let forgotten = image.forgotten;
@@ -77,7 +83,10 @@ impl Draft {
             Purpose::Repair { series, .. } => series,
             Purpose::Fill { .. } => ColdImage::ALL_SERIES,
         };
-        match (cold.load(series, from..page.to, &mut all)?.first(), fetch.purpose) {
+        let damaged = cold.load(series, from..page.to, &mut all)?;
+        // The receiver evicts the page to show its holes, so the page must be settled.
+        let is_inherited = |hole: &&Bounds| holes.contains(hole) && page.to <= page.settled;
+        match (damaged.iter().find(|hole| !is_inherited(hole)), fetch.purpose) {
             (Some(hole), Purpose::Fill { .. }) => return Err(ReadError::Damaged(*hole).into()),
             (hole, _) => page.has_holes |= hole.is_some(),
         }
@@ -168,7 +177,25 @@ impl Fetched {
                 BTreeMap::from_iter(expired.iter().map(|it| ((it.table, it.symbol), it.below)));
             ticks.retain(|it| firsts.get(&(it.table, it.symbol)) <= Some(&it.sequence));
         }
-        Ok(Self { ticks, page })
+        Ok(Self { ticks, page, holes: Vec::new() })
+    }
+
+    /// Adds the parts of [`Draft::holes`] that are within the page.
+    ///
+    /// # Errors
+    /// The page is not one of a fill, or not settled, or a hole has impossible bounds.
+    pub fn with_holes(self, fetch: &Fetch, holes: &[Bounds]) -> Result<Self, ChunkError> {
+        let sequences = fetch.from..self.page.to;
+        let holes = Vec::from_iter(holes.iter().filter_map(|hole| hole.within(&sequences)));
+        let is_fill = matches!(fetch.purpose, Purpose::Fill { .. });
+        let fits = |it: &Bounds| it.series.0 <= it.series.1 && it.times.0 <= it.times.1;
+        if holes.is_empty()
+            || is_fill && self.page.to <= self.page.settled && holes.iter().all(fits)
+        {
+            Ok(Self { holes, ..self })
+        } else {
+            Err(ChunkError::Malformed)
+        }
     }
 }
 

@@ -138,7 +138,7 @@ impl Patching {
         let answer = answer.ok().filter(|fetched| fetched.page.to > from);
         self.reached = u64::MAX;
         self.has_lacked |= answer.is_none();
-        if let Some(Fetched { ticks, page }) = answer {
+        if let Some(Fetched { ticks, page, .. }) = answer {
             self.reached = page.to;
             let sure = sure_below(ledger, partition, &source, &page);
             if sure < hole.range().end {

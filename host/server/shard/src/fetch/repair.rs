@@ -128,7 +128,7 @@ impl HoleRepair {
     }
 
     /// Takes the answer to [`Self::next`]. Returns whether the source has nothing more of the hole.
-    pub fn take(&mut self, Fetched { ticks, page }: &Fetched, placement: &Placement) -> bool {
+    pub fn take(&mut self, Fetched { ticks, page, .. }: &Fetched, placement: &Placement) -> bool {
         let search = &mut self.search;
         let deletions = &placement.deletions;
         let Some(hole) = self.open.last() else { return true };

@@ -144,6 +144,6 @@ impl Supply {
             settled: ledger.lasting(partition),
             ..Page::default()
         };
-        Ok(Draft { fetch, image, size, page, is_optional })
+        Ok(Draft { fetch, image, size, page, is_optional, holes: Vec::new() })
     }
 }

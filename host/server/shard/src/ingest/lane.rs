@@ -326,10 +326,15 @@ impl<X: Transport> IngestLane<X> {
         let partition = place.partition;
         let producer = self.producer_of(slot);
         let has_replicas = ledger.role(partition) == PartitionRole::Owner;
-        let lacks_room = ledger.is_full()
-            || has_replicas && send_lanes.lacks_room(partition, self.terms.memory_only);
-        if lacks_room && ledger.needs_room(slot, partition, producer) {
-            return Ok(self.refuse_for_memory(at, partition, ledger, send_lanes));
+        let of_replicas = || send_lanes.lack_of_room(partition, self.terms.memory_only);
+        let lack = ledger.lack_of_room().or_else(|| has_replicas.then(of_replicas).flatten());
+        if let Some(reason) = lack.filter(|_| ledger.needs_room(slot, partition, producer)) {
+            return match reason {
+                Refusal::Overloaded => {
+                    Ok(self.refuse_for_memory(at, partition, ledger, send_lanes))
+                }
+                temporary => Err(temporary),
+            };
         }
         if has_replicas {
             send_lanes.admits(partition, self.terms.memory_only)?;

@@ -4,11 +4,14 @@
 //! Pages come in order of sequence, so after each page the copy is a prefix of the owner's copy. If
 //! the fill is interrupted, the copy is kept as if it came from a journal, and the next fill goes
 //! on after its settled ticks.
+//!
+//! The owner may have a cold hole that no copy can repair. The new copy then *inherits* it, so that
+//! the other ticks of the partition can move, and readers of the hole fail there as well.
 
 use super::{CopyWriter, Ledger, refusal};
 use crate::fetch::{Fetched, Request};
 use crate::ledger::role::PartitionRole;
-use crate::replicate::incoming::{IncomingCopy, Pages};
+use crate::replicate::incoming::{IncomingCopy, Inheriting, Pages};
 use core::ops::Range;
 use zepto_cluster::topology::Placement;
 use zepto_core::defect::Defect;
@@ -105,10 +108,14 @@ impl CopyWriter<'_> {
 
     fn store_part(
         &mut self,
-        Fetched { ticks, page }: &Fetched,
+        Fetched { ticks, page, holes }: &Fetched,
         part: Range<usize>,
     ) -> Result<(), Refusal> {
         let partition = self.partition;
+        let can_inherit = self.ledger.store.has_history() && self.state().fetched > 0;
+        if !holes.is_empty() && !(can_inherit && self.ledger.journal.is_some()) {
+            return Err(Refusal::OutOfOrder);
+        }
         self.cut_tail()?;
         if let Some(retained) = page.retained.as_ref().filter(|_| part.start == 0) {
             self.follow_retention(retained)?;
@@ -124,14 +131,43 @@ impl CopyWriter<'_> {
         // A replay counts rows only after `Filled`, so each page is a fill of its own in the
         // journal.
         self.ledger.record(Record::Filled { partition, end: page.to });
-        let end = page.settled.min(page.to);
+        if holes.is_empty() {
+            self.settle_pages(page.settled.min(page.to));
+        }
+        self.ledger.record(Record::Fill { partition, from: page.to });
+        if let Some(journal) = self.ledger.journal.as_mut().filter(|_| !holes.is_empty()) {
+            journal.inherit(partition, holes.clone());
+            let saving = Inheriting::Saving { end: page.to };
+            self.pages().into_iter().for_each(|pages| pages.inheriting = Some(saving));
+        }
+        Ok(())
+    }
+
+    fn settle_pages(&mut self, end: u64) {
         // `fetched` is where an interrupted fill resumes. Zero means that it must not resume.
         if (1..end).contains(&self.state().fetched) {
             self.state().fetched = end;
-            self.ledger.record(Record::Settled { partition, end });
+            self.ledger.record(Record::Settled { partition: self.partition, end });
         }
-        self.ledger.record(Record::Fill { partition, from: page.to });
-        Ok(())
+    }
+
+    /// Goes on with the holes of the last page. Returns whether the next page has to wait for that.
+    pub fn inherit_holes(&mut self) -> bool {
+        let partition = self.partition;
+        let Some(stage) = self.pages().and_then(|pages| pages.inheriting) else { return false };
+        let Ledger { journal: Some(journal), store, .. } = &mut *self.ledger else { return false };
+        let next = match stage {
+            Inheriting::Saving { end } => match journal.evict_inherited(store, partition, end) {
+                Some(checkpoint) => {
+                    self.settle_pages(end);
+                    Some(Inheriting::Settling { checkpoint })
+                }
+                None => Some(stage),
+            },
+            Inheriting::Settling { checkpoint } => (journal.saved() < checkpoint).then_some(stage),
+        };
+        self.pages().into_iter().for_each(|pages| pages.inheriting = next);
+        next.is_some()
     }
 
     /// Applies the owner's retention before a page is stored. If the owner has no tick of a series
@@ -166,6 +202,7 @@ impl CopyWriter<'_> {
         };
         let can_delete = self.ledger.deletions.has_all_after(self.ledger.deleted(partition));
         let has_all = pages.stored.is_some()
+            && pages.inheriting.is_none()
             && self.ledger.store.next_sequence(partition) == Some(*unsettled);
         let Some(reason) =
             pages.failure.or((!has_all || !can_delete).then_some(Refusal::OutOfOrder))

@@ -2,13 +2,14 @@
 
 use super::Ledger;
 use core::time::Duration;
+use zepto_core::Refusal;
 use zepto_core::time::Nanos;
 use zepto_journal::Recorder;
 
 impl Ledger {
     /// Whether the store or the disk has no room for new ticks.
     #[inline]
-    pub fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.store.is_full() || self.disk_refuses()
     }
 
@@ -16,6 +17,21 @@ impl Ledger {
     #[inline]
     pub fn disk_refuses(&self) -> bool {
         self.journal.as_ref().is_some_and(Recorder::refuses)
+    }
+
+    /// Why new ticks find no room, if so. [`Refusal::NotReady`] makes their producer keep them, and
+    /// send them again.
+    #[inline]
+    pub fn lack_of_room(&self) -> Option<Refusal> {
+        self.is_full().then(|| {
+            let is_coming = self.journal.as_ref().is_some_and(Recorder::expects_room);
+            if is_coming && !self.store.is_full() { Refusal::NotReady } else { Refusal::Overloaded }
+        })
+    }
+
+    /// See [`Recorder::takes_copies`].
+    pub fn disk_takes_copies(&mut self) -> bool {
+        self.journal.as_mut().is_none_or(Recorder::takes_copies)
     }
 
     /// Whether lanes have to wait because the writer of the journal is behind. They do not wait for

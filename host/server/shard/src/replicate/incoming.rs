@@ -53,6 +53,24 @@ pub(crate) struct Pages {
     pub done: usize,
     /// Why a tick was not stored.
     pub failure: Option<Refusal>,
+    /// What the last page waits for, if it had holes.
+    pub inheriting: Option<Inheriting>,
+}
+
+/// How far a copy is with the holes that its owner has in a page. The next page waits meanwhile.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Inheriting {
+    /// A checkpoint saves the holes. Until then, the page does not count as settled, so that no
+    /// crash leaves a copy that seems whole there.
+    Saving {
+        /// The sequence after the page.
+        end: u64,
+    },
+    /// The page is evicted and settled, and a checkpoint saves that.
+    Settling {
+        /// The number of that checkpoint.
+        checkpoint: u64,
+    },
 }
 
 impl IncomingCopy {

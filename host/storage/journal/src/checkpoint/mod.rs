@@ -69,6 +69,8 @@ pub(crate) struct Image {
     pub obstacle: Option<JournalError>,
     pub copies: Vec<(PartitionId, CopyState, PartitionImage)>,
     pub holes: Holes,
+    /// The cold holes that fills have got from their owners.
+    pub inherited: Holes,
     pub producers: Vec<SavedProducer>,
     /// The cuts and deletions since the previous image. `given_up` covers the same time.
     pub changes: Changes,
@@ -126,7 +128,7 @@ impl Checkpointer {
         news: SyncSender<Vec<News>>,
         manifest: Option<Manifest>,
     ) -> Result<Self> {
-        let is_first = manifest.is_none();
+        let is_first = !shared.is_complete();
         let manifest = manifest.unwrap_or_else(|| Manifest::empty(shared.format()));
         tidy(&shared, &shared.logs[shard], &manifest, false)?;
         Ok(Self {
@@ -235,6 +237,8 @@ impl Checkpointer {
             self.bytes_needed = 0;
             shared.remove_spare(log)?;
         }
+        let pressure = shared.pressure();
+        self.has_upkeep |= log.usage.locked().has_work(pressure);
         if !self.has_upkeep && self.manifest.format() >= shared.format() {
             self.request_at = None;
         } else if self.request_at.is_none_or(|due| now >= due) {
@@ -256,7 +260,7 @@ impl Checkpointer {
     fn room(&self) -> Result<u64> {
         let kept = match self.manifest.format() {
             Format::One => self.shared.reserve + self.shared.counters().checkpoint_bytes,
-            Format::Two => self.shared.reserve / 2,
+            Format::Two => self.shared.upkeep_reserve(),
         };
         Ok(self.shared.free()?.saturating_sub(kept))
     }
@@ -318,11 +322,13 @@ impl Checkpointer {
         let masks = catalog.masks_of(partition);
         // Holes that a start has found are repaired in memory, so eviction must stop before them.
         let end = before_holes(&catalog.holes, partition, next.copies[&partition].end);
-        let is_known = cold.image.0.as_ref().map_or(slices.is_empty(), |known| {
-            (known.saved.end, &*known.saved.masks, &known.saved.holes) == (end, masks, &cold.holes)
-                && !self.is_first
-                && self.manifest.catalog().is_some_and(|old| old.slices_of(partition) == slices)
-        });
+        let is_known =
+            cold.image.0.as_ref().map_or(slices.is_empty() && cold.holes.is_empty(), |known| {
+                (known.saved.end, &*known.saved.masks, &known.saved.holes)
+                    == (end, masks, &cold.holes)
+                    && !self.is_first
+                    && self.manifest.catalog().is_some_and(|old| old.slices_of(partition) == slices)
+            });
         let slices = log.cold.get().filter(|_| !is_known)?.slices(log.stream, slices);
         Some(
             cold.news(
@@ -339,24 +345,28 @@ impl Checkpointer {
         let new =
             draft.copies.iter().map(|(id, copy)| copy.end.saturating_sub(draft.saved_end(*id)));
         let ticks = match position - self.manifest.position {
-            _ if self.has_checkpoint_failed() => 0,
+            // Carried files stay until the old generation has let go of them.
+            _ if self.has_checkpoint_failed() || self.is_first => 0,
             bytes if bytes / 2 > interval => grain.span,
             _ => new.fold(UPKEEP_SPANS * grain.span, u64::saturating_add),
         };
-        Ok(Budget { ticks, bytes: self.room()? })
+        Ok(Budget { ticks, bytes: self.room()?, pressure: self.shared.pressure() })
     }
 
     /// Writes the new files, and returns the manifest with them.
     fn build(&mut self, log: &Log, mut image: Image) -> Result<Built> {
         let has_history = image.cache_bytes.is_some();
         let patches = &mut image.patches;
+        let inherited = &image.inherited;
         let mut cold = BTreeMap::new();
         let mut copies = BTreeMap::new();
         let mut series = AllSeries::new();
         for (partition, state, image) in image.copies {
             if has_history {
                 let patches = patches.remove(&partition).unwrap_or_default();
-                cold.insert(partition, ColdCopy::new(image.cold.clone(), patches)?);
+                let mut copy = ColdCopy::new(image.cold.clone(), patches)?;
+                inherited.get(&partition).into_iter().flatten().for_each(|hole| copy.inherit(hole));
+                cold.insert(partition, copy);
             }
             let retained = Some(Retained::new(image.kept_from, image.forgotten));
             copies.insert(partition, SavedCopy { state, end: image.end, retained });

@@ -83,6 +83,19 @@ impl ColdCopy {
         Ok(())
     }
 
+    /// Adds a hole of the copy's owner. One that spans several pages comes in pieces, which are
+    /// joined again.
+    pub fn inherit(&mut self, piece: &Bounds) {
+        let is_of = |hole: &&mut Bounds| {
+            Bounds { sequences: piece.sequences, ..**hole } == *piece
+                && (hole.sequences.0..=hole.range().end).contains(&piece.sequences.0)
+        };
+        match self.holes.iter_mut().find(is_of) {
+            Some(hole) => hole.sequences.1 = hole.sequences.1.max(piece.sequences.1),
+            None => self.holes.push(*piece),
+        }
+    }
+
     /// The ticks with some sequences that patches add.
     pub fn gained(&self, sequences: &Range<u64>) -> &[Tick] {
         let place = |sequence| self.gained.partition_point(|tick| tick.sequence < sequence);
@@ -95,7 +108,8 @@ impl ColdCopy {
             return Ok(());
         };
         let found = self.image.load(ColdImage::ALL_SERIES, sequences.clone(), rows)?;
-        for hole in found.iter().filter_map(|hole| hole.within(&(1..cold.border))) {
+        let found = found.iter().filter(|hole| !cold.saved.holes.contains(hole));
+        for hole in found.filter_map(|hole| hole.within(&(1..cold.border))) {
             if !cold.saved.holes.contains(&hole) && !self.holes.contains(&hole) {
                 self.holes.push(hole);
                 self.has_new_holes = true;

@@ -147,6 +147,10 @@ impl Disk for Folder {
         fs::rename(self.path.join(from), self.path.join(to))
     }
 
+    fn link(&self, existing: &str, new: &str) -> io::Result<()> {
+        fs::hard_link(self.path.join(existing), self.path.join(new))
+    }
+
     fn remove(&self, name: &str) -> io::Result<()> {
         fs::remove_file(self.path.join(name))
     }

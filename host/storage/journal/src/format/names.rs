@@ -1,8 +1,7 @@
 //! The names of the files.
 //!
 //! All files of a shard begin with its *stream*: the generation of the journal, and the number of
-//! the shard. A node begins a new generation when it writes everything again: with another number
-//! of shards, and after damage to a log or a manifest.
+//! the shard. A node begins a new generation with another number of shards, and after damage to a log or a manifest.
 
 use std::collections::BTreeSet;
 use zepto_core::hash::mix;

@@ -5,6 +5,7 @@ use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::format::names::{Format, ROOT, Stream};
 use crate::format::sealed::{Unsealed, seal, unseal};
+use crate::repair::carry;
 use serde::{Deserialize, Serialize};
 use zepto_core::journaled::IncarnationRecord;
 use zepto_core::limits::{PARTITION_BITS_MAX, SHARDS_MAX};
@@ -26,7 +27,8 @@ pub(crate) struct Root {
     pub boot: String,
     /// Whether the last incarnation has synced everything and stopped.
     pub is_stopped: bool,
-    /// Generations and shards whose files are set aside. They are renamed, and never removed.
+    /// Generations and shards whose files are set aside. They are renamed, and never removed,
+    /// unless the current generation has the same file.
     pub damaged: Vec<(u64, u16)>,
     /// The newest format that a file may have. It is stored in the header of the root file, so
     /// earlier programs refuse the journal before they misread it.
@@ -73,6 +75,11 @@ impl Root {
     /// current generation has all that could be read of them.
     pub fn tidy(&self, disk: &(dyn Disk + 'static)) -> Result<()> {
         assert!(self.shards > 0, "only a complete generation replaces the others");
+        for &(generation, shard) in &self.damaged {
+            let names = disk.names()?;
+            let names = names.iter().map(String::as_str).collect();
+            carry::release(disk, &names, Stream { generation, shard }, self.generation)?;
+        }
         let names = disk.names()?;
         for name in &names {
             match Stream::of(name) {

@@ -16,8 +16,8 @@
 //!    continues in a new file at 400.
 //!
 //! If only the process had died, the system would have kept its cache, and the written mark would
-//! count. An end at 400 would then be damage: the node would write what it has read to a new
-//! generation, and set the old files aside.
+//! count. An end at 400 would then be damage: the node would go on in a new generation
+//! with what it has read, and set the old log aside.
 
 use crate::disk::{retry, unreadable};
 use crate::error::{JournalError, Result};
@@ -103,7 +103,12 @@ impl<'a> Reading<'a> {
             return Ok(None);
         }
         self.judge_end(&end, recovered)?;
-        Ok(Some(ResumePoint { manifest, log_end: end.position }))
+        Ok(Some(ResumePoint {
+            manifest,
+            log_end: end.position,
+            stream: self.stream,
+            is_loaded: self.is_loaded,
+        }))
     }
 
     /// Notes damage unless the log has ended where the file of positions allows it to.

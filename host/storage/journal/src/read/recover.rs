@@ -73,6 +73,10 @@ pub(crate) struct ResumePoint {
     pub manifest: Manifest,
     /// The position after the last block that was replayed.
     pub log_end: u64,
+    /// The files that the manifest belongs to.
+    pub stream: Stream,
+    /// Whether the store has exactly the ticks of the checkpoint, with the replayed changes.
+    pub is_loaded: bool,
 }
 
 impl Found {

@@ -43,7 +43,7 @@ impl Grain {
     }
 
     /// The bytes from which a file takes no further slice: 8 MiB. A file is made in memory.
-    fn file_bytes(self) -> u64 {
+    pub(crate) fn file_bytes(self) -> u64 {
         self.span * 8
     }
 }

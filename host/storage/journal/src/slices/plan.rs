@@ -5,13 +5,14 @@
 //!
 //! 1. files with deleted ticks;
 //! 2. neighbouring small slices, which become one;
-//! 3. files of which half is dead, and the smallest of too many small ones.
+//! 3. files with enough dead ticks, the emptiest first, and the smallest of too many small ones.
 
 use super::Grain;
 use super::catalog::{Catalog, FiledSlice};
 use super::slice::Slice;
 use crate::checkpoint::draft::{AllSeries, Draft};
 use crate::format::names::{Format, Kind};
+use crate::space::Pressure;
 use std::collections::BTreeMap;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
@@ -30,6 +31,8 @@ pub(crate) struct Budget {
     pub ticks: u64,
     /// The free bytes. A job whose estimated size exceeds them is left for later.
     pub bytes: u64,
+    /// How many dead ticks make a file worth writing again.
+    pub pressure: Pressure,
 }
 
 /// A slice that could stay.
@@ -55,8 +58,14 @@ pub(crate) fn choose(
         all.extend(candidates(draft, partition, series, catalog));
     }
     let mut left = None;
-    for find in [masked_files, small_slices, wasteful_files] {
-        for job in find(&all, catalog, draft.shared.grain) {
+    let grain = draft.shared.grain;
+    let pressure = budget.pressure;
+    let finders: [&Finder<'_>; 3] =
+        [&|all| masked_files(all, catalog), &|all| small_slices(all, grain), &|all| {
+            wasteful_files(all, catalog, grain, pressure)
+        }];
+    for find in finders {
+        for job in find(&all) {
             let ticks: u64 = job.iter().map(|at| all[*at].live).sum();
             let bytes = |it: &Candidate| it.slice.bytes() * it.live / it.slice.bounds.ticks.max(1);
             let bytes: u64 = job.iter().map(|at| bytes(&all[*at])).sum();
@@ -64,8 +73,8 @@ pub(crate) fn choose(
                 left = Some(bytes.min(left.unwrap_or(u64::MAX)));
                 continue;
             }
-            budget =
-                Budget { ticks: budget.ticks.saturating_sub(ticks), bytes: budget.bytes - bytes };
+            budget.ticks = budget.ticks.saturating_sub(ticks);
+            budget.bytes -= bytes;
             job.into_iter().for_each(|at| all[at].live = 0);
         }
         all.retain(|one| one.live > 0);
@@ -139,6 +148,8 @@ fn candidates(
 
 /// The indices of candidates that are written again together.
 type Job = Vec<usize>;
+/// Finds the jobs of one kind among some candidates.
+type Finder<'a> = dyn Fn(&[Candidate]) -> Vec<Job> + 'a;
 
 fn by_file(all: &[Candidate]) -> BTreeMap<u64, Job> {
     let mut files = BTreeMap::<u64, Job>::new();
@@ -146,14 +157,14 @@ fn by_file(all: &[Candidate]) -> BTreeMap<u64, Job> {
     files
 }
 
-fn masked_files(all: &[Candidate], catalog: &Catalog, _: Grain) -> Vec<Job> {
+fn masked_files(all: &[Candidate], catalog: &Catalog) -> Vec<Job> {
     let mut files = by_file(all);
     catalog.masked.iter().filter_map(|file| files.remove(file)).collect()
 }
 
 /// Finds runs of small neighbours to merge. A tick is written again only if its slice grows by a
 /// factor, or can get no further neighbours.
-fn small_slices(all: &[Candidate], _: &Catalog, grain: Grain) -> Vec<Job> {
+fn small_slices(all: &[Candidate], grain: Grain) -> Vec<Job> {
     let span = |one: &Candidate| (one.partition, one.slice.sequences().start / grain.span);
     let mut jobs = Vec::new();
     let mut end = 0;
@@ -171,18 +182,26 @@ fn small_slices(all: &[Candidate], _: &Catalog, grain: Grain) -> Vec<Job> {
     jobs
 }
 
-fn wasteful_files(all: &[Candidate], catalog: &Catalog, grain: Grain) -> Vec<Job> {
+fn wasteful_files(
+    all: &[Candidate],
+    catalog: &Catalog,
+    grain: Grain,
+    pressure: Pressure,
+) -> Vec<Job> {
     let mut files = by_file(all);
-    let mut jobs = Vec::new();
+    let mut wasteful = Vec::new();
     let mut small = Vec::new();
     for file in &catalog.files {
         let Some(job) = files.remove(&file.number) else { continue };
-        if 2 * job.iter().map(|at| all[*at].live).sum::<u64>() <= file.rows {
-            jobs.push(job);
+        let live: u64 = job.iter().map(|at| all[*at].live).sum();
+        if pressure.reclaims(file, live) {
+            wasteful.push((live as f64 / file.rows as f64, job));
         } else if file.bytes < grain.file_bytes() / FAN as u64 {
             small.push((file.bytes, job));
         }
     }
+    wasteful.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+    let mut jobs = Vec::from_iter(wasteful.into_iter().map(|(_, job)| job));
     if small.len() > SMALL_FILES_MAX {
         small.sort_unstable();
         jobs.push(small.drain(..FAN).flat_map(|(_, job)| job).collect());

@@ -11,6 +11,7 @@ use crate::format::names::Format;
 use crate::format::record::{ROW, Record};
 use crate::repair::aside::Surplus;
 use crate::shared::{Log, Shared, Worker};
+use crate::space::{Pressure, RoomForCopies};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
@@ -351,6 +352,19 @@ impl Recorder {
         self.refuses
     }
 
+    /// Whether a refusal is temporary, because room is being made on the disk.
+    pub fn expects_room(&self) -> bool {
+        self.shared.expects_room.load(Relaxed) && !self.shared.is_given_up.load(Relaxed)
+    }
+
+    /// Whether the disk has room for more earlier ticks of new copies, beside that for new ticks.
+    pub fn takes_copies(&mut self) -> bool {
+        let room = self.shared.room_for_copies(self.log());
+        self.wants_checkpoint |=
+            room == RoomForCopies::AfterCheckpoint && self.log().takes_image.load(Acquire);
+        room == RoomForCopies::Some
+    }
+
     /// Learns what is written and synced. Returns whether a block was written, or a wanted sync
     /// done.
     pub fn poll(&mut self) -> bool {
@@ -403,6 +417,38 @@ impl Recorder {
         core::mem::take(&mut self.evictor.holed)
     }
 
+    /// Makes the next checkpoint give a new copy the cold holes that its owner has in the last page.
+    pub fn inherit(&mut self, partition: PartitionId, holes: Vec<Bounds>) {
+        self.copies.inherited.insert(partition, holes);
+        self.wants_checkpoint = true;
+    }
+
+    /// Whether a copy has holes that its store does not know yet.
+    pub fn is_inheriting(&self, partition: PartitionId) -> bool {
+        self.copies.inherited.contains_key(&partition)
+    }
+
+    /// Evicts a copy up to `end`, once its [inherited](Self::inherit) holes are saved: readers see
+    /// only the holes below the border. Then returns the number of the next checkpoint.
+    pub fn evict_inherited(
+        &mut self,
+        store: &mut Store,
+        partition: PartitionId,
+        end: u64,
+    ) -> Option<u64> {
+        let cold = store.cold(partition).filter(|_| self.has_files())?;
+        let is_saved = |hole: &Bounds| {
+            cold.saved.holes.iter().any(|known| known.within(&hole.range()) == Some(*hole))
+        };
+        let has_all = self.copies.inherited.get(&partition)?.iter().all(is_saved);
+        if !has_all || store.evict(partition, end).is_err() {
+            return None;
+        }
+        self.copies.inherited.remove(&partition);
+        self.wants_checkpoint = true;
+        Some(self.images + 1)
+    }
+
     /// Whether there is room for another patch.
     pub fn takes_patch(&self) -> bool {
         self.copies.patches.values().flatten().map(|it| it.ticks.len()).sum::<usize>()
@@ -448,14 +494,17 @@ impl Recorder {
             && !self.evictor.is_busy()
             && (self.wants_checkpoint
                 || log.is_checkpoint_owed.load(Relaxed)
-                || self.can_free_disk()
+                || self.must_drop_closed()
                 || log.inventory.has_lost()
                 || log.bytes() >= interval)
     }
 
-    /// Whether the disk is full, and a checkpoint could remove the cold ticks of closed copies.
-    fn can_free_disk(&self) -> bool {
-        self.refuses && self.copies.history_bits.is_some() && self.copies.changes.has_closed
+    /// Whether closed copies should not wait for the next regular checkpoint: room is scarce, or
+    /// their holes would still be reported.
+    fn must_drop_closed(&self) -> bool {
+        self.copies.changes.has_closed
+            && (self.shared.pressure() != Pressure::None
+                || !self.log().findings.locked().cold_holes.is_empty())
     }
 
     fn image(&mut self, store: &Store, producers: &Producers) -> Image {
@@ -485,6 +534,7 @@ impl Recorder {
             patches: core::mem::take(&mut self.copies.patches),
             has_retention: store.has_retention(),
             holes: self.copies.holes.clone(),
+            inherited: self.copies.inherited.clone(),
             given_up: core::mem::take(&mut self.given_up),
             number: self.images,
             // The writer sets these once it has written the block.

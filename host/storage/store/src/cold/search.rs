@@ -12,13 +12,14 @@ use crate::{Mask, ReadError};
 
 impl ColdView {
     /// Adds the keys of the series with a cold tick to a set, and keeps only the `limit` lowest
-    /// keys.
+    /// keys. Series without a tick within `times` may be left out.
     pub(crate) fn add_keys(
         &self,
         keys: &mut BTreeSet<SeriesKey>,
+        times: TimeBounds,
         limit: usize,
     ) -> Result<(), ReadError> {
-        let mut walk = self.walk(ALL_TIMES, BY_SERIES);
+        let mut walk = self.walk(times, BY_SERIES);
         let wanted = self.series.0..=self.series.1;
         while let Some(node) = walk.pop() {
             let (low, high) = node.bounds().series;

@@ -213,7 +213,7 @@ impl ColdImage {
         let mut keys = BTreeSet::new();
         self.view(series, sequences)
             .iter()
-            .try_for_each(|it| it.add_keys(&mut keys, usize::MAX))?;
+            .try_for_each(|it| it.add_keys(&mut keys, ALL_TIMES, usize::MAX))?;
         Ok(keys)
     }
 

@@ -12,7 +12,7 @@ use zepto_core::counting::Counting;
 use zepto_core::hash::partition_of;
 use zepto_core::time_unit::Contradiction;
 
-use crate::cold::walk::{ALL_SERIES, Patience};
+use crate::cold::walk::{ALL_SERIES, ALL_TIMES, Patience};
 use crate::partition::Partition;
 use crate::pause::pause;
 use crate::query::{Aggregate, Bars, Filter, NewTicks, Position, RangePage, Summary, TimeRange};
@@ -82,7 +82,7 @@ impl StoreReader {
         let mut summaries = Vec::new();
         for (partition, watermark) in opened {
             let list = partition.series_list();
-            for key in list.keys(ALL_SERIES, usize::MAX, &self.patience)? {
+            for key in list.keys(ALL_SERIES, ALL_TIMES, usize::MAX, &self.patience)? {
                 let view = list.view(key, watermark, &self.patience);
                 summaries.push((
                     key.0,

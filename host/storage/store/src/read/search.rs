@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use zepto_abi::{PartitionId, Tick};
 use zepto_core::fetch::SeriesKey;
 
-use crate::cold::walk::{ALL_SERIES, Patience};
+use crate::cold::walk::{ALL_SERIES, ALL_TIMES, Patience};
 use crate::partition::SeriesList;
 use crate::query::{Position, TimeRange};
 use crate::read::{range, since};
@@ -110,7 +110,7 @@ impl Search {
     /// As for [`Self::find`].
     pub fn last_unused(&self, sequences: Range<u64>) -> Result<Option<u64>, ReadError> {
         let mut used = BTreeSet::new();
-        for key in self.series.keys(ALL_SERIES, usize::MAX, &Patience::Endless)? {
+        for key in self.series.keys(ALL_SERIES, ALL_TIMES, usize::MAX, &Patience::Endless)? {
             let view = self.series.view(key, sequences.end, &Patience::Endless);
             let mut from = sequences.start;
             while from < sequences.end {

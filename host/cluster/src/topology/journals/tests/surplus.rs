@@ -1,7 +1,6 @@
 //! A journal turns up that has more than the one that leads; and what else outlasts a crash.
 
 use super::*;
-use crate::controllers::full_disk::{FullDisk, Space};
 use crate::recovery::RecoveryStep;
 use crate::recovery::fate::{Aside, Fate, fate};
 
@@ -149,19 +148,4 @@ fn only_a_kept_drain_lasts_over_a_crash() {
         log.restart(B, Whole, 10);
         assert_eq!((log.state(B), log.p().is_filling(B)), (state, !lasts));
     }
-}
-
-#[test]
-fn room_that_a_node_has_freed_by_leaving_does_not_bring_it_back() {
-    let mut log = Log::new();
-    let mut controller = FullDisk::default();
-    let states =
-        [(true, 900, 0), (false, 0, 880), (false, 0, 900)].map(|(is_full, used, spare)| {
-            let placement = &log.0.placement;
-            let space = Space { is_full, used, spare };
-            let command = controller.step(placement, placement.member(B).unwrap(), space);
-            command.into_iter().for_each(|command| drop(log.ok(command)));
-            log.state(B)
-        });
-    assert_eq!(states, [MemberState::Leaving, MemberState::Leaving, MemberState::Active]);
 }

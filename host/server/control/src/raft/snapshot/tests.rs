@@ -176,6 +176,18 @@ fn mixtures_are_read_back() {
 }
 
 #[test]
+fn reports_of_disk_space_are_read_back() {
+    let upgraded = after(topology(), [Command::Upgrade { version: Version::CHECKS }]);
+    let disk = zepto_core::disk_use::DiskUse { live: 95, dead: 2, capacity: 100 };
+    let member = &upgraded.placement.members[0];
+    let node = member.id;
+    let report = upgraded.placement.report_space(member, disk).unwrap();
+    let reported = after(upgraded, [report]);
+    let read = decode(&encode(&reported).unwrap()).unwrap().placement;
+    assert!(read.is_tight(node) && read.spaces == reported.placement.spaces);
+}
+
+#[test]
 fn bytes_of_holes_are_stable() {
     let node = NodeId(1);
     let incarnation = Incarnation(3);

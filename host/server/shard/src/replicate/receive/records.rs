@@ -170,10 +170,10 @@ impl<X: Transport> ReceiveLane<X> {
         if refused > 0 {
             ledger.make_room_for_copies();
         }
-        match (ledger.is_full(), ledger.store().has_room_for(bytes)) {
-            (true, _) => Step::Answer(Refusal::Overloaded),
-            (false, false) => Step::Answer(Refusal::LimitReached),
-            (false, true) => Step::Done,
+        match (ledger.lack_of_room(), ledger.store().has_room_for(bytes)) {
+            (Some(reason), _) => Step::Answer(reason),
+            (None, false) => Step::Answer(Refusal::LimitReached),
+            (None, true) => Step::Done,
         }
     }
 

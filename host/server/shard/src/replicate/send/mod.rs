@@ -338,6 +338,14 @@ impl<T: Transport> SendLanes<T> {
             let waiting = |partition| CopyProgress { partition, to, stage, ticks: 0, of: 0 };
             copies.extend(lane.backfill.progress(to).chain(lane.memory.reported().map(waiting)));
         }
+        let Some(placement) = self.view.as_ref().map(|view| view.placement()) else {
+            return copies;
+        };
+        for copy in copies.iter_mut().filter(|copy| copy.stage == CopyStage::Copying) {
+            if placement.waits_for_disk(copy.partition, copy.to) {
+                copy.stage = CopyStage::NoRoom;
+            }
+        }
         copies
     }
 

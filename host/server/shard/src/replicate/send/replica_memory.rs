@@ -53,6 +53,14 @@ enum State {
     Unknown,
     Free,
     Full,
+    /// Its disk is full, and room is being made.
+    FullForNow,
+}
+
+impl State {
+    fn is_full(self) -> bool {
+        matches!(self, Self::Full | Self::FullForNow)
+    }
 }
 
 #[derive(Debug)]
@@ -91,7 +99,7 @@ impl Room {
     }
 
     pub fn is_full(&self) -> bool {
-        self.state == State::Full && !Defect::FullReplicaIgnored.planted()
+        self.state.is_full() && !Defect::FullReplicaIgnored.planted()
     }
 
     /// Whether a copy waits for room.
@@ -129,7 +137,11 @@ impl Room {
     pub fn note_refusal(&mut self, index: u64, reason: Refusal) {
         self.acknowledge(index);
         if self.questions.pop_front_if(|(slot, _)| *slot == index).is_some() {
-            self.set(if reason == Refusal::Overloaded { State::Full } else { State::Free });
+            self.set(match reason {
+                Refusal::Overloaded => State::Full,
+                Refusal::NotReady => State::FullForNow,
+                _ => State::Free,
+            });
         }
     }
 
@@ -147,7 +159,7 @@ impl Room {
     }
 
     fn set(&mut self, state: State) {
-        self.has_changed |= (self.state == State::Full) != (state == State::Full);
+        self.has_changed |= self.state.is_full() != state.is_full();
         self.state = state;
     }
 
@@ -187,7 +199,7 @@ impl<T: Transport> SendLane<T> {
     fn ask_again(&mut self, now: Nanos) {
         let memory = &self.memory;
         let is_urgent = memory.is_unknown() || memory.refused > 0;
-        let had_no_room = memory.state == State::Full || !memory.copies.is_empty();
+        let had_no_room = memory.state.is_full() || !memory.copies.is_empty();
         let is_due = is_urgent || (had_no_room && now >= memory.ask_again);
         if is_due && memory.questions.is_empty() && self.has_slot() {
             self.memory.ask_again = now.after(ASK_AGAIN_AFTER);
@@ -218,14 +230,27 @@ impl<T: Transport> SendLanes<T> {
         }
     }
 
-    /// Whether a new tick of a partition would need a replica that has no room.
+    /// Why a new tick of a partition finds no room at a replica that it needs, if so. See
+    /// [`Ledger::lack_of_room`].
     #[inline]
-    pub fn lacks_room(&self, partition: PartitionId, memory_only: bool) -> bool {
+    pub fn lack_of_room(&self, partition: PartitionId, memory_only: bool) -> Option<Refusal> {
         let route = self.route(partition);
-        route.has_full_replica || (route.waits_for_room && !memory_only)
+        (route.has_full_replica || (route.waits_for_room && !memory_only)).then(|| {
+            let is_concerned = |(place, lane): &(u16, &SendLane<T>)| {
+                lane.memory.is_full() && route.lanes().contains(place)
+                    || lane.memory.is_awaited_by(partition)
+            };
+            let mut lacking = (0..).zip(&self.lanes).filter(is_concerned).peekable();
+            let is_coming = match lacking.peek() {
+                Some(_) => lacking.all(|(_, lane)| lane.memory.state == State::FullForNow),
+                // The copy has not begun, so its lane is not on the route.
+                None => self.lanes.iter().all(|lane| lane.memory.state != State::Full),
+            };
+            if is_coming { Refusal::NotReady } else { Refusal::Overloaded }
+        })
     }
 
-    /// Notes a tick that was refused because of [`Self::lacks_room`]. The replicas without room
+    /// Notes a tick that was refused because of [`Self::lack_of_room`]. The replicas without room
     /// count it, so that their reports name the memory that is full.
     pub fn count_refused(&mut self, partition: PartitionId) {
         let route = *self.route(partition);

@@ -1,0 +1,46 @@
+//! The room on the disks of a cluster.
+
+use super::shortage::DISK_ADVICE;
+use super::status::joined;
+use super::{Problem, ProblemKind, Report};
+use crate::connection::ask::{answer, if_supported};
+use crate::message::{HistoryAnswer, HistoryRequest, Request, Response, Shortfall, SpaceStatus};
+use crate::{Client, ClientError};
+use zepto_core::text;
+
+impl Client {
+    /// The room on the disk of any member, and in the cluster; `None` if that member runs an older
+    /// program.
+    pub async fn space(&self) -> Result<Option<SpaceStatus>, ClientError> {
+        let response = if_supported(self.ask(Request::History(HistoryRequest::Space)).await)?;
+        let space = |it| answer!(it, Response::History(HistoryAnswer::Space(space)) => space);
+        response.map(space).transpose()
+    }
+}
+
+impl Report {
+    /// Appends a lack of disk space to the existing problem.
+    pub fn add_space(&mut self, space: Option<SpaceStatus>) {
+        let of_space = space.as_ref().and_then(Problem::of_space);
+        self.problem = joined(self.problem.take().into_iter().chain(of_space));
+    }
+}
+
+impl Problem {
+    /// Says that copies wait for disk space, or would after the loss of a node.
+    pub fn of_space(space: &SpaceStatus) -> Option<Self> {
+        let what = match (&space.waiting[..], &space.shortfall) {
+            ([], None) => return None,
+            ([], Some(Shortfall { node, bytes })) => format!(
+                "the cluster could not absorb the loss of node {node}: the other disks lack about \
+                 {} for its copies",
+                text::bytes(*bytes)
+            ),
+            (names, _) => format!(
+                "copies wait for room on the disk of {}, where the rest is kept for new ticks",
+                names.join(" and ")
+            ),
+        };
+        ProblemKind::LittleDiskRoom.of(Some(format!("{what}; {DISK_ADVICE}")))
+    }
+}

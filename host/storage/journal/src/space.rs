@@ -1,0 +1,188 @@
+//! The room of a journal: whether it takes new ticks and copies, and how hard it reclaims.
+//!
+//! A file mixes partitions. So a copy that moves away leaves *dead* bytes, until the live ticks of
+//! each file have been written again.
+
+use crate::error::Result;
+use crate::format::manifest::{Manifest, SavedFile};
+use crate::shared::{Log, Shared, Worker};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
+use zepto_core::PartitionId;
+use zepto_core::disk_use::{DiskUse, high_water};
+use zepto_core::lock::Lock;
+
+/// The bytes of a log that are not worth a checkpoint before a copy goes on.
+const SHORT_LOG_BYTES: u64 = 16 << 10;
+
+/// How scarce the room is. The scarcer, the more live bytes are written again to free a dead one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Pressure {
+    #[default]
+    None,
+    /// The files are beyond the high-water mark.
+    High,
+    /// New ticks find no room.
+    Full,
+}
+
+impl Pressure {
+    /// Whether a file is worth writing again, if so many of its ticks are live.
+    pub fn reclaims(self, file: &SavedFile, live: u64) -> bool {
+        let dead = file.rows.saturating_sub(live);
+        match self {
+            Self::None => dead >= file.rows.div_ceil(2),
+            Self::High => dead >= file.rows.div_ceil(32),
+            Self::Full => dead > 0,
+        }
+    }
+}
+
+/// The room of a journal at the last look.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Room {
+    pub disk: DiskUse,
+    pub pressure: Pressure,
+}
+
+/// Whom the bytes in the files of one shard belong to. A file's bytes are shared out by ticks.
+#[derive(Debug, Default)]
+pub(crate) struct Usage {
+    copies: Vec<(PartitionId, u64)>,
+    dead: u64,
+    /// The file with the largest share of dead ticks, and the number of its live ones.
+    most_dead: Option<(SavedFile, u64)>,
+}
+
+impl Usage {
+    pub fn of(manifest: &Manifest) -> Self {
+        let Some(catalog) = manifest.catalog() else { return Self::default() };
+        let mut files = BTreeMap::from_iter(catalog.files.iter().map(|it| (it.number, (*it, 0))));
+        let mut usage = Self::default();
+        for (partition, slices) in &catalog.slices {
+            let mut bytes = 0u64;
+            for filed in slices {
+                let Some((file, live)) = files.get_mut(&filed.file) else { continue };
+                *live = filed.slice.bounds.ticks.saturating_add(*live);
+                bytes = bytes.saturating_add(part_of(file.bytes, filed.slice.bounds.ticks, file));
+            }
+            usage.copies.push((*partition, bytes));
+        }
+        let dead = |(file, live): &(SavedFile, u64), whole| {
+            part_of(whole, file.rows.saturating_sub(*live), file)
+        };
+        usage.dead = files.values().map(|it| dead(it, it.0.bytes)).fold(0, u64::saturating_add);
+        usage.most_dead = files.into_values().max_by_key(|it| dead(it, u64::MAX));
+        usage
+    }
+
+    /// Whether a checkpoint would reclaim a file.
+    pub fn has_work(&self, pressure: Pressure) -> bool {
+        pressure != Pressure::None
+            && self.most_dead.is_some_and(|(file, live)| pressure.reclaims(&file, live))
+    }
+}
+
+/// The part of `whole` that corresponds to some ticks of a file.
+fn part_of(whole: u64, ticks: u64, file: &SavedFile) -> u64 {
+    (u128::from(whole) * u128::from(ticks.min(file.rows)) / u128::from(file.rows.max(1))) as u64
+}
+
+impl Shared {
+    /// Notes how much room there is. A full disk stays full until there is somewhat more.
+    pub fn look_at_space(&self) -> Result<()> {
+        let mut free = self.free()?;
+        let enough = self.reserve + self.reserve / 8;
+        if free < enough {
+            self.logs.iter().try_for_each(|log| self.remove_spare(log))?;
+            free = self.free()?;
+        }
+        // Checkpointers look, too. The lock keeps an earlier look from replacing a later one.
+        let mut room = self.room.locked();
+        let least = if self.is_full.load(Relaxed) { enough } else { self.reserve };
+        let is_full = free < least || self.history_bytes_left() == 0;
+        self.is_full.store(is_full, Relaxed);
+        self.spare.store(free.saturating_sub(enough).min(self.history_bytes_left()), Relaxed);
+        let disk = self.measure(free, enough);
+        let pressure = match disk.live + disk.dead > high_water(disk.capacity) {
+            _ if is_full => Pressure::Full,
+            true => Pressure::High,
+            false => Pressure::None,
+        };
+        if core::mem::replace(&mut *room, Room { disk, pressure }).pressure != pressure {
+            for log in &self.logs {
+                log.wake(Worker::Shard);
+                log.wake(Worker::Checkpointer);
+            }
+        }
+        Ok(())
+    }
+
+    /// The use of a disk with `free` bytes, of which `enough` have to stay free.
+    fn measure(&self, free: u64, enough: u64) -> DiskUse {
+        let counters = self.counters();
+        let dead = self.logs.iter().map(|log| log.usage.locked().dead).fold(0, u64::saturating_add);
+        let dead = dead.min(counters.checkpoint_bytes);
+        let live = counters.checkpoint_bytes - dead;
+        // Reclaiming writes before it frees.
+        let can_reclaim = free > self.upkeep_reserve() + self.grain.file_bytes();
+        let freeable = if can_reclaim { dead + counters.log_bytes } else { 0 };
+        let capacity = free.saturating_add(live).saturating_add(freeable).saturating_sub(enough);
+        let allowed = if self.has_history() { self.history_bytes_max } else { u64::MAX };
+        DiskUse { live, dead, capacity: capacity.min(allowed) }
+    }
+
+    /// The free bytes that upkeep leaves alone.
+    pub fn upkeep_reserve(&self) -> u64 {
+        self.reserve / 2
+    }
+
+    pub fn pressure(&self) -> Pressure {
+        self.room.locked().pressure
+    }
+
+    /// The use of the disk at the last look. Copies that the node no longer `needs` are dead, even
+    /// if no checkpoint has dropped them yet.
+    pub fn disk_use(&self, needs: &dyn Fn(PartitionId) -> bool) -> DiskUse {
+        let DiskUse { capacity, .. } = self.room.locked().disk;
+        let dead_of = |log: &Log| {
+            let usage = log.usage.locked();
+            let dropped = usage.copies.iter().filter(|(partition, _)| !needs(*partition));
+            dropped.map(|(_, bytes)| *bytes).fold(usage.dead, u64::saturating_add)
+        };
+        let bytes = self.counters().checkpoint_bytes;
+        let dead = self.logs.iter().map(dead_of).fold(0, u64::saturating_add).min(bytes);
+        DiskUse { live: bytes - dead, dead, capacity }
+    }
+
+    /// Whether a shard may fetch more old ticks. Its log stands for those that are not saved yet.
+    pub fn room_for_copies(&self, log: &Log) -> RoomForCopies {
+        match self.room.locked().disk.room_for_copies() / self.logs.len() as u64 {
+            0 => RoomForCopies::None,
+            room if log.bytes() > room.max(SHORT_LOG_BYTES) => RoomForCopies::AfterCheckpoint,
+            _ => RoomForCopies::Some,
+        }
+    }
+
+    pub fn has_history(&self) -> bool {
+        self.logs.iter().all(|log| log.has_history.load(Relaxed))
+    }
+
+    /// The bytes by which the configuration lets the checkpoints grow.
+    pub fn history_bytes_left(&self) -> u64 {
+        if self.has_history() {
+            self.history_bytes_max.saturating_sub(self.counters().checkpoint_bytes)
+        } else {
+            u64::MAX
+        }
+    }
+}
+
+/// Whether the disk has room for the earlier ticks of new copies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RoomForCopies {
+    Some,
+    /// Only a checkpoint can tell how much room the ticks in the log take.
+    AfterCheckpoint,
+    None,
+}
