@@ -1,6 +1,7 @@
 //! A node is killed in each call to its disk, with and without a power cut. Every copy must come
 //! back in a state that it has had, and in none before the last one that was confirmed. The
-//! journal begins in format 1, and is converted.
+//! journal begins in format 1, and is converted. Every second run has a history instead, which gets
+//! a log for its catalog.
 //!
 //! `ZEPTO_JOURNAL_SEEDS` is the number of runs whose calls are tried (2 by default).
 
@@ -72,6 +73,7 @@ fn round(node: &mut Node, histories: &mut Histories, rng: &mut Rng) {
             shard.step_checkpointer(Nanos(0));
         }
         shard.parts.recorder.poll();
+        shard.evict();
     }
     for (&partition, history) in histories {
         let recorder = &node.shard_of(partition).parts.recorder;
@@ -81,12 +83,19 @@ fn round(node: &mut Node, histories: &mut Histories, rng: &mut Rng) {
 }
 
 /// Runs incarnations until the disk stops one, and returns what the copies have had.
-fn run(disk: &SimDisk, rng: &mut Rng) -> Histories {
+fn run(disk: &SimDisk, rng: &mut Rng, has_history: bool) -> Histories {
     let begin = |holding| History { states: vec![(holding, 0)], ..History::default() };
     let mut histories: Histories = partitions().map(|id| (id, begin(Holding::default()))).collect();
     for (incarnation, shards) in (1..).zip(SHARDS) {
         let grain = Grain { chunk: 4, span: *rng.pick(&[4, 64, 512]) };
-        let options = Options { format: Format::One, grain, interval: 512, ..Options::default() };
+        let options = Options {
+            format: if has_history { Format::Two } else { Format::One },
+            hot_bytes: has_history.then_some(0),
+            allows_catalog_log: false,
+            grain,
+            interval: 512,
+            ..Options::default()
+        };
         let started = Node::start_with(Arc::new(disk.clone()), incarnation, 0, shards, options);
         if disk.is_halted() {
             break;
@@ -97,6 +106,7 @@ fn run(disk: &SimDisk, rng: &mut Rng) -> Histories {
         for number in (0..ROUNDS).take_while(|_| !disk.is_halted()) {
             if number == ROUNDS / 2 {
                 node.journal.convert(Format::Two);
+                node.journal.allow_catalog_log();
             }
             round(&mut node, &mut histories, rng);
         }
@@ -125,7 +135,7 @@ fn check(node: &mut Node, histories: &Histories, is_power_cut: bool, when: &str)
 fn crash(seed: u64, calls: u64, is_power_cut: bool) -> bool {
     let disk = SimDisk::new(Rng::new(seed << 32 | calls));
     disk.plan(Some((calls, Mishap::Kill)));
-    let histories = run(&disk, &mut Rng::new(seed));
+    let histories = run(&disk, &mut Rng::new(seed), seed % 2 == 1);
     let was_killed = disk.is_halted();
     disk.plan(None);
     disk.reopen();

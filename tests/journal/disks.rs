@@ -280,9 +280,10 @@ fn files_that_were_set_aside_stay_under_either_name() {
     assert_eq!(salvaged(&disk, 1), None);
     disk.rename("away", &log).unwrap();
     disk.rename("damaged-1-0.manifest", "1-0.manifest").unwrap();
-    assert_eq!(salvaged(&disk, 1), Some(80));
+    // The checkpoint has gone on into the next generation, so the first one has only its log.
+    assert_eq!([1, 2].map(|generation| salvaged(&disk, generation)), [Some(40); 2]);
     start(&disk, 5).unwrap();
-    assert_eq!(salvaged(&disk, 1), Some(80));
+    assert_eq!([1, 2].map(|generation| salvaged(&disk, generation)), [Some(40); 2]);
 }
 
 #[test]
@@ -325,7 +326,15 @@ fn backup_that_is_copied_over_a_journal_destroys_no_later_file() {
         assert_eq!(next.journal.incarnations()[0].condition, Condition::Damaged);
         let now = disk.backup();
         for (name, bytes) in mixed.iter().filter(|(name, _)| name.contains('.')) {
-            assert_eq!(now.get(&format!("damaged-{name}")), Some(bytes), "{name}");
+            let aside = now.get(&format!("damaged-{name}"));
+            // The sound checkpoint of the backup goes on under a new name, and its manifest loses
+            // it.
+            let is_kept = match name.as_str() {
+                "1-0.manifest" => aside.is_some(),
+                "1-0-000000.ticks" => now.values().any(|file| file == bytes),
+                _ => aside == Some(bytes),
+            };
+            assert!(is_kept, "{name}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `format-1/` to `format-3/` have a journal of each format. Every later program must read them,
+//! `format-1/` to `format-4/` have a journal of each format. Every later program must read them,
 //! so their files never change. A program that writes other bytes needs a new format, and another
 //! such folder, which `ZEPTO_GOLDEN=write` fills.
 
@@ -166,7 +166,7 @@ fn assert_golden(disk: &SimDisk, folder: &Path) {
 
 #[test]
 fn journal_with_history_keeps_its_bytes_and_its_ticks() {
-    let (disk, mut node) = Node::first(evicting());
+    let (disk, mut node) = Node::first(Options { allows_catalog_log: false, ..evicting() });
     let first = PartitionId(0);
     let late = Vec::from_iter(trades(0..50).into_iter().rev());
     node.append(first, &late);
@@ -190,4 +190,14 @@ fn journal_with_history_keeps_its_bytes_and_its_ticks() {
     };
     let holes = next.journal.findings().cold_holes;
     assert_eq!((holes.len(), late.iter().map(rows).sum()), (1, 50 - evicting().grain.chunk as u64));
+}
+
+#[test]
+fn journal_with_a_catalog_log_keeps_its_bytes_and_its_ticks() {
+    let (disk, mut node) = crate::catalog::running();
+    node.journal.close().unwrap();
+    let folder = golden(Format::Two).with_file_name("format-4");
+    assert_golden(&disk, &folder);
+    assert_eq!(files(&folder)["1-0.manifest"][8], 4, "earlier programs refuse this format");
+    assert_eq!(Node::next(&disk, 2).holdings(), node.holdings());
 }

@@ -62,6 +62,8 @@ pub struct Options {
     pub interval: u64,
     /// With history: the bytes that each shard keeps in memory.
     pub hot_bytes: Option<u64>,
+    /// Whether a history may have format 4.
+    pub allows_catalog_log: bool,
 }
 
 impl Default for Options {
@@ -73,6 +75,7 @@ impl Default for Options {
             grain,
             interval: 1 << 20,
             hot_bytes: None,
+            allows_catalog_log: true,
         }
     }
 }
@@ -140,7 +143,7 @@ impl Node {
         incarnation: u64,
         boots: u64,
         shards: u16,
-        Options { retention, format, grain, interval, hot_bytes }: Options,
+        Options { retention, format, grain, interval, hot_bytes, allows_catalog_log }: Options,
     ) -> Result<Self, JournalError> {
         let found = Found::read(disk, "a", &boots.to_string())?;
         let config = StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention };
@@ -169,6 +172,9 @@ impl Node {
             names: Arc::new(|symbol| format!("S{symbol}")),
         };
         let (journal, parts) = Journal::open(&found, &setup, recovered)?;
+        if allows_catalog_log {
+            journal.allow_catalog_log();
+        }
         let shards = stores.into_iter().zip(parts).map(|((mut store, reader), mut parts)| {
             let completed = parts.complete(&mut store);
             parts.check();

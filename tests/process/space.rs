@@ -26,12 +26,20 @@ fn stored(site: &Site, node: usize) -> u64 {
     site.nodes[node].disk().files(".ticks").iter().map(|(bytes, _)| bytes).sum()
 }
 
-/// Restarts all nodes, each with a `max_bytes` of which it uses so many percent, if any. Returns
-/// the configuration of the first.
+/// Restarts all nodes, each with a `max_bytes` of which its live bytes are so many percent, if any.
+/// Returns the configuration of the first.
 fn limit(site: &mut Site, percents: &[Option<u64>]) -> String {
+    // A deletion moves the last ticks from the logs to the checkpoints.
+    site.run(0, &["delete", "--all-symbols", "--to=2000-01-01", "--yes"]).code(0);
+    site.until("short logs", |site| {
+        let bytes = |node| site.status(node)?["journal"]["counters"]["log_bytes"].as_u64();
+        site.all().all(|node| bytes(node).is_some_and(|bytes| bytes < 16 << 10)).then_some(())
+    });
+    let dead = |node| space(site, node)["dead_bytes"].as_u64().expect("a number");
+    let live = Vec::from_iter(site.all().map(|node| stored(site, node) - dead(node)));
     site.end(site.all(), Signal::KILL);
     for (node, percent) in percents.iter().enumerate() {
-        let limit = percent.map(|percent| stored(site, node) * 100 / percent);
+        let limit = percent.map(|percent| live[node] * 100 / percent);
         site.nodes[node].config.extend(limit.map(|it| format!("[history]\nmax_bytes = {it}\n")));
     }
     site.start(site.all());
@@ -61,7 +69,7 @@ fn wait_problem(site: &mut Site, words: &str) -> Value {
 #[test]
 fn new_node_makes_room_on_full_ones_with_one_copy_of_its_share() {
     let mut site = noisy(3, &[]);
-    let config = limit(&mut site, &[Some(103); 3]);
+    let config = limit(&mut site, &[Some(105); 3]);
     wait_problem(&mut site, "max_bytes");
     let before = stored(&site, 0);
     let file = site.path().join("more.csv");
@@ -112,7 +120,11 @@ fn loss_of_a_node_is_announced_and_leaves_room_for_new_ticks() {
     let mut site = noisy(3, &[]);
     limit(&mut site, &[Some(80); 3]);
     site.wait_calm();
-    assert_eq!(wait_problem(&mut site, "could not absorb the loss")["kind"], "little_disk_room");
+    // With their dead bytes, the disks may be full for a moment.
+    site.until("the warning alone", |site| {
+        site.status(0).filter(|it| it["problem"]["kind"] == "little_disk_room")
+    });
+    wait_problem(&mut site, "could not absorb the loss");
     assert!(site.run(0, &["history", "status"]).code(0).stdout.contains("could not absorb"));
     site.end([2], Signal::KILL);
     wait_problem(&mut site, "copies wait for room on the disk of a and b");

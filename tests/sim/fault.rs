@@ -270,7 +270,7 @@ impl Fault {
                 pin, pin, pin, weigh, stop, stop, refeed, storm, storm, pause, time_out, stall,
                 stall, partition, sever, reconnect,
             ],
-            Focus::Subscribers | Focus::History | Focus::Rewinds | Focus::Blank => {
+            Focus::Subscribers | Focus::History | Focus::Rewinds | Focus::Blank | Focus::Space => {
                 unreachable!("it has the faults of other focuses")
             }
             Focus::Jobs => &[

@@ -63,6 +63,8 @@ pub enum Focus {
     Rewinds,
     /// The first symbol gets its id late, so that the log assigns partitions by itself.
     Blank,
+    /// Disks get a size, and one is too small for the history of its node.
+    Space,
 }
 
 impl Focus {
@@ -101,6 +103,7 @@ impl Focus {
         Self::History,
         Self::Rewinds,
         Self::Blank,
+        Self::Space,
     ];
 
     /// The name on the command line.
@@ -135,6 +138,7 @@ impl Focus {
             Self::History => "history",
             Self::Rewinds => "rewinds",
             Self::Blank => "blank",
+            Self::Space => "space",
         }
     }
 

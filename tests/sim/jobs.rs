@@ -1,9 +1,11 @@
 //! The leader that plans moves, and operators that let jobs begin and end.
 
+use super::parts::reader_of;
 use super::world::World;
 use zepto_cluster::controllers::jobs::{Effect, Inputs};
+use zepto_cluster::space::PartitionBytes;
 use zepto_cluster::topology::jobs::{Plan, PlannedMove, Purpose, Role};
-use zepto_cluster::topology::{Applied, Assignment, Command};
+use zepto_cluster::topology::{Applied, Assignment, Command, Topology};
 use zepto_core::{NodeId, PartitionId};
 
 impl World {
@@ -12,10 +14,23 @@ impl World {
         if self.log.jobs().is_none() {
             return;
         }
-        let inputs = Inputs::of(self.log.topology(), 1 + self.now() / 1_000_000);
+        let bytes = &self.partition_bytes();
+        let inputs =
+            Inputs { bytes, ..Inputs::of(self.log.topology(), 1 + self.now() / 1_000_000) };
         if let Some(Effect::Propose(command)) = self.planner.step(&inputs) {
             self.propose(command);
         }
+    }
+
+    /// What the owners tell of their partitions, if the next plan needs that.
+    fn partition_bytes(&self) -> PartitionBytes {
+        let Topology { placement, jobs, .. } = self.log.topology();
+        let asked = self.log.assignments().filter(|_| self.planner.needs_bytes(placement, jobs));
+        let told = asked.filter_map(|(partition, assignment)| {
+            let process = self.machines[assignment.owner()?.0 as usize - 1].process.as_ref()?;
+            Some((partition, reader_of(process)(partition).load(partition, 0, 0)?.disk_bytes))
+        });
+        told.collect()
     }
 
     /// An operator moves some partitions to a node, in one group or each for itself.

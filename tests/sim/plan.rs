@@ -103,6 +103,7 @@ impl Plan {
             Focus::Rewinds => return Self::draw_rewinds(rng),
             Focus::Subscribers => return Self::draw_reading(rng),
             Focus::Blank => return Self::draw_blank(rng),
+            Focus::Space => return Self::draw_space(rng),
             _ => {}
         }
         let copies = match focus {

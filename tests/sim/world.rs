@@ -288,6 +288,9 @@ impl World {
             return self.run_nights();
         }
         self.recover_from(self.plan.heal_ns)?;
+        if self.plan.journals.is_some_and(|journals| journals.has_small_disks) {
+            self.run_on_small_disks()?;
+        }
         if self.plan.journals.is_some() {
             self.end_all()?;
             self.recover_from(self.now())?;
@@ -299,7 +302,7 @@ impl World {
     }
 
     /// Lets the cluster come to rest after faults that end at this time, and checks it.
-    fn recover_from(&mut self, healed_ns: u64) -> Verdict {
+    pub(super) fn recover_from(&mut self, healed_ns: u64) -> Verdict {
         self.run_until_rest(healed_ns + RECOVER_WITHIN_NS)?;
         if self.plan.copies == 1 && self.log.placement().copies > 1 {
             // Ticks of the level `memory` must be there, but readers see them only once the new

@@ -3,7 +3,8 @@
 //! The input changes the journal in `tests/journal/format-1` or `format-2`. Its first byte chooses
 //! which, and how: the rest takes the place of a file, or gets a right checksum as root, as
 //! manifest, or as another block of the log. Checkpoints are read only if they have the checksums
-//! that the manifest names, so chunks have a target of their own.
+//! that the manifest names, so chunks have a target of their own. One seed is the manifest of
+//! `format-4`, whose file of the catalog is always there.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex};
@@ -37,18 +38,19 @@ const SEAL_BYTES: usize = 28;
 /// The names and the bytes of these files.
 type Files = [(String, Vec<u8>); FILES];
 
-pub(crate) static GOLDEN: LazyLock<[Files; 2]> = LazyLock::new(|| {
-    [1, 2].map(|format| {
-        ENDINGS[format - 1].map(|ending| {
-            let folder = format!("{}/../journal/format-{format}", env!("CARGO_MANIFEST_DIR"));
-            let entries = fs::read_dir(&folder).expect("a folder").flatten();
-            let mut names = entries.map(|entry| entry.file_name().display().to_string());
-            let name = names.find(|name| name.ends_with(ending)).expect("such a file");
-            let bytes = fs::read(format!("{folder}/{name}")).expect("a file");
-            (name, bytes)
-        })
-    })
-});
+pub(crate) static GOLDEN: LazyLock<[Files; 2]> =
+    LazyLock::new(|| [1, 2].map(|format| ENDINGS[format - 1].map(|it| golden(format, it))));
+static CATALOG: LazyLock<(String, Vec<u8>)> = LazyLock::new(|| golden(4, ".catalog"));
+
+/// The name and the bytes of a file of the journal with some format.
+fn golden(format: usize, ending: &str) -> (String, Vec<u8>) {
+    let folder = format!("{}/../journal/format-{format}", env!("CARGO_MANIFEST_DIR"));
+    let entries = fs::read_dir(&folder).expect("a folder").flatten();
+    let mut names = entries.map(|entry| entry.file_name().display().to_string());
+    let name = names.find(|name| name.ends_with(ending)).expect("such a file");
+    let bytes = fs::read(format!("{folder}/{name}")).expect("a file");
+    (name, bytes)
+}
 
 /// Starts with a changed journal, and then with what that start has left.
 pub fn run(input: &[u8]) {
@@ -60,8 +62,9 @@ pub fn run(input: &[u8]) {
         Some(LOG) => append_block(&mut files[LOG], format, rest),
         Some(file) => files[file].1 = sealed(format, rest),
     }
+    let files = files.into_iter().chain([CATALOG.clone()]);
     let files = files.map(|(name, bytes)| (name, Arc::new(File(Mutex::new(bytes)))));
-    let disk = Arc::new(Memory(Mutex::new(files.into())));
+    let disk = Arc::new(Memory(Mutex::new(files.collect())));
     let shards = 1 + u16::from(choice >> 7);
     match start(&disk, 2, shards) {
         Ok((copies, _)) => {
@@ -145,7 +148,9 @@ fn append_block((name, log): &mut (String, Vec<u8>), format: Format, bytes: &[u8
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let mut seeds = Vec::new();
+    let (_, manifest) = golden(4, ".manifest");
+    let mut seeds =
+        vec![[&[8 + FILES as u8 + 1], &manifest[SEAL_BYTES..manifest.len() / 2]].concat()];
     for (first, files) in [0, 8].into_iter().zip(&*GOLDEN) {
         let mut add =
             |choice, bytes: &[u8]| seeds.push([&[(first + choice) as u8], bytes].concat());

@@ -52,6 +52,7 @@ struct State {
     descriptors: u64,
     mounts: u64,
     opened: u64,
+    listed: u64,
 }
 
 /// What another program does to a file.
@@ -114,6 +115,7 @@ impl SimDisk {
             descriptors: u64::MAX,
             mounts: 1,
             opened: 0,
+            listed: 0,
         })))
     }
 
@@ -137,6 +139,11 @@ impl SimDisk {
     /// Gives only so many more descriptors; `None` ends the limit. Returns how many were left.
     pub fn leave_descriptors(&self, count: Option<u64>) -> u64 {
         core::mem::replace(&mut self.0.locked().descriptors, count.unwrap_or(u64::MAX))
+    }
+
+    /// How often the folder was listed.
+    pub fn listed(&self) -> u64 {
+        self.0.locked().listed
     }
 
     /// How often a file was opened.
@@ -374,6 +381,7 @@ impl Disk for SimDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut state = self.0.locked();
         state.take_descriptor()?;
+        state.listed += 1;
         Ok(state.names.keys().cloned().collect())
     }
 

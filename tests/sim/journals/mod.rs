@@ -2,7 +2,7 @@
 //!
 //! * [`disk`]: the disks under the real journal.
 //! * [`plan`]: the faults. `rot`: damage to several disks at once.
-//! * `history`: eviction.
+//! * `history`: eviction. `space`: disks that are too small for a history.
 //! * `start`: how a node returns. `workers`: who writes, syncs and checkpoints.
 //! * `requests`: syncs, deletions and the positions of feeds.
 //! * `checks`: what [`Levels`] gets to see.
@@ -16,6 +16,7 @@ mod history;
 pub mod plan;
 mod requests;
 mod rot;
+mod space;
 mod start;
 mod workers;
 

@@ -34,6 +34,8 @@ pub struct JournalPlan {
     pub has_only_rot: bool,
     /// From this time on, nodes keep history.
     pub history_ns: Option<u64>,
+    /// Whether the disks get sizes once the cluster is at rest.
+    pub has_small_disks: bool,
 }
 
 impl JournalPlan {
@@ -149,6 +151,7 @@ impl Plan {
             has_faults: false,
             has_only_rot: false,
             history_ns: None,
+            has_small_disks: false,
         });
         for producer in &mut self.producers {
             producer.is_synced = !producer.memory_only && rng.chance(200_000);
@@ -186,6 +189,7 @@ impl Plan {
             has_faults: true,
             has_only_rot: false,
             history_ns: None,
+            has_small_disks: false,
         };
         self.journals = Some(journals);
         for producer in &mut self.producers {

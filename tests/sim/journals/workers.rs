@@ -83,6 +83,10 @@ impl Workers {
         self.journal.is_complete()
     }
 
+    pub(super) fn journal(&self) -> &Journal {
+        &self.journal
+    }
+
     fn step(&mut self, now: Nanos, diligence_ppm: [u64; 3], rng: &mut Rng) {
         self.journal.look_at_space();
         for (thread, ppm) in self.threads.iter_mut().zip(diligence_ppm.into_iter().cycle()) {
@@ -120,6 +124,10 @@ impl World {
             None => {}
             Some(workers) => {
                 workers.journal.convert(plan.format(now));
+                // One node has the earlier format of a history, until it restarts.
+                if node > 0 || incarnation.0 > 1 {
+                    workers.journal.allow_catalog_log();
+                }
                 workers.step(machine.clock.read(now), plan.diligence_ppm, &mut self.rng);
                 if plan.has_faults && self.rng.chance(CHECK_PPM) {
                     let mut lost = Vec::new();

@@ -56,6 +56,8 @@ pub enum Oracle {
     Survival,
     /// Full memory refuses ticks, and nothing else.
     Memory,
+    /// If the ticks fit onto the disks, moves end and new ticks are taken.
+    Space,
     /// The failure detector finds crashes in time, and has no false timeouts.
     Detection,
 }

@@ -77,6 +77,7 @@ schedule_tests! {
     guarantees_survive_eviction: History,
     replicas_catch_up_with_their_next_owner: Rewinds,
     new_clusters_lose_no_first_tick: Blank,
+    ticks_that_fit_are_taken_and_moves_end: Space,
 }
 
 fn schedule(text: &str) -> Schedule {

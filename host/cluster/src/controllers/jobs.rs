@@ -1,5 +1,5 @@
-//! Plans the moves that balance the members or relieve their disks, and ends jobs that have nothing left to do. Runs at
-//! the leader of the log. The log decides, so two leaders do no harm.
+//! Plans the moves that balance the members or relieve their disks, and ends jobs that have nothing
+//! left to do. Runs at the leader of the log. The log decides, so two leaders do no harm.
 
 use super::strategy::{Answer, Outcome, Plugin, Questions, Reason, untried};
 use crate::balance::{Rest, Scope, is_settled, wave_within};
@@ -91,8 +91,8 @@ fn balancing(input: &Inputs<'_>, moves: Vec<PlannedMove>) -> Plan {
     }
 }
 
-/// The plan that takes copies from tight members, if one is due. Moves of any job relieve them, too,
-/// so it waits for these.
+/// The plan that takes copies from tight members, if one is due. Moves of any job relieve them,
+/// too, so it waits for these.
 fn relief(input: &Inputs<'_>) -> Option<Plan> {
     let Inputs { placement, jobs, now_ms, .. } = *input;
     let relieves = |one: &Move| {

@@ -3,13 +3,13 @@
 //! Members report their [`DiskUse`]. One that reaches the limit for copies is *tight*, until it is
 //! down at the high-water mark again. Each rule below reads only these reports and the placement.
 //!
-//! | who | what | where |
-//! |---|---|---|
-//! | the leader | plans no move that takes a member beyond the mark, and moves the excess of tight ones | [`Budget`] |
-//! | the log | takes a surplus copy from a tight member first | `topology::copies` |
-//! | a tight member | fetches no old ticks, while the partition goes on taking new ones | [`Placement::lacks_disk_for`] |
-//! | an owner | offers such a copy to the other members | `balance::Detours` |
-//! | a full member | lets producers wait while room is being made | [`Patience`] |
+//! * The leader plans no move that takes a member beyond the mark, and moves the excess of tight
+//!   ones ([`Budget`]).
+//! * The log takes a surplus copy from a tight member first (`topology::copies`).
+//! * A tight member fetches no old ticks, while the partition goes on taking new ones
+//!   ([`Placement::lacks_disk_for`]).
+//! * An owner offers such a copy to the other members (`balance::Detours`).
+//! * A full member lets producers wait while room is being made ([`Patience`]).
 
 mod budget;
 mod patience;
@@ -89,8 +89,8 @@ impl Placement {
         is_due.then(|| Command::Recovery(Box::new(step)))
     }
 
-    /// The members with a report whose disks have little room or take no ticks. One that leaves this
-    /// set may take its share again.
+    /// The members with a report whose disks have little room or take no ticks. One that leaves
+    /// this set may take its share again.
     pub(crate) fn short_of_room(&self) -> BTreeSet<NodeId> {
         let short = self.spaces.iter().filter(|(node, SpaceReport { disk, .. })| {
             disk.room() <= disk.capacity / AMPLE_PART || !self.has_sound_disk(**node)
@@ -109,7 +109,8 @@ impl Placement {
     }
 
     /// Whether a fill ends at the limit for copies. One that catches up goes on until the disk is
-    /// full, and so does one without which the partition would go offline, because its last member stops.
+    /// full, and so does one without which the partition would go offline, because its last member
+    /// stops.
     pub fn spares_room_for_new_ticks(&self, partition: PartitionId, to: NodeId) -> bool {
         let stays =
             |node| self.member(node).is_some_and(Member::is_active) || self.drained.contains(&node);

@@ -186,9 +186,9 @@ impl Placement {
     }
 
     /// Drops surplus copies, but not those of the owner and of `keep`: first from leaving members,
-    /// then from tight ones, then from the member that holds most for its weight. Since jobs exist, zones with two copies
-    /// lose one before that, and the earlier owner keeps its copy if possible: it can get the
-    /// partition back at once.
+    /// then from tight ones, then from the member that holds most for its weight. Since jobs exist,
+    /// zones with two copies lose one before that, and the earlier owner keeps its copy if
+    /// possible: it can get the partition back at once.
     fn trim(
         &self,
         new: &mut Assignment,

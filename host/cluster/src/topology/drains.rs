@@ -1,6 +1,7 @@
 //! Drains that last over a crash. Part of `apply`.
 //!
-//! A member also leaves when it stops, or if it runs 0.2.0, when its disk is full. That ends with its incarnation.
+//! A member also leaves when it stops, or if it runs 0.2.0, when its disk is full. That ends with
+//! its incarnation.
 
 use super::{Event, MemberState, Placement, Refused};
 use zepto_abi::{Incarnation, NodeId};

@@ -74,6 +74,7 @@ impl Version {
     /// Since this version, a pause fences the moves that owners are about to begin, and nodes tell
     /// what is left of a snapshot and of the ticks of a named producer. Such a producer has
     /// sessions. Nodes know the venues and sale conditions of ticks, and the log keeps mixed books.
+    /// They plan disk space by bytes, and write the catalog of a history as a log.
     pub const CHECKS: Self = Self(26);
     /// The newest version that this program knows.
     pub const NEWEST: Self = Self::CHECKS;

@@ -22,7 +22,7 @@ use crate::write::syncer::Syncer;
 use crate::write::writer::Writer;
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::atomic::Ordering::{Relaxed, Release};
+use std::sync::atomic::Ordering::{AcqRel, Relaxed, Release};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
 use zepto_core::Incarnation;
@@ -251,6 +251,12 @@ impl Journal {
         shared.logs.iter().for_each(|log| log.wake(Worker::Checkpointer));
     }
 
+    /// Lets the next checkpoints of a history have format 4, which earlier releases refuse. They
+    /// write only what has changed in the catalog, and leave deleted ticks in their files.
+    pub fn allow_catalog_log(&self) {
+        self.shared.allows_catalog_log.store(true, Relaxed);
+    }
+
     /// The earliest format that a checkpoint has.
     pub fn format(&self) -> Format {
         let is_converted = self.shared.logs.iter().all(|log| log.is_converted.load(Relaxed));
@@ -373,8 +379,14 @@ impl Journal {
     /// # Errors
     /// The folder cannot be read.
     pub fn aside_ticks(&self) -> Result<u64> {
-        let files = AsideFile::all(&*self.shared.disk)?;
-        Ok(files.iter().map(|file| file.ticks).fold(0, u64::saturating_add))
+        let Shared { disk, may_have_aside, .. } = &*self.shared;
+        // Listing the folder of a long history takes seconds.
+        if !may_have_aside.swap(false, AcqRel) {
+            return Ok(0);
+        }
+        let files = AsideFile::all(&**disk);
+        may_have_aside.fetch_or(!files.as_ref().is_ok_and(Vec::is_empty), Release);
+        Ok(files?.iter().map(|file| file.ticks).fold(0, u64::saturating_add))
     }
 
     /// Makes the shards refuse ticks, because the node goes on after a failure. Until then the

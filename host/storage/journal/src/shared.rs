@@ -70,6 +70,10 @@ pub(crate) struct Shared {
     pub is_complete: AtomicBool,
     /// Whether files of format 2 may be written.
     pub allows_format_two: AtomicBool,
+    /// Whether a history may keep its catalog as a log, in format 4.
+    pub allows_catalog_log: AtomicBool,
+    /// Whether the folder may have ticks that are set aside.
+    pub may_have_aside: AtomicBool,
     pub is_full: AtomicBool,
     /// Whether room is being made, so that ticks wait for a full disk instead of being refused.
     pub expects_room: AtomicBool,
@@ -188,10 +192,8 @@ impl Log {
         self.findings.locked().cold_holes =
             manifest.history.as_ref().map(listed).unwrap_or_default();
         self.has_history.store(manifest.history.is_some(), Relaxed);
-        self.saved_ticks.store(
-            manifest.files().values().fold(0, |sum, it| sum.saturating_add(it.rows)),
-            Relaxed,
-        );
+        self.saved_ticks
+            .store(manifest.files().fold(0, |sum, (_, it)| sum.saturating_add(it.rows)), Relaxed);
         self.checkpoint.store(manifest.position, Relaxed);
         *self.usage.locked() = Usage::of(manifest);
         self.checkpoint_bytes.store(manifest.bytes(), Relaxed);
@@ -233,6 +235,8 @@ impl Shared {
             symbols: Mutex::default(),
             logs,
             is_complete: is_complete.into(),
+            allows_catalog_log: false.into(),
+            may_have_aside: true.into(),
             is_full: false.into(),
             expects_room: false.into(),
             room: Mutex::default(),

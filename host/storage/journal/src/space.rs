@@ -1,12 +1,13 @@
 //! The room of a journal: whether it takes new ticks and copies, and how hard it reclaims.
 //!
-//! A file mixes partitions. So a copy that moves away leaves *dead* bytes, until the live ticks of
-//! each file have been written again.
+//! A file mixes partitions. So a copy that moves away leaves *dead* bytes, as a deletion does,
+//! until the live ticks of each file have been written again.
 
 use crate::error::Result;
 use crate::format::manifest::{Manifest, SavedFile};
+use crate::format::names::{Format, Kind};
 use crate::shared::{Log, Shared, Worker};
-use std::collections::BTreeMap;
+use crate::slices::catalog::FiledSlice;
 use std::sync::atomic::Ordering::Relaxed;
 use zepto_core::PartitionId;
 use zepto_core::disk_use::{DiskUse, high_water};
@@ -45,7 +46,7 @@ pub(crate) struct Room {
     pub pressure: Pressure,
 }
 
-/// Whom the bytes in the files of one shard belong to. A file's bytes are shared out by ticks.
+/// How the copies of one shard share the bytes of its files.
 #[derive(Debug, Default)]
 pub(crate) struct Usage {
     copies: Vec<(PartitionId, u64)>,
@@ -57,23 +58,23 @@ pub(crate) struct Usage {
 impl Usage {
     pub fn of(manifest: &Manifest) -> Self {
         let Some(catalog) = manifest.catalog() else { return Self::default() };
-        let mut files = BTreeMap::from_iter(catalog.files.iter().map(|it| (it.number, (*it, 0))));
-        let mut usage = Self::default();
-        for (partition, slices) in &catalog.slices {
-            let mut bytes = 0u64;
-            for filed in slices {
-                let Some((file, live)) = files.get_mut(&filed.file) else { continue };
-                *live = filed.slice.bounds.ticks.saturating_add(*live);
-                bytes = bytes.saturating_add(part_of(file.bytes, filed.slice.bounds.ticks, file));
-            }
-            usage.copies.push((*partition, bytes));
-        }
+        let ticks = catalog.slices.values().flatten().map(|it| (it.file, it.live()));
+        let files = Vec::from_iter(catalog.files.iter().copied().zip(catalog.sums_by_file(ticks)));
+        let bytes_of = |filed: &FiledSlice| {
+            let file = manifest.file(Kind::Rows(filed.file, Format::Two));
+            file.map_or(0, |file| part_of(file.bytes, filed.live(), &file))
+        };
+        let copies = catalog.slices.iter().map(|(partition, slices)| {
+            (*partition, slices.iter().map(bytes_of).fold(0, u64::saturating_add))
+        });
         let dead = |(file, live): &(SavedFile, u64), whole| {
             part_of(whole, file.rows.saturating_sub(*live), file)
         };
-        usage.dead = files.values().map(|it| dead(it, it.0.bytes)).fold(0, u64::saturating_add);
-        usage.most_dead = files.into_values().max_by_key(|it| dead(it, u64::MAX));
-        usage
+        Self {
+            copies: copies.collect(),
+            dead: files.iter().map(|it| dead(it, it.0.bytes)).fold(0, u64::saturating_add),
+            most_dead: files.into_iter().max_by_key(|it| dead(it, u64::MAX)),
+        }
     }
 
     /// Whether a checkpoint would reclaim a file.

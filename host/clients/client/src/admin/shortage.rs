@@ -131,10 +131,12 @@ impl Client {
         let mut full: Vec<Status> = join_all(answers).await.into_iter().flatten().collect();
         full.retain(|status| status.store.refused_full > 0);
         // Prefer nodes that are at least 90% full. The rest may have refused ticks earlier, or
-        // because one shard was full, or for lack of room for a copy.
+        // because one shard was full, or for lack of room for a copy. With history, it was rather
+        // their disk, which has room again.
+        let has_history = self.has_history().await.unwrap_or(false);
         let is_nearly_used =
             |status: &Status| status.store.bytes >= status.store_limit_bytes / 10 * 9;
-        if full.iter().any(is_nearly_used) {
+        if has_history || full.iter().any(is_nearly_used) {
             full.retain(is_nearly_used);
         }
         let names = full.iter().map(|status| {
@@ -147,7 +149,6 @@ impl Client {
                     does not answer; see `zepto-host status`, and repeat the command"
                 .into();
         }
-        let has_history = self.has_history().await.unwrap_or(false);
         let advice = if has_history { HISTORY_ADVICE } else { ADVICE };
         format!("the memory of {names} is full; {advice}")
     }

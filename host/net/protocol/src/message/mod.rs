@@ -504,8 +504,8 @@ pub enum Response {
     WaitingProducers(u64),
     /// To [`Request::Mixtures`], and empty to [`Request::NoteMixtures`].
     Mixtures(Vec<Mixture>),
-    /// To [`Request::Fetch`] of a new copy, which inherits these holes as far as they are within the
-    /// page. Only since [`Version::CHECKS`].
+    /// To [`Request::Fetch`] of a new copy, which inherits these holes as far as they are within
+    /// the page. Only since [`Version::CHECKS`].
     FetchedWithHoles(Box<Page>, Vec<zepto_store::cold::Bounds>),
 }
 

@@ -15,6 +15,7 @@ use zepto_cluster::breakdown::{Broken, Reaction, reaction};
 use zepto_cluster::space::Patience;
 use zepto_control::ControlLog;
 use zepto_core::env::Env;
+use zepto_core::version::Version;
 use zepto_journal::{Blocked, Format, Journal, Parts, Recovered};
 use zepto_protocol::message::JournalState;
 use zepto_shard::ShardCommand;
@@ -45,11 +46,11 @@ pub(crate) async fn run(
     for look in 0u64.. {
         let format = Format::of(state.version());
         if let Some(journal) = own.journal.get().cloned() {
-            report::expect_room(&journal, &joined, &mut disk.patience, env.now());
             disk.look(&own, journal, &joined, look, format);
         }
         tokio::select! {
             () = sleep(LOOK_EVERY) => {}
+            () = follow_room(&own, &joined, &mut disk.patience, &*env) => {}
             () = allows_format_2(&joined), if format == Format::One => {}
         }
         let status = own.status(true);
@@ -117,6 +118,9 @@ impl DiskWatch {
         format: Format,
     ) {
         let state = joined.log.state();
+        if state.version() >= Version::CHECKS {
+            journal.allow_catalog_log();
+        }
         if self.calls.has_hung(&journal) {
             journal.fail(&format!("its disk has not answered for {} s", HUNG_AFTER.as_secs()));
         }
@@ -142,6 +146,19 @@ impl DiskWatch {
                 is_due && own.check_files(symbols)
             });
         }
+    }
+}
+
+/// Decides whether ticks wait for room, and again with each entry of the log while the disk is
+/// full: another member may have become able to take copies. It never ends.
+async fn follow_room(own: &NodeJournal, joined: &Joined, patience: &mut Patience, env: &dyn Env) {
+    let state = joined.log.state();
+    for step in 0u64.. {
+        let index = state.index();
+        if let Some(journal) = own.journal.get().filter(|it| step == 0 || it.space().is_full) {
+            report::expect_room(journal, joined, patience, env.now());
+        }
+        wait::for_change(state, index, LOOK_EVERY).await;
     }
 }
 

@@ -113,7 +113,8 @@ impl CopyWriter<'_> {
     ) -> Result<(), Refusal> {
         let partition = self.partition;
         let can_inherit = self.ledger.store.has_history() && self.state().fetched > 0;
-        if !holes.is_empty() && !(can_inherit && self.ledger.journal.is_some()) {
+        let inherits = can_inherit && self.ledger.journal.is_some();
+        if !holes.is_empty() && !inherits {
             return Err(Refusal::OutOfOrder);
         }
         self.cut_tail()?;

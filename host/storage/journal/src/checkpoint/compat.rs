@@ -38,7 +38,7 @@ fn changed(draft: &Draft<'_>, partition: PartitionId) -> u64 {
 
 /// The layers without the ticks that have changed; none if it is time to write all again.
 fn kept_layers(draft: &Draft<'_>, old: &[Layer], ticks: u64) -> Result<Option<Vec<Layer>>> {
-    let Draft { shared, log, .. } = draft;
+    let Draft { shared, lost, .. } = draft;
     let mut layers = old.to_vec();
     for layer in &mut layers {
         layer.ranges.retain(|partition, (from, to)| {
@@ -48,7 +48,7 @@ fn kept_layers(draft: &Draft<'_>, old: &[Layer], ticks: u64) -> Result<Option<Ve
     }
     layers.retain(|layer| !layer.ranges.is_empty());
     let files = || layers.iter().flat_map(|layer| &layer.files);
-    if files().any(|file| log.inventory.is_lost(Kind::Rows(file.number, Format::One))) {
+    if files().any(|file| lost.contains(&Kind::Rows(file.number, Format::One))) {
         return Ok(None);
     }
     let rows: u64 = files().map(|file| file.rows).sum();

@@ -6,7 +6,7 @@ use crate::error::{JournalError, Result};
 use crate::format::manifest::{Manifest, SavedCopy, SavedFile};
 use crate::format::names::{Format, Kind};
 use crate::shared::{Log, Shared};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use xxhash_rust::xxh3::xxh3_64;
@@ -22,9 +22,13 @@ pub(crate) struct Draft<'a> {
     /// The manifest on the disk, and the changes since.
     pub old: &'a Manifest,
     pub changes: &'a Changes,
+    /// The files that were lost when the checkpoint began.
+    pub lost: BTreeSet<Kind>,
     /// The copies as the next manifest will list them.
     pub copies: BTreeMap<PartitionId, SavedCopy>,
     pub next_file: u64,
+    /// Whether the next manifest keeps its catalog as a log.
+    pub has_catalog_log: bool,
     /// The cold ticks of each copy. Empty unless the store has history.
     pub cold: BTreeMap<PartitionId, ColdCopy>,
 }
@@ -44,21 +48,30 @@ impl Draft<'_> {
     /// write-ahead logs and the control log. That part is smaller after a deletion, which can free
     /// disk space only by completing a checkpoint.
     pub fn write(&mut self, format: Format, bytes: &[u8], rows: u64) -> Result<SavedFile> {
+        let kind = Kind::Rows(self.next_file, format);
+        let left = self.shared.reserve / if self.changes.has_deletions() { 128 } else { 4 };
+        if self.shared.free()? < bytes.len() as u64 + left {
+            let name = self.log.stream.name(kind);
+            return Err(JournalError::disk("write", &name)(io::ErrorKind::StorageFull.into()));
+        }
+        self.write_next(kind, bytes, rows)
+    }
+
+    /// Writes the next file of the catalog. Like the manifest, it may use all of the reserve.
+    pub fn write_edits(&mut self, bytes: &[u8], edits: u64) -> Result<SavedFile> {
+        self.write_next(Kind::Catalog(self.next_file), bytes, edits)
+    }
+
+    fn write_next(&mut self, kind: Kind, bytes: &[u8], rows: u64) -> Result<SavedFile> {
         let Self { shared, log, next_file: number, .. } = *self;
-        let kind = Kind::Rows(number, format);
-        let length = bytes.len() as u64;
         let name = log.stream.name(kind);
         // The number comes from a manifest on the disk, so a wrong one is an error and no panic.
         if self.old.file(kind).is_some() {
             let why = format!("a checkpoint would overwrite {name}");
             return Err(JournalError::damaged(&log.stream.manifest(), why));
         }
-        let left = shared.reserve / if self.changes.has_deletions() { 128 } else { 4 };
-        if shared.free()? < length + left {
-            return Err(JournalError::disk("write", &name)(io::ErrorKind::StorageFull.into()));
-        }
         log.inventory.add(kind, shared.disk.write(&name, bytes)?);
         self.next_file += 1;
-        Ok(SavedFile { number, bytes: length, checksum: xxh3_64(bytes), rows })
+        Ok(SavedFile { number, bytes: bytes.len() as u64, checksum: xxh3_64(bytes), rows })
     }
 }

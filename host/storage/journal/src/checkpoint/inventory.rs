@@ -7,7 +7,7 @@
 use crate::disk::{Disk, DiskFile, Stamp};
 use crate::error::{JournalError, Result};
 use crate::format::names::{Kind, Stream};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Mutex;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
@@ -96,8 +96,9 @@ impl Inventory {
         *blocks += 1;
     }
 
-    pub fn forget(&self, is_obsolete: impl Fn(Kind) -> bool) {
-        self.files.locked().retain(|kind, _| !is_obsolete(*kind));
+    /// Returns the files that it has forgotten.
+    pub fn forget(&self, is_obsolete: impl Fn(Kind) -> bool) -> BTreeMap<Kind, Option<Stamp>> {
+        self.files.locked().extract_if(.., |kind, _| is_obsolete(*kind)).collect()
     }
 
     /// A checkpoint is complete, and has forgotten the files that it replaces.
@@ -116,6 +117,11 @@ impl Inventory {
         self.files.locked().get(&kind) == Some(&None)
     }
 
+    /// The files that are lost.
+    pub fn lost(&self) -> BTreeSet<Kind> {
+        self.files.locked().iter().filter(|(_, stamp)| stamp.is_none()).map(|it| *it.0).collect()
+    }
+
     /// The files that the folder no longer has, apart from those that are known to be lost.
     pub fn missing(
         &self,
@@ -129,7 +135,8 @@ impl Inventory {
         let check = self.checks.fetch_add(1, Relaxed);
         let groups = if has_history { files.len() / CHECKED_MAX + 1 } else { 1 };
         let waits = |number: u64| number as usize % groups != check % groups;
-        files.retain(|kind, _| !matches!(kind, Kind::Rows(number, _) if waits(*number)));
+        files
+            .retain(|kind, _| !matches!(*kind, Kind::Rows(it, _) | Kind::Catalog(it) if waits(it)));
         for (kind, stamp) in files {
             let Some(stamp) = stamp else { continue };
             let name = stream.name(kind);

@@ -21,13 +21,14 @@
 pub(crate) mod changes;
 pub(crate) mod compat;
 pub(crate) mod draft;
+mod edits;
 pub(crate) mod inventory;
 pub(crate) mod tidy;
 
 use crate::checkpoint::changes::Changes;
 use crate::checkpoint::compat::Filling;
 use crate::checkpoint::draft::{AllSeries, Draft};
-use crate::checkpoint::tidy::{remove_released, tidy};
+use crate::checkpoint::tidy::Leftovers;
 use crate::cold::{ColdCopy, ColdFiles, News, Patch};
 use crate::copies::{CopyState, Holes, before_holes};
 use crate::error::{JournalError, Result};
@@ -104,6 +105,7 @@ pub struct Checkpointer {
     changes: Changes,
     filling: Filling,
     writer: Option<SliceWriter>,
+    leftovers: Leftovers,
     scrubber: Scrubber,
     /// After a failed checkpoint: when the next image is accepted.
     paused_until: Option<Nanos>,
@@ -130,7 +132,9 @@ impl Checkpointer {
     ) -> Result<Self> {
         let is_first = !shared.is_complete();
         let manifest = manifest.unwrap_or_else(|| Manifest::empty(shared.format()));
-        tidy(&shared, &shared.logs[shard], &manifest, false)?;
+        let mut leftovers = Leftovers::default();
+        leftovers.list(&shared, &shared.logs[shard], &manifest)?;
+        leftovers.tidy(&shared, &shared.logs[shard], &manifest, false)?;
         Ok(Self {
             has_upkeep: manifest.catalog().is_some_and(|catalog| !catalog.masked.is_empty()),
             shared,
@@ -142,6 +146,7 @@ impl Checkpointer {
             changes: Changes::default(),
             filling: Filling::new(),
             writer: None,
+            leftovers,
             scrubber: Scrubber::default(),
             paused_until: None,
             idle_at: None,
@@ -229,7 +234,7 @@ impl Checkpointer {
                 .iter()
                 .for_each(|name| note_damage(log, name));
             if cold.take_released() {
-                remove_released(shared, log, &self.manifest)?;
+                self.leftovers.remove_released(shared, log, &self.manifest)?;
             }
         }
         if self.idle_at.take_if(|idle| now >= *idle).is_some() {
@@ -288,7 +293,8 @@ impl Checkpointer {
         });
         let (stamp, bytes, Built { manifest, filling, cold }) = prepared.or_else(|error| {
             // The manifest on the disk is the old one for sure, so the new files are of no use.
-            tidy(&shared, log, &self.manifest, false)?;
+            self.leftovers.list(&shared, log, &self.manifest)?;
+            self.leftovers.tidy(&shared, log, &self.manifest, false)?;
             self.bytes_needed = self.room()?;
             Err(error)
         })?;
@@ -305,8 +311,11 @@ impl Checkpointer {
         news.extend(cold.into_iter().filter_map(|(id, cold)| self.news_of(&manifest, id, &cold)));
         self.manifest = manifest;
         self.filling = filling;
+        if self.has_checkpoint_failed() {
+            self.leftovers.list(&shared, log, &self.manifest)?;
+        }
         let has_deleted = core::mem::take(&mut self.changes).has_deletions();
-        tidy(&shared, log, &self.manifest, !has_deleted && !shared.refuses())?;
+        self.leftovers.tidy(&shared, log, &self.manifest, !has_deleted && !shared.refuses())?;
         if self.is_first {
             shared.note_first_checkpoint()?;
             self.is_first = false;
@@ -329,13 +338,9 @@ impl Checkpointer {
                     && !self.is_first
                     && self.manifest.catalog().is_some_and(|old| old.slices_of(partition) == slices)
             });
-        let slices = log.cold.get().filter(|_| !is_known)?.slices(log.stream, slices);
-        Some(
-            cold.news(
-                partition,
-                Saved { slices, masks: masks.into(), holes: cold.holes.clone(), end },
-            ),
-        )
+        let files = log.cold.get().filter(|_| !is_known)?.slices(log.stream, slices);
+        let saved = Saved { slices: files, masks: masks.into(), holes: cold.holes.clone(), end };
+        Some(cold.news(partition, slices, saved))
     }
 
     /// How much compaction a checkpoint may do. The budget shrinks if new ticks come faster than
@@ -377,8 +382,19 @@ impl Checkpointer {
         }
         let shared = &*self.shared;
         let old = &self.manifest;
-        let changes = &self.changes;
-        let mut draft = Draft { shared, log, old, changes, copies, next_file: old.next_file, cold };
+        let allows_log = old.catalog_log.is_some() || shared.allows_catalog_log.load(Relaxed);
+        let mut draft = Draft {
+            shared,
+            log,
+            old,
+            changes: &self.changes,
+            lost: log.inventory.lost(),
+            copies,
+            next_file: old.next_file,
+            has_catalog_log: has_history && allows_log,
+            cold,
+        };
+        let mut catalog_log = None;
         let (ticks, filling) = match &old.ticks {
             Ticks::Layers(layers) if image.format == Format::One || !self.has_more_room()? => {
                 let (layers, filling) =
@@ -401,6 +417,9 @@ impl Checkpointer {
                 }
                 catalog.holes =
                     if Defect::HoleForgotten.planted() { Holes::new() } else { image.holes };
+                if draft.has_catalog_log {
+                    catalog_log = Some(edits::write(&mut draft, &catalog, self.room()?)?);
+                }
                 (Ticks::Slices(catalog), Filling::new())
             }
         };
@@ -412,7 +431,8 @@ impl Checkpointer {
             copy.retained.take_if(|retained| retained.kept_from <= 1 && !image.has_retention);
         }
         let Image { position, producers, .. } = image;
-        let manifest = Manifest { position, copies, producers, ticks, next_file, history };
+        let manifest =
+            Manifest { position, copies, producers, ticks, next_file, history, catalog_log };
         Ok(Built { manifest, filling, cold })
     }
 }

@@ -1,71 +1,93 @@
 //! Removes the files of a shard that its manifest on the disk does not need.
+//!
+//! A long history has a million files, so the folder is listed only at a start and after a failed
+//! checkpoint. At other times, the inventory has all files that can become obsolete.
 
 use crate::error::Result;
-use crate::format::manifest::{Manifest, SavedFile};
+use crate::format::manifest::Manifest;
 use crate::format::names::{Format, Kind};
 use crate::shared::{Log, Shared};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use zepto_core::lock::Lock;
 
-/// Removes the logs before the manifest's position, and the files with ticks that it does not name.
-/// With `keeps_spare`, one log of the usual size stays for the writer.
-pub(crate) fn tidy(
-    shared: &Shared,
-    log: &Log,
-    manifest: &Manifest,
-    keeps_spare: bool,
-) -> Result<()> {
-    let needed = manifest.files();
-    let is_obsolete = |kind| match kind {
+/// The files that may be in the folder although the inventory lacks them, by name.
+#[derive(Default)]
+pub(crate) struct Leftovers(BTreeMap<String, Kind>);
+
+fn is_obsolete(manifest: &Manifest, kind: Kind) -> bool {
+    match kind {
         Kind::Log(..) => kind < manifest.first_log(),
-        Kind::Rows(..) => !needed.contains_key(&kind),
+        Kind::Rows(..) | Kind::Catalog(_) => manifest.file(kind).is_none(),
         Kind::Manifest | Kind::Position => false,
-    };
-    let spare = log.inventory.files().into_iter().find(|(kind, stamp)| {
-        let has_size = stamp.is_some_and(|stamp| stamp.size / shared.interval == 1);
-        keeps_spare && has_size && matches!(kind, Kind::Log(_, Format::Two)) && is_obsolete(*kind)
-    });
-    let spare = spare.map(|(kind, _)| log.stream.name(kind));
-    log.spare.locked().clone_from(&spare);
-    log.inventory.forget(is_obsolete);
-    remove(shared, log, manifest, &needed, |name, kind| {
-        is_obsolete(kind) && spare.as_deref() != Some(name)
-    })
-}
-
-/// Removes obsolete files of ticks that were kept only because readers were still using them.
-pub(crate) fn remove_released(shared: &Shared, log: &Log, manifest: &Manifest) -> Result<()> {
-    let needed = manifest.files();
-    remove(shared, log, manifest, &needed, |_, kind| {
-        matches!(kind, Kind::Rows(..)) && !needed.contains_key(&kind)
-    })
-}
-
-/// Removes or sets aside the obsolete files that no reader holds. `needed` are the files with the
-/// ticks of the manifest.
-fn remove(
-    shared: &Shared,
-    log: &Log,
-    manifest: &Manifest,
-    needed: &BTreeMap<Kind, SavedFile>,
-    is_obsolete: impl Fn(&str, Kind) -> bool,
-) -> Result<()> {
-    assert_eq!(manifest.position, log.checkpoint.load(Relaxed), "the manifest is committed");
-    let is_retired = |number| manifest.catalog().is_some_and(|it| it.retired.contains(&number));
-    let names = shared.disk.names()?;
-    for (name, kind) in log.stream.files(&names).filter(|(name, kind)| is_obsolete(name, *kind)) {
-        let is_needed = match kind {
-            Kind::Log(..) => kind >= manifest.first_log(),
-            Kind::Rows(..) => needed.contains_key(&kind),
-            Kind::Manifest | Kind::Position => true,
-        };
-        assert!(!is_needed, "the next start needs {name}");
-        match kind {
-            _ if log.cold.get().is_some_and(|cold| cold.is_held(name)) => {}
-            Kind::Rows(number, _) if is_retired(number) => shared.disk.set_aside(name, &names)?,
-            _ => shared.disk.delete(name)?,
-        }
     }
-    Ok(())
+}
+
+impl Leftovers {
+    /// Adds the obsolete files that the folder has.
+    pub fn list(&mut self, shared: &Shared, log: &Log, manifest: &Manifest) -> Result<()> {
+        let names = shared.disk.names()?;
+        let obsolete = log.stream.files(&names).filter(|(_, kind)| is_obsolete(manifest, *kind));
+        self.0.extend(obsolete.map(|(name, kind)| (name.into(), kind)));
+        Ok(())
+    }
+
+    /// Removes the logs before the manifest's position, and the files that it does not name. With
+    /// `keeps_spare`, one log of the usual size stays for the writer.
+    pub fn tidy(
+        &mut self,
+        shared: &Shared,
+        log: &Log,
+        manifest: &Manifest,
+        keeps_spare: bool,
+    ) -> Result<()> {
+        let forgotten = log.inventory.forget(|kind| is_obsolete(manifest, kind));
+        let spare = forgotten.iter().find(|(kind, stamp)| {
+            let has_size = stamp.is_some_and(|stamp| stamp.size / shared.interval == 1);
+            keeps_spare && has_size && matches!(kind, Kind::Log(_, Format::Two))
+        });
+        let spare = spare.map(|(kind, _)| log.stream.name(*kind));
+        log.spare.locked().clone_from(&spare);
+        self.0.extend(forgotten.into_keys().map(|kind| (log.stream.name(kind), kind)));
+        self.remove(shared, log, manifest, |name, _| spare.as_deref() != Some(name))
+    }
+
+    /// Removes obsolete files of ticks that were kept only because readers were still using them.
+    pub fn remove_released(
+        &mut self,
+        shared: &Shared,
+        log: &Log,
+        manifest: &Manifest,
+    ) -> Result<()> {
+        self.remove(shared, log, manifest, |_, kind| matches!(kind, Kind::Rows(..)))
+    }
+
+    /// Removes or sets aside the chosen files, unless a reader holds them.
+    fn remove(
+        &mut self,
+        shared: &Shared,
+        log: &Log,
+        manifest: &Manifest,
+        is_chosen: impl Fn(&str, Kind) -> bool,
+    ) -> Result<()> {
+        assert_eq!(manifest.position, log.checkpoint.load(Relaxed), "the manifest is committed");
+        let is_held = |number| log.cold.get().is_some_and(|cold| cold.is_held(log.stream, number));
+        let is_retired = |number| manifest.catalog().is_some_and(|it| it.retired.contains(&number));
+        // A later checkpoint reuses the numbers of one that has failed.
+        self.0.retain(|_, kind| is_obsolete(manifest, *kind));
+        for (name, kind) in self.0.clone().into_iter().filter(|it| is_chosen(&it.0, it.1)) {
+            match kind {
+                Kind::Rows(number, _) if is_held(number) => continue,
+                Kind::Rows(number, _) if is_retired(number) => {
+                    let names = shared.disk.names()?;
+                    if names.contains(&name) {
+                        shared.disk.set_aside(&name, &names)?;
+                    }
+                }
+                _ => shared.disk.delete(&name)?,
+            }
+            self.0.remove(&name);
+        }
+        Ok(())
+    }
 }

@@ -1,6 +1,7 @@
 //! The cold ticks of one copy in a checkpoint.
 
 use crate::error::Result;
+use crate::slices::catalog::FiledSlice;
 use core::ops::Range;
 
 use zepto_core::{PartitionId, Tick, slot};
@@ -122,10 +123,9 @@ impl ColdCopy {
     }
 
     /// What the store has to learn of the new slices.
-    pub fn news(&self, partition: PartitionId, saved: Saved) -> News {
-        let cold =
-            saved.slices.bounds().iter().take_while(|it| it.sequences.0 < self.image.border());
-        let ticks = cold.map(|slice| slice.ticks).sum::<u64>() - self.hot_in_slice;
+    pub fn news(&self, partition: PartitionId, slices: &[FiledSlice], saved: Saved) -> News {
+        let cold = slices.iter().take_while(|it| it.slice.sequences().start < self.image.border());
+        let ticks = cold.map(FiledSlice::live).sum::<u64>() - self.hot_in_slice;
         let counted = self.image.0.as_ref().map_or(0, |cold| cold.ticks);
         News { partition, saved, miscount: ticks.wrapping_sub(counted).cast_signed() }
     }

@@ -45,8 +45,8 @@ pub(crate) struct ColdFiles {
     /// Index pages, and chunks that contain several series. Other chunks are left to the kernel's
     /// page cache.
     cache: Mutex<Cached>,
-    /// The files that the store or a reader may hold, by name.
-    held: Mutex<BTreeMap<String, Weak<File>>>,
+    /// The files that the store or a reader may hold, by stream and number.
+    held: Mutex<BTreeMap<(Stream, u64), Weak<File>>>,
     /// The files in which a reader has found damage.
     pub damaged: Mutex<BTreeSet<String>>,
     has_released: AtomicBool,
@@ -67,6 +67,7 @@ struct File {
 struct CopySlices {
     bounds: Vec<Bounds>,
     slices: Vec<(Arc<File>, Slice)>,
+    live_bytes: u64,
 }
 
 impl ColdFiles {
@@ -90,11 +91,13 @@ impl ColdFiles {
     /// The slices of a copy in the catalog of a stream.
     pub fn slices(self: &Arc<Self>, stream: Stream, all: &[FiledSlice]) -> Arc<dyn Slices> {
         let mut held = self.held.locked();
-        let slices = all.iter().map(|&FiledSlice { file: number, slice }| {
-            let name = stored(self.salvaged.as_ref(), stream.name(Kind::Rows(number, Format::Two)));
-            let file = held.get(&name).and_then(Weak::upgrade).unwrap_or_else(|| {
-                let file = Arc::new(File { name: name.clone(), all: self.clone() });
-                held.insert(name, Arc::downgrade(&file));
+        let slices = all.iter().map(|&FiledSlice { file: number, slice, .. }| {
+            let known = held.entry((stream, number)).or_default();
+            let file = known.upgrade().unwrap_or_else(|| {
+                let name = stream.name(Kind::Rows(number, Format::Two));
+                let name = stored(self.salvaged.as_ref(), name);
+                let file = Arc::new(File { name, all: self.clone() });
+                *known = Arc::downgrade(&file);
                 file
             });
             (file, slice)
@@ -102,11 +105,12 @@ impl ColdFiles {
         Arc::new(CopySlices {
             slices: slices.collect(),
             bounds: all.iter().map(|it| it.slice.bounds).collect(),
+            live_bytes: all.iter().map(|it| it.bytes_of(it.live())).fold(0, u64::saturating_add),
         })
     }
 
-    pub fn is_held(&self, name: &str) -> bool {
-        self.held.locked().get(name).is_some_and(|file| file.strong_count() > 0)
+    pub fn is_held(&self, stream: Stream, number: u64) -> bool {
+        self.held.locked().get(&(stream, number)).is_some_and(|file| file.strong_count() > 0)
     }
 
     /// Whether a file has lost its last holder since the last call.
@@ -207,7 +211,7 @@ impl Slices for CopySlices {
     }
 
     fn bytes(&self) -> u64 {
-        self.slices.iter().map(|it| it.1.bytes()).sum()
+        self.live_bytes
     }
 
     fn stored(&self, slice: usize, chunk: &Entry) -> Option<Vec<u8>> {

@@ -4,10 +4,13 @@
 
 use crate::checkpoint::compat::Layer;
 use crate::copies::{CopyState, Holes};
-use crate::error::Result;
+use crate::disk::Disk;
+use crate::error::{JournalError, Result};
+use crate::format::catalog_log::{CatalogLog, Edit};
 use crate::format::names::{Format, Kind};
-use crate::format::sealed::{Unsealed, WITH_HISTORY, seal_as, unseal_with};
+use crate::format::sealed::{Unsealed, WITH_CATALOG_LOG, WITH_HISTORY, seal_as, unseal_with};
 use crate::slices::catalog::Catalog;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
@@ -28,12 +31,23 @@ pub(crate) struct Manifest<T = Ticks> {
     /// The producers of the shard, the least recently seen first.
     pub producers: Vec<SavedProducer>,
     pub ticks: T,
-    /// The number of the next file with ticks.
+    /// The number of the next file with ticks or edits.
     pub next_file: u64,
     /// The cold holes, if the store has history. Then only masks hide ticks of the slices. Without
     /// history, the manifest ends before this.
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub history: Option<Holes>,
+    /// With history in format 4. The log then has the files, slices and masks of the catalog, and
+    /// these are stored nowhere else.
+    #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
+    pub catalog_log: Option<CatalogLog>,
+}
+
+/// A manifest from the disk.
+pub(crate) struct Read {
+    pub manifest: Manifest,
+    /// What is wrong with those of its files in which one of the two copies is damaged.
+    pub flaws: BTreeMap<Kind, String>,
 }
 
 /// Where the ticks are. The format of the manifest tells which kind it has.
@@ -128,8 +142,8 @@ impl Retained {
 
 impl<T> Manifest<T> {
     fn tagged(self, tag: fn(T) -> Ticks) -> Manifest {
-        let Self { position, copies, producers, ticks, next_file, history } = self;
-        Manifest { position, copies, producers, ticks: tag(ticks), next_file, history }
+        let Self { position, copies, producers, ticks, next_file, history, catalog_log } = self;
+        Manifest { position, copies, producers, ticks: tag(ticks), next_file, history, catalog_log }
     }
 }
 
@@ -146,13 +160,14 @@ impl Manifest {
             ticks,
             next_file: 0,
             history: None,
+            catalog_log: None,
         }
     }
 
     /// Asserts what holds for each manifest that a checkpoint writes. A start does not call this:
     /// no content of a file may make it panic.
     pub fn check(&self) {
-        for file in self.files().values() {
+        for (_, file) in self.files() {
             assert!(file.number < self.next_file, "the next file has an unused number");
         }
         let Some(catalog) = self.catalog() else {
@@ -160,6 +175,12 @@ impl Manifest {
             return;
         };
         catalog.check();
+        if self.catalog_log.is_some() {
+            assert!(self.history.is_some(), "only a history has a log for its catalog");
+        } else {
+            let mut slices = catalog.slices.values().flatten();
+            assert!(slices.all(|it| it.hidden == 0), "only a log stores counts of deleted ticks");
+        }
         for partition in catalog.slices.keys() {
             assert!(self.copies.contains_key(partition), "a closed copy leaves no slices");
         }
@@ -171,20 +192,52 @@ impl Manifest {
     }
 
     pub fn seal(&self, name: &str) -> Result<Vec<u8>> {
-        seal_as(
-            name,
-            if self.history.is_some() { WITH_HISTORY } else { self.format() as u32 },
-            self,
-        )
+        let Some(catalog) = self.catalog().filter(|_| self.catalog_log.is_some()) else {
+            let format = if self.history.is_some() { WITH_HISTORY } else { self.format() as u32 };
+            return seal_as(name, format, self);
+        };
+        let unlogged = Catalog {
+            masked: catalog.masked.clone(),
+            holes: catalog.holes.clone(),
+            retired: catalog.retired.clone(),
+            ..Catalog::default()
+        };
+        let Self { position, copies, producers, next_file, history, catalog_log, .. } = self;
+        let fields = (position, copies, producers, unlogged, next_file, history, catalog_log);
+        seal_as(name, WITH_CATALOG_LOG, &fields)
     }
 
-    pub fn unseal(name: &str, bytes: &[u8]) -> Result<Unsealed<Self>> {
+    /// Reads a manifest, with the files of its catalog. `name_of` tells their names on the disk.
+    pub fn read(disk: &(dyn Disk + 'static), name_of: impl Fn(Kind) -> String) -> Result<Read> {
+        let name = name_of(Kind::Manifest);
+        let Unsealed { value: mut manifest, flaw, .. } = Self::unseal(&name, &disk.read(&name)?)?;
+        let mut flaws = BTreeMap::from_iter(flaw.map(|flaw| (Kind::Manifest, flaw)));
+        if let (Some(log), Ticks::Slices(catalog)) = (&manifest.catalog_log, &mut manifest.ticks) {
+            let is_empty = catalog.entries() == 0 && catalog.slices.is_empty();
+            if manifest.history.is_none() || !is_empty {
+                return Err(JournalError::damaged(&name, "its fields do not fit together"));
+            }
+            for file in &log.files {
+                let kind = Kind::Catalog(file.number);
+                let name = name_of(kind);
+                let edits = Edit::read_all(&name, file, &disk.read(&name)?)?;
+                Edit::apply_all(&name, &edits.value, catalog)?;
+                flaws.extend(edits.flaw.map(|flaw| (kind, flaw)));
+            }
+            Edit::apply_all(&name, &log.tail, catalog)?;
+            catalog.prune();
+        }
+        Ok(Read { manifest, flaws })
+    }
+
+    fn unseal(name: &str, bytes: &[u8]) -> Result<Unsealed<Self>> {
         unseal_with(name, bytes, |format, body| match format {
             Format::One => Ok(Manifest::tagged(postcard::from_bytes(body)?, Ticks::Layers)),
             Format::Two => {
                 let (manifest, rest) = postcard::take_from_bytes(body)?;
-                let history = if rest.is_empty() { None } else { postcard::from_bytes(rest)? };
-                Ok(Self { history, ..Manifest::tagged(manifest, Ticks::Slices) })
+                let (history, rest) = take_optional(rest)?;
+                let (catalog_log, _) = take_optional(rest)?;
+                Ok(Self { history, catalog_log, ..Manifest::tagged(manifest, Ticks::Slices) })
             }
         })
     }
@@ -200,24 +253,34 @@ impl Manifest {
         }
     }
 
-    pub fn files(&self) -> BTreeMap<Kind, SavedFile> {
-        let entry = |file: &SavedFile| (Kind::Rows(file.number, self.format()), *file);
-        match &self.ticks {
-            Ticks::Layers(all) => all.iter().flat_map(|layer| &layer.files).map(entry).collect(),
-            Ticks::Slices(catalog) => catalog.files.iter().map(entry).collect(),
-        }
+    /// The files with ticks.
+    pub fn files(&self) -> impl Iterator<Item = (Kind, SavedFile)> {
+        let (layers, slices): (&[Layer], &[SavedFile]) = match &self.ticks {
+            Ticks::Layers(layers) => (layers, &[]),
+            Ticks::Slices(catalog) => (&[], &catalog.files),
+        };
+        let all = layers.iter().flat_map(|layer| &layer.files).chain(slices);
+        all.map(|file| (Kind::Rows(file.number, self.format()), *file))
     }
 
+    /// A file with ticks or edits, if the manifest names it.
     pub fn file(&self, kind: Kind) -> Option<SavedFile> {
-        match self.catalog() {
-            Some(all) => {
-                all.files.iter().find(|it| Kind::Rows(it.number, Format::Two) == kind).copied()
-            }
-            None => self.files().remove(&kind),
-        }
+        let (files, number) = match (kind, &self.ticks) {
+            (Kind::Rows(number, Format::Two), Ticks::Slices(catalog)) => (&catalog.files, number),
+            (Kind::Catalog(number), _) => (&self.catalog_log.as_ref()?.files, number),
+            (_, Ticks::Slices(_)) => return None,
+            (_, Ticks::Layers(_)) => return self.files().find(|it| it.0 == kind).map(|it| it.1),
+        };
+        Some(files[files.binary_search_by_key(&number, |file| file.number).ok()?])
     }
 
+    /// The bytes of the files with ticks.
     pub fn bytes(&self) -> u64 {
-        self.files().values().fold(0, |sum, file| sum.saturating_add(file.bytes))
+        self.files().fold(0, |sum, (_, file)| sum.saturating_add(file.bytes))
     }
+}
+
+/// Takes a field at the end of a manifest, which earlier formats lack.
+fn take_optional<T: DeserializeOwned>(bytes: &[u8]) -> postcard::Result<(Option<T>, &[u8])> {
+    if bytes.is_empty() { Ok((None, bytes)) } else { postcard::take_from_bytes(bytes) }
 }

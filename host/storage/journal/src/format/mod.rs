@@ -1,6 +1,7 @@
 //! The names and the bytes of the files. `docs/dev/journal-format.md` describes them.
 
 pub(crate) mod block;
+pub(crate) mod catalog_log;
 pub(crate) mod dense;
 pub(crate) mod manifest;
 pub(crate) mod names;

@@ -1,7 +1,8 @@
 //! The names of the files.
 //!
 //! All files of a shard begin with its *stream*: the generation of the journal, and the number of
-//! the shard. A node begins a new generation with another number of shards, and after damage to a log or a manifest.
+//! the shard. A node begins a new generation with another number of shards, and after damage to a
+//! log or a manifest.
 
 use std::collections::BTreeSet;
 use zepto_core::hash::mix;
@@ -30,7 +31,7 @@ impl Format {
 }
 
 /// The files of one shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Stream {
     pub generation: u64,
     pub shard: u16,
@@ -43,6 +44,8 @@ pub(crate) enum Kind {
     Log(u64, Format),
     /// Ticks of a checkpoint, with this number.
     Rows(u64, Format),
+    /// Edits of the catalog, with this number.
+    Catalog(u64),
     Manifest,
     Position,
 }
@@ -59,6 +62,7 @@ impl Stream {
             (&[position], "blocks") => Kind::Log(position, Format::Two),
             (&[number], "parquet") => Kind::Rows(number, Format::One),
             (&[number], "ticks") => Kind::Rows(number, Format::Two),
+            (&[number], "catalog") => Kind::Catalog(number),
             ([], "manifest" | "manifest.new") => Kind::Manifest,
             ([], "position" | "position.new") => Kind::Position,
             _ => return None,
@@ -87,6 +91,7 @@ impl Stream {
             Kind::Log(start, Format::Two) => format!("{generation}-{shard}-{start:016}.blocks"),
             Kind::Rows(number, Format::One) => format!("{generation}-{shard}-{number:06}.parquet"),
             Kind::Rows(number, Format::Two) => format!("{generation}-{shard}-{number:06}.ticks"),
+            Kind::Catalog(number) => format!("{generation}-{shard}-{number:06}.catalog"),
             Kind::Manifest => format!("{generation}-{shard}.manifest"),
             Kind::Position => format!("{generation}-{shard}.position"),
         }

@@ -14,6 +14,8 @@ const MAGIC: &[u8; 8] = b"zeptojnl";
 /// The format of a manifest with history, which earlier programs must refuse. Its files have
 /// format 2.
 pub(crate) const WITH_HISTORY: u32 = 3;
+/// The format of a manifest with history whose catalog is a log, and of the files of that log.
+pub(crate) const WITH_CATALOG_LOG: u32 = 4;
 
 /// A value from a file.
 pub(crate) struct Unsealed<T> {
@@ -50,13 +52,16 @@ pub(crate) fn unseal_with<T>(
     };
     let format = match format {
         1 => Format::One,
-        2 | WITH_HISTORY => Format::Two,
+        2 | WITH_HISTORY | WITH_CATALOG_LOG => Format::Two,
         later => return Err(JournalError::Format(later)),
     };
     let value = parse(format, body).map_err(|error| JournalError::damaged(name, error))?;
-    let flaw =
-        (first != second).then(|| format!("{name} was damaged, and its second copy is used"));
-    Ok(Unsealed { value, format, flaw })
+    Ok(Unsealed { value, format, flaw: (first != second).then(|| flaw_of(name)) })
+}
+
+/// The report about a file with one damaged copy.
+pub(crate) fn flaw_of(name: &str) -> String {
+    format!("{name} was damaged, and its second copy is used")
 }
 
 /// Whether both copies are intact.

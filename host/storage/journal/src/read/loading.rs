@@ -160,9 +160,9 @@ impl Reading<'_> {
         *border = self.before_holes(partition, *border);
         let has_history = self.replay.copies.history_bits.is_some();
         let mut cold = 0u64;
-        for FiledSlice { file, slice } in catalog.slices_of(partition) {
+        for filed @ FiledSlice { file, slice, .. } in catalog.slices_of(partition) {
             if slice.sequences().end <= *border {
-                cold = cold.saturating_add(slice.bounds.ticks);
+                cold = cold.saturating_add(filed.live());
                 continue;
             }
             let name = self.name_of(*file);
@@ -181,9 +181,13 @@ impl Reading<'_> {
                         .map_err(|error| JournalError::damaged(&name, error))?;
                     // With history, chunks may be cut by time. The store needs order of sequence.
                     if has_history || self.found.salvaged.is_some() {
-                        chunk.ticks().for_each(|tick| {
-                            if tick.sequence < *border { cold += 1 } else { unsorted.push(tick) }
-                        });
+                        for tick in chunk.ticks() {
+                            if tick.sequence >= *border {
+                                unsorted.push(tick);
+                            } else if !masks.iter().any(|mask| mask.hides(&tick)) {
+                                cold = cold.saturating_add(1);
+                            }
+                        }
                     } else {
                         let loaded =
                             self.replay.load_slice(partition, copy, &masks, *border, chunk.ticks());
@@ -240,7 +244,8 @@ impl Reading<'_> {
         Loading { bytes, flaws, .. }: &mut Loading,
     ) -> Result<Vec<Bounds>> {
         let mut holes = Vec::new();
-        for FiledSlice { file, slice } in all.iter().filter(|it| it.slice.sequences().end <= border)
+        for FiledSlice { file, slice, .. } in
+            all.iter().filter(|it| it.slice.sequences().end <= border)
         {
             holes.extend(self.read_slice(*file, &self.name_of(*file), slice, bytes, flaws)?.1);
         }

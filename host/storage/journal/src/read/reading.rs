@@ -22,11 +22,10 @@
 use crate::disk::{retry, unreadable};
 use crate::error::{JournalError, Result};
 use crate::format::block::{self, Blocks};
-use crate::format::manifest::Manifest;
+use crate::format::manifest::{Manifest, Read};
 use crate::format::names::{Kind, Stream};
 use crate::format::position::{Mark, SavedPositions};
 use crate::format::root::Root;
-use crate::format::sealed::Unsealed;
 use crate::read::recover::{Found, Recovered, ResumePoint};
 use crate::read::replay::Replay;
 use std::sync::atomic::Ordering::Relaxed;
@@ -87,10 +86,12 @@ impl<'a> Reading<'a> {
 
     fn read_files(&mut self, recovered: &mut Recovered) -> Result<Option<ResumePoint>> {
         let manifest = self.open_manifest();
-        let Some(Unsealed { value: mut manifest, flaw, .. }) = self.note(manifest)? else {
+        let Some(Read { mut manifest, flaws }) = self.note(manifest)? else {
             return Ok(None);
         };
-        recovered.damage.extend(flaw);
+        // Each checkpoint writes the manifest anyway.
+        recovered.flawed.extend(flaws.keys().filter(|kind| **kind != Kind::Manifest));
+        recovered.damage.extend(flaws.into_values());
         recovered.format = recovered.format.max(manifest.format());
         self.load(&mut manifest, recovered)?;
         self.is_loaded = self.damage.is_empty() && manifest.catalog().is_some();
@@ -192,11 +193,12 @@ impl<'a> Reading<'a> {
         }
     }
 
-    fn open_manifest(&mut self) -> Result<Unsealed<Manifest>> {
-        let name = self.found.stored(self.stream.manifest());
-        let manifest = Manifest::unseal(&name, &self.found.disk.read(&name)?)?;
-        self.replay.begin(&manifest.value).map_err(|error| refused(&name, error, self.limit))?;
-        Ok(manifest)
+    fn open_manifest(&mut self) -> Result<Read> {
+        let name_of = |kind| self.found.stored(self.stream.name(kind));
+        let read = Manifest::read(&*self.found.disk, name_of)?;
+        let name = name_of(Kind::Manifest);
+        self.replay.begin(&read.manifest).map_err(|error| refused(&name, error, self.limit))?;
+        Ok(read)
     }
 
     /// Replays the log from a position on, and leaves in `end` where and in which file it ends.

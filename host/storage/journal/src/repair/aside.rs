@@ -10,6 +10,7 @@ use crate::format::rows::{FILE_BYTES, RowsReader, RowsWriter};
 use crate::shared::{Log, Shared, Worker};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Release;
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::{Epoch, Tick};
@@ -209,6 +210,7 @@ pub(crate) fn write(shared: &Shared, log: &Log, all: &mut Vec<Surplus>) -> Resul
                 // Remove a partial file: on a full disk, the control log may need its room.
                 disk.write(&new, &bytes).or_else(|error| disk.delete(&new).and(Err(error)))?;
                 disk.rename(&new, &name).map_err(JournalError::disk("rename", &new))?;
+                shared.may_have_aside.store(true, Release);
                 disk.sync_names()
             })?;
         }

@@ -11,6 +11,7 @@
 use crate::checkpoint::inventory::Inventory;
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
+use crate::format::catalog_log::CatalogLog;
 use crate::format::manifest::{Manifest, Ticks};
 use crate::format::names::{Format, Kind, Stream};
 use std::collections::BTreeSet;
@@ -24,18 +25,20 @@ pub(crate) fn link(
     mut manifest: Manifest,
     inventory: &Inventory,
 ) -> Result<Option<Manifest>> {
-    let files = manifest.files();
+    let files = Vec::from_iter(manifest.files().map(|(kind, _)| kind));
     let Ticks::Slices(catalog) = &mut manifest.ticks else { return Ok(None) };
     catalog.retired.clear();
-    let linked = files.keys().try_for_each(|kind| disk.link(&old.name(*kind), &new.name(*kind)));
+    let linked = files.iter().try_for_each(|kind| disk.link(&old.name(*kind), &new.name(*kind)));
     if let Err(error) = linked {
         tracing::warn!(%error, "the journal cannot link its checkpoints, and writes them again");
         return Ok(None);
     }
-    for kind in files.into_keys() {
+    for kind in files {
         inventory.add(kind, disk.stamp(&new.name(kind))?);
     }
-    Ok(Some(Manifest { position: 0, ..manifest }))
+    // The files of the catalog stay behind. The first checkpoint writes its own.
+    let catalog_log = manifest.catalog_log.as_ref().map(|_| CatalogLog::default());
+    Ok(Some(Manifest { position: 0, catalog_log, ..manifest }))
 }
 
 /// Removes the names that files of the committed generation `current` have in the stream `old`. The
@@ -58,7 +61,7 @@ pub(crate) fn release(
         }
     }
     if !carried.is_empty() && names.contains(&*old.manifest()) {
-        forget_files(disk, &old.manifest(), &carried)?;
+        forget_files(disk, old, &carried)?;
     }
     carried.into_iter().try_for_each(|it| disk.delete(&old.name(Kind::Rows(it, Format::Two))))
 }
@@ -69,13 +72,16 @@ fn is_same_file(disk: &(dyn Disk + 'static), old: &str, new: &str) -> Result<boo
     Ok(stamp.identity != 0 && disk.find(new, stamp)?.is_some())
 }
 
-fn forget_files(disk: &(dyn Disk + 'static), name: &str, files: &BTreeSet<u64>) -> Result<()> {
-    let mut manifest = match disk.read(name).and_then(|bytes| Manifest::unseal(name, &bytes)) {
+fn forget_files(disk: &(dyn Disk + 'static), stream: Stream, files: &BTreeSet<u64>) -> Result<()> {
+    let mut manifest = match Manifest::read(disk, |kind| stream.name(kind)) {
         Err(JournalError::Damaged { .. }) => return Ok(()),
-        read => read?.value,
+        read => read?.manifest,
     };
     let Ticks::Slices(catalog) = &mut manifest.ticks else { return Ok(()) };
     catalog.slices.values_mut().for_each(|all| all.retain(|it| !files.contains(&it.file)));
+    catalog.forget_counts();
     catalog.prune();
-    disk.replace(name, &manifest.seal(name)?).map(drop)
+    manifest.catalog_log = None;
+    let name = stream.manifest();
+    disk.replace(&name, &manifest.seal(&name)?).map(drop)
 }

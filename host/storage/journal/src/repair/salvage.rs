@@ -2,7 +2,7 @@
 
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
-use crate::format::manifest::{Manifest, SavedCopy, SavedFile, Ticks};
+use crate::format::manifest::{Manifest, SavedCopy, Ticks};
 use crate::format::names::{DAMAGED, Format, Kind, Stream};
 use crate::format::root::Root;
 use crate::format::symbols::{self, FILE_NAMES};
@@ -122,7 +122,7 @@ impl Salvage {
             if found.stored(name.clone()) != *name
                 || !*has_manifest
                     .entry((generation, shard))
-                    .or_insert_with(|| self.named(stream).is_some())
+                    .or_insert_with(|| self.manifest(stream).is_some())
             {
                 all.push(Source { generation, shard, loose: Some(number) });
             }
@@ -143,8 +143,8 @@ impl Salvage {
         let name = found.stored(stream.name(kind));
         let limit = *limit;
         let bytes = found.disk.read(&name)?;
-        let named = self.named(*stream);
-        if named.is_some_and(|all| all.get(&kind).is_some_and(|file| file.matches(&bytes))) {
+        let named = self.manifest(*stream).and_then(|manifest| manifest.file(kind));
+        if named.is_some_and(|file| file.matches(&bytes)) {
             return Ok(());
         }
         let Directory { cluster, slices, .. } = Directory::read(&name, &bytes)?;
@@ -154,7 +154,7 @@ impl Salvage {
         let mut manifest = Manifest::empty(Format::Two);
         let mut catalog = Catalog::default();
         for (partition, state, slice) in slices {
-            catalog.slices.entry(partition).or_default().push(FiledSlice { file: number, slice });
+            catalog.slices.entry(partition).or_default().push(FiledSlice::new(number, slice));
             let copy = SavedCopy { state, end: slice.sequences().end, retained: None };
             manifest.copies.insert(partition, copy);
         }
@@ -164,10 +164,10 @@ impl Salvage {
         reading.replay.resume(&manifest).map_err(|error| refused(&name, error, limit))
     }
 
-    /// The files in the manifest of a stream, if it can be read.
-    fn named(&self, stream: Stream) -> Option<BTreeMap<Kind, SavedFile>> {
-        let name = self.found.stored(stream.manifest());
-        Some(Manifest::unseal(&name, &self.found.disk.read(&name).ok()?).ok()?.value.files())
+    /// The manifest of a stream, if it can be read.
+    fn manifest(&self, stream: Stream) -> Option<Manifest> {
+        let name_of = |kind| self.found.stored(stream.name(kind));
+        Some(Manifest::read(&*self.found.disk, name_of).ok()?.manifest)
     }
 
     /// The name of a symbol, if the journal has it in a file that can be read.

@@ -183,7 +183,7 @@ fn check_file(
             while blocks.position < start + bytes && blocks.next()?.is_some() {}
             Ok(blocks.position >= start + bytes)
         }),
-        Kind::Rows(..) => {
+        Kind::Rows(..) | Kind::Catalog(_) => {
             let saved = manifest.file(kind);
             disk.is_sound(&name, |bytes| saved.is_none_or(|saved| saved.matches(bytes)))
         }

@@ -16,7 +16,8 @@ pub(crate) struct Catalog {
     pub slices: BTreeMap<PartitionId, Vec<FiledSlice>>,
     /// The deletions whose ticks may still be in the slices.
     pub masks: BTreeMap<PartitionId, Vec<Mask>>,
-    /// The numbers of the files that may have deleted ticks.
+    /// The numbers of the files that may have deleted ticks which are not
+    /// [counted](FiledSlice::hidden). They are written again soon.
     pub masked: BTreeSet<u64>,
     pub holes: Holes,
     /// The numbers of the damaged files that have caused holes. These files are set aside, and
@@ -29,6 +30,27 @@ pub(crate) struct Catalog {
 pub(crate) struct FiledSlice {
     pub file: u64,
     pub slice: Slice,
+    /// How many of its ticks the masks hide. Only a [log](crate::format::catalog_log) stores this,
+    /// so without one it is zero.
+    #[serde(skip)]
+    pub hidden: u64,
+}
+
+impl FiledSlice {
+    pub fn new(file: u64, slice: Slice) -> Self {
+        Self { file, slice, hidden: 0 }
+    }
+
+    /// The ticks that are not known to be deleted.
+    pub fn live(&self) -> u64 {
+        self.slice.bounds.ticks.saturating_sub(self.hidden)
+    }
+
+    /// The share of the slice's bytes that some of its ticks take.
+    pub fn bytes_of(&self, ticks: u64) -> u64 {
+        let whole = u128::from(self.slice.bytes()) * u128::from(ticks);
+        (whole / u128::from(self.slice.bounds.ticks.max(1))) as u64
+    }
 }
 
 impl Catalog {
@@ -42,9 +64,9 @@ impl Catalog {
         for all in self.slices.values() {
             assert!(!all.is_empty(), "a listed copy has slices");
             let mut end = 0;
-            for FiledSlice { file, slice } in all {
+            for FiledSlice { file, slice, hidden } in all {
                 assert!(end <= slice.sequences().start, "slices are in order, without overlap");
-                assert!(slice.bounds.ticks > 0, "a slice has ticks");
+                assert!(slice.bounds.ticks > *hidden, "a slice has ticks");
                 assert!(slice.offset + slice.bytes() <= sizes[file], "a slice is within its file");
                 end = slice.sequences().end;
             }
@@ -52,6 +74,12 @@ impl Catalog {
         for partition in self.masks.keys() {
             assert!(self.slices.contains_key(partition), "masks do not outlive their slices");
         }
+    }
+
+    /// The number of edits that make this catalog from an empty one.
+    pub fn entries(&self) -> u64 {
+        let slices = self.slices.values().flatten().map(|it| 1 + usize::from(it.hidden > 0));
+        (self.files.len() + slices.sum::<usize>() + self.masks.len()) as u64
     }
 
     pub fn slices_of(&self, partition: PartitionId) -> &[FiledSlice] {
@@ -62,16 +90,37 @@ impl Catalog {
         self.masks.get(&partition).map_or(&[], Vec::as_slice)
     }
 
+    /// For each of `files`, the sum of the values that come with its number.
+    pub fn sums_by_file(&self, values: impl Iterator<Item = (u64, u64)>) -> Vec<u64> {
+        let numbers = Vec::from_iter(self.files.iter().map(|file| file.number));
+        let mut sums = vec![0u64; numbers.len()];
+        for (file, value) in values {
+            if let Ok(place) = numbers.binary_search(&file) {
+                sums[place] = sums[place].saturating_add(value);
+            }
+        }
+        sums
+    }
+
+    /// Marks the files with deleted ticks instead of counting these, for a manifest without a log.
+    pub fn forget_counts(&mut self) {
+        for filed in self.slices.values_mut().flatten().filter(|it| it.hidden > 0) {
+            self.masked.insert(filed.file);
+            filed.hidden = 0;
+        }
+    }
+
     /// Forgets the files without slices, and the masks that hide nothing any more.
     pub fn prune(&mut self) {
+        let ones = self.slices.values().flatten().map(|it| (it.file, 1));
+        let mut slices_by_file = self.sums_by_file(ones).into_iter();
         let Self { files, slices, masks, masked, .. } = self;
         slices.retain(|_, all| !all.is_empty());
-        let used = BTreeSet::from_iter(slices.values().flatten().map(|it| it.file));
-        files.retain(|file| used.contains(&file.number));
-        masked.retain(|file| used.contains(file));
+        files.retain(|_| slices_by_file.next() > Some(0));
+        masked.retain(|file| files.binary_search_by_key(file, |it| it.number).is_ok());
         masks.retain(|partition, masks| {
             let all = slices.get(partition).into_iter().flatten();
-            let all = all.filter(|it| masked.contains(&it.file));
+            let all = all.filter(|it| it.hidden > 0 || masked.contains(&it.file));
             masks.retain(|mask| all.clone().any(|it| mask.touches(&it.slice.bounds)));
             !masks.is_empty()
         });

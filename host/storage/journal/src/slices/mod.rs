@@ -7,6 +7,7 @@
 //! that are in none of them ([`mod@write`]). So new ticks, merges, deletions, lost files and the
 //! conversion from format 1 are one mechanism, and none of them can bring a deleted tick back.
 
+mod candidates;
 pub(crate) mod catalog;
 pub(crate) mod file;
 pub(crate) mod plan;
@@ -40,6 +41,16 @@ impl Grain {
     /// The ticks from which a slice is *ripe*: merging would gain nothing.
     fn ripe(self) -> u64 {
         self.span / 8
+    }
+
+    /// The most edits of a catalog that stay in the manifest: 1,024.
+    pub(crate) fn tail_edits(self) -> usize {
+        (self.span as usize >> 10).max(4)
+    }
+
+    /// The most edits in a file of a catalog: 65,536.
+    pub(crate) fn file_edits(self) -> usize {
+        (self.span as usize >> 4).max(16)
     }
 
     /// The bytes from which a file takes no further slice: 8 MiB. A file is made in memory.

@@ -135,11 +135,7 @@ impl SliceWriter {
         let saved = draft.write(Format::Two, bytes, ticks)?;
         catalog.files.push(saved);
         for (partition, _, slice) in directory.slices.drain(..) {
-            catalog
-                .slices
-                .entry(partition)
-                .or_default()
-                .push(FiledSlice { file: saved.number, slice });
+            catalog.slices.entry(partition).or_default().push(FiledSlice::new(saved.number, slice));
         }
         Ok(())
     }

@@ -417,7 +417,8 @@ impl Recorder {
         core::mem::take(&mut self.evictor.holed)
     }
 
-    /// Makes the next checkpoint give a new copy the cold holes that its owner has in the last page.
+    /// Makes the next checkpoint give a new copy the cold holes that its owner has in the last
+    /// page.
     pub fn inherit(&mut self, partition: PartitionId, holes: Vec<Bounds>) {
         self.copies.inherited.insert(partition, holes);
         self.wants_checkpoint = true;

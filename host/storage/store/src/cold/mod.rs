@@ -29,7 +29,7 @@ pub trait Slices: Debug + Send + Sync {
     /// The bounds of each slice, in order of sequence. No two ranges of sequences overlap.
     fn bounds(&self) -> &[Bounds];
 
-    /// The total size of the slices on disk, in bytes.
+    /// The bytes of the slices on disk, without the share of deleted ticks.
     fn bytes(&self) -> u64;
 
     /// Reads the index page or chunk that `entry` points to; without an entry, the root page of the
@@ -110,7 +110,7 @@ pub struct Cold {
     pub saved: Saved,
     /// The first sequence that is in memory.
     pub border: u64,
-    /// The number of cold ticks. Deleted ticks count until their files are written again.
+    /// The number of cold ticks. Deleted ticks count until a checkpoint has taken them off.
     pub ticks: u64,
     /// No cold tick and no hole has an event time outside of these bounds.
     pub(crate) times: TimeBounds,

@@ -64,4 +64,17 @@ impl Mask {
             && self.rows.spans(times.0, sequences.0)
             && self.rows.spans(times.1, sequences.1)
     }
+
+    /// Whether the mask is sure to hide every tick within some bounds that `other` hides.
+    pub fn includes(&self, other: &Self, Bounds { sequences, times, .. }: &Bounds) -> bool {
+        let has_series = other.whole_table.is_none_or(|table| self.whole_table == Some(table))
+            && other.series.iter().all(|&(table, symbol)| self.selects(table, symbol));
+        let rows = &other.rows;
+        let first_sequence = sequences.0.max(rows.sequences.start);
+        let last_sequence = sequences.1.min(rows.sequences.end.saturating_sub(1));
+        has_series
+            && self.rows.kinds.union(rows.kinds) == self.rows.kinds
+            && self.rows.spans(times.0.max(*rows.times.start()), first_sequence)
+            && self.rows.spans(times.1.min(*rows.times.end()), last_sequence)
+    }
 }

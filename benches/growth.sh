@@ -1,0 +1,120 @@
+#!/usr/bin/env bash
+# Measures what grows with the length of a history, on one node with 300 and with 3,000 days. It
+# needs jq and curl, and prints a column for each length.
+#   benches/growth.sh PROGRAM [DAYS...]
+set -euo pipefail
+source "$(dirname "$0")/node.sh"
+host=$(realpath "$1")
+shift
+[ $# -gt 0 ] || set -- 300 3000
+work=$(mktemp -d)
+trap '{ jobs -p | xargs -r kill -9 || true; wait; } 2>/dev/null; rm -rf "$work"' EXIT
+
+FIRST_DAY=15000
+TICKS_A_DAY=20000
+SYMBOLS=500
+# The days whose checkpoints are measured. Their ticks fill the log twenty times.
+LATER_DAYS=200
+printf '[journal]\ncheckpoint_bytes = "4MiB"\n' >"$work/node.toml"
+
+start() {
+    start_node "$host" "$work/a" --memory 64MiB --shards 1 --config "$work/node.toml" --admin 127.0.0.1:0
+    export ZEPTO_AT=$at
+    admin=$(jq -r .admin "$work/a/announced")
+    until curl --noproxy '*' -fs "$admin/readyz" >/dev/null; do sleep 0.05; done
+}
+metric() { curl --noproxy '*' -fs "$admin/metrics" | awk -v name="$1" '$1 == name { print $2 + 0 }'; }
+date_of() { date -ud "@$(((FIRST_DAY + $1) * 86400))" +%F; }
+
+# feed FIRST DAYS SYMBOLS NEW: each day has so many symbols, and with NEW=1 none of the day before.
+feed() {
+    awk -v first=$((FIRST_DAY + $1)) -v days="$2" -v symbols="$3" -v new="$4" -v n=$TICKS_A_DAY 'BEGIN {
+        print "ts_ns,symbol,price,size"
+        for (day = first; day < first + days; day++) for (i = 0; i < n; i++)
+            printf "%d%09d,S%d,%d,%d\n", day * 86400 + 50400 + i, rand() * 1e9,
+                new * day * symbols + i % symbols, 10000 + rand() * 200, 1 + rand() * 500
+    }' | "$host" feed - >/dev/null
+}
+
+# Waits until no checkpoint has come for five seconds.
+rest() {
+    local before=-1
+    until [ "$before" = "$(metric zepto_journal_checkpoints_total)" ]; do
+        before=$(metric zepto_journal_checkpoints_total)
+        sleep 5
+    done
+}
+
+# The microseconds of the processor that some threads have used.
+micros() { for thread; do cat "$thread/schedstat"; done | awk '{ sum += $1 } END { printf "%d\n", sum / 1e3 }'; }
+written() { awk '$1 == "wchar:" { print $2 }' "$1/io"; }
+checkpointer() { dirname "$(grep -l zepto-save /proc/"$node"/task/*/comm)"; }
+median() { sort -n | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
+row() { printf '%s\t%s\n' "$@"; }
+
+# Prints the KiB that checkpoints write for a deletion with these arguments.
+written_by_deletion() {
+    local before
+    before=$(written "$(checkpointer)")
+    "$host" delete "$@" --yes >/dev/null
+    rest
+    echo $((($(written "$(checkpointer)") - before) / 1024))
+}
+
+measure_days() {
+    local days=$1 thread bytes time count
+    start
+    feed 0 "$days" $SYMBOLS 0
+    rest
+    row 'a day on disk, KiB' $(($(metric zepto_journal_checkpoint_bytes) / days / 1024))
+    : >"$work/starts"
+    for _ in {1..9}; do
+        stop_node
+        start
+        echo "$(micros /proc/"$node"/task/*) $(awk '$1 == "RssAnon:" { print $2 }' "/proc/$node/status")" >>"$work/starts"
+    done
+    row 'a start, ms of the processor' $(($(cut -d' ' -f1 "$work/starts" | median) / 1000))
+    row 'memory after it, MiB' $(($(cut -d' ' -f2 "$work/starts" | median) / 1024))
+    thread=$(checkpointer)
+    bytes=$(written "$thread") time=$(micros "$thread") count=$(metric zepto_journal_checkpoints_total)
+    feed "$days" $LATER_DAYS $SYMBOLS 0
+    rest
+    count=$(($(metric zepto_journal_checkpoints_total) - count))
+    row 'a checkpoint with its merges, KiB written' $((($(written "$thread") - bytes) / count / 1024))
+    row 'the same, ms of the processor' $((($(micros "$thread") - time) / count / 1000))
+    stop_node
+    start
+    row 'deleting three evicted ticks, KiB written' \
+        "$(written_by_deletion S$((SYMBOLS - 1)) --from "$(date_of 99)" --to "$(date_of 99)T14:25:01")"
+    row 'expiring a day, KiB written' "$(written_by_deletion --all-symbols --to "$(date_of 1)")"
+    row 'deleting a day in the middle, KiB written' \
+        "$(written_by_deletion --all-symbols --from "$(date_of 150)" --to "$(date_of 151)")"
+    stop_node
+}
+
+# Each day has 10,000 new symbols, and there is a day for every 300 of the other history.
+measure_symbols() {
+    local last=$(($1 / 300 - 1)) before
+    start
+    feed 0 $((last + 1)) 10000 1
+    stop_node
+    start
+    before=$(micros /proc/"$node"/task/*)
+    for _ in {1..20}; do
+        "$host" export --from "$(date_of $last)T14:00" --to "$(date_of $last)T14:01" >/dev/null 2>&1
+    done
+    row 'a minute of all symbols, µs of the processor' $((($(micros /proc/"$node"/task/*) - before) / 20))
+    stop_node
+}
+
+for days; do
+    {
+        row days "$days"
+        measure_days "$days"
+        rm -rf "$work/a"
+        measure_symbols "$days"
+        rm -rf "$work/a"
+    } >"$work/$days.column"
+done
+awk -F'\t' '{ name[FNR] = $1; values[FNR] = values[FNR] sprintf("%10s", $2) }
+    END { for (i = 1; i in name; i++) printf "%-48s%s\n", name[i], values[i] }' $(printf "$work/%s.column " "$@")

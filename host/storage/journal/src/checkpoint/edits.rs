@@ -1,0 +1,47 @@
+//! Writes what a checkpoint has changed in the catalog.
+//!
+//! The [log](CatalogLog) begins again with the whole catalog once it has twice as many edits as the
+//! catalog has entries. So in the long run an edit is written at most twice, and a start reads at
+//! most twice the catalog. While the disk has no room for that, the log grows.
+
+use crate::checkpoint::draft::Draft;
+use crate::error::Result;
+use crate::format::catalog_log::{CatalogLog, Edit};
+use crate::format::names::Kind;
+use crate::format::sealed::{WITH_CATALOG_LOG, seal_as};
+use crate::slices::catalog::Catalog;
+
+/// More than the bytes that both copies of a slice's entry take in a file.
+const ENTRY_BYTES: u64 = 256;
+
+/// Writes the files that a log of `catalog` needs, and returns the log. It may begin again if that
+/// takes at most `room` bytes.
+pub(crate) fn write(draft: &mut Draft<'_>, catalog: &Catalog, room: u64) -> Result<CatalogLog> {
+    let grain = draft.shared.grain;
+    let entries = catalog.entries();
+    let is_damaged = draft.lost.iter().any(|it| matches!(it, Kind::Catalog(_)));
+    let continued = draft.old.catalog_log.as_ref().zip(draft.old.catalog()).filter(|(log, old)| {
+        let edits = log.edits().saturating_add(Edit::between(old, catalog).count() as u64);
+        // The log of a catalog that was carried into a new generation is empty.
+        log.edits() > 0 && !is_damaged && (edits <= 2 * entries || entries * ENTRY_BYTES > room)
+    });
+    let empty = Catalog::default();
+    let mut log = continued.map(|(log, _)| log.clone()).unwrap_or_default();
+    for edit in Edit::between(continued.map_or(&empty, |(_, old)| old), catalog) {
+        log.tail.push(edit);
+        if log.tail.len() >= grain.file_edits() {
+            write_tail(draft, &mut log)?;
+        }
+    }
+    if log.tail.len() > grain.tail_edits() {
+        write_tail(draft, &mut log)?;
+    }
+    Ok(log)
+}
+
+fn write_tail(draft: &mut Draft<'_>, log: &mut CatalogLog) -> Result<()> {
+    let bytes = seal_as("a catalog", WITH_CATALOG_LOG, &log.tail)?;
+    log.files.push(draft.write_edits(&bytes, log.tail.len() as u64)?);
+    log.tail.clear();
+    Ok(())
+}

@@ -1,0 +1,128 @@
+//! The catalog of a manifest of format 4, as a log of edits.
+//!
+//! A history has millions of slices, and a checkpoint changes few of them. So it writes only its
+//! edits. The latest ones are in the manifest, and the earlier ones in sealed files `*.catalog`
+//! that the manifest names. Applying all of them in order to an empty catalog gives the files,
+//! slices and masks. The fields never change.
+
+use crate::error::{JournalError, Result};
+use crate::format::manifest::SavedFile;
+use crate::format::sealed::{Unsealed, flaw_of, unseal};
+use crate::slices::catalog::{Catalog, FiledSlice};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use zepto_core::PartitionId;
+use zepto_store::Mask;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct CatalogLog {
+    /// The files with the earlier edits, the oldest first. Their `rows` are edits.
+    pub files: Vec<SavedFile>,
+    /// The latest edits.
+    pub tail: Vec<Edit>,
+}
+
+/// A change of a catalog. A slice is named by its first sequence. No edit removes a file: it goes
+/// with its last slice.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Edit {
+    AddFile(SavedFile),
+    AddSlice { partition: PartitionId, slice: FiledSlice },
+    RemoveSlice { partition: PartitionId, first: u64 },
+    SetHidden { partition: PartitionId, first: u64, hidden: u64 },
+    SetMasks { partition: PartitionId, masks: Vec<Mask> },
+}
+
+impl CatalogLog {
+    /// The number of its edits.
+    pub fn edits(&self) -> u64 {
+        self.files.iter().map(|file| file.rows).fold(self.tail.len() as u64, u64::saturating_add)
+    }
+}
+
+impl Edit {
+    /// The edits that turn `old` into `new`.
+    pub fn between<'a>(old: &'a Catalog, new: &'a Catalog) -> impl Iterator<Item = Self> + 'a {
+        let last = old.files.last().map(|file| file.number);
+        let files = &new.files[new.files.partition_point(|file| Some(file.number) <= last)..];
+        let partitions = BTreeSet::from_iter(old.slices.keys().chain(new.slices.keys()).copied());
+        let of_copies = partitions.into_iter().flat_map(|id| Self::of_copy(id, old, new));
+        files.iter().copied().map(Self::AddFile).chain(of_copies)
+    }
+
+    fn of_copy(partition: PartitionId, old: &Catalog, new: &Catalog) -> Vec<Self> {
+        let masks = Some(new.masks_of(partition)).filter(|new| *new != old.masks_of(partition));
+        let (old, new) = (old.slices_of(partition), new.slices_of(partition));
+        let same = old.iter().zip(new).take_while(|(old, new)| old == new).count();
+        let (old, new) = (&old[same..], &new[same..]);
+        let find = |all: &[FiledSlice], one: &FiledSlice| {
+            let found = all[place_of(all, first_of(one)).ok()?];
+            ((found.file, found.slice) == (one.file, one.slice)).then_some(found)
+        };
+        // The last one goes first, so that a reader need not shift the others.
+        let removed = old.iter().rev().filter(|one| find(new, one).is_none());
+        let mut edits =
+            Vec::from_iter(removed.map(|it| Self::RemoveSlice { partition, first: first_of(it) }));
+        for slice in new {
+            let known = find(old, slice);
+            edits.extend(known.is_none().then_some(Self::AddSlice { partition, slice: *slice }));
+            if known.map_or(0, |known| known.hidden) != slice.hidden {
+                let first = first_of(slice);
+                edits.push(Self::SetHidden { partition, first, hidden: slice.hidden });
+            }
+        }
+        edits.extend(masks.map(|masks| Self::SetMasks { partition, masks: masks.into() }));
+        edits
+    }
+
+    /// Reads the edits of a file, from either of its copies that has the checksum in the manifest.
+    pub fn read_all(name: &str, file: &SavedFile, bytes: &[u8]) -> Result<Unsealed<Vec<Self>>> {
+        if file.matches(bytes) {
+            return unseal(name, bytes);
+        }
+        let (first, second) = bytes.split_at(bytes.len().min(file.bytes as usize / 2));
+        let intact = [first, second].map(|it| it.repeat(2)).into_iter().find(|it| file.matches(it));
+        let intact = intact.ok_or_else(|| JournalError::damaged(name, "its checksum is wrong"))?;
+        Ok(Unsealed { flaw: Some(flaw_of(name)), ..unseal(name, &intact)? })
+    }
+
+    /// Applies edits from the file `name`. [Prune](Catalog::prune) the catalog after the last file.
+    pub fn apply_all(name: &str, edits: &[Self], catalog: &mut Catalog) -> Result<()> {
+        let applied = edits.iter().try_for_each(|edit| edit.apply(catalog));
+        applied.ok_or_else(|| JournalError::damaged(name, "its edits do not fit the catalog"))
+    }
+
+    fn apply(&self, Catalog { files, slices, masks, .. }: &mut Catalog) -> Option<()> {
+        match *self {
+            Self::AddFile(file) if files.last().is_some_and(|it| it.number >= file.number) => {
+                return None;
+            }
+            Self::AddFile(file) => files.push(file),
+            Self::AddSlice { partition, slice } => {
+                let all = slices.entry(partition).or_default();
+                all.insert(place_of(all, first_of(&slice)).err()?, slice);
+            }
+            Self::RemoveSlice { partition, first } => {
+                let all = slices.get_mut(&partition)?;
+                all.remove(place_of(all, first).ok()?);
+            }
+            Self::SetHidden { partition, first, hidden } => {
+                let all = slices.get_mut(&partition)?;
+                let place = place_of(all, first).ok()?;
+                all[place].hidden = hidden;
+            }
+            Self::SetMasks { partition, masks: ref new } => {
+                masks.insert(partition, new.clone());
+            }
+        }
+        Some(())
+    }
+}
+
+fn first_of(filed: &FiledSlice) -> u64 {
+    filed.slice.sequences().start
+}
+
+fn place_of(all: &[FiledSlice], first: u64) -> core::result::Result<usize, usize> {
+    all.binary_search_by_key(&first, first_of)
+}
