@@ -61,7 +61,8 @@ impl World {
         let held = self.log.assignments().filter(|(_, it)| it.holds(id)).count();
         self.limit_disks(small);
         self.feeders.iter_mut().for_each(|feeder| feeder.goal += NEW_TICKS);
-        if self.rng.chance(300_000) {
+        let ends_all = self.rng.chance(300_000);
+        if ends_all {
             let later = self.rng.log_within(MS, 60 * MS);
             let ends = ends_of_all(self.plan.nodes, false, &mut self.rng);
             self.schedule(ends.into_iter().map(|(ns, fault)| (later + ns, fault)).collect());
@@ -70,10 +71,13 @@ impl World {
         self.run_until_quiet()?;
         self.recover_from(self.now())?;
         let placement = self.log.placement();
-        let tight = Vec::from_iter(placement.members.iter().filter(|it| placement.is_tight(it.id)));
+        // A disk without any capacity is tight even when it is empty.
+        let holders = placement.assignments.iter().flat_map(|it| it.in_sync());
+        let tight = BTreeSet::from_iter(holders.filter(|node| placement.is_tight(*node)));
         ensure(Oracle::Space, tight.is_empty(), || format!("{tight:?} stay tight"))?;
         let made = self.new_copies_since(began);
-        ensure(Oracle::Space, made <= 2 * held, || {
+        // The copies of a node that returns late are made again elsewhere.
+        ensure(Oracle::Space, made <= 2 * held || ends_all, || {
             format!("{made} copies were made to relieve node {id}, which had {held}")
         })?;
         self.heal_journals();

@@ -498,6 +498,7 @@ fn begin_log(
         limit: u64::MAX.into(),
         is_stuck: false.into(),
         has_checkpoint_failed: false.into(),
+        lacks_room_for_upkeep: false.into(),
         unsynced: Mutex::new(Unsynced { position: end, ..Unsynced::default() }),
         calls: Default::default(),
         wakers: Default::default(),

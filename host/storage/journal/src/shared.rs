@@ -135,6 +135,8 @@ pub(crate) struct Log {
     pub limit: AtomicU64,
     /// Whether the last checkpoint has found no room, or no descriptor.
     pub has_checkpoint_failed: AtomicBool,
+    /// Whether dead bytes stay, because the disk has no room to write their files again.
+    pub lacks_room_for_upkeep: AtomicBool,
     /// Whether the last block could not be written.
     pub is_stuck: AtomicBool,
     pub unsynced: Mutex<Unsynced>,

@@ -15,6 +15,8 @@ use zepto_core::lock::Lock;
 
 /// The bytes of a log that are not worth a checkpoint before a copy goes on.
 const SHORT_LOG_BYTES: u64 = 16 << 10;
+/// Bytes of log from which a checkpoint is worth trying on a full disk: it makes them smaller.
+const FULL_DISK_INTERVAL: u64 = 4 << 20;
 
 /// How scarce the room is. The scarcer, the more live bytes are written again to free a dead one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -104,7 +106,7 @@ impl Shared {
         let is_full = free < least || self.history_bytes_left() == 0;
         self.is_full.store(is_full, Relaxed);
         self.spare.store(free.saturating_sub(enough).min(self.history_bytes_left()), Relaxed);
-        let disk = self.measure(free, enough);
+        let disk = self.measure(free, enough, is_full);
         let pressure = match disk.live + disk.dead > high_water(disk.capacity) {
             _ if is_full => Pressure::Full,
             true => Pressure::High,
@@ -120,17 +122,32 @@ impl Shared {
     }
 
     /// The use of a disk with `free` bytes, of which `enough` have to stay free.
-    fn measure(&self, free: u64, enough: u64) -> DiskUse {
+    fn measure(&self, free: u64, enough: u64, is_full: bool) -> DiskUse {
         let counters = self.counters();
         let dead = self.logs.iter().map(|log| log.usage.locked().dead).fold(0, u64::saturating_add);
         let dead = dead.min(counters.checkpoint_bytes);
         let live = counters.checkpoint_bytes - dead;
         // Reclaiming writes before it frees.
         let can_reclaim = free > self.upkeep_reserve() + self.grain.file_bytes();
-        let freeable = if can_reclaim { dead + counters.log_bytes } else { 0 };
+        // A full disk must not count on bytes that no checkpoint is going to free: its node would
+        // refuse ticks, and give no copy away.
+        let freeable = self.logs.iter().filter(|_| can_reclaim).map(|log| {
+            let has_dead = !is_full || !log.lacks_room_for_upkeep.load(Relaxed);
+            let has_log = !is_full
+                || log.bytes() >= self.checkpoint_interval(true)
+                    && !log.has_checkpoint_failed.load(Relaxed);
+            let dead = if has_dead { log.usage.locked().dead } else { 0 };
+            dead.saturating_add(if has_log { log.bytes() } else { 0 })
+        });
+        let freeable = freeable.fold(0, u64::saturating_add);
         let capacity = free.saturating_add(live).saturating_add(freeable).saturating_sub(enough);
         let allowed = if self.has_history() { self.history_bytes_max } else { u64::MAX };
         DiskUse { live, dead, capacity: capacity.min(allowed) }
+    }
+
+    /// The bytes of a log after which a checkpoint is due.
+    pub fn checkpoint_interval(&self, is_full: bool) -> u64 {
+        if is_full { self.interval.min(FULL_DISK_INTERVAL) } else { self.interval }
     }
 
     /// The free bytes that upkeep leaves alone.

@@ -9,9 +9,9 @@ use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::TryRecvError;
 use zepto_cluster::topology::Placement;
-use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
 use zepto_core::time::Nanos;
+use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_store::ColdImage;
 use zepto_store::cold::Bounds;
 
@@ -37,6 +37,10 @@ struct RunningRead {
 struct Check {
     /// The sequences that fills will cut off.
     cut: Range<u64>,
+    /// The members that these fills go to.
+    filled: BTreeSet<(NodeId, Incarnation)>,
+    /// Whether `next` has passed holes that no copy could repair. A further member may have them.
+    has_passed_holes: bool,
     /// The first sequence in `cut` that is not known to be readable.
     next: u64,
     /// The earliest time for the next read.
@@ -67,13 +71,19 @@ impl Checks {
             let Some(cut) = cuts.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)) else {
                 continue;
             };
-            let known = before
-                .remove(&partition)
-                .filter(|it| it.cut.start <= cut.start && cut.end <= it.cut.end);
-            let check = known.unwrap_or_else(|| {
-                self.reads.remove(&partition);
-                Check { next: cut.start, cut, due: Nanos(0) }
+            let members = assignment.filling().filter_map(|node| placement.member(node));
+            let filled = BTreeSet::from_iter(members.map(|it| (it.id, it.incarnation)));
+            let known = before.remove(&partition).filter(|it| {
+                let has_range = it.cut.start <= cut.start && cut.end <= it.cut.end;
+                has_range && (!it.has_passed_holes || filled.is_subset(&it.filled))
             });
+            let check = match known {
+                Some(known) => Check { filled, ..known },
+                None => {
+                    self.reads.remove(&partition);
+                    Check { next: cut.start, cut, filled, has_passed_holes: false, due: Nanos(0) }
+                }
+            };
             if check.next < check.cut.end.min(ledger.store().border(partition)) {
                 self.unchecked.insert(partition);
             }
@@ -98,7 +108,8 @@ impl Checks {
                 Ok(Some(holes))
                     if holes.iter().all(|hole| patcher.is_beyond_repair(*partition, hole)) =>
                 {
-                    check.next = *end
+                    check.next = *end;
+                    check.has_passed_holes |= !holes.is_empty();
                 }
                 _ => check.due = now.after(AGAIN_AFTER),
             }

@@ -244,6 +244,7 @@ impl Checkpointer {
         }
         let pressure = shared.pressure();
         self.has_upkeep |= log.usage.locked().has_work(pressure);
+        log.lacks_room_for_upkeep.store(self.has_upkeep && !self.has_more_room()?, Relaxed);
         if !self.has_upkeep && self.manifest.format() >= shared.format() {
             self.request_at = None;
         } else if self.request_at.is_none_or(|due| now >= due) {

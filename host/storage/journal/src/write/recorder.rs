@@ -28,8 +28,6 @@ use zepto_store::cold::Bounds;
 
 /// Records in a buffer from which the shard takes no further batch: 2 MiB.
 pub(crate) const BUFFER_RECORDS: usize = 1 << 15;
-/// Bytes of log from which a checkpoint is worth trying on a full disk: it makes them smaller.
-const FULL_DISK_INTERVAL: u64 = 4 << 20;
 
 /// Ticks of patches from which further ones wait for a checkpoint: 8 MiB.
 const PATCHED_TICKS_MAX: usize = 1 << 17;
@@ -486,8 +484,7 @@ impl Recorder {
     }
 
     fn is_checkpoint_due(&self) -> bool {
-        let interval = self.shared.interval;
-        let interval = if self.refuses { interval.min(FULL_DISK_INTERVAL) } else { interval };
+        let interval = self.shared.checkpoint_interval(self.refuses);
         let log = self.log();
         // A checkpoint that has just ended is seen here, with all its effects.
         log.takes_image.load(Acquire)
