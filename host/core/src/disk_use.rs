@@ -1,11 +1,10 @@
 //! How full the disk of a node is. Journals and the planner of moves must agree on it.
 //!
-//! | share of the capacity | the node |
-//! |---|---|
-//! | up to 85 %, the *high-water mark* | is given copies by plans |
-//! | beyond 85 % | reclaims its dead bytes |
-//! | from 90 %, the *limit for copies* | fetches no old ticks, and gives copies away down to the mark |
-//! | 100 % | takes no new ticks |
+//! * Up to 85 % of its capacity, the *high-water mark*, plans give the node copies.
+//! * Beyond 85 %, it reclaims its dead bytes.
+//! * From 90 %, the *limit for copies*, it fetches no old ticks, and gives copies away down to the
+//!   mark.
+//! * At 100 %, it takes no new ticks.
 //!
 //! The distance between mark and limit absorbs the errors of estimates, so that no plan makes a
 //! node give copies away. The room beyond the limit belongs to new ticks.
@@ -37,6 +36,11 @@ fn percent(bytes: u64, percent: u64) -> u64 {
 }
 
 impl DiskUse {
+    /// Whether the node takes no new ticks even without its dead bytes.
+    pub fn is_full(&self) -> bool {
+        self.live >= self.capacity
+    }
+
     /// The bytes that a plan may add.
     pub fn room(&self) -> u64 {
         high_water(self.capacity).saturating_sub(self.live)

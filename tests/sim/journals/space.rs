@@ -91,6 +91,7 @@ impl World {
         let all: u64 = uses.iter().map(|disk| disk.live).sum();
         let largest = uses.iter().map(|disk| disk.live).max().unwrap_or(0);
         let share = (all / (nodes as u64 - 1)).max(largest) + SLACK_BYTES;
+        let kept = RESERVE_BYTES * 9 / 8 + self.journal_plan().interval;
         for (node, DiskUse { live, dead, .. }) in uses.into_iter().enumerate() {
             let capacity = if node == small {
                 live * self.rng.within(50, 115) / 100
@@ -99,7 +100,7 @@ impl World {
             };
             let used = live + dead + self.journal_of(node).counters().log_bytes;
             // A real node ends if its disk has no room even for the log.
-            let free = (capacity + RESERVE_BYTES * 9 / 8).saturating_sub(used);
+            let free = (capacity + kept).saturating_sub(used);
             let free = free.max(RESERVE_BYTES * 3 / 4);
             self.trace().note(|| format!("node {} has {live} live bytes, {free} free", node + 1));
             self.journals.sites[node].disk.leave_free(Some(free));

@@ -21,7 +21,9 @@ fn setting(name: &str, default: u64) -> u64 {
 /// Runs schedules of a focus.
 fn check_schedules(focus: Focus) {
     let first = setting("ZEPTO_SIM_SEED", 0);
-    let seeds = first..first + setting("ZEPTO_SIM_SCHEDULES", 120);
+    // These schedules have ten times the ticks.
+    let part = if focus == Focus::Space { 4 } else { 1 };
+    let seeds = first..first + setting("ZEPTO_SIM_SCHEDULES", 120).div_ceil(part);
     // No journal: such clusters exist, also with older programs. And only there do the oracles see
     // the view under which a replica takes a tick.
     let schedules = seeds.map(|seed| Schedule { focus, seed, has_journal: seed % 3 != 2 });

@@ -81,6 +81,7 @@ impl Placement {
             None => is_tight || differs(0, disk.live) || !self.spaces.is_empty(),
             Some(old) => {
                 (old.is_tight, old.copies) != (is_tight, report.copies)
+                    || old.disk.is_full() != disk.is_full()
                     || differs(old.disk.live, disk.live)
                     || differs(old.disk.capacity, disk.capacity)
             }
@@ -103,9 +104,12 @@ impl Placement {
     }
 
     /// Whether a member that is being filled should leave a partition to another one. A copy that
-    /// catches up fetches only the new ticks that it has missed.
+    /// catches up fetches only the new ticks that it has missed, so it stays unless
+    /// the disk is full.
     pub fn lacks_disk_for(&self, partition: PartitionId, to: NodeId) -> bool {
-        self.is_tight(to) && self.catches_up_from(to, partition).is_none()
+        self.space_of(to).is_some_and(|SpaceReport { disk, is_tight, .. }| {
+            *is_tight && (disk.is_full() || self.catches_up_from(to, partition).is_none())
+        })
     }
 
     /// Whether a fill ends at the limit for copies. One that catches up goes on until the disk is

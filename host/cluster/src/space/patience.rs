@@ -44,7 +44,7 @@ impl Patience {
         if !is_full || self.bytes < before || situation.is_giving() {
             self.progress_at = Some(now);
         }
-        let can_reclaim = disk.dead > 0 && disk.live < disk.capacity;
+        let can_reclaim = disk.dead > 0 && !disk.is_full();
         // Owners may not know yet that the node has given its last copy away.
         let has_given_all = situation.held().next().is_none();
         (can_reclaim || has_given_all || situation.has_taker())

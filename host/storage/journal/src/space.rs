@@ -132,15 +132,15 @@ impl Shared {
         // A full disk must not count on bytes that no checkpoint is going to free: its node would
         // refuse ticks, and give no copy away.
         let freeable = self.logs.iter().filter(|_| can_reclaim).map(|log| {
-            let has_dead = !is_full || !log.lacks_room_for_upkeep.load(Relaxed);
-            let has_log = !is_full
-                || log.bytes() >= self.checkpoint_interval(true)
-                    && !log.has_checkpoint_failed.load(Relaxed);
-            let dead = if has_dead { log.usage.locked().dead } else { 0 };
-            dead.saturating_add(if has_log { log.bytes() } else { 0 })
+            let frees_dead = !is_full || !log.lacks_room_for_upkeep.load(Relaxed);
+            let frees_log = !is_full || !log.has_checkpoint_failed.load(Relaxed);
+            let dead = if frees_dead { log.usage.locked().dead } else { 0 };
+            dead.saturating_add(if frees_log { log.bytes() } else { 0 })
         });
-        let freeable = freeable.fold(0, u64::saturating_add);
-        let capacity = free.saturating_add(live).saturating_add(freeable).saturating_sub(enough);
+        let usable = freeable.fold(free.saturating_add(live), u64::saturating_add);
+        // Even a full disk has logs that are too short for a checkpoint.
+        let short_logs = self.checkpoint_interval(true) * self.logs.len() as u64;
+        let capacity = usable.saturating_sub(enough + short_logs);
         let allowed = if self.has_history() { self.history_bytes_max } else { u64::MAX };
         DiskUse { live, dead, capacity: capacity.min(allowed) }
     }
@@ -162,14 +162,20 @@ impl Shared {
     /// The use of the disk at the last look. Copies that the node no longer `needs` are dead, even
     /// if no checkpoint has dropped them yet.
     pub fn disk_use(&self, needs: &dyn Fn(PartitionId) -> bool) -> DiskUse {
-        let DiskUse { capacity, .. } = self.room.locked().disk;
-        let dead_of = |log: &Log| {
+        let DiskUse { mut capacity, .. } = self.room.locked().disk;
+        let mut dead = 0u64;
+        for log in &self.logs {
             let usage = log.usage.locked();
             let dropped = usage.copies.iter().filter(|(partition, _)| !needs(*partition));
-            dropped.map(|(_, bytes)| *bytes).fold(usage.dead, u64::saturating_add)
-        };
+            let dropped = dropped.map(|(_, bytes)| *bytes).fold(0, u64::saturating_add);
+            dead = dead.saturating_add(usage.dead).saturating_add(dropped);
+            // The look has taken them for live, and only a checkpoint frees them.
+            if log.has_checkpoint_failed.load(Relaxed) {
+                capacity = capacity.saturating_sub(dropped);
+            }
+        }
         let bytes = self.counters().checkpoint_bytes;
-        let dead = self.logs.iter().map(dead_of).fold(0, u64::saturating_add).min(bytes);
+        let dead = dead.min(bytes);
         DiskUse { live: bytes - dead, dead, capacity }
     }
 

@@ -45,11 +45,12 @@ impl Draft<'_> {
     }
 
     /// Writes the next file of ticks. Fails unless a part of the disk reserve stays free for the
-    /// write-ahead logs and the control log. That part is smaller after a deletion, which can free
-    /// disk space only by completing a checkpoint.
+    /// write-ahead logs and the control log. That part is smaller after a deletion or a move,
+    /// which can free disk space only by completing a checkpoint.
     pub fn write(&mut self, format: Format, bytes: &[u8], rows: u64) -> Result<SavedFile> {
         let kind = Kind::Rows(self.next_file, format);
-        let left = self.shared.reserve / if self.changes.has_deletions() { 128 } else { 4 };
+        let frees = self.changes.has_deletions() || self.changes.has_closed;
+        let left = self.shared.reserve / if frees { 128 } else { 4 };
         if self.shared.free()? < bytes.len() as u64 + left {
             let name = self.log.stream.name(kind);
             return Err(JournalError::disk("write", &name)(io::ErrorKind::StorageFull.into()));
