@@ -76,8 +76,10 @@ impl World {
         let tight = BTreeSet::from_iter(holders.filter(|node| placement.is_tight(*node)));
         ensure(Oracle::Space, tight.is_empty(), || format!("{tight:?} stay tight"))?;
         let made = self.new_copies_since(began);
-        // The copies of a node that returns late are made again elsewhere.
-        ensure(Oracle::Space, made <= 2 * held || ends_all, || {
+        // The cluster may balance itself, too, and the node may get copies back. Those of a node
+        // that returns late are made again elsewhere.
+        let most = (self.plan.copies << self.plan.bits) / 2 + 2 * held;
+        ensure(Oracle::Space, made <= most || ends_all, || {
             format!("{made} copies were made to relieve node {id}, which had {held}")
         })?;
         self.heal_journals();
@@ -120,14 +122,11 @@ impl World {
         ensure(Oracle::Space, false, || "the moves do not end".into())
     }
 
-    /// How often a node has got a copy that it did not have at the entry `began` or since.
+    /// How often a node has got a copy since the entry `began`.
     fn new_copies_since(&self, began: u64) -> usize {
-        let copies_at = |index| {
-            let all = (0u32..).zip(&self.log.view(index).placement().assignments);
-            Vec::from_iter(all.flat_map(|(id, it)| it.in_sync().map(move |node| (id, node))))
-        };
-        let mut seen = BTreeSet::from_iter(copies_at(began));
-        let all = (began..=self.log.index()).flat_map(copies_at);
-        all.filter(|copy| seen.insert(*copy)).count()
+        let assignments = |index| &self.log.view(index).placement().assignments;
+        let changes = (began..self.log.index())
+            .flat_map(|at| assignments(at).iter().zip(assignments(at + 1)));
+        changes.map(|(old, new)| new.in_sync().filter(|node| !old.holds(*node)).count()).sum()
     }
 }

@@ -41,13 +41,14 @@ impl Patience {
     pub fn step(&mut self, now: Nanos, situation: &Situation<'_>) -> bool {
         let Situation { disk, is_full, .. } = *situation;
         let before = core::mem::replace(&mut self.bytes, disk.live + disk.dead);
-        if !is_full || self.bytes < before || situation.is_giving() {
+        let is_giving = situation.is_giving();
+        if !is_full || self.bytes < before || is_giving {
             self.progress_at = Some(now);
         }
         let can_reclaim = disk.dead > 0 && !disk.is_full();
         // Owners may not know yet that the node has given its last copy away.
         let has_given_all = situation.held().next().is_none();
-        (can_reclaim || has_given_all || situation.has_taker())
+        (can_reclaim || is_giving || has_given_all || situation.has_taker())
             && now.since(*self.progress_at.get_or_insert(now)) < STANDSTILL_MAX
     }
 }
