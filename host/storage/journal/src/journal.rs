@@ -487,6 +487,7 @@ fn begin_log(
         checkpoint: 0.into(),
         checkpoint_bytes: 0.into(),
         usage: Mutex::default(),
+        passing_bytes: 0.into(),
         is_converted: (format == Format::Two).into(),
         has_history: false.into(),
         saved_ticks: 0.into(),

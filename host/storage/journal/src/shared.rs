@@ -118,6 +118,9 @@ pub(crate) struct Log {
     pub checkpoint: AtomicU64,
     pub checkpoint_bytes: AtomicU64,
     pub usage: Mutex<Usage>,
+    /// The bytes that a checkpoint takes for a moment: its new files until it is committed, and the
+    /// old ones until the store has let go of them.
+    pub passing_bytes: AtomicU64,
     /// Whether the last checkpoint has format 2.
     pub is_converted: AtomicBool,
     pub has_history: AtomicBool,

@@ -15,6 +15,8 @@ use zepto_core::lock::Lock;
 
 /// The bytes of a log that are not worth a checkpoint before a copy goes on.
 const SHORT_LOG_BYTES: u64 = 16 << 10;
+/// Spare logs take at most about 1/N of the free bytes.
+const SPARE_LOGS_PART: u64 = 16;
 /// Bytes of log from which a checkpoint is worth trying on a full disk: it makes them smaller.
 const FULL_DISK_INTERVAL: u64 = 4 << 20;
 
@@ -137,12 +139,20 @@ impl Shared {
             let dead = if frees_dead { log.usage.locked().dead } else { 0 };
             dead.saturating_add(if frees_log { log.bytes() } else { 0 })
         });
-        let usable = freeable.fold(free.saturating_add(live), u64::saturating_add);
+        let passing = self.logs.iter().map(|log| log.passing_bytes.load(Relaxed));
+        let usable = freeable.chain(passing).fold(free.saturating_add(live), u64::saturating_add);
         // Even a full disk has logs that are too short for a checkpoint.
         let short_logs = self.checkpoint_interval(true) * self.logs.len() as u64;
         let capacity = usable.saturating_sub(enough + short_logs);
         let allowed = if self.has_history() { self.history_bytes_max } else { u64::MAX };
         DiskUse { live, dead, capacity: capacity.min(allowed) }
+    }
+
+    /// Whether logs may be kept for reuse. They count neither as free nor as used, so they must be
+    /// a small part of the room.
+    pub fn has_room_for_spares(&self) -> bool {
+        let spares = self.interval.saturating_mul(self.logs.len() as u64);
+        !self.refuses() && self.spare.load(Relaxed) / SPARE_LOGS_PART > spares
     }
 
     /// The bytes of a log after which a checkpoint is due.

@@ -72,6 +72,7 @@ impl Draft<'_> {
             return Err(JournalError::damaged(&log.stream.manifest(), why));
         }
         log.inventory.add(kind, shared.disk.write(&name, bytes)?);
+        log.passing_bytes.fetch_add(bytes.len() as u64, Relaxed);
         self.next_file += 1;
         Ok(SavedFile { number, bytes: bytes.len() as u64, checksum: xxh3_64(bytes), rows })
     }

@@ -52,6 +52,8 @@ use zepto_store::{PartitionImage, SeriesImage};
 
 /// Pause after a checkpoint that has failed, or has left work.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// Time after the start of a checkpoint for which the files that it replaces count as free room.
+const RELEASED_WITHIN: Duration = Duration::from_secs(5);
 /// Time without a checkpoint after which its buffers and the spare log are freed, and work
 /// that has found no room is tried again.
 const IDLE_AFTER: Duration = Duration::from_secs(60);
@@ -111,6 +113,8 @@ pub struct Checkpointer {
     paused_until: Option<Nanos>,
     /// When to free the buffers and the spare log, unless another checkpoint comes first.
     idle_at: Option<Nanos>,
+    /// When the store must have let go of the files that the last checkpoint has replaced.
+    released_at: Option<Nanos>,
     /// Whether the last checkpoint has left upkeep undone; see [`plan`].
     has_upkeep: bool,
     /// When to ask the shard for an image, for upkeep or for the conversion to format 2.
@@ -150,6 +154,7 @@ impl Checkpointer {
             scrubber: Scrubber::default(),
             paused_until: None,
             idle_at: None,
+            released_at: None,
             request_at: None,
             bytes_needed: 0,
         })
@@ -184,9 +189,8 @@ impl Checkpointer {
             return None;
         }
         let scrubs = self.scrubber.step(&self.shared, self.shard, &self.manifest, now);
-        let due =
-            [self.paused_until, self.idle_at, self.request_at, scrubs].into_iter().flatten().min();
-        due.map(|due| due.since(now))
+        let times = [self.paused_until, self.idle_at, self.released_at, self.request_at, scrubs];
+        times.into_iter().flatten().min().map(|due| due.since(now))
     }
 
     pub(crate) fn try_step(&mut self, now: Nanos) -> Result<()> {
@@ -213,6 +217,8 @@ impl Checkpointer {
         log.has_checkpoint_failed.store(written.is_err(), Relaxed);
         self.paused_until = written.is_err().then(|| now.after(RETRY_AFTER));
         self.idle_at = Some(now.after(IDLE_AFTER));
+        self.released_at =
+            (log.passing_bytes.load(Relaxed) > 0).then(|| now.after(RELEASED_WITHIN));
         log.is_checkpoint_owed.store(written.is_err(), Relaxed);
         log.limit.store(u64::MAX, Relaxed);
         log.wake(Worker::Writer);
@@ -236,6 +242,9 @@ impl Checkpointer {
             if cold.take_released() {
                 self.leftovers.remove_released(shared, log, &self.manifest)?;
             }
+        }
+        if self.released_at.take_if(|due| now >= *due).is_some() {
+            self.leftovers.expect_none(log);
         }
         if self.idle_at.take_if(|idle| now >= *idle).is_some() {
             self.writer = None;
@@ -316,7 +325,8 @@ impl Checkpointer {
             self.leftovers.list(&shared, log, &self.manifest)?;
         }
         let has_deleted = core::mem::take(&mut self.changes).has_deletions();
-        self.leftovers.tidy(&shared, log, &self.manifest, !has_deleted && !shared.refuses())?;
+        let keeps_spare = !has_deleted && shared.has_room_for_spares();
+        self.leftovers.tidy(&shared, log, &self.manifest, keeps_spare)?;
         if self.is_first {
             shared.note_first_checkpoint()?;
             self.is_first = false;

@@ -13,7 +13,14 @@ use zepto_core::lock::Lock;
 
 /// The files that may be in the folder although the inventory lacks them, by name.
 #[derive(Default)]
-pub(crate) struct Leftovers(BTreeMap<String, Kind>);
+pub(crate) struct Leftovers(BTreeMap<String, Leftover>);
+
+#[derive(Clone, Copy)]
+struct Leftover {
+    kind: Kind,
+    /// Its part of [`Log::passing_bytes`].
+    passing_bytes: u64,
+}
 
 fn is_obsolete(manifest: &Manifest, kind: Kind) -> bool {
     match kind {
@@ -28,8 +35,16 @@ impl Leftovers {
     pub fn list(&mut self, shared: &Shared, log: &Log, manifest: &Manifest) -> Result<()> {
         let names = shared.disk.names()?;
         let obsolete = log.stream.files(&names).filter(|(_, kind)| is_obsolete(manifest, *kind));
-        self.0.extend(obsolete.map(|(name, kind)| (name.into(), kind)));
+        self.0.extend(
+            obsolete.map(|(name, kind)| (name.into(), Leftover { kind, passing_bytes: 0 })),
+        );
         Ok(())
+    }
+
+    /// Counts on no file to go soon any more. A reader that still holds one may do so for hours.
+    pub fn expect_none(&mut self, log: &Log) {
+        self.0.values_mut().for_each(|file| file.passing_bytes = 0);
+        log.passing_bytes.store(0, Relaxed);
     }
 
     /// Removes the logs before the manifest's position, and the files that it does not name. With
@@ -48,7 +63,13 @@ impl Leftovers {
         });
         let spare = spare.map(|(kind, _)| log.stream.name(*kind));
         log.spare.locked().clone_from(&spare);
-        self.0.extend(forgotten.into_keys().map(|kind| (log.stream.name(kind), kind)));
+        self.expect_none(log);
+        for (kind, stamp) in forgotten {
+            let is_log = matches!(kind, Kind::Log(..));
+            let passing_bytes = stamp.filter(|_| !is_log).map_or(0, |stamp| stamp.size);
+            log.passing_bytes.fetch_add(passing_bytes, Relaxed);
+            self.0.insert(log.stream.name(kind), Leftover { kind, passing_bytes });
+        }
         self.remove(shared, log, manifest, |name, _| spare.as_deref() != Some(name))
     }
 
@@ -74,9 +95,9 @@ impl Leftovers {
         let is_held = |number| log.cold.get().is_some_and(|cold| cold.is_held(log.stream, number));
         let is_retired = |number| manifest.catalog().is_some_and(|it| it.retired.contains(&number));
         // A later checkpoint reuses the numbers of one that has failed.
-        self.0.retain(|_, kind| is_obsolete(manifest, *kind));
-        for (name, kind) in self.0.clone().into_iter().filter(|it| is_chosen(&it.0, it.1)) {
-            match kind {
+        self.0.retain(|_, file| is_obsolete(manifest, file.kind));
+        for (name, file) in self.0.clone().into_iter().filter(|it| is_chosen(&it.0, it.1.kind)) {
+            match file.kind {
                 Kind::Rows(number, _) if is_held(number) => continue,
                 Kind::Rows(number, _) if is_retired(number) => {
                     let names = shared.disk.names()?;
@@ -86,6 +107,7 @@ impl Leftovers {
                 }
                 _ => shared.disk.delete(&name)?,
             }
+            log.passing_bytes.fetch_sub(file.passing_bytes, Relaxed);
             self.0.remove(&name);
         }
         Ok(())
