@@ -3,7 +3,7 @@
 //! Ticks wait while room is being made: the node reclaims dead bytes, or other members take its
 //! copies. Waiting for nothing would hide a full cluster from its producers.
 
-use crate::topology::{Assignment, Balancing, Member, MemberState, Placement};
+use crate::topology::{Assignment, Balancing, Member, Placement};
 use core::time::Duration;
 use zepto_abi::{NodeId, PartitionId};
 use zepto_core::disk_use::DiskUse;
@@ -59,11 +59,10 @@ impl Situation<'_> {
         all.filter(|(_, it)| it.holds(self.me) || it.is_filling(self.me))
     }
 
-    /// Whether another member could take one of the node's copies, at once or when it has joined.
+    /// Whether another member could take one of the node's copies, at once or when it has started.
     fn has_taker(&self) -> bool {
-        let may_take = |it: &&Member| {
-            self.placement.takes_copies(it) || it.state == MemberState::Joining && it.weight > 0
-        };
+        let may_take =
+            |it: &&Member| self.placement.takes_copies(it) || !it.takes_part() && it.weight > 0;
         let mut takers = self.placement.members.iter().filter(may_take);
         self.balancing == Balancing::Running
             && takers.any(|it| it.id != self.me && self.held().any(|(_, a)| !a.holds(it.id)))
