@@ -44,7 +44,7 @@ fn deleted_ticks_stay_in_their_file_and_count_as_dead_bytes() {
     assert_eq!(written_by(&disk, || delete(&mut node, 1_000..=1_039)), 0);
     let right = (node.holdings(), node.journal.disk_use(|_| true));
     assert_eq!(right.0[0].ticks.len(), 3_960);
-    assert_eq!((right.1.live + right.1.dead) / right.1.dead, 100);
+    assert!((100..105).contains(&(right.1.live / right.1.dead + 1)), "{:?}", right.1);
     let mut next = Node::start_with(Arc::new(disk), 2, 0, 1, evicting()).unwrap();
     for node in [&mut node, &mut next] {
         assert_eq!(node.holdings(), right.0);
@@ -63,13 +63,14 @@ fn earlier_format_writes_a_file_with_deleted_ticks_again() {
 #[test]
 fn expiry_of_each_day_writes_at_most_twice_the_expired_bytes_and_frees_them() {
     let (disk, mut node) = with_days(200, evicting());
-    let day_bytes = node.journal.counters().checkpoint_bytes as usize / 200;
+    let stored = || files(&disk, ".ticks").values().map(Vec::len).sum::<usize>();
+    let day_bytes = stored() / 200;
     let mut written = 0;
     for days in 1..=200 {
         written += written_by(&disk, || delete(&mut node, 0..=days * DAY - 1));
         assert!(written <= 2 * days as usize * day_bytes, "{written} bytes after {days} days");
         assert_eq!(reader(&mut node).counters().rows, (200 - days) * DAY);
-        let stored = node.journal.counters().checkpoint_bytes as usize;
+        let stored = stored();
         assert!(stored <= (215 - days as usize) * day_bytes, "{stored} bytes after {days} days");
     }
     assert!(files(&disk, ".ticks").is_empty());
@@ -79,11 +80,12 @@ fn expiry_of_each_day_writes_at_most_twice_the_expired_bytes_and_frees_them() {
 fn thousands_of_small_deletions_do_not_pile_up() {
     let (disk, mut node) = with_days(200, evicting());
     let catalog_bytes = || [".catalog", ".manifest"].map(|ending| files(&disk, ending));
+    let ticks_bytes: usize = files(&disk, ".ticks").values().map(Vec::len).sum();
     for deletion in 0..1_500 {
         let time = deletion * 1_237 % 4_000;
         delete(&mut node, time..=time);
         let bytes: usize = catalog_bytes().iter().flatten().map(|(_, bytes)| bytes.len()).sum();
-        assert!(bytes < 200_000, "{bytes} bytes after {deletion} deletions");
+        assert!(bytes < ticks_bytes / 4, "{bytes} bytes after {deletion} deletions");
     }
     assert_eq!(node.holding(P).ticks.len(), 2_500);
     assert_eq!(Node::next(&disk, 2).holdings(), node.holdings());

@@ -42,7 +42,7 @@ pub struct Counters {
     pub unsynced_bytes: u64,
     /// Bytes of the logs since their last checkpoints.
     pub log_bytes: u64,
-    /// Bytes of the files with the ticks of checkpoints.
+    /// Bytes of the files with the ticks and the catalogs of checkpoints.
     pub checkpoint_bytes: u64,
     /// The ticks in these files.
     pub checkpoint_ticks: u64,

@@ -194,7 +194,7 @@ impl NodeJournal {
         self.location.note()?;
         for damage in journal.damage() {
             let text = self.location.describe(damage);
-            tracing::error!("{text}; what it lacks comes from other nodes, as far as they have it");
+            tracing::error!("{text}; any ticks that it lacks come from other nodes that have them");
         }
         if journal.was_copied() {
             let text = self.location.describe(&"it was copied from a node that had not stopped");

@@ -22,15 +22,16 @@ pub(crate) struct CatalogLog {
     pub tail: Vec<Edit>,
 }
 
-/// A change of a catalog. A slice is named by its first sequence. No edit removes a file: it goes
-/// with its last slice.
+/// A change of a catalog. A slice is named by its first sequence, and a mask by its place among
+/// those of its copy. No edit removes a file: it goes with its last slice.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Edit {
     AddFile(SavedFile),
     AddSlice { partition: PartitionId, slice: FiledSlice },
     RemoveSlice { partition: PartitionId, first: u64 },
     SetHidden { partition: PartitionId, first: u64, hidden: u64 },
-    SetMasks { partition: PartitionId, masks: Vec<Mask> },
+    AddMask { partition: PartitionId, mask: Mask },
+    RemoveMask { partition: PartitionId, place: usize },
 }
 
 impl CatalogLog {
@@ -46,13 +47,28 @@ impl Edit {
         let last = old.files.last().map(|file| file.number);
         let files = &new.files[new.files.partition_point(|file| Some(file.number) <= last)..];
         let partitions = BTreeSet::from_iter(old.slices.keys().chain(new.slices.keys()).copied());
-        let of_copies = partitions.into_iter().flat_map(|id| Self::of_copy(id, old, new));
+        let of_copies = partitions.into_iter().flat_map(|id| {
+            let slices = Self::of_slices(id, old.slices_of(id), new.slices_of(id));
+            slices.into_iter().chain(Self::of_masks(id, old.masks_of(id), new.masks_of(id)))
+        });
         files.iter().copied().map(Self::AddFile).chain(of_copies)
     }
 
-    fn of_copy(partition: PartitionId, old: &Catalog, new: &Catalog) -> Vec<Self> {
-        let masks = Some(new.masks_of(partition)).filter(|new| *new != old.masks_of(partition));
-        let (old, new) = (old.slices_of(partition), new.slices_of(partition));
+    fn of_masks(partition: PartitionId, old: &[Mask], new: &[Mask]) -> Vec<Self> {
+        let mut edits = Vec::new();
+        let mut kept = 0;
+        for mask in old {
+            if new.get(kept) == Some(mask) {
+                kept += 1;
+            } else {
+                edits.push(Self::RemoveMask { partition, place: kept });
+            }
+        }
+        edits.extend(new[kept..].iter().map(|it| Self::AddMask { partition, mask: it.clone() }));
+        edits
+    }
+
+    fn of_slices(partition: PartitionId, old: &[FiledSlice], new: &[FiledSlice]) -> Vec<Self> {
         let same = old.iter().zip(new).take_while(|(old, new)| old == new).count();
         let (old, new) = (&old[same..], &new[same..]);
         let find = |all: &[FiledSlice], one: &FiledSlice| {
@@ -71,7 +87,6 @@ impl Edit {
                 edits.push(Self::SetHidden { partition, first, hidden: slice.hidden });
             }
         }
-        edits.extend(masks.map(|masks| Self::SetMasks { partition, masks: masks.into() }));
         edits
     }
 
@@ -111,8 +126,11 @@ impl Edit {
                 let place = place_of(all, first).ok()?;
                 all[place].hidden = hidden;
             }
-            Self::SetMasks { partition, masks: ref new } => {
-                masks.insert(partition, new.clone());
+            Self::AddMask { partition, ref mask } => {
+                masks.entry(partition).or_default().push(mask.clone());
+            }
+            Self::RemoveMask { partition, place } => {
+                masks.get_mut(&partition).filter(|all| place < all.len())?.remove(place);
             }
         }
         Some(())

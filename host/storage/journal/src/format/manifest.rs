@@ -274,9 +274,10 @@ impl Manifest {
         Some(files[files.binary_search_by_key(&number, |file| file.number).ok()?])
     }
 
-    /// The bytes of the files with ticks.
+    /// The bytes of the files with ticks or edits.
     pub fn bytes(&self) -> u64 {
-        self.files().fold(0, |sum, (_, file)| sum.saturating_add(file.bytes))
+        let edits = self.catalog_log.iter().flat_map(|log| &log.files).map(|file| file.bytes);
+        self.files().map(|(_, file)| file.bytes).chain(edits).fold(0, u64::saturating_add)
     }
 }
 

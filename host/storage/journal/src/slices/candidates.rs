@@ -104,7 +104,10 @@ fn add_masks(masks: &mut Vec<Mask>, new: &[Mask], end: u64) {
         times: (0, u64::MAX),
     };
     masks.retain(|old| !new.iter().any(|new| new.includes(old, &slices)));
-    masks.extend_from_slice(new);
+    masks.extend(new.iter().cloned().map(|mut mask| {
+        mask.series.retain(|(table, _)| mask.whole_table != Some(*table));
+        mask
+    }));
     // After a cut, new ticks reuse the sequences from `end` on. No mask may hide them.
     masks.iter_mut().for_each(|mask| mask.rows.sequences.end = mask.rows.sequences.end.min(end));
 }

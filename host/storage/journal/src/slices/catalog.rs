@@ -79,7 +79,7 @@ impl Catalog {
     /// The number of edits that make this catalog from an empty one.
     pub fn entries(&self) -> u64 {
         let slices = self.slices.values().flatten().map(|it| 1 + usize::from(it.hidden > 0));
-        (self.files.len() + slices.sum::<usize>() + self.masks.len()) as u64
+        (self.files.len() + slices.sum::<usize>() + self.masks.values().flatten().count()) as u64
     }
 
     pub fn slices_of(&self, partition: PartitionId) -> &[FiledSlice] {

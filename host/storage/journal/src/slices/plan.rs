@@ -22,7 +22,10 @@ const FAN: usize = 8;
 /// Files that stay however small they are.
 const SMALL_FILES_MAX: usize = 32;
 /// The masks that a copy may keep. A reader compares each chunk with all of them.
-const MASKS_MAX: usize = 32;
+const MASKS_MAX: u64 = 32;
+/// A small copy keeps one mask for so many of its bytes, so that masks take far less room than
+/// ticks.
+const BYTES_PER_MASK: u64 = 2 << 10;
 
 /// The upkeep that a checkpoint may do.
 #[derive(Clone, Copy)]
@@ -94,21 +97,26 @@ fn slices_by_file(all: &[Candidate], files: &BTreeSet<u64>) -> BTreeMap<u64, Job
 }
 
 /// For each copy with too many masks: the slices whose rewriting ends the cheapest of them, so that
-/// half of [`MASKS_MAX`] are left.
+/// half of those that it may keep are left.
 fn surplus_masks(all: &[Candidate], catalog: &Catalog) -> Vec<Job> {
     let mut slices = BTreeSet::new();
-    for (partition, masks) in catalog.masks.iter().filter(|(_, masks)| masks.len() > MASKS_MAX) {
+    for (partition, masks) in catalog.masks.iter().filter(|(_, masks)| masks.len() > 1) {
         let copy = all.partition_point(|one| one.partition < *partition)
             ..all.partition_point(|one| one.partition <= *partition);
+        let bytes: u64 = all[copy.clone()].iter().map(|one| one.filed.slice.bytes()).sum();
+        let most = (bytes / BYTES_PER_MASK).clamp(1, MASKS_MAX) as usize;
+        if masks.len() <= most {
+            continue;
+        }
         let with_hidden = Vec::from_iter(copy.filter(|at| all[*at].filed.hidden > 0));
         let touched = |mask: &Mask| -> Job {
             let touches = |at: &usize| mask.touches(&all[*at].filed.slice.bounds);
             with_hidden.iter().copied().filter(touches).collect()
         };
         let mut needed = Vec::from_iter(masks.iter().map(touched).filter(|job| !job.is_empty()));
-        if needed.len() > MASKS_MAX {
+        if needed.len() > most {
             needed.sort_by_cached_key(|job| job.iter().map(|at| all[*at].live).sum::<u64>());
-            needed.truncate(needed.len() - MASKS_MAX / 2);
+            needed.truncate(needed.len() - most / 2);
             slices.extend(needed.into_iter().flatten());
         }
     }
