@@ -92,9 +92,9 @@ measure_days() {
     stop_node
 }
 
-# Each day has 10,000 new symbols, and there is a day for every 300 of the other history.
+# Each day has 10,000 new symbols, and there is a day for every 30 of the other history.
 measure_symbols() {
-    local last=$(($1 / 300 - 1)) before
+    local last=$(($1 / 30 - 1)) before
     start
     feed 0 $((last + 1)) 10000 1
     stop_node
