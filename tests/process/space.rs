@@ -31,12 +31,18 @@ fn stored(site: &Site, node: usize) -> u64 {
 fn limit(site: &mut Site, percents: &[Option<u64>]) -> String {
     // A deletion moves the last ticks from the logs to the checkpoints.
     site.run(0, &["delete", "--all-symbols", "--to=2000-01-01", "--yes"]).code(0);
-    site.until("short logs", |site| {
-        let bytes = |node| site.status(node)?["journal"]["counters"]["log_bytes"].as_u64();
-        site.all().all(|node| bytes(node).is_some_and(|bytes| bytes < 16 << 10)).then_some(())
+    let live = site.until("the end of the checkpoints", |site| {
+        let counters = |node| Some(site.status(node)?["journal"]["counters"].take());
+        let live_bytes = |node| {
+            let before = counters(node)?;
+            let dead = space(site, node)["dead_bytes"].as_u64()?;
+            let bytes = before["checkpoint_bytes"].as_u64()?;
+            let is_over = before["log_bytes"].as_u64()? < 16 << 10
+                && counters(node)?["checkpoint_bytes"] == bytes;
+            is_over.then(|| bytes - dead)
+        };
+        site.all().map(live_bytes).collect::<Option<Vec<_>>>()
     });
-    let dead = |node| space(site, node)["dead_bytes"].as_u64().expect("a number");
-    let live = Vec::from_iter(site.all().map(|node| stored(site, node) - dead(node)));
     site.end(site.all(), Signal::KILL);
     for (node, percent) in percents.iter().enumerate() {
         let limit = percent.map(|percent| live[node] * 100 / percent);
@@ -76,6 +82,10 @@ fn new_node_makes_room_on_full_ones_with_one_copy_of_its_share() {
     data::write(&file, (0..1_000).map(noise));
     site.feed_with(&file, &["--table=2"]).wait(LONG).code(1).reports(&["max_bytes"]);
     let filled_before = filled_ticks(&site);
+    // A node that has started last may have to catch up. Its disk is full, so these copies are made
+    // again elsewhere.
+    let short = site.status(0).expect("a status")["short_of_copies"].as_u64().expect("a number");
+    let missing = short * ROWS / 64;
     add_node(&mut site, config);
     site.until("room at all nodes", |site| {
         let is_on = |node| site.status(node).is_some_and(|it| it["journal"]["state"] == "on");
@@ -87,7 +97,8 @@ fn new_node_makes_room_on_full_ones_with_one_copy_of_its_share() {
         (stored(site, 0) < before * 9 / 10).then_some(())
     });
     let moved = filled_ticks(&site) - filled_before;
-    assert!(moved < ROWS / 2 * 3 / 2, "{moved} ticks, of a share of {}", ROWS / 2);
+    let share = ROWS / 2;
+    assert!(moved < share * 3 / 2 + missing, "{moved} ticks, for {share} and {missing} missing");
     assert_eq!([ticks(&site, "0") as u64, ticks(&site, "1") as u64], [ROWS, 1_000]);
 }
 
