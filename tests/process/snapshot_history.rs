@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use zepto_core::time::DAY_NS;
 use zepto_snapshot::manifest::{Manifest, choose};
 use zepto_snapshot::read::{Selection, Ticks};
+use zepto_tests::harness::cluster::ALL_PARTITIONS;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{Cluster, Host, LONG, Process, SOON, data, eventually, run, system};
 
@@ -121,19 +122,58 @@ fn snapshot_writes_only_the_days_that_have_changed() {
     )));
 }
 
+/// The rows of all files with ticks.
+fn rows(snapshot: &[PathBuf]) -> u64 {
+    let manifests = snapshot.iter().map(|it| Manifest::read(it).expect("a manifest"));
+    let of = |manifest: Manifest| -> u64 {
+        let files = manifest.here().flat_map(|part| &part.files);
+        files.filter(|file| file.path.starts_with("ticks/")).map(|file| file.rows).sum()
+    };
+    manifests.map(of).sum()
+}
+
 #[test]
-fn days_are_reused_again_after_partitions_have_moved() {
-    let mut cluster = Cluster::pair(&[]);
-    feed_days(cluster.get("a"), &[1, 2], 5_000, 200);
-    create(cluster.get("a"));
-    cluster.nodes.push(cluster.node("c"));
-    cluster.wait_balanced(3);
+fn after_a_join_only_the_new_node_writes_old_days() {
+    let mut cluster = Cluster::start(&ALL_PARTITIONS);
     let node = cluster.get("a");
-    assert_eq!(restored(&create(node)), node.summary());
-    let last = eventually("nothing is written", LONG, || {
-        Some(create(node)).filter(|it| written(it).is_empty())
-    });
-    assert_eq!(restored(&last[1..]), node.summary());
+    // Half of these ticks are of one symbol. A file would be mostly leftovers without it.
+    feed_days(node, &[1, 2], 5_000, 200);
+    node.run(&["delete", "S0", "--yes"]).code(0);
+    create(node);
+    feed_days(node, &[3], 5_000, 200);
+    cluster.nodes.push(cluster.node("d"));
+    cluster.wait_balanced(4);
+    let node = cluster.get("a");
+    let joined = create(node);
+    assert_eq!((written(&joined[..3]), written(&joined[3..])), (vec![3], vec![1, 2, 3]));
+    assert!(rows(&joined) > 2 * node.ticks(), "the old files have leftovers");
+    assert_eq!(restored(&joined[..3]), node.summary());
+
+    // The partitions come back, and some have changed meanwhile.
+    let some = Vec::from_iter((1..50).map(|symbol| format!("S{symbol}")));
+    let some = some.iter().map(String::as_str);
+    node.run(&Vec::from_iter(["delete", "--to=2024-01-02", "--yes"].into_iter().chain(some)))
+        .code(0);
+    node.run(&["drain", "d"]).code(0);
+    let drained = create(node);
+    assert_eq!(restored(&drained[1..]), node.summary());
+    assert_eq!(restored(&drained[..2]), node.summary());
+}
+
+/// Other programs read such a snapshot without its totals.
+#[test]
+fn snapshot_with_one_copy_of_each_tick_has_no_leftovers() {
+    let top = tempfile::tempdir().expect("a directory");
+    let config = top.path().join("shared.toml");
+    fs::write(&config, format!("[snapshots]\ndir = {:?}\n", top.path())).expect("a file");
+    for flags in [["--config", text(&config)], ["--copies", "1"]] {
+        let mut cluster = Cluster::pair(&flags);
+        feed_days(cluster.get("a"), &[1, 2], 500, 200);
+        create(cluster.get("a"));
+        cluster.nodes.push(cluster.node("c"));
+        cluster.wait_balanced(3);
+        assert_eq!(rows(&create(cluster.get("a"))), 1_000);
+    }
 }
 
 #[test]

@@ -145,6 +145,7 @@ impl World {
                     folder: work.part.folder.clone(),
                     partitions: work.part.partitions.clone(),
                     files: work.files.clone(),
+                    ..Part::default()
                 };
                 Some(Reply::Files(part, work.ticks.clone()))
             }

@@ -164,6 +164,16 @@ impl Version {
         self >= Self::CHECKS
     }
 
+    /// Whether the catalog of a history is written as a log, in journal format 4.
+    pub fn logs_catalog(self) -> bool {
+        self >= Self::CHECKS
+    }
+
+    /// Whether all nodes read snapshots whose files have ticks of partitions that have moved away.
+    pub fn reads_leftovers(self) -> bool {
+        self >= Self::CHECKS
+    }
+
     /// Whether a new copy can inherit the cold holes of its owner.
     pub fn passes_holes(self) -> bool {
         self >= Self::CHECKS

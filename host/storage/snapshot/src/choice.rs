@@ -56,7 +56,7 @@ pub fn choose(directories: &[PathBuf], selection: &Selection) -> Result<Choice, 
     }
     let parts = complete_parts(&folders);
     let present: Partitions = parts.iter().flat_map(|part| part.partitions.iter()).collect();
-    let missing = without(&Partitions::all(manifest.partitions), &present);
+    let missing = Partitions::all(manifest.partitions).without(&present);
     if !missing.is_empty() && !damaged.is_empty() {
         return Err(no_copy(&damaged, &missing));
     }
@@ -65,7 +65,7 @@ pub fn choose(directories: &[PathBuf], selection: &Selection) -> Result<Choice, 
     }
     let mut sources = intact(parts.clone(), manifest.stop.is_some(), selection, &mut damaged);
     let chosen = sources.iter().flat_map(|source| source.partitions.iter()).collect();
-    let broken = without(&present, &chosen);
+    let broken = present.without(&chosen);
     if !broken.is_empty() {
         sources.extend(intact_days(parts, &broken, selection, &mut damaged)?);
     }
@@ -137,7 +137,7 @@ fn intact(
     }
     let mut taken = Partitions::default();
     parts.retain_mut(|source| {
-        source.partitions = without(&source.partitions, &taken);
+        source.partitions = source.partitions.without(&taken);
         let is_used = !source.partitions.is_empty()
             && check_selected(source, selection).map_err(|error| damaged.push(error)).is_ok();
         if is_used {
@@ -170,7 +170,7 @@ fn intact_days(
         for (day, left) in lacking.iter_mut().filter(|(day, _)| !bad_days.contains(day)) {
             let taken = left.iter().filter(|id| source.partitions.contains(*id)).collect();
             groups.entry(taken).or_default().insert(*day);
-            *left = without(left, &source.partitions);
+            *left = left.without(&source.partitions);
         }
         for (taken, days) in groups.into_iter().filter(|(taken, _)| !taken.is_empty()) {
             let partitions = taken.into_iter().collect();
@@ -200,10 +200,6 @@ fn damaged_days(
         days.insert(file.day()?);
     }
     source.part.tick_files().all(|file| file.day().is_some()).then_some(days)
-}
-
-fn without(all: &Partitions, some: &Partitions) -> Partitions {
-    all.iter().filter(|partition| !some.contains(*partition)).collect()
 }
 
 /// Says where the missing partitions are.

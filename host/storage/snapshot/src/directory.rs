@@ -19,6 +19,8 @@ use zepto_core::limits::SNAPSHOT_LABEL_MAX;
 
 /// In the directory of a snapshot that is being written: the name of the folder.
 const FOLDER: &str = "folder";
+/// Beside [`FOLDER`], once a second node has come to write there.
+const SHARED: &str = "shared";
 /// Begins the label of the snapshot of a stop. The id of the node follows.
 const STOP: &str = "stop";
 /// Attempts to remove a directory into which another node may still write.
@@ -84,6 +86,8 @@ pub fn begin(base: &Path, name: &str, own: &str) -> Result<String, SnapshotError
             Ok(own.to_owned())
         }
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+            let shared = directory.join(SHARED);
+            File::create(&shared).map_err(SnapshotError::file(&shared))?;
             // The other node may not have written it yet.
             for _ in 0..ATTEMPTS {
                 let mut text = String::new();
@@ -109,6 +113,14 @@ pub fn folder_of(base: &Path, name: &str) -> Result<Option<String>, SnapshotErro
     Ok(found(&path, fs::read_to_string(&path))?.filter(|text| !text.is_empty()))
 }
 
+/// Whether several nodes have [begun](begin) a snapshot in the same directory.
+///
+/// # Errors
+/// A file system call fails.
+pub fn is_shared(base: &Path, name: &str) -> Result<bool, SnapshotError> {
+    exists(&partial(base, name).join(SHARED))
+}
+
 /// Whether a name is taken, by a snapshot that is complete or not.
 ///
 /// # Errors
@@ -127,8 +139,14 @@ fn pause() {
 /// not know them.
 ///
 /// # Errors
-/// A file system call fails.
+/// A file system call fails, or [`SnapshotError::CameBack`]: a node has joined the directory late,
+/// and has written what another one has as leftovers.
 pub fn seal(base: &Path, manifest: &Manifest) -> Result<(), SnapshotError> {
+    let mut leftovers = manifest.here().flat_map(|part| part.leftovers.iter());
+    let is_written = |id: &_| manifest.here().any(|part| part.partitions.contains(*id));
+    if let Some(partition) = leftovers.find(is_written) {
+        return Err(SnapshotError::CameBack(partition));
+    }
     manifest.write(&partial(base, &manifest.name))
 }
 
@@ -139,8 +157,8 @@ fn clean(directory: &Path) -> Result<(), SnapshotError> {
         found(&path, fs::remove_file(&path))?;
         path.parent().map_or(Ok(()), sync_directory)?;
     }
-    let folder = directory.join(FOLDER);
-    found(&folder, fs::remove_file(&folder)).map(drop)
+    let notes = [FOLDER, SHARED].map(|name| directory.join(name));
+    notes.iter().try_for_each(|note| found(note, fs::remove_file(note)).map(drop))
 }
 
 /// The files among the ticks and totals of a snapshot that its manifest does not name.

@@ -3,6 +3,7 @@
 use parquet::errors::ParquetError;
 use std::io;
 use std::path::{Path, PathBuf};
+use zepto_core::PartitionId;
 
 /// Why a snapshot was not written, or cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +44,12 @@ pub enum SnapshotError {
         /// Number of partitions without an intact copy.
         partitions: usize,
     },
+    /// A partition is to be written to a directory whose reused files have leftovers of it.
+    #[error(
+        "partition {0} came back to the directory while the snapshot was written; create the \
+         snapshot again"
+    )]
+    CameBack(PartitionId),
     /// Cold ticks cannot be read.
     #[error(transparent)]
     Cold(#[from] zepto_store::ReadError),

@@ -1,7 +1,7 @@
 //! One Parquet file that is written once, synced, and known by its size and checksum.
 
 use crate::disk::found;
-use crate::manifest::FileEntry;
+use crate::manifest::{Checked, FileEntry};
 use crate::{SnapshotError, schema};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::Type;
@@ -9,6 +9,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 use xxhash_rust::xxh3::Xxh3;
 
 /// Bytes that are read at a time for a checksum.
@@ -84,6 +85,33 @@ impl ParquetFile {
     }
 }
 
+/// What tells without reading a file that no program has written to it.
+#[derive(Clone, Copy)]
+pub(crate) struct Stamp {
+    bytes: u64,
+    modified_us: u64,
+}
+
+impl Stamp {
+    pub fn of(path: &Path) -> Result<Self, SnapshotError> {
+        let metadata = fs::metadata(path).map_err(SnapshotError::file(path))?;
+        let modified = metadata.modified().map_err(SnapshotError::file(path))?;
+        let since = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
+        Ok(Self { bytes: metadata.len(), modified_us: since.as_micros() as u64 })
+    }
+
+    /// Whether the file had this stamp when it was last known to be intact.
+    pub fn fits(self, entry: &FileEntry) -> bool {
+        self.bytes == entry.bytes
+            && entry.checked.is_some_and(|checked| checked.modified_us == self.modified_us)
+    }
+
+    /// The note that the file is intact now.
+    pub fn checked(self, at_ms: u64) -> Checked {
+        Checked { at_ms, modified_us: self.modified_us }
+    }
+}
+
 /// Opens a file of a snapshot, if it has the size and the checksum of its entry. The file is then
 /// in the cache of the system, as far as it fits, so its reader does not wait for the disk again.
 pub(crate) fn open_checked(directory: &Path, entry: &FileEntry) -> Result<File, SnapshotError> {
@@ -101,9 +129,13 @@ pub(crate) fn open_checked_in_steps(
     let mut file = found(&path, File::open(&path))?.ok_or_else(missing)?;
     let (bytes, checksum) = measure(&mut file, &path, step)?;
     if (bytes, &checksum) != (entry.bytes, &entry.checksum) {
+        let advice = match Stamp::of(&path)?.fits(entry) {
+            true => " (`touch` the file, so that the next snapshot does not reuse it)",
+            false => "",
+        };
         let why = format!(
             "it was changed since the snapshot was made: {bytes} bytes with checksum {checksum}, \
-             expected {} and {}",
+             expected {} and {}{advice}",
             entry.bytes, entry.checksum
         );
         return Err(SnapshotError::damaged(&path, why));

@@ -5,6 +5,7 @@
 //!   manifest.json                              what belongs to it, with sizes and checksums
 //!   ticks/date=2026-12-20/a-0.parquet          the ticks, by symbol and time
 //!   symbols/a-0.parquet                        exact totals of every symbol
+//!   days/a-0.index                             with history: for the next snapshot
 //! ```
 //!
 //! * [`write`] writes what one node contributes, a *part*. [`history`] does so for a node with

@@ -24,14 +24,22 @@ use zepto_core::partitions::Partitions;
 use zepto_core::snapshots::{Header, Writer, Written, round};
 use zepto_core::{NodeId, PartitionId};
 
-/// The newest format of the manifest and of the files. In format 1, a missing price is 0.
-pub const FORMAT: u32 = 2;
+/// The newest format of the manifest and of the files. In format 1, a missing price is 0. Only
+/// format 3 has [leftovers](Part::leftovers).
+pub const FORMAT: u32 = 3;
 /// The name of the file.
 pub const FILE: &str = "manifest.json";
+/// The least time between two checks of a file that later snapshots reuse: a week.
+const CHECKED_FOR_MS: u64 = 7 * 24 * 3_600_000;
 
 /// The oldest format that has these parts, so that earlier releases restore what they can read.
 pub fn format_of(parts: &[Part]) -> u32 {
-    if parts.iter().flat_map(|part| &part.files).any(|file| file.has_nulls) { FORMAT } else { 1 }
+    let of_part = |part: &Part| match part.files.iter().any(|file| file.has_nulls) {
+        _ if !part.leftovers.is_empty() => 3,
+        true => 2,
+        false => 1,
+    };
+    parts.iter().map(of_part).max().unwrap_or(1)
 }
 
 /// What belongs to a snapshot.
@@ -85,6 +93,10 @@ pub struct Part {
     pub partitions: Partitions,
     /// Its files.
     pub files: Vec<FileEntry>,
+    /// The other partitions of which reused files still have ticks. These ticks do not belong to
+    /// the part, and its totals do not list their series.
+    #[serde(default, skip_serializing_if = "Partitions::is_empty")]
+    pub leftovers: Partitions,
 }
 
 /// A file of a snapshot.
@@ -101,13 +113,33 @@ pub struct FileEntry {
     /// Whether its prices may be null.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub has_nulls: bool,
-    /// With history: a digest of all ticks of the file's day, which may span several files. A later
-    /// snapshot that finds the same digest reuses the file.
+    /// With history: a digest of the ticks in this file and in those that were written with it for
+    /// the same day. A later snapshot that needs ticks with the same digest reuses the files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub day_digest: Option<String>,
+    /// With history: when the file was last known to be intact.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checked: Option<Checked>,
+}
+
+/// When a file was written, or last compared with its checksum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Checked {
+    /// Milliseconds since 1970, UTC.
+    pub at_ms: u64,
+    /// The modification time that the file had then, in microseconds since 1970.
+    pub modified_us: u64,
 }
 
 impl FileEntry {
+    /// Whether a snapshot that reuses the file has to read it. That is so after one to two weeks,
+    /// depending on the file, so that no snapshot reads all files of a history.
+    pub(crate) fn is_due_for_check(&self, now_ms: u64) -> bool {
+        let age_ms = self.checked.and_then(|checked| now_ms.checked_sub(checked.at_ms));
+        let spread_ms = xxh3_64(self.checksum.as_bytes()) % CHECKED_FOR_MS;
+        age_ms.is_none_or(|age_ms| age_ms >= CHECKED_FOR_MS + spread_ms)
+    }
+
     /// The first nanosecond of its day, if it has ticks.
     pub(crate) fn day(&self) -> Option<u64> {
         crate::write::times_of(&self.path).map(|times| *times.start())
@@ -371,7 +403,7 @@ pub(crate) mod tests {
     pub(crate) fn part(node: &str, folder: &str, partitions: &str) -> Part {
         let node = node.to_owned();
         let folder = folder.to_owned();
-        Part { node, folder, partitions: partitions.parse().unwrap(), files: Vec::new() }
+        Part { node, folder, partitions: partitions.parse().unwrap(), ..Part::default() }
     }
 
     /// Three nodes with two copies of six partitions.

@@ -97,20 +97,20 @@ pub struct Ticks {
     ids: BTreeMap<String, u32>,
 }
 
-/// Series of a part that are read from another part.
-type Excluded = BTreeSet<(String, u16)>;
+/// The series to read from the files of a part, by name and table; `None` for all.
+type Included = Option<BTreeSet<(String, u16)>>;
 
 struct UnopenedFile {
     /// The directory of its snapshot.
     directory: PathBuf,
     entry: FileEntry,
-    excluded: Arc<Excluded>,
+    included: Arc<Included>,
 }
 
 struct OpenFile {
     path: PathBuf,
     reader: SerializedFileReader<File>,
-    excluded: Arc<Excluded>,
+    included: Arc<Included>,
     /// The next row group.
     next: usize,
     is_long: bool,
@@ -124,14 +124,14 @@ impl Ticks {
     pub fn new(sources: &[Source], selection: Selection) -> Result<Self, SnapshotError> {
         let mut files = VecDeque::new();
         for source in sources {
-            let excluded = Arc::new(excluded(source)?);
+            let included = Arc::new(included(source)?);
             for file in
                 source.part.tick_files().filter(|file| selection.needs(file) && source.needs(file))
             {
                 files.push_back(UnopenedFile {
                     directory: source.directory.clone(),
                     entry: file.clone(),
-                    excluded: Arc::clone(&excluded),
+                    included: Arc::clone(&included),
                 });
             }
         }
@@ -152,8 +152,8 @@ impl Ticks {
             let mut file = match self.open.take() {
                 Some(file) => file,
                 None => match self.files.pop_front() {
-                    Some(UnopenedFile { directory, entry, excluded }) => {
-                        OpenFile::open(&directory, &entry, excluded)?
+                    Some(UnopenedFile { directory, entry, included }) => {
+                        OpenFile::open(&directory, &entry, included)?
                     }
                     None => return Ok(false),
                 },
@@ -201,9 +201,9 @@ impl Ticks {
             if last != Some((name, table)) {
                 last = Some((name, table));
                 let name = name.as_utf8()?;
+                let is_included = |all: &BTreeSet<_>| all.contains(&(name.to_owned(), table));
                 let is_wanted = self.selection.has_series(name, table)
-                    && (file.excluded.is_empty()
-                        || !file.excluded.contains(&(name.to_owned(), table)));
+                    && Option::as_ref(&file.included).is_none_or(is_included);
                 series = is_wanted.then(|| (self.id_of(name), table));
             }
             let Some((symbol, table)) = series else { continue };
@@ -228,32 +228,25 @@ impl Ticks {
     }
 }
 
-/// The series of a part that belong to partitions that another part has.
-fn excluded(source: &Source) -> Result<Excluded, SnapshotError> {
-    if source.partitions == source.part.partitions {
-        return Ok(Excluded::new());
+/// Leaves out the leftovers of a part, and the partitions that are read from another part.
+fn included(source: &Source) -> Result<Included, SnapshotError> {
+    if source.partitions == source.part.partitions && source.part.leftovers.is_empty() {
+        return Ok(None);
     }
-    let mut excluded = Excluded::new();
-    for file in source.part.total_files() {
-        for total in totals::read(&source.directory, file)? {
-            if !source.partitions.contains(zepto_core::PartitionId(total.partition)) {
-                excluded.insert((total.symbol, total.table));
-            }
-        }
-    }
-    Ok(excluded)
+    let totals = totals::of(core::slice::from_ref(source))?;
+    Ok(Some(totals.into_iter().map(|total| (total.symbol, total.table)).collect()))
 }
 
 impl OpenFile {
     fn open(
         directory: &Path,
         entry: &FileEntry,
-        excluded: Arc<Excluded>,
+        included: Arc<Included>,
     ) -> Result<Self, SnapshotError> {
         let file = open_checked(directory, entry)?;
         let path = directory.join(&entry.path);
         let (reader, is_long) = open_ticks(file).map_err(SnapshotError::parquet(&path))?;
-        Ok(Self { path, reader, excluded, next: 0, is_long })
+        Ok(Self { path, reader, included, next: 0, is_long })
     }
 }
 

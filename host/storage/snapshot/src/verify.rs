@@ -77,7 +77,7 @@ pub fn verify(directory: &Path, manifest: &Manifest) -> Result<Verified, Snapsho
         }
         let ticks: u64 = found.values().map(|summary| summary.ticks).sum();
         let rows: u64 = part.tick_files().map(|file| file.rows).sum();
-        if ticks != rows {
+        if ticks != rows && part.leftovers.is_empty() {
             let why = format!("node {} has {ticks} ticks, expected {rows}", part.node);
             return Err(SnapshotError::damaged(directory, why));
         }

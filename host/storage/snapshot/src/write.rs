@@ -5,6 +5,7 @@ use crate::batch::Batch;
 use crate::disk::sync_directory;
 use crate::error::StopCause;
 use crate::file::ParquetFile;
+use crate::history::Leftovers;
 use crate::manifest::FileEntry;
 use crate::schema::{self, GROUP_ROWS, Numbers};
 use crate::totals::{self, Total};
@@ -54,6 +55,8 @@ pub struct Written {
     pub ticks: BTreeMap<PartitionId, u64>,
     /// Why files of an earlier snapshot were written again, although their days have not changed.
     pub not_reused: Vec<String>,
+    /// What the reused files have of other partitions.
+    pub leftovers: Leftovers,
 }
 
 /// How far a writer is.

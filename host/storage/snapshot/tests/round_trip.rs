@@ -82,6 +82,7 @@ fn complete(base: &Path, parts: Vec<(&str, Written, Partitions)>) -> PathBuf {
         folder: folder.clone(),
         partitions,
         files: written.files,
+        ..Part::default()
     });
     let manifest = Manifest {
         format: FORMAT,
@@ -176,7 +177,7 @@ fn copies_are_read_once() {
         let partitions: Partitions = partitions.parse().unwrap();
         let held = sources(&reader, partitions.iter().map(|partition| partition.0));
         let files = written(base.path(), "1-0", held, false).files;
-        parts.push(Part { node: node.into(), folder, partitions, files });
+        parts.push(Part { node: node.into(), folder, partitions, files, ..Part::default() });
         bases.push(base);
     }
     let mut directories = Vec::new();

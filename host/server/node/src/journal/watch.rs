@@ -15,7 +15,6 @@ use zepto_cluster::breakdown::{Broken, Reaction, reaction};
 use zepto_cluster::space::Patience;
 use zepto_control::ControlLog;
 use zepto_core::env::Env;
-use zepto_core::version::Version;
 use zepto_journal::{Blocked, Format, Journal, Parts, Recovered};
 use zepto_protocol::message::JournalState;
 use zepto_shard::ShardCommand;
@@ -118,7 +117,7 @@ impl DiskWatch {
         format: Format,
     ) {
         let state = joined.log.state();
-        if state.version() >= Version::CHECKS {
+        if state.version().logs_catalog() {
             journal.allow_catalog_log();
         }
         if self.calls.has_hung(&journal) {

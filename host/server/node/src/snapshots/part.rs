@@ -29,7 +29,7 @@ use zepto_core::partitions::Partitions;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 use zepto_shard::{ShardCommand, cut};
-use zepto_snapshot::history::{self, Earlier, History};
+use zepto_snapshot::history::{self, Earlier, History, Leftovers};
 use zepto_snapshot::manifest::{FileEntry, Manifest, Part, digest_of};
 use zepto_snapshot::schema::Numbers;
 use zepto_snapshot::write::{Progress, Source, Target, write};
@@ -90,6 +90,8 @@ struct Done {
     part: PartReport,
     files: Vec<FileEntry>,
     ticks: BTreeMap<PartitionId, u64>,
+    /// What the files of the first write have of other partitions.
+    leftovers: Arc<Leftovers>,
     /// The counts of `part` when the running write began.
     before: Counts,
     writes: u32,
@@ -125,7 +127,7 @@ impl Work {
         let files = Vec::new();
         let ticks = BTreeMap::new();
         let before = Counts::default();
-        let done = Done { part, files, ticks, before, writes: 0 };
+        let done = Done { part, files, ticks, leftovers: Arc::default(), before, writes: 0 };
         let is_stopped = AtomicBool::new(false);
         let done = Mutex::new(done);
         Arc::new(Self { id, name, base, deadline_ms, is_stopped, done, thread: Mutex::default() })
@@ -144,6 +146,7 @@ impl Work {
             folder: done.part.folder.clone(),
             partitions: done.part.partitions.clone(),
             files: done.files.clone(),
+            leftovers: done.leftovers.partitions().without(&done.part.partitions),
         }
     }
 
@@ -209,6 +212,9 @@ impl Work {
                 }
                 done.files.extend(written.files);
                 done.ticks.extend(written.ticks);
+                if number == 1 {
+                    done.leftovers = Arc::new(written.leftovers);
+                }
                 digest_of(&done.files)
             });
             done.part.finish(digest.map_err(|error| error.to_string()));
@@ -277,8 +283,18 @@ impl Work {
         }
         let name_of =
             &|id| state.with_topology(|all| all.symbols.name(id).unwrap_or_default().to_owned());
-        let earlier = Earlier::find(&self.base, job.cluster)?;
-        history::write(target, History { held, name_of, earlier }, &mut step, &give_way)
+        let leftovers = Arc::clone(&self.done.locked().leftovers);
+        let history = History {
+            held,
+            name_of,
+            earlier: Earlier::find(&self.base, job.cluster)?,
+            allows_leftovers: job.allows_leftovers
+                && number == 1
+                && !directory::is_shared(&self.base, &self.name)?,
+            leftovers: &leftovers,
+            now_ms: env.wall_ms(),
+        };
+        history::write(target, history, &mut step, &give_way)
     }
 }
 
@@ -291,6 +307,8 @@ pub(crate) struct WriteJob {
     state: Arc<State>,
     numbers: Numbers,
     has_history: bool,
+    /// False with one copy: other programs may then read all directories without the totals.
+    allows_leftovers: bool,
     cluster: u128,
     /// This node and its incarnation, for the names of files.
     node: u32,
@@ -302,12 +320,15 @@ pub(crate) struct WriteJob {
 
 impl WriteJob {
     pub fn new(snapshots: &Snapshots, held: Held, is_long: bool, pace: Pace) -> Self {
-        let has_nulls = snapshots.log.state().version().has_null_prices();
+        let state = snapshots.log.state();
+        let has_nulls = state.version().has_null_prices();
         Self {
             held,
-            state: Arc::clone(snapshots.log.state()),
+            state: Arc::clone(state),
             numbers: Numbers { is_long, has_nulls },
             has_history: snapshots.has_history(),
+            allows_leftovers: state.version().reads_leftovers()
+                && state.view().placement().copies > 1,
             cluster: snapshots.cluster,
             node: snapshots.node.0,
             incarnation: snapshots.incarnation.0,

@@ -1,19 +1,26 @@
 //! Writes the part of a node with history, which may have far more ticks and symbols than memory.
 //!
-//! A first pass (`count`) writes the totals, and finds a digest for each day. A day whose digest an
-//! earlier snapshot has gets hard links to its files (`reuse`). The others are written (`days`).
+//! A first pass (`count`) writes the totals, and finds a digest for each partition and day (`day`).
+//! A `plan` compares these with the `index` of the last snapshot. What has not changed gets hard
+//! links to its files (`reuse`), and the rest is written (`days`).
 
 mod count;
+mod day;
 mod days;
+mod index;
+mod plan;
 mod reuse;
 
+pub use plan::Leftovers;
 pub use reuse::Earlier;
 
 use crate::SnapshotError;
 use crate::error::StopCause;
 use crate::write::{Progress, Target, Writer, Written, times_of};
+use plan::{Plan, Rules};
 use std::collections::BTreeMap;
 use zepto_core::PartitionId;
+use zepto_core::partitions::Partitions;
 use zepto_store::HeldPartition;
 
 /// Steps of a pass over a partition after which the caller is told the progress.
@@ -27,13 +34,20 @@ pub struct History<'a> {
     pub name_of: &'a dyn Fn(u32) -> String,
     /// The files that may be reused.
     pub earlier: Earlier,
+    /// Whether reused files may have [`Leftovers`]. Only the first write of a part may allow that,
+    /// and only in a directory that no other node writes to.
+    pub allows_leftovers: bool,
+    /// The leftovers of the first write of this part.
+    pub leftovers: &'a Leftovers,
+    /// Milliseconds since 1970, UTC.
+    pub now_ms: u64,
 }
 
 /// Does what [`write`](crate::write::write) does.
 ///
 /// # Errors
-/// As for [`write`](crate::write::write), or cold ticks cannot be read. An earlier file that cannot
-/// be used is no error.
+/// As for [`write`](crate::write::write), or cold ticks cannot be read, or
+/// [`SnapshotError::CameBack`]. An earlier file that cannot be used is no error.
 pub fn write(
     target: Target<'_>,
     mut history: History<'_>,
@@ -41,25 +55,34 @@ pub fn write(
     give_way: &dyn Fn(),
 ) -> Result<Written, SnapshotError> {
     let mut writer = Writer::new(target, step, give_way);
-    let (days, totals) = count::count(&history, &mut writer)?;
-    let new = days.iter().filter(|day| !history.earlier.has(day, writer.target.numbers));
-    writer.progress.unwritten = new.map(|day| day.sum.ticks).sum();
+    writer.written.not_reused = core::mem::take(&mut history.earlier.flaws);
+    let own = Partitions::from_iter(history.held.keys().copied());
+    let (mut days, totals) = count::count(&history, &mut writer)?;
+    writer.progress.ticks += history.leftovers.take_from(&mut days, &own)?;
+    let numbers = writer.target.numbers;
+    let mut plans = Vec::from_iter(days.into_iter().map(|counted| {
+        let earlier = history.earlier.take_contents(counted.day.number);
+        let has_files = &|content: &_| history.earlier.has(content, numbers);
+        let rules = Rules { own: &own, allows_leftovers: history.allows_leftovers, has_files };
+        Plan::new(counted, earlier, rules)
+    }));
+    writer.progress.unwritten = plans.iter().map(|plan| plan.rest.ticks()).sum();
     writer.report()?;
     // Write the days with ticks in memory first: the store needs that memory back long before years
     // of cold ticks are written.
     for is_hot in [true, false] {
-        for neighbours in days.split(|day| day.sum.is_hot != is_hot) {
-            let mut from = 0;
-            for (place, day) in neighbours.iter().enumerate() {
-                if history.earlier.reuse(day, &mut writer)? {
-                    days::write(&history, &neighbours[from..place], &mut writer)?;
-                    from = place + 1;
-                }
+        for neighbours in plans.split_mut(|plan| plan.is_hot != is_hot) {
+            for plan in &mut *neighbours {
+                history.earlier.reuse(plan, &own, history.now_ms, &mut writer)?;
             }
-            days::write(&history, &neighbours[from..], &mut writer)?;
+            for unwritten in neighbours.split(|plan| plan.rest.is_empty()) {
+                days::write(&history, unwritten, &mut writer)?;
+            }
         }
         history.held.values_mut().for_each(HeldPartition::release_memory);
     }
+    index::write(writer.target, &Vec::from_iter(plans.iter().flat_map(Plan::contents)))?;
+    writer.written.leftovers = Leftovers::of(&plans, &own);
     // A restore sends the ticks in this order.
     writer.written.files.sort_by_cached_key(|file| times_of(&file.path).map(|day| *day.start()));
     writer.report()?;

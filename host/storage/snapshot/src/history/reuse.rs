@@ -1,9 +1,11 @@
 //! Takes the files of a day from an earlier snapshot. They become hard links, so each snapshot
 //! stays complete when others are deleted.
 
-use super::count::Day;
+use super::day::Day;
+use super::index;
+use super::plan::Plan;
 use crate::disk::sync_directory;
-use crate::file::open_checked_in_steps;
+use crate::file::{Stamp, open_checked_in_steps};
 use crate::manifest::FileEntry;
 use crate::schema::Numbers;
 use crate::write::{Writer, directory_of};
@@ -12,10 +14,26 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use zepto_core::partitions::Partitions;
 
-/// The days of earlier snapshots, by their digests: the newest snapshot with each, and its files.
+/// The days of earlier snapshots.
 #[derive(Debug, Default)]
-pub struct Earlier(BTreeMap<String, (PathBuf, Vec<FileEntry>)>);
+pub struct Earlier {
+    /// By the digests of their ticks.
+    sets: BTreeMap<String, FileSet>,
+    /// By day: what the newest sets have of each partition.
+    contents: BTreeMap<u64, Vec<Day>>,
+    /// Why indexes could not be read.
+    pub(super) flaws: Vec<String>,
+}
+
+/// The files that were written together for one day.
+#[derive(Debug)]
+struct FileSet {
+    /// The newest snapshot that has them.
+    snapshot: PathBuf,
+    files: Vec<FileEntry>,
+}
 
 impl Earlier {
     /// What the complete snapshots of a cluster have in a base directory.
@@ -23,60 +41,109 @@ impl Earlier {
     /// # Errors
     /// The directory cannot be read.
     pub fn find(base: &Path, cluster: u128) -> Result<Self, SnapshotError> {
-        let mut days = BTreeMap::new();
+        let mut earlier = Self::default();
         let cluster = format!("{cluster:032x}");
-        for manifest in directory::list(base)?.iter().filter(|it| it.cluster == cluster) {
-            let all = manifest
-                .here()
-                .flat_map(|part| part.files.chunk_by(|a, b| a.day_digest == b.day_digest));
-            days.extend(all.filter_map(|files| {
-                Some((files[0].day_digest.clone()?, (base.join(&manifest.name), files.to_vec())))
-            }));
-        }
-        Ok(Self(days))
-    }
-
-    pub(super) fn has(&self, day: &Day, numbers: Numbers) -> bool {
-        self.0.contains_key(&day.digest(numbers))
-    }
-
-    /// Adds the files of a day to those of a writer. Returns false if the day has to be written.
-    pub(super) fn reuse(&self, day: &Day, writer: &mut Writer<'_>) -> Result<bool, SnapshotError> {
-        let Some((from, files)) = self.0.get(&day.digest(writer.target.numbers)) else {
-            return Ok(false);
-        };
-        let directory = writer.target.directory.join(directory_of(day.number));
-        fs::create_dir_all(&directory).map_err(SnapshotError::file(&directory))?;
-        match files.iter().try_for_each(|file| link(from, file, writer)) {
-            Ok(()) => sync_directory(&directory)?,
-            Err(stopped @ SnapshotError::Stopped(_)) => return Err(stopped),
-            // Links that the manifest does not name are removed when the snapshot becomes visible.
-            Err(error) => {
-                writer.written.not_reused.push(error.to_string());
-                writer.progress.unwritten += day.sum.ticks;
-                return Ok(false);
+        let mut wants_index = true;
+        for manifest in directory::list(base)?.iter().rev().filter(|it| it.cluster == cluster) {
+            let snapshot = base.join(&manifest.name);
+            for part in manifest.here() {
+                for files in part.files.chunk_by(|a, b| a.day_digest == b.day_digest) {
+                    let Some(digest) = files[0].day_digest.clone() else { continue };
+                    let set = || FileSet { snapshot: snapshot.clone(), files: files.to_vec() };
+                    earlier.sets.entry(digest).or_insert_with(set);
+                }
+            }
+            // The snapshot of a stop may have few of the node's partitions.
+            if wants_index && earlier.read_index(&snapshot) && manifest.stop.is_none() {
+                wants_index = false;
             }
         }
-        writer.progress.ticks += day.sum.ticks;
-        writer.progress.reused_bytes += files.iter().map(|file| file.bytes).sum::<u64>();
-        writer.written.files.extend_from_slice(files);
-        Ok(true)
+        Ok(earlier)
+    }
+
+    /// Returns whether the snapshot has an index.
+    fn read_index(&mut self, snapshot: &Path) -> bool {
+        let read = index::read(snapshot).map_err(|error| self.flaws.push(error.to_string()));
+        let days = read.unwrap_or_default();
+        let has_index = !days.is_empty();
+        days.into_iter().for_each(|day| self.contents.entry(day.number).or_default().push(day));
+        has_index
+    }
+
+    /// The contents of the newest sets of a day.
+    pub(super) fn take_contents(&mut self, day: u64) -> Vec<Day> {
+        self.contents.remove(&day).unwrap_or_default()
+    }
+
+    pub(super) fn has(&self, content: &Day, numbers: Numbers) -> bool {
+        self.sets.contains_key(&content.digest(numbers))
+    }
+
+    /// Adds the reused files of a plan to those of a writer. If some cannot be used, the plan
+    /// writes their ticks instead.
+    pub(super) fn reuse(
+        &self,
+        plan: &mut Plan,
+        own: &Partitions,
+        now_ms: u64,
+        writer: &mut Writer<'_>,
+    ) -> Result<(), SnapshotError> {
+        if plan.reused.is_empty() {
+            return Ok(());
+        }
+        let directory = writer.target.directory.join(directory_of(plan.rest.number));
+        fs::create_dir_all(&directory).map_err(SnapshotError::file(&directory))?;
+        for content in core::mem::take(&mut plan.reused) {
+            let FileSet { snapshot, files } = &self.sets[&content.digest(writer.target.numbers)];
+            let needed = content.shares().iter().filter(|share| own.contains(share.partition));
+            let ticks: u64 = needed.clone().map(|share| share.ticks).sum();
+            let linked: Result<Vec<_>, _> =
+                files.iter().map(|file| link(snapshot, file, now_ms, writer)).collect();
+            match linked {
+                Ok(files) => {
+                    writer.progress.ticks += ticks;
+                    writer.progress.reused_bytes += files.iter().map(|it| it.bytes).sum::<u64>();
+                    writer.written.files.extend(files);
+                    plan.reused.push(content);
+                }
+                Err(stopped @ SnapshotError::Stopped(_)) => return Err(stopped),
+                // Links that the manifest does not name are removed when the snapshot becomes
+                // visible.
+                Err(error) => {
+                    writer.written.not_reused.push(error.to_string());
+                    writer.progress.unwritten += ticks;
+                    needed.for_each(|share| plan.rest.add(*share));
+                }
+            }
+        }
+        sync_directory(&directory)?;
+        writer.report()
     }
 }
 
-/// Links a file of the snapshot in `from`, and checks all its bytes.
-fn link(from: &Path, file: &FileEntry, writer: &mut Writer<'_>) -> Result<(), SnapshotError> {
+/// Links a file of the snapshot in `from`, and checks all its bytes if that is due.
+fn link(
+    from: &Path,
+    file: &FileEntry,
+    now_ms: u64,
+    writer: &mut Writer<'_>,
+) -> Result<FileEntry, SnapshotError> {
     let old = from.join(&file.path);
     let to = writer.target.directory;
-    let checked = match fs::hard_link(&old, to.join(&file.path)) {
+    let linked = match fs::hard_link(&old, to.join(&file.path)) {
         Ok(()) => from,
         // An earlier writer of this snapshot has left the file, so check that one.
         Err(error) if error.kind() == ErrorKind::AlreadyExists => to,
         Err(error) => return Err(SnapshotError::file(&old)(error)),
     };
+    let stamp = Stamp::of(&linked.join(&file.path))?;
+    if stamp.fits(file) && !file.is_due_for_check(now_ms) {
+        return Ok(file.clone());
+    }
     let mut step = || {
         (writer.give_way)();
         writer.report()
     };
-    open_checked_in_steps(checked, file, &mut step).map(drop)
+    open_checked_in_steps(linked, file, &mut step)?;
+    Ok(FileEntry { checked: Some(stamp.checked(now_ms)), ..file.clone() })
 }
