@@ -164,6 +164,7 @@ fn answers(
         Wanted::Chunks(some),
         Wanted::Last,
         Wanted::Summaries,
+        Wanted::PresentSummaries,
         Wanted::Count,
     ] {
         all.push(scan(

@@ -49,6 +49,9 @@ pub enum Wanted {
     CountedLast(Counting),
     /// As [`Self::Summaries`], for one venue or with another rule for trades.
     CountedSummaries(Counting),
+    /// As [`Self::Summaries`], but only if it has a tick at the selected times. So series that have
+    /// ended long ago cost nothing.
+    PresentSummaries,
 }
 
 impl Wanted {
@@ -133,7 +136,7 @@ pub struct Step {
 /// How much a table has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Count {
-    /// Symbols with a series.
+    /// Symbols with a series. If only some times are counted: those with a counted tick.
     pub symbols: u64,
     /// Ticks.
     pub ticks: u64,
@@ -296,9 +299,9 @@ impl Source<'_> {
     ) -> Result<Vec<SeriesKey>, ReadError> {
         let Some(symbols) = &self.part.symbols else {
             let all = (from.max((table.unwrap_or(0), 0)), (table.unwrap_or(u16::MAX), u32::MAX));
-            // Summaries and counts also have the series without a tick at their times.
+            // Summaries also have the series without a tick at their times.
             let times = match wanted {
-                Wanted::Summaries | Wanted::CountedSummaries(_) | Wanted::Count => ALL_TIMES,
+                Wanted::Summaries | Wanted::CountedSummaries(_) => ALL_TIMES,
                 _ => (times.from_ns, times.last_ns().unwrap_or(times.from_ns)),
             };
             return self.list.keys(all, times, limit, self.patience);
@@ -428,10 +431,12 @@ impl Reading {
                     .for_each(|tick| self.block.add_tick(tick));
                 0
             }
-            Wanted::Summaries | Wanted::CountedSummaries(_) => {
+            Wanted::Summaries | Wanted::CountedSummaries(_) | Wanted::PresentSummaries => {
                 let summary = scan::summary(view, times, counting)?;
                 let ticks = summary.ticks;
-                page.summaries.push((view.table, view.symbol, String::new(), summary));
+                if ticks > 0 || wanted != Wanted::PresentSummaries {
+                    page.summaries.push((view.table, view.symbol, String::new(), summary));
+                }
                 ticks
             }
             Wanted::Count => {
@@ -439,7 +444,9 @@ impl Reading {
                     KindSet::ALL => scan::summary(view, times, counting)?.ticks,
                     _ => scan::aggregate(view, times, &filter)?.count,
                 };
-                page.counts.entry(view.table).or_default().add(Count { symbols: 1, ticks });
+                if ticks > 0 || times == TimeRange::ALL {
+                    page.counts.entry(view.table).or_default().add(Count { symbols: 1, ticks });
+                }
                 ticks
             }
         };

@@ -48,8 +48,7 @@ impl Extent {
         let start = client.begin(cut, &selection, Wanted::Chunks(selection.columns)).await?;
         let scan = Scan::new(selection, start, None);
         let position = scan.position();
-        let mut summaries = scan.summaries().await?;
-        summaries.retain(|(_, summary)| summary.ticks > 0);
+        let summaries = scan.start.clone().present_summaries().await?;
         let (names, summaries): (Vec<_>, Vec<_>) = summaries.into_iter().unzip();
         let named = client.known_ids(&names).await?.into_iter().zip(names);
         let spans = named.zip(summaries).filter_map(|((id, name), summary)| {

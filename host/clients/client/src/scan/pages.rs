@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use zepto_core::counting::Counting;
 use zepto_core::partitions::Partitions;
 use zepto_core::symbols::for_programs;
+use zepto_store::query::Summary;
 use zepto_store::reading::{Page, Question, Step, StepError, Wanted};
 
 /// A page may take this many timeouts of the client. With the defaults, a failover takes one.
@@ -78,10 +79,13 @@ impl Pages {
                 Ok(_) => return Err(mismatch()),
                 Err(failed) => failed,
             };
-            if let (Wanted::Chunks(columns), ClientError::Unsupported(_)) =
-                (self.progress.question.wanted, &failed.error)
-            {
-                self.progress.question.wanted = Wanted::Ticks(columns);
+            let older = match self.progress.question.wanted {
+                Wanted::Chunks(columns) => Some(Wanted::Ticks(columns)),
+                Wanted::PresentSummaries => Some(Wanted::Summaries),
+                _ => None,
+            };
+            if let (Some(older), ClientError::Unsupported(_)) = (older, &failed.error) {
+                self.progress.question.wanted = older;
             } else if self.owners.client.is_partial && failed.is_silent() {
                 self.missing.push(failed.missing());
                 self.progress.skip_owner(&self.owners.view);
@@ -130,8 +134,18 @@ impl Pages {
     }
 
     /// Sums up what is left instead of reading it.
-    pub async fn summaries(mut self, counting: Counting) -> Result<Summaries, ClientError> {
-        self.progress.question.wanted = Wanted::summaries(counting);
+    pub async fn summaries(self, counting: Counting) -> Result<Summaries, ClientError> {
+        self.sum_up(Wanted::summaries(counting)).await
+    }
+
+    /// The summaries of the symbols that have ticks in what is left, sorted by name.
+    pub async fn present_summaries(self) -> Result<Vec<(String, Summary)>, ClientError> {
+        let rows = self.sum_up(Wanted::PresentSummaries).await?.rows.into_iter();
+        Ok(rows.filter(|(.., it)| it.ticks > 0).map(|(_, name, it)| (name, it)).collect())
+    }
+
+    async fn sum_up(mut self, wanted: Wanted) -> Result<Summaries, ClientError> {
+        self.progress.question.wanted = wanted;
         let mut rows = Vec::new();
         while let Some(page) = self.next().await? {
             rows.extend(page.summaries.into_iter().map(|(table, _, name, of)| (table, name, of)));

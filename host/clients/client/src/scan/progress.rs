@@ -91,9 +91,10 @@ impl Progress {
             // The columns of chunks are checked when they are decoded.
             Wanted::Chunks(columns) => !page.chunks.is_empty() || page.block.has_columns(columns),
             Wanted::Last | Wanted::CountedLast(_) => page.block.has_columns(super::ColumnSet::ALL),
-            Wanted::Summaries | Wanted::CountedSummaries(_) | Wanted::Count => {
-                page.block.is_empty()
-            }
+            Wanted::Summaries
+            | Wanted::CountedSummaries(_)
+            | Wanted::PresentSummaries
+            | Wanted::Count => page.block.is_empty(),
         };
         let fits = has_columns
             && done + usize::from(page.cursor.is_some()) <= self.parts.len()

@@ -65,7 +65,8 @@ impl Scan {
     pub async fn splits(&self, ticks_max: u64) -> Result<Vec<Split>, ClientError> {
         let ticks_max = ticks_max.max(1);
         let times = self.selection.times;
-        let (names, summaries): (Vec<_>, Vec<_>) = self.summaries().await?.into_iter().unzip();
+        let summaries = self.start.clone().present_summaries().await?;
+        let (names, summaries): (Vec<_>, Vec<_>) = summaries.into_iter().unzip();
         let client = &self.start.owners.client;
         let ids = client.known_ids(&names).await?;
         let mut all = Vec::new();

@@ -39,7 +39,9 @@ impl ReadRequest {
     pub(super) const fn since(&self) -> Version {
         match self {
             Self::Step(step) => match step.question.wanted {
-                Wanted::CountedLast(_) | Wanted::CountedSummaries(_) => Version::CHECKS,
+                Wanted::CountedLast(_) | Wanted::CountedSummaries(_) | Wanted::PresentSummaries => {
+                    Version::CHECKS
+                }
                 Wanted::Chunks(_) => Version::HISTORY,
                 _ => Version::SCANS,
             },

@@ -859,7 +859,9 @@ fn of_counting() -> (Vec<Request>, Vec<Response>) {
     let bars = Figure::Bars { interval_ns: 60, limit: 10 };
     let queries = [Figure::Summary, Figure::Aggregate, Figure::Last, bars].map(query);
     let last = Wanted::CountedLast(counting(TradeRule::Eligible));
-    let steps = [last, Wanted::CountedSummaries(counting(TradeRule::All))].map(step);
+    let steps =
+        [last, Wanted::CountedSummaries(counting(TradeRule::All)), Wanted::PresentSummaries]
+            .map(step);
     (queries.into_iter().chain(steps).collect(), Vec::new())
 }
 

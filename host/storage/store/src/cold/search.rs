@@ -23,7 +23,7 @@ impl ColdView {
         let wanted = self.series.0..=self.series.1;
         while let Some(node) = walk.pop() {
             let (low, high) = node.bounds().series;
-            if self.is_complete(&node) {
+            if walk.has_times(&node) && self.is_complete(&node) {
                 keys.extend([low, high].into_iter().filter(|key| wanted.contains(key)));
             }
             let low = low.max(self.series.0);

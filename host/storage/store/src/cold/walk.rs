@@ -214,9 +214,14 @@ impl<'a> Walk<'a> {
 
     /// The summary of a node, if it has one and all its ticks are wanted.
     pub(crate) fn summary<'n>(&self, node: &'n Node<'_>) -> Option<&'n Summary> {
-        let Outline { bounds, summary, .. } = &node.entry()?.outline;
-        let is_inside = self.times.0 <= bounds.times.0 && bounds.times.1 <= self.times.1;
-        summary.as_ref().filter(|_| is_inside && self.view.is_complete(node))
+        let summary = node.entry()?.outline.summary.as_ref();
+        summary.filter(|_| self.has_times(node) && self.view.is_complete(node))
+    }
+
+    /// Whether all ticks of a node are within the times of the walk.
+    pub(crate) fn has_times(&self, node: &Node<'_>) -> bool {
+        let (first, last) = node.bounds().times;
+        self.times.0 <= first && last <= self.times.1
     }
 
     /// The bytes of a chunk that has only ticks of the view. Only [`Self::open`] tells of failures.
@@ -228,8 +233,8 @@ impl<'a> Walk<'a> {
         view.cold.saved.slices.stored(*slice, entry)
     }
 
-    /// Returns the rows that a chunk has of the view, at all times. The entries of a page join the
-    /// walk instead.
+    /// Returns the rows that a chunk has of the view, at all times. Series without a row at the
+    /// times of the walk may be left out. The entries of a page join the walk instead.
     pub(crate) fn open(&mut self, node: &Node<'_>) -> Result<Vec<ColdRows>, ReadError> {
         let view = self.view;
         let slice = match node {
@@ -261,6 +266,12 @@ impl<'a> Walk<'a> {
         };
         let places = chunk.series.partition_point(|(key, _)| *key < view.series.0)
             ..chunk.series.partition_point(|(key, _)| *key <= view.series.1);
-        Ok(places.filter_map(|place| visible(ColdRows::new(&chunk, place))).collect())
+        let times = self.times.0..=self.times.1;
+        let are_all_due = places.len() == 1 || self.has_times(node);
+        let is_due = |place: &usize| {
+            let (_, rows) = &chunk.series[*place];
+            are_all_due || chunk.times[rows.clone()].iter().any(|time| times.contains(time))
+        };
+        Ok(places.filter(is_due).filter_map(|it| visible(ColdRows::new(&chunk, it))).collect())
     }
 }
