@@ -77,15 +77,17 @@ fn new_node_makes_room_on_full_ones_with_one_copy_of_its_share() {
     let mut site = noisy(3, &[]);
     let config = limit(&mut site, &[Some(105); 3]);
     wait_problem(&mut site, "max_bytes");
+    // A copy that catches up drops its last ticks first, so its disk has room for a moment.
+    let mut rows = 0..0;
+    site.until("refused ticks", |site| {
+        rows = rows.end..rows.end + 1_000;
+        let file = site.path().join(format!("{}.csv", rows.end));
+        data::write(&file, rows.clone().map(noise));
+        let fed = site.feed_with(&file, &["--table=2"]).wait(LONG);
+        (fed.status.code() == Some(1) && fed.stderr.contains("max_bytes")).then_some(())
+    });
     let before = stored(&site, 0);
-    let file = site.path().join("more.csv");
-    data::write(&file, (0..1_000).map(noise));
-    site.feed_with(&file, &["--table=2"]).wait(LONG).code(1).reports(&["max_bytes"]);
     let filled_before = filled_ticks(&site);
-    // A node that has started last may have to catch up. Its disk is full, so these copies are made
-    // again elsewhere.
-    let short = site.status(0).expect("a status")["short_of_copies"].as_u64().expect("a number");
-    let missing = short * ROWS / 64;
     add_node(&mut site, config);
     site.until("room at all nodes", |site| {
         let is_on = |node| site.status(node).is_some_and(|it| it["journal"]["state"] == "on");
@@ -98,7 +100,7 @@ fn new_node_makes_room_on_full_ones_with_one_copy_of_its_share() {
     });
     let moved = filled_ticks(&site) - filled_before;
     let share = ROWS / 2;
-    assert!(moved < share * 3 / 2 + missing, "{moved} ticks, for {share} and {missing} missing");
+    assert!(moved < share * 3 / 2, "{moved} ticks, for a share of {share}");
     assert_eq!([ticks(&site, "0") as u64, ticks(&site, "1") as u64], [ROWS, 1_000]);
 }
 
@@ -113,6 +115,31 @@ fn full_node_gives_away_only_its_excess_and_lets_ticks_wait() {
     let kept = site.status(0).expect("a status")["members"][0]["copies"].as_u64();
     assert!(kept.is_some_and(|kept| (16..32).contains(&kept)), "{kept:?} of 32 copies");
     assert_eq!([ticks(&site, "0") as u64, ticks(&site, "1") as u64], [ROWS, 1_000]);
+}
+
+#[test]
+fn full_node_that_has_to_catch_up_keeps_most_of_its_copies() {
+    let mut site = noisy(2, &[]);
+    let config = limit(&mut site, &[None; 2]);
+    site.wait_calm();
+    let most = stored(&site, 1) * 9 / 10;
+    site.back_up(1, "journal");
+    let file = site.path().join("more.csv");
+    data::write(&file, (0..1_000).map(noise));
+    site.feed_with(&file, &["--table=2"]).wait(LONG).code(0);
+    site.end([1], Signal::KILL);
+    site.put_back(1, "journal");
+    site.nodes[1].config += &format!("[history]\nmax_bytes = {most}\n");
+    site.start([1]);
+    wait_problem(&mut site, "max_bytes");
+    let filled_before = filled_ticks(&site);
+    add_node(&mut site, config);
+    site.until("room", |site| (space(site, 1)["is_tight"] == false).then_some(()));
+    site.wait_calm();
+    let moved = filled_ticks(&site) - filled_before;
+    let share = ROWS * 2 / 3;
+    assert!(moved < share * 3 / 2, "{moved} ticks, for a share of {share}");
+    assert_eq!([ticks(&site, "0") as u64, ticks(&site, "2") as u64], [ROWS, 1_000]);
 }
 
 #[test]
@@ -172,7 +199,8 @@ fn damaged_log_leaves_the_checkpoints_in_place() {
         let files = site.nodes[0].disk().files(".ticks").into_iter();
         BTreeSet::from_iter(files.filter_map(|(_, file)| Some(file.metadata().ok()?.ino())))
     };
-    let (before, bytes) = (inodes(&site), stored(&site, 0));
+    let before = inodes(&site);
+    let bytes = stored(&site, 0);
     let disk = site.nodes[0].disk();
     let newest = disk.files(".blocks").into_iter().filter(|(bytes, _)| *bytes > 0);
     disk.flip_bit(&newest.map(|(_, file)| file).max().expect("a log"), |_| 20);

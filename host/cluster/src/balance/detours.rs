@@ -7,7 +7,7 @@
 //! A member is tried again only with more room on its disk than it had at any attempt. So a copy
 //! that fits nowhere does not travel forever.
 
-use super::{change, is_leaving, is_optional};
+use super::{change, is_leaving, is_optional, owner_of};
 use crate::topology::jobs::Obstacle;
 use crate::topology::{Assignment, AssignmentChange, ChangeKind, Member, Placement};
 use std::collections::BTreeMap;
@@ -19,15 +19,28 @@ use zepto_core::hash::mix64;
 #[derive(Debug, Default)]
 pub struct Detours(BTreeMap<PartitionId, BTreeMap<(NodeId, Incarnation), u64>>);
 
-/// The changes that give up the copies which tight members are getting from `me`.
-pub(crate) fn without_disk(placement: &Placement, me: NodeId) -> Vec<AssignmentChange> {
-    let owned = placement.owned_by(me).filter(|_| placement.counts_bytes());
-    let changes = owned.filter_map(|partition| {
-        let mut filling = placement.assignment(partition)?.filling();
-        let node = filling.find(|node| placement.lacks_disk_for(partition, *node))?;
-        Some(change(placement, partition, ChangeKind::GiveUp(node, Obstacle::NoRoom)))
-    });
-    changes.collect()
+/// Adds to the changes that the shards of `me` have `found` those that give up the fills of tight
+/// members. A full disk refuses all copies that catch up, but only its excess has to go.
+pub(crate) fn with_lack_of_disk(
+    placement: &Placement,
+    me: NodeId,
+    found: &[AssignmentChange],
+) -> Vec<AssignmentChange> {
+    let is_decided_by_bytes = |change: &&AssignmentChange| {
+        let ChangeKind::GiveUp(node, Obstacle::NoRoom) = change.what else { return false };
+        placement.journals.has_history
+            && placement.space_of(node).is_some()
+            && placement.catches_up_from(node, change.partition).is_some()
+    };
+    let mut fills = BTreeMap::new();
+    for member in placement.members.iter().filter(|member| placement.is_tight(member.id)) {
+        fills.extend(placement.fills_to_give_up(member.id).into_iter().map(|it| (it, member.id)));
+    }
+    let own =
+        fills.into_iter().filter(|(partition, _)| owner_of(placement, *partition) == Some(me));
+    let give_up = |node| ChangeKind::GiveUp(node, Obstacle::NoRoom);
+    let given_up = own.map(|(partition, node)| change(placement, partition, give_up(node)));
+    found.iter().filter(|change| !is_decided_by_bytes(change)).copied().chain(given_up).collect()
 }
 
 fn disk_room(placement: &Placement, node: NodeId) -> u64 {

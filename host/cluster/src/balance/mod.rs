@@ -15,7 +15,7 @@ pub mod ring;
 mod shares;
 
 pub use detours::Detours;
-pub(crate) use detours::without_disk;
+pub(crate) use detours::with_lack_of_disk;
 
 use crate::space::Budget;
 use crate::topology::jobs::{Jobs, PlannedMove, Role};

@@ -109,8 +109,7 @@ fn relief(input: &Inputs<'_>) -> Option<Plan> {
     let failed = recent.flat_map(|job| job.failed.values());
     let failed = failed.filter(|one| one.obstacle != Some(Obstacle::Gone)).map(|one| &one.planned);
     let moves = Budget::of(placement, input.bytes)?.relief(failed);
-    let why = "a node gives away what is beyond its high-water mark".into();
-    (!moves.is_empty()).then(|| Plan { why, ..balancing(input, moves) })
+    (!moves.is_empty()).then(|| Plan { why: Plan::RELIEF.into(), ..balancing(input, moves) })
 }
 
 fn propose(plan: Plan) -> Effect {

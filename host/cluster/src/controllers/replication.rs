@@ -199,7 +199,7 @@ impl Replication {
             }
             _ => *change,
         };
-        let found = [look.found, &balance::without_disk(placement, self.me)].concat();
+        let found = balance::with_lack_of_disk(placement, self.me, look.found);
         if look.guide.jobs.is_some() {
             self.detours.note(placement, self.me, &found);
         }

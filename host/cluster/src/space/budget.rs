@@ -34,7 +34,7 @@ struct Offer {
 
 impl Placement {
     /// Whether a member's report counts the copies that it has now.
-    fn has_current_space(&self, node: NodeId) -> bool {
+    pub(super) fn has_current_space(&self, node: NodeId) -> bool {
         self.space_of(node).is_some_and(|report| report.copies == self.copies_of(node))
     }
 
@@ -133,6 +133,13 @@ impl<'a> Budget<'a> {
     fn relieve(&mut self, giver: &Member, planned: &BTreeSet<PartitionId>) -> Vec<PlannedMove> {
         let mut excess = self.placement.space_of(giver.id).map_or(0, |it| it.disk.excess());
         let gives_all = excess == u64::MAX;
+        // Their owners move these copies without a plan.
+        for partition in self.placement.surplus_behind(giver.id) {
+            let assignment = &self.placement.assignments[partition.0 as usize];
+            if !gives_all && self.room.keys().any(|taker| !assignment.holds(*taker)) {
+                excess = excess.saturating_sub(self.bytes[&partition]);
+            }
+        }
         let offers = self.bytes.iter().map(|(&partition, &bytes)| Offer { partition, bytes });
         let mut offers = Vec::from_iter(offers.filter(|offer| {
             (offer.bytes > 0 || gives_all)

@@ -7,7 +7,7 @@
 //!   ones ([`Budget`]).
 //! * The log takes a surplus copy from a tight member first (`topology::copies`).
 //! * A tight member fetches no old ticks, while the partition goes on taking new ones
-//!   ([`Placement::lacks_disk_for`]).
+//!   ([`Placement::waits_for_disk`]).
 //! * An owner offers such a copy to the other members (`balance::Detours`).
 //! * A full member lets producers wait while room is being made ([`Patience`]).
 
@@ -36,8 +36,8 @@ const AMPLE_PART: u64 = 16;
 pub struct SpaceReport {
     /// Its bytes.
     pub disk: DiskUse,
-    /// The number of its in-sync copies at that time. While it has another number, the report is
-    /// outdated.
+    /// The number of its copies at that time, in sync or catching up. While it has another number,
+    /// the report is outdated.
     pub copies: u32,
     /// Whether the member gives copies away, and takes none.
     pub is_tight: bool,
@@ -100,12 +100,41 @@ impl Placement {
     }
 
     fn copies_of(&self, node: NodeId) -> u32 {
-        self.assignments.iter().filter(|assignment| assignment.holds(node)).count() as u32
+        let held = self.assignments.iter().filter(|assignment| assignment.holds(node));
+        (held.count() + self.copies_behind(node).count()) as u32
     }
 
-    /// Whether a member that is being filled should leave a partition to another one. A copy that
-    /// catches up fetches only the new ticks that it has missed, so it stays unless
-    /// the disk is full.
+    /// The copies that a member has back from its journal, and that are not in sync yet.
+    fn copies_behind(&self, node: NodeId) -> impl Iterator<Item = PartitionId> {
+        let all = (0..).map(PartitionId).zip(&self.assignments);
+        let behind = all.filter(move |(partition, assignment)| {
+            !assignment.holds(node) && self.catches_up_from(node, *partition).is_some()
+        });
+        behind.map(|(partition, _)| partition)
+    }
+
+    /// The copies that a member with a full disk gives up instead of catching up. They are only
+    /// enough for its excess, so that the others get room, and none unless another member has room.
+    fn surplus_behind(&self, node: NodeId) -> BTreeSet<PartitionId> {
+        let report = self.space_of(node).filter(|report| {
+            report.disk.is_full() && self.has_current_space(node) && self.may_be_relieved()
+        });
+        let Some(SpaceReport { disk, copies, .. }) = report else { return BTreeSet::new() };
+        let average = disk.live / u64::from(*copies).max(1);
+        self.copies_behind(node).take(disk.excess().div_ceil(average.max(1)) as usize).collect()
+    }
+
+    /// The fills of a tight member that should go to another one.
+    pub(crate) fn fills_to_give_up(&self, node: NodeId) -> Vec<PartitionId> {
+        let surplus = self.surplus_behind(node);
+        let all = (0..).map(PartitionId).zip(&self.assignments);
+        let filling = all.filter(|(_, it)| it.is_filling(node)).map(|(partition, _)| partition);
+        let is_new = |partition| self.catches_up_from(node, partition).is_none();
+        filling.filter(|partition| is_new(*partition) || surplus.contains(partition)).collect()
+    }
+
+    /// Whether a member has no room to be filled with a partition. A copy that catches up fetches
+    /// only the new ticks that it has missed, so it has room unless the disk is full.
     pub fn lacks_disk_for(&self, partition: PartitionId, to: NodeId) -> bool {
         self.space_of(to).is_some_and(|SpaceReport { disk, is_tight, .. }| {
             *is_tight && (disk.is_full() || self.catches_up_from(to, partition).is_none())
@@ -141,7 +170,7 @@ impl Placement {
     /// copy, or without a member to spare, nothing is rebuilt whatever the room.
     pub fn shortfall(&self) -> Option<Shortfall> {
         let holders = Vec::from_iter(self.members.iter().filter(|member| member.can_hold()));
-        if self.spaces.is_empty() || !(2..holders.len()).contains(&self.copies.into()) {
+        if !self.counts_bytes() || !(2..holders.len()).contains(&self.copies.into()) {
             return None;
         }
         let sizes = Sizes::reported(self, &PartitionBytes::new());

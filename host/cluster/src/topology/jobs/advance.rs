@@ -336,9 +336,11 @@ impl Topology {
 }
 
 impl Plan {
-    /// Whether the plan relieves tight members: the cluster gives a reason for no other.
+    /// The reason of a plan that relieves tight members. The log has no other mark for it.
+    pub(crate) const RELIEF: &str = "a node gives away what is beyond its high-water mark";
+
     fn is_relief(&self) -> bool {
-        self.asked_by == Requester::Cluster && !self.why.is_empty()
+        self.asked_by == Requester::Cluster && self.why == Self::RELIEF
     }
 }
 
