@@ -7,14 +7,16 @@ use crate::error::Result;
 use crate::format::manifest::{Manifest, SavedFile};
 use crate::format::names::{Format, Kind};
 use crate::shared::{Log, Shared, Worker};
-use crate::slices::catalog::FiledSlice;
+use crate::slices::catalog::{FiledSlice, part_of};
 use std::sync::atomic::Ordering::Relaxed;
 use zepto_core::PartitionId;
 use zepto_core::disk_use::{DiskUse, high_water};
 use zepto_core::lock::Lock;
 
-/// The bytes of a log that are not worth a checkpoint before a copy goes on.
+/// The bytes of a log that are not worth a checkpoint before a copy goes on, and the largest part
+/// of the interval between checkpoints that they may be.
 const SHORT_LOG_BYTES: u64 = 16 << 10;
+const SHORT_LOG_PART: u64 = 8;
 /// Spare logs take at most about 1/N of the free bytes.
 const SPARE_LOGS_PART: u64 = 16;
 /// Bytes of log from which a checkpoint is worth trying on a full disk: it makes them smaller.
@@ -66,13 +68,13 @@ impl Usage {
         let files = Vec::from_iter(catalog.files.iter().copied().zip(catalog.sums_by_file(ticks)));
         let bytes_of = |filed: &FiledSlice| {
             let file = manifest.file(Kind::Rows(filed.file, Format::Two));
-            file.map_or(0, |file| part_of(file.bytes, filed.live(), &file))
+            file.map_or(0, |file| part_of(file.bytes, filed.live(), file.rows))
         };
         let copies = catalog.slices.iter().map(|(partition, slices)| {
             (*partition, slices.iter().map(bytes_of).fold(0, u64::saturating_add))
         });
         let dead = |(file, live): &(SavedFile, u64), whole| {
-            part_of(whole, file.rows.saturating_sub(*live), file)
+            part_of(whole, file.rows.saturating_sub(*live), file.rows)
         };
         Self {
             copies: copies.collect(),
@@ -86,11 +88,6 @@ impl Usage {
         pressure != Pressure::None
             && self.most_dead.is_some_and(|(file, live)| pressure.reclaims(&file, live))
     }
-}
-
-/// The part of `whole` that corresponds to some ticks of a file.
-fn part_of(whole: u64, ticks: u64, file: &SavedFile) -> u64 {
-    (u128::from(whole) * u128::from(ticks.min(file.rows)) / u128::from(file.rows.max(1))) as u64
 }
 
 impl Shared {
@@ -191,9 +188,10 @@ impl Shared {
 
     /// Whether a shard may fetch more old ticks. Its log stands for those that are not saved yet.
     pub fn room_for_copies(&self, log: &Log) -> RoomForCopies {
+        let short = SHORT_LOG_BYTES.min(self.interval / SHORT_LOG_PART);
         match self.room.locked().disk.room_for_copies() / self.logs.len() as u64 {
             0 => RoomForCopies::None,
-            room if log.bytes() > room.max(SHORT_LOG_BYTES) => RoomForCopies::AfterCheckpoint,
+            room if log.bytes() > room.max(short) => RoomForCopies::AfterCheckpoint,
             _ => RoomForCopies::Some,
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! The [log](CatalogLog) begins again with the whole catalog once it has twice as many edits as the
 //! catalog has entries. So in the long run an edit is written at most twice, and a start reads at
-//! most twice the catalog. While the disk has no room for that, the log grows.
+//! most twice the catalog and the edits of one checkpoint. While the disk has no room for that, the log grows.
 
 use crate::checkpoint::draft::Draft;
 use crate::error::Result;
@@ -20,10 +20,10 @@ pub(crate) fn write(draft: &mut Draft<'_>, catalog: &Catalog, room: u64) -> Resu
     let grain = draft.shared.grain;
     let entries = catalog.entries();
     let is_damaged = draft.lost.iter().any(|it| matches!(it, Kind::Catalog(_)));
-    let continued = draft.old.catalog_log.as_ref().zip(draft.old.catalog()).filter(|(log, old)| {
-        let edits = log.edits().saturating_add(Edit::between(old, catalog).count() as u64);
+    let continued = draft.old.catalog_log.as_ref().zip(draft.old.catalog()).filter(|(log, _)| {
+        let edits = log.edits();
         // The log of a catalog that was carried into a new generation is empty.
-        log.edits() > 0 && !is_damaged && (edits <= 2 * entries || entries * ENTRY_BYTES > room)
+        edits > 0 && !is_damaged && (edits <= 2 * entries || entries * ENTRY_BYTES > room)
     });
     let empty = Catalog::default();
     let mut log = continued.map(|(log, _)| log.clone()).unwrap_or_default();

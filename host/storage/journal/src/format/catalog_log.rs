@@ -70,7 +70,8 @@ impl Edit {
 
     fn of_slices(partition: PartitionId, old: &[FiledSlice], new: &[FiledSlice]) -> Vec<Self> {
         let same = old.iter().zip(new).take_while(|(old, new)| old == new).count();
-        let (old, new) = (&old[same..], &new[same..]);
+        let old = &old[same..];
+        let new = &new[same..];
         let find = |all: &[FiledSlice], one: &FiledSlice| {
             let found = all[place_of(all, first_of(one)).ok()?];
             ((found.file, found.slice) == (one.file, one.slice)).then_some(found)

@@ -5,13 +5,14 @@
 
 use super::catalog::{Catalog, FiledSlice};
 use crate::checkpoint::draft::Draft;
+use crate::cold::ColdCopy;
 use crate::format::names::{Format, Kind};
-use core::cell::LazyCell;
+use core::cell::OnceCell;
 use core::ops::Range;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
-use zepto_store::cold::Bounds;
-use zepto_store::{ColdImage, Mask, SeriesImage};
+use zepto_store::cold::{Bounds, Cold};
+use zepto_store::{ColdImage, Mask, SeriesImage, SeriesRows};
 
 /// A slice that could stay.
 pub(super) struct Candidate {
@@ -20,6 +21,79 @@ pub(super) struct Candidate {
     /// The number of the slice's ticks that neither a deletion nor retention is known to have
     /// dropped. Zero if the slice is not kept.
     pub live: u64,
+}
+
+/// What has become of the ticks of a slice.
+enum Fate {
+    /// So many are left, and no new deletion hides any.
+    Kept(u64),
+    /// New deletions have left so many.
+    Reduced(u64),
+    /// New deletions hide some, and counting them has failed or is not needed.
+    Uncounted,
+    /// The slice must not stay.
+    Gone,
+}
+
+/// The copy whose slices are judged.
+struct Subject<'a> {
+    draft: &'a Draft<'a>,
+    partition: PartitionId,
+    series: &'a [SeriesImage],
+    rows: OnceCell<Vec<SeriesRows>>,
+}
+
+impl Subject<'_> {
+    fn in_memory(&self, sequences: &Range<u64>) -> u64 {
+        let all = self.rows.get_or_init(|| self.series.iter().map(SeriesImage::rows).collect());
+        all.iter().map(|rows| rows.count(sequences)).sum()
+    }
+
+    /// The fate of a slice with evicted ticks. `new` are the new masks that touch its bounds.
+    fn fate_of_cold(&self, filed: &FiledSlice, new: &[&Mask], cold: &ColdCopy) -> Fate {
+        let sequences = filed.slice.sequences();
+        let Some(Cold { saved, border, .. }) = cold.image.0.as_deref() else { return Fate::Gone };
+        if !cold.gained(&sequences).is_empty()
+            || saved.masks.iter().any(|mask| mask.covers(&filed.slice.bounds))
+        {
+            return Fate::Gone;
+        }
+        if !new.iter().any(|mask| saved.is_touched(sequences.start, mask)) {
+            return Fate::Kept(filed.live());
+        }
+        if !self.draft.has_catalog_log {
+            return Fate::Uncounted;
+        }
+        match cold.image.digest(sequences.clone()) {
+            Ok((cold, _)) if sequences.end <= *border => Fate::Reduced(cold),
+            Ok((cold, _)) => Fate::Reduced(cold + self.in_memory(&(*border..sequences.end))),
+            // Writing the file again reads the same chunks, and deals with the error.
+            Err(_) => Fate::Uncounted,
+        }
+    }
+
+    /// The fate of a slice whose ticks are all in memory.
+    fn fate_of_hot(&self, filed: &FiledSlice, new: &[&Mask], is_masked: bool) -> Fate {
+        let Self { draft, partition, .. } = *self;
+        let sequences = filed.slice.sequences();
+        let kept_from = draft.copies[&partition].retained.as_ref().map_or(0, |it| it.kept_from);
+        let may_be_expired = sequences.start < kept_from;
+        if new.is_empty() && !may_be_expired && !is_masked {
+            return Fate::Kept(filed.live());
+        }
+        let live = self.in_memory(&sequences);
+        let begins_history = draft.cold.contains_key(&partition) && draft.old.history.is_none();
+        if live >= filed.slice.bounds.ticks {
+            Fate::Kept(live)
+        } else if begins_history && may_be_expired {
+            // Readers of cold ticks would see what retention has dropped.
+            Fate::Gone
+        } else if new.is_empty() {
+            Fate::Kept(live)
+        } else {
+            Fate::Reduced(live)
+        }
+    }
 }
 
 /// Takes the slices of a copy out of the catalog, and appends those that are still right to `all`.
@@ -32,62 +106,39 @@ pub(super) fn take(
     all: &mut Vec<Candidate>,
 ) {
     let Some(slices) = catalog.slices.remove(&partition) else { return };
+    let copy = Subject { draft, partition, series, rows: OnceCell::new() };
     let change = draft.changes.of(partition);
     // Beyond its end, a copy that was being filled had only some series.
     let end = draft.saved_end(partition).min(change.from);
-    let kept_from = draft.copies[&partition].retained.as_ref().map_or(0, |it| it.kept_from);
-    let cold = draft.cold.get(&partition);
-    let border = cold.map_or(0, |cold| cold.image.border());
-    let evicted = cold.and_then(|cold| Some((cold, &cold.image.0.as_ref()?.saved)));
-    let begins_history = cold.is_some() && draft.old.history.is_none();
-    let rows = LazyCell::new(|| Vec::from_iter(series.iter().map(SeriesImage::rows)));
-    let in_memory = |range: Range<u64>| rows.iter().map(|rows| rows.count(&range)).sum::<u64>();
+    let cold = draft.cold.get(&partition).filter(|cold| cold.image.0.is_some());
     let masks = catalog.masks.entry(partition).or_default();
     for mut filed in slices {
         let FiledSlice { file, slice, .. } = filed;
-        let Bounds { ticks, .. } = slice.bounds;
         let sequences = slice.sequences();
-        let mut live = filed.live();
         // Each expiry repeats the one before, and must not count all earlier days again.
-        let mut touching = change.masks.iter().filter(|mask| {
+        let new = Vec::from_iter(change.masks.iter().filter(|mask| {
             mask.touches(&slice.bounds) && !masks.iter().any(|it| it.includes(mask, &slice.bounds))
-        });
-        let mut has_new_deletions;
-        let mut is_counted = draft.has_catalog_log;
-        let mut stays = true;
-        match evicted.filter(|_| sequences.start < border) {
-            Some((cold, saved)) => {
-                has_new_deletions = touching.any(|mask| saved.is_touched(sequences.start, mask));
-                stays = cold.gained(&sequences).is_empty()
-                    && !saved.masks.iter().any(|mask| mask.covers(&slice.bounds));
-                if has_new_deletions && is_counted && stays {
-                    match cold.image.digest(sequences.clone()) {
-                        Ok((cold, _)) if sequences.end <= border => live = cold,
-                        Ok((cold, _)) => live = cold + in_memory(border..sequences.end),
-                        // Writing the file again reads the same chunks, and deals with the error.
-                        Err(_) => is_counted = false,
-                    }
-                }
+        }));
+        let fate = match cold.filter(|cold| sequences.start < cold.image.border()) {
+            Some(cold) => copy.fate_of_cold(&filed, &new, cold),
+            None => copy.fate_of_hot(&filed, &new, catalog.masked.contains(&file)),
+        };
+        let live = match fate {
+            Fate::Kept(live) | Fate::Reduced(live) => live,
+            Fate::Uncounted => filed.live(),
+            Fate::Gone => 0,
+        };
+        match fate {
+            Fate::Reduced(_) if draft.has_catalog_log => {
+                filed.hidden = slice.bounds.ticks.saturating_sub(live);
             }
-            None => {
-                has_new_deletions = touching.next().is_some();
-                let may_be_expired = sequences.start < kept_from;
-                if has_new_deletions || may_be_expired || catalog.masked.contains(&file) {
-                    live = in_memory(sequences.clone());
-                }
-                has_new_deletions &= live < ticks;
-                // Readers of cold ticks would see what retention has dropped.
-                stays &= !(begins_history && may_be_expired && live < ticks);
-            }
-        }
-        if has_new_deletions && is_counted {
-            filed.hidden = ticks.saturating_sub(live);
-        } else if has_new_deletions {
-            catalog.masked.insert(file);
+            Fate::Kept(_) => {}
+            Fate::Gone if new.is_empty() || draft.has_catalog_log => {}
+            Fate::Reduced(_) | Fate::Uncounted | Fate::Gone => drop(catalog.masked.insert(file)),
         }
         let is_cut =
             sequences.end > end && !(Defect::CutSliceKept.planted() && sequences.start < end);
-        if stays && live > 0 && !is_cut && !draft.lost.contains(&Kind::Rows(file, Format::Two)) {
+        if live > 0 && !is_cut && !draft.lost.contains(&Kind::Rows(file, Format::Two)) {
             all.push(Candidate { partition, filed, live });
         }
     }

@@ -48,9 +48,13 @@ impl FiledSlice {
 
     /// The share of the slice's bytes that some of its ticks take.
     pub fn bytes_of(&self, ticks: u64) -> u64 {
-        let whole = u128::from(self.slice.bytes()) * u128::from(ticks);
-        (whole / u128::from(self.slice.bounds.ticks.max(1))) as u64
+        part_of(self.slice.bytes(), ticks, self.slice.bounds.ticks)
     }
+}
+
+/// The part of `whole` that corresponds to some of `all` ticks.
+pub(crate) fn part_of(whole: u64, ticks: u64, all: u64) -> u64 {
+    (u128::from(whole) * u128::from(ticks.min(all)) / u128::from(all.max(1))) as u64
 }
 
 impl Catalog {

@@ -46,7 +46,7 @@ pub(crate) fn choose(
     catalog: &mut Catalog,
     mut budget: Budget,
 ) -> Option<u64> {
-    let mut all = Vec::new();
+    let mut all = Vec::with_capacity(catalog.slices.values().map(Vec::len).sum());
     for (&partition, series) in series {
         candidates::take(draft, partition, series, catalog, &mut all);
     }
