@@ -13,8 +13,6 @@ trap '{ jobs -p | xargs -r kill -9 || true; wait; } 2>/dev/null; rm -rf "$work"'
 FIRST_DAY=15000
 TICKS_A_DAY=20000
 SYMBOLS=500
-# The days whose checkpoints are measured. Their ticks fill the log twenty times.
-LATER_DAYS=200
 printf '[journal]\ncheckpoint_bytes = "4MiB"\n' >"$work/node.toml"
 
 start() {
@@ -26,15 +24,16 @@ start() {
 metric() { curl --noproxy '*' -fs "$admin/metrics" | awk -v name="$1" '$1 == name { print $2 + 0 }'; }
 date_of() { date -ud "@$(((FIRST_DAY + $1) * 86400))" +%F; }
 
-# feed FIRST DAYS SYMBOLS NEW: each day has so many symbols, and with NEW=1 none of the day before.
-feed() {
+# rows FIRST DAYS SYMBOLS NEW: each day has so many symbols, and with NEW=1 none of the day before.
+rows() {
     awk -v first=$((FIRST_DAY + $1)) -v days="$2" -v symbols="$3" -v new="$4" -v n=$TICKS_A_DAY 'BEGIN {
         print "ts_ns,symbol,price,size"
         for (day = first; day < first + days; day++) for (i = 0; i < n; i++)
             printf "%d%09d,S%d,%d,%d\n", day * 86400 + 50400 + i, rand() * 1e9,
                 new * day * symbols + i % symbols, 10000 + rand() * 200, 1 + rand() * 500
-    }' | "$host" feed - >/dev/null
+    }'
 }
+feed() { rows "$@" | "$host" feed - >/dev/null; }
 
 # Waits until no checkpoint has come for five seconds.
 rest() {
@@ -52,20 +51,25 @@ checkpointer() { dirname "$(grep -l zepto-save /proc/"$node"/task/*/comm)"; }
 median() { sort -n | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
 row() { printf '%s\t%s\n' "$@"; }
 
-# Prints the KiB that checkpoints write for a deletion with these arguments.
-written_by_deletion() {
+# Prints the KiB that checkpoints write for a command.
+written_by() {
     local before
     before=$(written "$(checkpointer)")
-    "$host" delete "$@" --yes >/dev/null
+    "$@" >/dev/null
     rest
     echo $((($(written "$(checkpointer)") - before) / 1024))
 }
+written_by_deletion() { written_by "$host" delete "$@" --yes; }
 
 measure_days() {
-    local days=$1 thread bytes time count
+    local days=$1 thread count
     start
     feed 0 "$days" $SYMBOLS 0
     rest
+    # Merges come in rounds of all sizes, so only the whole history has its share of each.
+    thread=$(checkpointer) count=$(metric zepto_journal_checkpoints_total)
+    row 'a checkpoint with its merges, KiB written' $(($(written "$thread") / count / 1024))
+    row 'the same, ms of the processor' $(($(micros "$thread") / count / 1000))
     row 'a day on disk, KiB' $(($(metric zepto_journal_checkpoint_bytes) / days / 1024))
     : >"$work/starts"
     for _ in {1..9}; do
@@ -75,20 +79,13 @@ measure_days() {
     done
     row 'a start, ms of the processor' $(($(cut -d' ' -f1 "$work/starts" | median) / 1000))
     row 'memory after it, MiB' $(($(cut -d' ' -f2 "$work/starts" | median) / 1024))
-    thread=$(checkpointer)
-    bytes=$(written "$thread") time=$(micros "$thread") count=$(metric zepto_journal_checkpoints_total)
-    feed "$days" $LATER_DAYS $SYMBOLS 0
-    rest
-    count=$(($(metric zepto_journal_checkpoints_total) - count))
-    row 'a checkpoint with its merges, KiB written' $((($(written "$thread") - bytes) / count / 1024))
-    row 'the same, ms of the processor' $((($(micros "$thread") - time) / count / 1000))
-    stop_node
-    start
     row 'deleting three evicted ticks, KiB written' \
         "$(written_by_deletion S$((SYMBOLS - 1)) --from "$(date_of 99)" --to "$(date_of 99)T14:25:01")"
     row 'expiring a day, KiB written' "$(written_by_deletion --all-symbols --to "$(date_of 1)")"
     row 'deleting a day in the middle, KiB written' \
         "$(written_by_deletion --all-symbols --from "$(date_of 150)" --to "$(date_of 151)")"
+    rows 200 1 $SYMBOLS 0 >"$work/day.csv"
+    row 'replacing a day, KiB written' "$(written_by "$host" feed "$work/day.csv" --overlap replace)"
     stop_node
 }
 
@@ -99,12 +96,46 @@ measure_symbols() {
     feed 0 $((last + 1)) 10000 1
     stop_node
     start
+    row 'expired symbols: a start, ms of the processor' $(($(micros /proc/"$node"/task/*) / 1000))
+    row 'memory after it, MiB' $(($(awk '$1 == "RssAnon:" { print $2 }' "/proc/$node/status") / 1024))
     before=$(micros /proc/"$node"/task/*)
     for _ in {1..20}; do
         "$host" export --from "$(date_of $last)T14:00" --to "$(date_of $last)T14:01" >/dev/null 2>&1
     done
     row 'a minute of all symbols, µs of the processor' $((($(micros /proc/"$node"/task/*) - before) / 20))
     stop_node
+}
+
+# The bytes of the snapshots of some nodes, each file counted once.
+snapshot_bytes() {
+    for name; do find "$work/$name/data/snapshots" -type f -printf '%i %s\n'; done |
+        sort -u | awk '{ sum += $2 } END { print sum }'
+}
+
+settle() {
+    until "$host" status --json | jq -e ".moving + .short_of_copies == 0 and
+        ([.members[] | select(.copies > 0)] | length) == $1" >/dev/null; do sleep 1; done
+}
+
+# Three nodes with two copies have a snapshot. A fourth one joins, and they make another.
+measure_join() {
+    local name full nodes=() seeds=()
+    for name in a b c d; do
+        if [ $name = d ]; then
+            settle 3
+            feed 0 "$1" $SYMBOLS 0
+            "$host" snapshot create >/dev/null
+            full=$(snapshot_bytes a b c)
+        fi
+        start_member "$host" "$work/$name" --node-id $name --shards 1 --memory 256MiB "${seeds[@]}"
+        nodes+=("$node") seeds=(--seed "$at")
+        export ZEPTO_AT=$at
+    done
+    settle 4 && sleep 5 && settle 4
+    "$host" snapshot create >/dev/null
+    row 'a snapshot after a join, ‰ of a full one: old nodes' $((($(snapshot_bytes a b c) - full) * 1000 / full))
+    row 'the same, the new node' $(($(snapshot_bytes d) * 1000 / full))
+    { kill -9 "${nodes[@]}" && wait "${nodes[@]}"; } 2>/dev/null || true
 }
 
 for days; do
@@ -114,7 +145,9 @@ for days; do
         rm -rf "$work/a"
         measure_symbols "$days"
         rm -rf "$work/a"
+        measure_join "$days"
+        rm -rf "$work"/[a-d]
     } >"$work/$days.column"
 done
 awk -F'\t' '{ name[FNR] = $1; values[FNR] = values[FNR] sprintf("%10s", $2) }
-    END { for (i = 1; i in name; i++) printf "%-48s%s\n", name[i], values[i] }' $(printf "$work/%s.column " "$@")
+    END { for (i = 1; i in name; i++) printf "%-56s%s\n", name[i], values[i] }' $(printf "$work/%s.column " "$@")

@@ -16,6 +16,7 @@ pub mod process;
 pub mod s3;
 mod setup;
 pub mod site;
+pub mod small_disk;
 pub mod system;
 
 pub use cluster::Cluster;

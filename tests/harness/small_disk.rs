@@ -1,0 +1,51 @@
+//! A real file system whose size a test can change. It needs root.
+//!
+//! It is mounted only in the namespace of a process that ends with the test. Other processes reach
+//! it through `/proc`.
+
+use super::{Process, SOON, system};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Mounts a file system at `$0`, and stays until its input ends.
+const HOLD: &str = r#"mount -t tmpfs -o size=1g tmpfs "$0" && echo mounted >&2 && exec cat"#;
+
+/// A file system of 1 GiB, until it is [resized](Self::leave_free).
+#[derive(Debug)]
+pub struct SmallDisk {
+    holder: Process,
+    mount_point: PathBuf,
+}
+
+impl SmallDisk {
+    /// Mounts one at a new directory. Without the rights for that, reports that a test is skipped.
+    #[track_caller]
+    pub fn mount(mount_point: &Path) -> Option<Self> {
+        if !system::is_root() || !system::works("unshare", &["--mount", "true"]) {
+            super::skipped("a small disk: it needs root and mount namespaces");
+            return None;
+        }
+        fs::create_dir_all(mount_point).expect("a directory");
+        let mut command = Command::new("unshare");
+        command.args(["--mount", "sh", "-c", HOLD]).arg(mount_point);
+        let holder = Process::spawn(command);
+        holder.wait_for("mounted", SOON);
+        Some(Self { holder, mount_point: mount_point.into() })
+    }
+
+    /// Its root directory, for any process.
+    pub fn path(&self) -> PathBuf {
+        format!("/proc/{}/root{}", self.holder.id(), self.mount_point.display()).into()
+    }
+
+    /// Changes its size, so that about so many bytes are free.
+    #[track_caller]
+    pub fn leave_free(&self, bytes: u64) {
+        let now = rustix::fs::statvfs(self.path()).expect("a file system");
+        let size = format!("remount,size={}", (now.f_blocks - now.f_bfree) * now.f_frsize + bytes);
+        let holder = self.holder.id().to_string();
+        let point = self.mount_point.to_str().expect("a path");
+        assert!(system::works("nsenter", &["--mount", "-t", &holder, "mount", "-o", &size, point]));
+    }
+}
