@@ -2,7 +2,8 @@
 //!
 //! The [log](CatalogLog) begins again with the whole catalog once it has twice as many edits as the
 //! catalog has entries. So in the long run an edit is written at most twice, and a start reads at
-//! most twice the catalog and the edits of one checkpoint. While the disk has no room for that, the log grows.
+//! most twice the catalog and the edits of one checkpoint. While the disk has no room for that, the
+//! log grows.
 
 use crate::checkpoint::draft::Draft;
 use crate::error::Result;
