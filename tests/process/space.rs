@@ -117,19 +117,43 @@ fn full_node_gives_away_only_its_excess_and_lets_ticks_wait() {
     assert_eq!([ticks(&site, "0") as u64, ticks(&site, "1") as u64], [ROWS, 1_000]);
 }
 
+/// Kills a node, and gives it a journal that is beyond its limit. It has missed 1,000 ticks of table
+/// 2, and the deletion of the first `deleted` rows.
+fn leave_behind_and_full(site: &mut Site, node: usize, deleted: u64) {
+    site.wait_calm();
+    let most = stored(site, node) * 9 / 10;
+    site.back_up(node, "journal");
+    let file = site.path().join("more.csv");
+    data::write(&file, (0..1_000).map(noise));
+    site.feed_with(&file, &["--table=2"]).wait(LONG).code(0);
+    let until = format!("--to={}", data::START_NS + deleted);
+    site.run(0, &["delete", "--all-symbols", &until, "--yes"]).code(0);
+    site.end([node], Signal::KILL);
+    site.put_back(node, "journal");
+    site.nodes[node].config += &format!("[history]\nmax_bytes = {most}\n");
+}
+
+#[test]
+fn full_node_gets_room_from_a_deletion_that_it_has_missed() {
+    let mut site = noisy(2, &[]);
+    limit(&mut site, &[None; 2]);
+    leave_behind_and_full(&mut site, 1, ROWS / 5);
+    site.start([1]);
+    site.wait_calm();
+    feed_at(&site, "1", [now_ns()].into_iter());
+    let expected = site.summary(0).expect("a summary");
+    site.run(0, &["history", "verify"]).code(0);
+    site.end(site.all(), Signal::KILL);
+    site.start(site.all());
+    assert_summary(&mut site, &expected);
+    assert_eq!([ticks(&site, "0") as u64, ticks(&site, "2") as u64], [ROWS * 4 / 5, 1_000]);
+}
+
 #[test]
 fn full_node_that_has_to_catch_up_keeps_most_of_its_copies() {
     let mut site = noisy(2, &[]);
     let config = limit(&mut site, &[None; 2]);
-    site.wait_calm();
-    let most = stored(&site, 1) * 9 / 10;
-    site.back_up(1, "journal");
-    let file = site.path().join("more.csv");
-    data::write(&file, (0..1_000).map(noise));
-    site.feed_with(&file, &["--table=2"]).wait(LONG).code(0);
-    site.end([1], Signal::KILL);
-    site.put_back(1, "journal");
-    site.nodes[1].config += &format!("[history]\nmax_bytes = {most}\n");
+    leave_behind_and_full(&mut site, 1, 0);
     site.start([1]);
     wait_problem(&mut site, "max_bytes");
     let filled_before = filled_ticks(&site);

@@ -73,6 +73,7 @@ impl Situation<'_> {
         let copies = usize::from(self.placement.copies);
         self.held().any(|(partition, it)| {
             it.count() > copies
+                && !it.filling().eq([self.me])
                 && it.filling().all(|to| !self.placement.waits_for_disk(partition, to))
         })
     }

@@ -33,7 +33,7 @@ impl Ledger {
             }
             self.follow_assignment(me, view, partition);
         }
-        self.find_deletions(placement);
+        self.find_deletions();
         let replicated = [PartitionRole::Owner, PartitionRole::Frozen, PartitionRole::Fenced];
         self.replicated = self.partitions.ids().any(|one| replicated.contains(&self.role(one)));
         self.follow_restore(placement);

@@ -2,11 +2,12 @@
 //!
 //! A copy that is being filled or repaired applies deletions once it is complete: the owner may
 //! have sent rows that it had not deleted yet. The owner had applied all deletions up to the epoch
-//! of the fill.
+//! of the fill. Only a copy whose fill has stalled on a full disk applies them earlier, because
+//! they may be all the room that it lacks. The next fill says again which ones count as applied.
 
 use super::Ledger;
+use super::role::PartitionRole;
 use std::sync::Arc;
-use zepto_cluster::topology::Placement;
 use zepto_cluster::topology::deletions::{Deletion, Selector};
 use zepto_core::PartitionId;
 use zepto_core::hash::partition_of;
@@ -14,14 +15,32 @@ use zepto_journal::Record;
 use zepto_store::{Mask, Removed, RowFilter, StoreError};
 
 impl Ledger {
-    /// Notes the copies that have deletions to carry out, after the roles have changed.
-    pub(super) fn find_deletions(&mut self, placement: &Placement) {
-        let last = placement.deletions.last();
+    /// Notes the copies that have deletions to carry out, after the roles have changed or a full
+    /// disk has refused a copy.
+    pub fn find_deletions(&mut self) {
+        let last = self.deletions.last();
         for partition in self.partitions.ids().filter(|_| last > 0) {
-            if self.partitions[partition].deleted < last && self.is_complete(partition) {
+            if self.partitions[partition].deleted < last && self.may_delete(partition) {
                 self.undeleted.insert(partition);
             }
         }
+    }
+
+    fn may_delete(&self, partition: PartitionId) -> bool {
+        self.is_complete(partition) || self.disk_refuses() && self.is_between_fills(partition)
+    }
+
+    /// Whether a fill has accepted the ticks of a kept copy as its beginning, and has failed.
+    fn is_between_fills(&self, partition: PartitionId) -> bool {
+        let state = &self.partitions[partition];
+        let saved = self.journal.as_ref().and_then(|journal| journal.copy(partition));
+        state.role == PartitionRole::Filling
+            && state.is_kept()
+            && state.origin.is_some()
+            && state.aside.is_none()
+            && self.partitions.fill(partition).is_none()
+            && saved.is_some_and(|copy| copy.base_epoch == self.base_epoch(partition))
+            && self.deletions.has_all_after(state.deleted)
     }
 
     /// Whether a copy still has ticks that the view has deleted.
@@ -49,7 +68,7 @@ impl Ledger {
     pub fn apply_deletions(&mut self, partition: PartitionId) {
         self.undeleted.remove(&partition);
         if self.deletions.last() > 0
-            && self.is_complete(partition)
+            && self.may_delete(partition)
             && !self.delete_up_to(partition, u64::MAX)
         {
             self.undeleted.insert(partition);

@@ -170,6 +170,9 @@ impl<X: Transport> ReceiveLane<X> {
         if refused > 0 {
             ledger.make_room_for_copies();
         }
+        if ledger.disk_refuses() {
+            ledger.find_deletions();
+        }
         match (ledger.lack_of_room(), ledger.store().has_room_for(bytes)) {
             (Some(reason), _) => Step::Answer(reason),
             (None, false) => Step::Answer(Refusal::LimitReached),
