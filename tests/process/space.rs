@@ -117,8 +117,8 @@ fn full_node_gives_away_only_its_excess_and_lets_ticks_wait() {
     assert_eq!([ticks(&site, "0") as u64, ticks(&site, "1") as u64], [ROWS, 1_000]);
 }
 
-/// Kills a node, and gives it a journal that is beyond its limit. It has missed 1,000 ticks of table
-/// 2, and the deletion of the first `deleted` rows.
+/// Kills a node, and gives it a journal that is beyond its limit. It has missed 1,000 ticks of
+/// table 2, and the deletion of the first `deleted` rows.
 fn leave_behind_and_full(site: &mut Site, node: usize, deleted: u64) {
     site.wait_calm();
     let most = stored(site, node) * 9 / 10;

@@ -103,7 +103,13 @@ fn progress(wanted: Wanted) -> (Progress, View) {
 /// The first steps of some scans, each with its page.
 pub(crate) fn steps() -> Vec<(Step, Page)> {
     let mut steps = Vec::new();
-    for wanted in [Wanted::Ticks(ColumnSet::ALL), Wanted::Last, Wanted::Summaries, Wanted::Count] {
+    for wanted in [
+        Wanted::Ticks(ColumnSet::ALL),
+        Wanted::Last,
+        Wanted::Summaries,
+        Wanted::PresentSummaries,
+        Wanted::Count,
+    ] {
         let (mut progress, view) = progress(wanted);
         progress.rows_max = 2;
         for _ in 0..2 {
