@@ -11,6 +11,15 @@ use std::process::Command;
 /// Mounts a file system at `$0`, and stays until its input ends.
 const HOLD: &str = r#"mount -t tmpfs -o size=1g tmpfs "$0" && echo mounted >&2 && exec cat"#;
 
+/// Whether this process can mount a small disk. Otherwise reports that a test is skipped.
+pub fn can_mount() -> bool {
+    let works = system::is_root() && system::works("unshare", &["--mount", "true"]);
+    if !works {
+        super::skipped("a small disk: it needs root and mount namespaces");
+    }
+    works
+}
+
 /// A file system of 1 GiB, until it is [resized](Self::leave_free).
 #[derive(Debug)]
 pub struct SmallDisk {
@@ -19,11 +28,10 @@ pub struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Mounts one at a new directory. Without the rights for that, reports that a test is skipped.
+    /// Mounts one at a new directory. `None` unless this process [can](can_mount).
     #[track_caller]
     pub fn mount(mount_point: &Path) -> Option<Self> {
-        if !system::is_root() || !system::works("unshare", &["--mount", "true"]) {
-            super::skipped("a small disk: it needs root and mount namespaces");
+        if !can_mount() {
             return None;
         }
         fs::create_dir_all(mount_point).expect("a directory");

@@ -16,7 +16,7 @@ use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Cluster, Host, LONG, Process, SOON, binary, data, eventually, pause, skipped, system,
+    Cluster, Host, LONG, Process, SOON, binary, data, eventually, pause, small_disk,
 };
 
 /// Runs the arguments with a disk of 160 MiB at `$0`, of which a node leaves 128 MiB free.
@@ -24,8 +24,7 @@ const ON_SMALL_DISK: &str = r#"mkdir "$0" && mount -t tmpfs -o size=160m tmpfs "
 
 /// A cluster of some nodes and b, which has a small disk; and the path of a file there.
 fn with_small_disk(others: &[&str]) -> Option<(Cluster, String)> {
-    if !system::is_root() || !system::works("unshare", &["--mount", "true"]) {
-        skipped("a small disk: it needs root and mount namespaces");
+    if !small_disk::can_mount() {
         return None;
     }
     let mut cluster = Cluster::of(others, &[]);
