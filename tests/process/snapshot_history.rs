@@ -148,6 +148,10 @@ fn after_a_join_only_the_new_node_writes_old_days() {
     assert_eq!((written(&joined[..3]), written(&joined[3..])), (vec![3], vec![1, 2, 3]));
     assert!(rows(&joined) > 2 * node.ticks(), "the old files have leftovers");
     assert_eq!(restored(&joined[..3]), node.summary());
+    let last = eventually("nothing is written", LONG, || {
+        Some(create(node)).filter(|it| written(it).is_empty())
+    });
+    assert_eq!(restored(&last[1..]), node.summary());
 
     // The partitions come back, and some have changed meanwhile.
     let some = Vec::from_iter((1..50).map(|symbol| format!("S{symbol}")));
