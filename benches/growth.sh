@@ -14,9 +14,11 @@ FIRST_DAY=15000
 TICKS_A_DAY=20000
 SYMBOLS=500
 printf '[journal]\ncheckpoint_bytes = "4MiB"\n' >"$work/node.toml"
+printf '[snapshots]\ndir = "%s"\n' "$work/a/snapshots" >"$work/shared.toml"
 
 start() {
-    start_node "$host" "$work/a" --memory 64MiB --shards 1 --config "$work/node.toml" --admin 127.0.0.1:0
+    start_node "$host" "$work/a" --memory 64MiB --shards 1 --partition-bits "${bits:-12}" \
+        --config "$work/node.toml" --admin 127.0.0.1:0
     export ZEPTO_AT=$at
     admin=$(jq -r .admin "$work/a/announced")
     until curl --noproxy '*' -fs "$admin/readyz" >/dev/null; do sleep 0.05; done
@@ -61,15 +63,17 @@ written_by() {
 }
 written_by_deletion() { written_by "$host" delete "$@" --yes; }
 
+# measure_days DAYS BITS: the node has 2^BITS partitions.
 measure_days() {
-    local days=$1 thread count
+    local days=$1 bits=$2 thread ticks=$(($1 * TICKS_A_DAY))
+    row partitions $((1 << bits))
     start
     feed 0 "$days" $SYMBOLS 0
     rest
     # Merges come in rounds of all sizes, so only the whole history has its share of each.
-    thread=$(checkpointer) count=$(metric zepto_journal_checkpoints_total)
-    row 'a checkpoint with its merges, KiB written' $(($(written "$thread") / count / 1024))
-    row 'the same, ms of the processor' $(($(micros "$thread") / count / 1000))
+    thread=$(checkpointer)
+    row 'checkpoints and merges, bytes written for a tick' $(($(written "$thread") / ticks))
+    row 'the same, ns of the processor' $(($(micros "$thread") * 1000 / ticks))
     row 'a day on disk, KiB' $(($(metric zepto_journal_checkpoint_bytes) / days / 1024))
     : >"$work/starts"
     for _ in {1..9}; do
@@ -108,8 +112,8 @@ measure_symbols() {
 
 # The bytes of the snapshots of some nodes, each file counted once.
 snapshot_bytes() {
-    for name; do find "$work/$name/data/snapshots" -type f -printf '%i %s\n'; done |
-        sort -u | awk '{ sum += $2 } END { print sum }'
+    for name; do find "$work/$name" -path '*/snapshots/*' -type f -printf '%i %s\n'; done |
+        sort -u | awk '{ sum += $2 } END { print sum + 0 }'
 }
 
 settle() {
@@ -117,35 +121,46 @@ settle() {
         ([.members[] | select(.copies > 0)] | length) == $1" >/dev/null; do sleep 1; done
 }
 
-# Three nodes with two copies have a snapshot. A fourth one joins, and they make another.
+# Three nodes with two copies have a snapshot. A fourth one joins, and they make another. With
+# flags, they share the directory of the first one.
 measure_join() {
-    local name full nodes=() seeds=()
+    local days=$1 name full nodes=() seeds=()
+    shift
     for name in a b c d; do
         if [ $name = d ]; then
             settle 3
-            feed 0 "$1" $SYMBOLS 0
+            feed 0 "$days" $SYMBOLS 0
             "$host" snapshot create >/dev/null
             full=$(snapshot_bytes a b c)
         fi
-        start_member "$host" "$work/$name" --node-id $name --shards 1 --memory 256MiB "${seeds[@]}"
+        start_member "$host" "$work/$name" --node-id $name --shards 1 --memory 256MiB "${seeds[@]}" "$@"
         nodes+=("$node") seeds=(--seed "$at")
         export ZEPTO_AT=$at
     done
     settle 4 && sleep 5 && settle 4
     "$host" snapshot create >/dev/null
-    row 'a snapshot after a join, ‰ of a full one: old nodes' $((($(snapshot_bytes a b c) - full) * 1000 / full))
-    row 'the same, the new node' $(($(snapshot_bytes d) * 1000 / full))
+    local old=$((($(snapshot_bytes a b c) - full) * 1000 / full))
+    if [ $# -gt 0 ]; then
+        row 'the same, all nodes in a shared directory' $old
+    else
+        row 'a snapshot after a join, ‰ of a full one: old nodes' $old
+        row 'the same, the new node' $(($(snapshot_bytes d) * 1000 / full))
+    fi
     { kill -9 "${nodes[@]}" && wait "${nodes[@]}"; } 2>/dev/null || true
 }
 
 for days; do
     {
         row days "$days"
-        measure_days "$days"
-        rm -rf "$work/a"
+        for bits in 12 2; do
+            measure_days "$days" $bits
+            rm -rf "$work/a"
+        done
         measure_symbols "$days"
         rm -rf "$work/a"
         measure_join "$days"
+        rm -rf "$work"/[a-d]
+        measure_join "$days" --config "$work/shared.toml"
         rm -rf "$work"/[a-d]
     } >"$work/$days.column"
 done

@@ -1,6 +1,7 @@
 //! The path of a replicated tick allocates nothing: producer, owner and replica, over shared memory
 //! and over TCP with the secret, and with journals. The allocator counts for the whole process, so
-//! its tests run one at a time. Nor do producers that have ended keep their places.
+//! its tests run one at a time. Nor do producers that have ended keep their places, nor does a
+//! checkpoint need memory for the whole history.
 
 use arc_swap::ArcSwap;
 use core::time::Duration;
@@ -16,11 +17,14 @@ use zepto_client::message::{LanePurpose, LaneRequest};
 use zepto_client::producer::{Lanes, Producer};
 use zepto_cluster::topology::{Command, Topology};
 use zepto_cluster::view::{Destination, View};
+use zepto_core::hash::partition_of;
 use zepto_core::limits::PRODUCERS_PER_SHARD_MAX;
 use zepto_core::slot::{Control, slot_of};
 use zepto_core::time::Nanos;
-use zepto_core::{Incarnation, Kind, NodeId, ProducerId, Tick};
-use zepto_journal::{Folder, Format, Found, Journal, Parts, Recovered, Setup, Writer};
+use zepto_core::{Epoch, Incarnation, Kind, NodeId, PartitionId, ProducerId, Tick};
+use zepto_journal::{
+    Folder, Format, Found, Grain, Journal, Parts, Record, Recovered, Setup, Writer,
+};
 use zepto_market::word::{self, mark, side};
 use zepto_market::{Arrival, Follower};
 use zepto_protocol::lane::{accept_lane, open_rpc_lane};
@@ -174,7 +178,9 @@ fn journal(folder: &Path, store: &mut Store) -> Parts {
         names,
     };
     let opened = Journal::open(&found, &setup, vec![Recovered::default()]);
-    let mut parts = opened.expect("a journal").1.remove(0);
+    let (journal, mut parts) = opened.expect("a journal");
+    journal.allow_catalog_log();
+    let mut parts = parts.remove(0);
     parts.complete(store).expect("a checkpoint");
     parts
 }
@@ -236,6 +242,52 @@ fn replicated_batches_allocate_nothing() {
     assert_eq!([allocations(shared_lane, None), allocations(tcp_lane, None)], [0, 0]);
     let journals = tempfile::tempdir().expect("a folder");
     assert_eq!(allocations(shared_lane, Some(journals.path())), 0);
+}
+
+/// The bytes that a checkpoint of one tick allocates, in a history of so many slices.
+fn bytes_of_checkpoint(slices: u64) -> usize {
+    let (folder, partition) = (tempfile::tempdir().expect("a folder"), PartitionId(0));
+    let config = StoreConfig { partition_bits: 2, bytes_max: 64 << 20, retention: <_>::default() };
+    let (mut store, _) = zepto_store::open(config).expect("a store");
+    store.keep_history();
+    store.evict_beyond(0);
+    let mut parts = journal(folder.path(), &mut store);
+    let symbol = (0..).find(|it| partition_of(0, *it, 2) == partition).expect("a symbol");
+    store.open_partition(partition, Epoch(1), 1).expect("a partition");
+    parts.recorder.record(Record::Open { partition, base_epoch: Epoch(1), began: Epoch(1) });
+    // Ticks that are a span apart get a slice each.
+    let mut add_slices = |count: u64| {
+        let from = store.next_sequence(partition).expect("a partition");
+        let end = from + count * Grain::default().span;
+        store.truncate(partition, from).expect("a partition");
+        parts.recorder.record(Record::Fill { partition, from });
+        for sequence in (from..end).step_by(Grain::default().span as usize) {
+            let tick = Tick { symbol, sequence, ..Tick::default() };
+            store.backfill(&tick).expect("room");
+            parts.recorder.row(&slot_of(&tick));
+        }
+        store.resume(partition, end).expect("a partition");
+        parts.recorder.record(Record::Filled { partition, end });
+        parts.recorder.record(Record::Settled { partition, end });
+        parts.recorder.want_checkpoint();
+        parts.recorder.hand_over(&store, &parts.producers);
+        parts.writer.step();
+        parts.recorder.poll();
+        let region = Region::new(ALLOCATOR);
+        parts.checkpointer.step(Nanos(0));
+        while parts.recorder.evict(&mut store) {}
+        region.change().bytes_allocated
+    };
+    let first = add_slices(slices);
+    assert!(first as u64 > slices * 100, "the slices are saved");
+    [1; 4].map(add_slices).into_iter().fold(usize::MAX, usize::min)
+}
+
+#[test]
+fn checkpoint_does_not_copy_the_catalog_of_a_long_history() {
+    let _alone = ALONE.lock();
+    let [short, long] = [2_000, 20_000].map(bytes_of_checkpoint);
+    assert!(long * 10 <= short * 13, "{long} bytes, and {short} with a tenth of the slices");
 }
 
 #[test]

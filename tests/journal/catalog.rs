@@ -2,10 +2,12 @@
 
 use crate::expiry::delete;
 use crate::history::{P, evicting, trades};
-use crate::node::{Change, Node, Options, files, flip};
+use crate::node::{Change, Node, Options, files, flip, partitions};
 use std::sync::Arc;
 use zepto_journal::{Disk, Grain, Pace};
 use zepto_sim::journals::disk::SimDisk;
+use zepto_sim::rng::Rng;
+use zepto_store::{Mask, RowFilter};
 
 /// Each slice has 64 ticks.
 fn small_slices() -> Options {
@@ -59,6 +61,50 @@ fn files_of_the_catalog_do_not_pile_up() {
     node.change(P, Change::Close);
     node.checkpoint();
     assert!(files(&disk, ".catalog").is_empty());
+}
+
+/// Most of these checkpoints look only at the last slices of each copy.
+#[test]
+fn long_history_keeps_its_ticks_and_reclaims_its_files() {
+    let seeds = std::env::var("ZEPTO_JOURNAL_SEEDS").map_or(1, |text| text.parse().unwrap());
+    for seed in 0..3 * seeds {
+        let mut rng = Rng::new(seed);
+        let grain = Grain { chunk: 16, span: [32, 128, 512][seed as usize % 3] };
+        let options = Options { grain, ..evicting() };
+        let (disk, mut cold) = Node::first(options);
+        let (_, mut hot) = Node::first(Options::default());
+        let all = Vec::from_iter(partitions());
+        for step in 2..400 {
+            let id = *rng.pick(&all);
+            let end = hot.shard_of(id).store.next_sequence(id).unwrap();
+            let changes = match rng.below(200) {
+                0..3 => vec![Change::Fill(end - rng.below(end.min(300))), Change::Filled(1)],
+                3 => vec![Change::Close, Change::Open],
+                4..10 => {
+                    let rows = RowFilter::new(0..=u64::MAX, 0..rng.below(end) / 2);
+                    let mask = Mask { whole_table: Some(0), ..Mask::of([], rows) };
+                    [&mut cold, &mut hot].into_iter().for_each(|node| node.delete(id, &mask));
+                    Vec::new()
+                }
+                _ => vec![Change::Ticks(1, rng.log_within(1, 150)), Change::Settle],
+            };
+            for change in changes {
+                [&mut cold, &mut hot].into_iter().for_each(|node| node.change(id, change));
+            }
+            cold.checkpoint();
+            if step % 50 == 49 {
+                let right = hot.holdings();
+                assert_eq!(cold.holdings(), right, "seed {seed}, step {step}");
+                let copy = SimDisk::new(Rng::new(seed));
+                copy.put_back(disk.backup());
+                let mut next = Node::start_with(Arc::new(copy), 2, 0, 1, options).unwrap();
+                assert_eq!(next.holdings(), right, "seed {seed}, step {step}");
+            }
+        }
+        (0..20).for_each(|_| cold.checkpoint());
+        let bytes = cold.journal.disk_use(|_| true);
+        assert!(bytes.dead < bytes.live, "seed {seed}: {bytes:?}");
+    }
 }
 
 #[test]

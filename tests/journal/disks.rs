@@ -1,10 +1,10 @@
 //! A disk fails to read, is copied or mounted again, or another program changes its files.
 
-use crate::node::{BITS, Change, Node, partitions};
+use crate::node::{BITS, Change, Node, flip, partitions};
 use std::sync::Arc;
 use zepto_cluster::topology::journals::Condition;
 use zepto_core::time::Nanos;
-use zepto_journal::{Disk, JournalError, Salvage, Source};
+use zepto_journal::{Disk, Found, JournalError, LoggedNames, Salvage, Source};
 use zepto_sim::journals::disk::{Backup, Meddling, Mishap, SimDisk};
 use zepto_sim::rng::Rng;
 use zepto_store::StoreConfig;
@@ -307,6 +307,37 @@ fn names_of_symbols_are_kept_as_they_grow() {
         assert_eq!(salvage.symbol_name(count), None);
         disk.meddle("symbols-0", Meddling::Remove);
     }
+}
+
+/// The names of a node's control log, of which one may be another.
+struct Logged(Option<u32>);
+
+impl LoggedNames for Logged {
+    fn name(&self, id: u32) -> String {
+        if self.0 == Some(id) { "other".into() } else { format!("S{id}") }
+    }
+
+    fn are(&self, first: u32, names: &[&str]) -> bool {
+        (first..).zip(names).all(|(id, name)| self.name(id) == *name)
+    }
+}
+
+#[test]
+fn each_name_of_the_journal_is_compared_with_the_control_log() {
+    let (disk, node) = running();
+    node.journal.save_symbols(40_000).unwrap();
+    let found = Found::read(Arc::new(disk.clone()), "a", "0").unwrap();
+    for known in [3, 16_384, 20_000, 40_000] {
+        let later = found.later_symbols(known, &Logged(None)).unwrap();
+        assert!(later.into_iter().eq((known..40_000).map(|id| format!("S{id}"))), "{known}");
+        let renamed = found.later_symbols(known, &Logged(Some(known / 2)));
+        assert!(matches!(renamed, Err(JournalError::Renamed { .. })), "{known}");
+    }
+    let whole = disk.backup();
+    flip(&disk, "symbols-0", 100);
+    disk.meddle("symbols-1", Meddling::Remove);
+    found.add_symbols(40_000, &Logged(None)).unwrap();
+    assert!(disk.backup() == whole, "the damaged and the missing file are written again");
 }
 
 #[test]

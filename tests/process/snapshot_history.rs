@@ -167,17 +167,34 @@ fn after_a_join_only_the_new_node_writes_old_days() {
 /// Other programs read such a snapshot without its totals.
 #[test]
 fn snapshot_with_one_copy_of_each_tick_has_no_leftovers() {
+    let mut cluster = Cluster::pair(&["--copies", "1"]);
+    feed_days(cluster.get("a"), &[1, 2], 500, 200);
+    create(cluster.get("a"));
+    cluster.nodes.push(cluster.node("c"));
+    cluster.wait_balanced(3);
+    assert_eq!(rows(&create(cluster.get("a"))), 1_000);
+}
+
+#[test]
+fn after_a_join_no_node_writes_old_days_to_a_shared_directory() {
     let top = tempfile::tempdir().expect("a directory");
     let config = top.path().join("shared.toml");
     fs::write(&config, format!("[snapshots]\ndir = {:?}\n", top.path())).expect("a file");
-    for flags in [["--config", text(&config)], ["--copies", "1"]] {
-        let mut cluster = Cluster::pair(&flags);
-        feed_days(cluster.get("a"), &[1, 2], 500, 200);
-        create(cluster.get("a"));
-        cluster.nodes.push(cluster.node("c"));
-        cluster.wait_balanced(3);
-        assert_eq!(rows(&create(cluster.get("a"))), 1_000);
-    }
+    let mut cluster = Cluster::pair(&["--config", text(&config)]);
+    feed_days(cluster.get("a"), &[1, 2], 500, 200);
+    create(cluster.get("a"));
+    feed_days(cluster.get("a"), &[3], 500, 200);
+    cluster.nodes.push(cluster.node("c"));
+    cluster.wait_balanced(3);
+    let node = cluster.get("a");
+    let joined = create(node);
+    assert_eq!((written(&joined), rows(&joined)), (vec![3], 1_500));
+    assert_eq!(restored(&joined), node.summary());
+
+    node.run(&["delete", "S7", "--to=2024-01-02", "--yes"]).code(0);
+    let changed = create(node);
+    assert_eq!((written(&changed), rows(&changed)), (vec![1], node.ticks()));
+    assert_eq!(restored(&changed), node.summary());
 }
 
 #[test]

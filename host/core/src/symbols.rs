@@ -94,7 +94,9 @@ impl Symbols {
             return Err(SymbolError::Length(name.len()));
         }
         let is_bad = |c: char| c == ',' || c.is_control() || (c.is_whitespace() && c != ' ');
-        if name.starts_with(' ') || name.ends_with(' ') || name.contains(is_bad) {
+        // A start checks millions of names, and few need to be decoded for that.
+        let is_plain = name.bytes().all(|byte| matches!(byte, b' '..=b'~') && byte != b',');
+        if name.starts_with(' ') || name.ends_with(' ') || (!is_plain && name.contains(is_bad)) {
             return Err(SymbolError::Character);
         }
         Ok(())
@@ -122,8 +124,8 @@ impl Symbols {
     /// The rule that the name breaks.
     pub fn check_in(name: &str, version: Version) -> Result<(), SymbolError> {
         Self::check(name)?;
-        let is_old = name.len() <= OLD_SYMBOL_NAME_BYTES_MAX && !name.contains(' ');
-        if is_old || version.has_exchange_names() {
+        let is_old = || name.len() <= OLD_SYMBOL_NAME_BYTES_MAX && !name.contains(' ');
+        if version.has_exchange_names() || is_old() {
             Ok(())
         } else {
             Err(SymbolError::Version(version))
@@ -161,6 +163,16 @@ impl Symbols {
     /// Whether no tick can exist: no id is issued, and zero is not a valid id.
     pub fn is_blank(&self) -> bool {
         self.ends == [0]
+    }
+
+    /// Makes room for so many more names, which have at most `bytes` together.
+    pub fn reserve(&mut self, names: usize, bytes: usize) {
+        let Self { text, ends, ids, hasher } = self;
+        text.reserve(bytes);
+        ends.reserve(names);
+        for part in ids {
+            part.reserve(names / PARTS, |id| hasher.hash_one(name_of(*id, text, ends)));
+        }
     }
 
     /// The id of a name, in a cluster of this version. A new name gets the next id.

@@ -9,7 +9,10 @@ use redb::{Builder, Database, Durability, ReadableDatabase, StorageBackend, Tabl
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use zepto_core::limits::LOG_CACHE_BYTES;
+
+/// The cache for pages of the file. A start reads all of them once, and later readers find the
+/// newest entries in memory anyway.
+const CACHE_BYTES: usize = 1 << 20;
 
 pub(crate) const META: TableDefinition<&str, u64> = TableDefinition::new("meta");
 pub(crate) const META_FORMAT: &str = "format";
@@ -142,7 +145,7 @@ pub(crate) fn write_durable(
 pub(crate) fn builder() -> Builder {
     let mut builder = Builder::new();
     // Finds damaged pages when the file is opened, not later.
-    builder.set_cache_size(LOG_CACHE_BYTES).set_check_integrity_on_open(true);
+    builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
     builder
 }
 

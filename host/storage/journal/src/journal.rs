@@ -157,12 +157,12 @@ impl Journal {
             root.tidy(&*disk)?;
         }
         let (logs, files): (Vec<Log>, Vec<_>) = starts.into_iter().unzip();
-        let shared = Arc::new(Shared::new(disk, setup, root, logs, keeps_generation));
-        shared.look_at_space()?;
+        let shared = Arc::new(Shared::new(found, setup, root, logs, keeps_generation));
         let each = shards.into_iter().zip(files).enumerate();
         let parts =
             each.map(|(shard, (recovered, file))| Parts::new(&shared, shard, recovered, file));
         let parts = parts.collect::<Result<_>>()?;
+        shared.look_at_space()?;
         Ok((Self { shared, damage: damage.into_iter().collect(), is_copy }, parts))
     }
 

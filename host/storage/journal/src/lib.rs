@@ -39,7 +39,7 @@ pub use disk::{Disk, DiskFile};
 pub use error::JournalError;
 pub use format::names::Format;
 pub use format::record::Record;
-pub use format::symbols::placeholder_name;
+pub use format::symbols::{LoggedNames, placeholder_name};
 pub use journal::{Blocked, DiskState, Journal, Parts, Setup};
 pub use read::recover::{Found, Recovered};
 pub use repair::aside::AsideFile;

@@ -12,6 +12,7 @@ use crate::format::position::Positions;
 use crate::format::root::Root;
 use crate::format::symbols::SymbolFiles;
 use crate::journal::Setup;
+use crate::read::recover::Found;
 use crate::repair::scrub::Findings;
 use crate::slices::Grain;
 use crate::space::{Room, Usage};
@@ -65,7 +66,7 @@ pub(crate) struct Shared {
     pub shards_pending: AtomicUsize,
     /// The name of a symbol.
     pub names: Arc<dyn Fn(u32) -> String + Send + Sync>,
-    pub symbols: Mutex<SymbolFiles>,
+    pub symbols: Arc<Mutex<SymbolFiles>>,
     /// Whether the root on the disk has this incarnation. Until then, no block counts as synced.
     pub is_complete: AtomicBool,
     /// Whether files of format 2 may be written.
@@ -200,7 +201,6 @@ impl Log {
         self.saved_ticks
             .store(manifest.files().fold(0, |sum, (_, it)| sum.saturating_add(it.rows)), Relaxed);
         self.checkpoint.store(manifest.position, Relaxed);
-        *self.usage.locked() = Usage::of(manifest);
         self.checkpoint_bytes.store(manifest.bytes(), Relaxed);
         self.is_converted.store(manifest.format() == Format::Two, Relaxed);
     }
@@ -223,21 +223,21 @@ impl Log {
 impl Shared {
     /// Unless the journal `is_complete`, each shard still has to write its first checkpoint.
     pub fn new(
-        disk: Arc<dyn Disk>,
+        found: &Found,
         setup: &Setup,
         root: Root,
         logs: Vec<Log>,
         is_complete: bool,
     ) -> Self {
         Self {
-            disk,
+            disk: Arc::clone(&found.disk),
             allows_format_two: (root.format == Format::Two).into(),
             grain: setup.grain,
             bits: setup.bits,
             root: Mutex::new(root),
             shards_pending: if is_complete { 0 } else { logs.len() }.into(),
             names: Arc::clone(&setup.names),
-            symbols: Mutex::default(),
+            symbols: Arc::clone(&found.symbols),
             logs,
             is_complete: is_complete.into(),
             allows_catalog_log: false.into(),

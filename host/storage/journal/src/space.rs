@@ -4,10 +4,10 @@
 //! until the live ticks of each file have been written again.
 
 use crate::error::Result;
-use crate::format::manifest::{Manifest, SavedFile};
-use crate::format::names::{Format, Kind};
+use crate::format::manifest::SavedFile;
 use crate::shared::{Log, Shared, Worker};
-use crate::slices::catalog::{FiledSlice, part_of};
+use crate::slices::catalog::{Catalog, part_of};
+use crate::slices::sums::Sums;
 use std::sync::atomic::Ordering::Relaxed;
 use zepto_core::PartitionId;
 use zepto_core::disk_use::{DiskUse, high_water};
@@ -62,22 +62,13 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
-    pub fn of(manifest: &Manifest) -> Self {
-        let Some(catalog) = manifest.catalog() else { return Self::default() };
-        let ticks = catalog.slices.values().flatten().map(|it| (it.file, it.live()));
-        let files = Vec::from_iter(catalog.files.iter().copied().zip(catalog.sums_by_file(ticks)));
-        let bytes_of = |filed: &FiledSlice| {
-            let file = manifest.file(Kind::Rows(filed.file, Format::Two));
-            file.map_or(0, |file| part_of(file.bytes, filed.live(), file.rows))
-        };
-        let copies = catalog.slices.iter().map(|(partition, slices)| {
-            (*partition, slices.iter().map(bytes_of).fold(0, u64::saturating_add))
-        });
-        let dead = |(file, live): &(SavedFile, u64), whole| {
-            part_of(whole, file.rows.saturating_sub(*live), file.rows)
-        };
+    pub fn of(catalog: &Catalog, sums: &Sums) -> Self {
+        let files = sums.files(catalog).filter(|(file, live)| *live < file.rows);
+        let files = Vec::from_iter(files.map(|(file, live)| (*file, live)));
+        let dead =
+            |(file, live): &(SavedFile, u64), whole| part_of(whole, file.rows - live, file.rows);
         Self {
-            copies: copies.collect(),
+            copies: sums.copies().map(|(partition, sum)| (partition, sum.bytes)).collect(),
             dead: files.iter().map(|it| dead(it, it.0.bytes)).fold(0, u64::saturating_add),
             most_dead: files.into_iter().max_by_key(|it| dead(it, u64::MAX)),
         }

@@ -206,7 +206,13 @@ fn damaged_days(
 fn elsewhere(folders: &[Folder<'_>], missing: &Partitions) -> String {
     let (_, manifest) = &folders[0];
     let is_other = |part: &&Part| folders.iter().all(|(_, named)| named.folder != part.folder);
-    let nodes: Vec<&str> = manifest.parts.iter().filter(is_other).map(|part| &*part.node).collect();
+    let nodes: Vec<&str> = manifest
+        .parts
+        .iter()
+        .filter(is_other)
+        .flat_map(|part| part.nodes())
+        .map(String::as_str)
+        .collect();
     format!(
         "{} of its {} partitions are only in the folders of other nodes ({}); name their \
          directories, too",

@@ -6,7 +6,7 @@
 
 use crate::SnapshotError;
 use crate::disk::{create_directories, exists, files_below, found, is_absent, sync_directory};
-use crate::manifest::{self, Manifest};
+use crate::manifest::{self, Manifest, Part};
 use jiff::Timestamp;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -21,6 +21,8 @@ use zepto_core::limits::SNAPSHOT_LABEL_MAX;
 const FOLDER: &str = "folder";
 /// Beside [`FOLDER`], once a second node has come to write there.
 const SHARED: &str = "shared";
+/// Beside [`FOLDER`]: the directory in which the writers agree on the files that they reuse.
+pub(crate) const BALLOTS: &str = "ballots";
 /// Begins the label of the snapshot of a stop. The id of the node follows.
 const STOP: &str = "stop";
 /// Attempts to remove a directory into which another node may still write.
@@ -131,7 +133,7 @@ pub fn is_taken(base: &Path, name: &str) -> Result<bool, SnapshotError> {
 
 /// Waits a moment for another node, which works in the same directory.
 #[expect(clippy::disallowed_methods, reason = "this runs on threads that may block")]
-fn pause() {
+pub(crate) fn pause() {
     sleep(Duration::from_millis(100));
 }
 
@@ -139,15 +141,16 @@ fn pause() {
 /// not know them.
 ///
 /// # Errors
-/// A file system call fails, or [`SnapshotError::CameBack`]: a node has joined the directory late,
-/// and has written what another one has as leftovers.
+/// A file system call fails, or [`SnapshotError::Doubled`].
 pub fn seal(base: &Path, manifest: &Manifest) -> Result<(), SnapshotError> {
-    let mut leftovers = manifest.here().flat_map(|part| part.leftovers.iter());
-    let is_written = |id: &_| manifest.here().any(|part| part.partitions.contains(*id));
-    if let Some(partition) = leftovers.find(is_written) {
-        return Err(SnapshotError::CameBack(partition));
+    let directory = partial(base, &manifest.name);
+    let has_doubles = |part: &Part| {
+        part.leftover_rows > 0 && (part.leftovers.is_empty() || !part.other_nodes.is_empty())
+    };
+    if manifest.here().any(has_doubles) {
+        return Err(SnapshotError::Doubled(directory));
     }
-    manifest.write(&partial(base, &manifest.name))
+    manifest.write(&directory)
 }
 
 /// Removes the files of a hidden snapshot that do not belong to it.
@@ -157,6 +160,8 @@ fn clean(directory: &Path) -> Result<(), SnapshotError> {
         found(&path, fs::remove_file(&path))?;
         path.parent().map_or(Ok(()), sync_directory)?;
     }
+    let ballots = directory.join(BALLOTS);
+    found(&ballots, fs::remove_dir_all(&ballots))?;
     let notes = [FOLDER, SHARED].map(|name| directory.join(name));
     notes.iter().try_for_each(|note| found(note, fs::remove_file(note)).map(drop))
 }

@@ -1,9 +1,12 @@
 //! System calls for files and directories. One that fails is never taken for "does not exist".
 
 use crate::SnapshotError;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Whether an error is the answer that there is nothing at a path.
 pub(crate) fn is_absent(error: &io::Error) -> bool {
@@ -56,4 +59,27 @@ pub(crate) fn files_below(directory: &Path) -> Result<Vec<PathBuf>, SnapshotErro
         }
     }
     Ok(files)
+}
+
+/// Writes a value in postcard, followed by its checksum, and syncs it. Creates the directory.
+pub(crate) fn write_checked(path: &Path, value: &impl Serialize) -> Result<(), SnapshotError> {
+    let write = || {
+        let mut bytes = postcard::to_stdvec(value).map_err(io::Error::other)?;
+        bytes.extend(xxh3_64(&bytes).to_le_bytes());
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        let mut file = File::create(path)?;
+        file.write_all(&bytes)?;
+        file.sync_all()
+    };
+    write().map_err(SnapshotError::file(path))
+}
+
+/// Reads what [`write_checked`] has written; `None` if there is no such file.
+pub(crate) fn read_checked<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, SnapshotError> {
+    let Some(bytes) = found(path, fs::read(path))? else { return Ok(None) };
+    let value = bytes
+        .split_last_chunk()
+        .filter(|(body, checksum)| xxh3_64(body).to_le_bytes() == **checksum)
+        .and_then(|(body, _)| postcard::from_bytes(body).ok());
+    value.map(Some).ok_or_else(|| SnapshotError::damaged(path, "its checksum differs"))
 }

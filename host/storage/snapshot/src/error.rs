@@ -50,6 +50,12 @@ pub enum SnapshotError {
          snapshot again"
     )]
     CameBack(PartitionId),
+    /// Some writers in a directory have reused a file, and others have written its ticks again.
+    #[error(
+        "the nodes that share {} could not reuse the same earlier files; create the snapshot again",
+        .0.display()
+    )]
+    Doubled(PathBuf),
     /// Cold ticks cannot be read.
     #[error(transparent)]
     Cold(#[from] zepto_store::ReadError),

@@ -2,7 +2,8 @@
 //!
 //! It is the same in every folder, apart from the name of the folder. A *part* is what one node has
 //! written. Nodes with folders of their own write as many copies of each partition as the cluster
-//! has, so a reader chooses one part for each partition.
+//! has, so a reader chooses one part for each partition. Nodes that have reused the same files in a
+//! shared folder have one part together.
 //!
 //! The file has one more field, `checksum`. It covers all others, also those that this release does
 //! not know. A manifest without it is read unchecked.
@@ -87,6 +88,9 @@ pub struct Manifest {
 pub struct Part {
     /// Text id of the node.
     pub node: String,
+    /// The nodes that have written it together with that one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_nodes: Vec<String>,
     /// The name of the node's folder. Nodes that share a directory use the same name.
     pub folder: String,
     /// The partitions that it has written.
@@ -97,6 +101,13 @@ pub struct Part {
     /// the part, and its totals do not list their series.
     #[serde(default, skip_serializing_if = "Partitions::is_empty")]
     pub leftovers: Partitions,
+    /// The number of these ticks.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub leftover_rows: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// A file of a snapshot.
@@ -147,6 +158,39 @@ impl FileEntry {
 }
 
 impl Part {
+    /// Sets [`Self::leftover_rows`], given the ticks of each partition.
+    pub fn count_leftovers(&mut self, ticks: &BTreeMap<PartitionId, u64>) {
+        let own: u64 = self.partitions.iter().filter_map(|partition| ticks.get(&partition)).sum();
+        self.leftover_rows = self.rows().saturating_sub(own);
+    }
+
+    /// The rows of its files with ticks.
+    pub(crate) fn rows(&self) -> u64 {
+        self.tick_files().map(|file| file.rows).fold(0, u64::saturating_add)
+    }
+
+    /// The nodes that have written it.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &String> {
+        [&self.node].into_iter().chain(&self.other_nodes)
+    }
+
+    /// Whether its files have ticks of another part's partitions, which lies in the same folder.
+    fn has_ticks_of(&self, other: &Self) -> bool {
+        self.folder == other.folder && self.leftovers.iter().any(|id| other.partitions.contains(id))
+    }
+
+    /// Adds the partitions of another part, and those of its files that are new.
+    fn absorb(&mut self, other: Self) {
+        self.other_nodes.extend(other.nodes().cloned());
+        self.partitions = self.partitions.iter().chain(other.partitions.iter()).collect();
+        let leftovers: Partitions = self.leftovers.iter().chain(other.leftovers.iter()).collect();
+        self.leftovers = leftovers.without(&self.partitions);
+        let known = BTreeSet::from_iter(self.files.iter().map(|file| file.path.clone()));
+        self.files.extend(other.files.into_iter().filter(|file| !known.contains(&file.path)));
+        // A restore sends the ticks in this order. The totals come last.
+        self.files.sort_by_cached_key(|file| file.day().unwrap_or(u64::MAX));
+    }
+
     /// Its files with ticks.
     pub(crate) fn tick_files(&self) -> impl Iterator<Item = &FileEntry> {
         self.files.iter().filter(|file| file.path.starts_with("ticks/"))
@@ -214,9 +258,16 @@ impl Manifest {
             return None;
         }
         let mut ticks = BTreeMap::new();
-        let mut parts = Vec::new();
-        for (part, told) in told.into_values().filter(|(part, _)| !part.partitions.is_empty()) {
+        let mut parts = Vec::<Part>::new();
+        for (mut part, told) in told.into_values().filter(|(part, _)| !part.partitions.is_empty()) {
             ticks.extend(told);
+            while let Some(place) =
+                parts.iter().position(|it| it.has_ticks_of(&part) || part.has_ticks_of(it))
+            {
+                let later = core::mem::replace(&mut part, parts.remove(place));
+                part.absorb(later);
+                part.count_leftovers(&ticks);
+            }
             parts.push(part);
         }
         Some(Self {
@@ -359,7 +410,7 @@ impl Manifest {
 
     fn nodes_of(&self, folder: &str) -> Vec<String> {
         let parts = self.parts.iter().filter(|part| part.folder == folder);
-        parts.map(|part| part.node.clone()).collect()
+        parts.flat_map(Part::nodes).cloned().collect()
     }
 }
 

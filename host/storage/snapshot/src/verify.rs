@@ -76,8 +76,8 @@ pub fn verify(directory: &Path, manifest: &Manifest) -> Result<Verified, Snapsho
             }
         }
         let ticks: u64 = found.values().map(|summary| summary.ticks).sum();
-        let rows: u64 = part.tick_files().map(|file| file.rows).sum();
-        if ticks != rows && part.leftovers.is_empty() {
+        let rows = part.rows().saturating_sub(part.leftover_rows);
+        if ticks != rows {
             let why = format!("node {} has {ticks} ticks, expected {rows}", part.node);
             return Err(SnapshotError::damaged(directory, why));
         }

@@ -1,28 +1,34 @@
 //! A node with history writes snapshots while its partitions come and go.
 
 use proptest::prelude::*;
-use std::collections::BTreeSet;
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::thread;
 use tempfile::TempDir;
-use zepto_abi::{Epoch, PartitionId, Tick};
+use zepto_abi::{Epoch, NodeId, PartitionId, Tick};
 use zepto_core::hash::partition_of;
 use zepto_core::partitions::Partitions;
+use zepto_core::snapshots::{self, Header};
 use zepto_core::time::DAY_NS;
-use zepto_snapshot::history::{self, Earlier, History, Leftovers};
-use zepto_snapshot::manifest::{Manifest, Part, format_of};
+use zepto_snapshot::history::{self, Earlier, History, Reuse};
+use zepto_snapshot::manifest::{Manifest, Part, Told, digest_of};
 use zepto_snapshot::read::{Selection, Ticks};
 use zepto_snapshot::schema::Numbers;
 use zepto_snapshot::verify::verify;
 use zepto_snapshot::write::{Progress, Target, Written};
 use zepto_snapshot::{SnapshotError, directory};
-use zepto_store::{Retention, Store, StoreConfig, StoreReader};
+use zepto_store::{HeldPartition, Retention, Store, StoreConfig, StoreReader};
 
 const BITS: u8 = 3;
 const SYMBOLS: u32 = 40;
 const DAYS: u64 = 3;
 const DAY_MS: u64 = DAY_NS / 1_000_000;
+const FOLDER: &str = "a";
+
+type Held = BTreeMap<PartitionId, HeldPartition>;
 
 /// A node. Its store has all partitions, and each snapshot takes some of them.
 struct Node {
@@ -31,7 +37,7 @@ struct Node {
     reader: StoreReader,
     ticks: Vec<Tick>,
     now_ms: u64,
-    allows_leftovers: bool,
+    reuse: Reuse,
 }
 
 /// A complete snapshot.
@@ -39,6 +45,66 @@ struct Made {
     directory: PathBuf,
     manifest: Manifest,
     written_bytes: u64,
+}
+
+/// What one node has written for a snapshot.
+#[derive(Default)]
+struct Writer {
+    node: u32,
+    name: String,
+    now_ms: Cell<u64>,
+    step_ms: u64,
+    partitions: Partitions,
+    written: Written,
+    /// Of each write.
+    progress: Vec<Progress>,
+}
+
+impl Writer {
+    fn new(node: u32, name: &str, now_ms: u64) -> Self {
+        Self { node, name: name.into(), now_ms: now_ms.into(), ..Self::default() }
+    }
+
+    fn write(&mut self, held: Held, base: &Path, reuse: Reuse) -> Result<(), SnapshotError> {
+        self.partitions = self.partitions.iter().chain(held.keys().copied()).collect();
+        let history = History {
+            held,
+            name_of: &|symbol| symbol.to_string(),
+            earlier: Earlier::find(base, 0)?,
+            reuse,
+            leftovers: &self.written.leftovers,
+            now_ms: &|| self.now_ms.replace(self.now_ms.get() + self.step_ms),
+        };
+        let target = Target {
+            directory: &directory::partial(base, &self.name),
+            prefix: &format!("{}-{}", self.node, self.progress.len()),
+            numbers: Numbers { is_long: false, has_nulls: false },
+        };
+        let mut progress = Progress::default();
+        let mut step = |now| {
+            progress = now;
+            Ok(())
+        };
+        let written = history::write(target, history, &mut step, &|| ())?;
+        self.progress.push(progress);
+        self.written.files.extend(written.files);
+        self.written.ticks.extend(written.ticks);
+        self.written.leftovers.extend(written.leftovers);
+        Ok(())
+    }
+
+    fn told(&self) -> Told {
+        let mut part = Part {
+            node: self.node.to_string(),
+            folder: FOLDER.into(),
+            partitions: self.partitions.clone(),
+            files: self.written.files.clone(),
+            leftovers: self.written.leftovers.partitions().without(&self.partitions),
+            ..Part::default()
+        };
+        part.count_leftovers(&self.written.ticks);
+        (part, self.written.ticks.clone())
+    }
 }
 
 fn partition(tick: &Tick) -> PartitionId {
@@ -60,7 +126,7 @@ impl Node {
         }
         let base = tempfile::tempdir().expect("a directory");
         let mut node =
-            Self { base, store, reader, ticks: Vec::new(), now_ms: 0, allows_leftovers: true };
+            Self { base, store, reader, ticks: Vec::new(), now_ms: 0, reuse: Reuse::WithLeftovers };
         (0..DAYS).for_each(|day| (0..SYMBOLS).for_each(|symbol| node.add(symbol, day)));
         node
     }
@@ -82,72 +148,79 @@ impl Node {
         self.store.truncate(id, 1 + left as u64).expect("a partition");
     }
 
-    fn write(
-        &mut self,
-        name: &str,
-        partitions: &Partitions,
-        first: Option<&Written>,
-        progress: &mut Progress,
-    ) -> Result<Written, SnapshotError> {
+    fn hold(&mut self, partitions: &Partitions) -> Held {
         let hold = |id| {
             let end = self.store.next_sequence(id).expect("a partition");
             self.store.raise_watermark(id, end).expect("a partition");
             (id, self.reader.hold(id, end).expect("a partition"))
         };
-        let none = Leftovers::default();
-        let history = History {
-            held: partitions.iter().map(hold).collect(),
-            name_of: &|symbol| symbol.to_string(),
-            earlier: Earlier::find(self.base.path(), 0)?,
-            allows_leftovers: self.allows_leftovers && first.is_none(),
-            leftovers: first.map_or(&none, |first| &first.leftovers),
-            now_ms: self.now_ms,
-        };
-        let target = Target {
-            directory: &directory::partial(self.base.path(), name),
-            prefix: if first.is_none() { "1" } else { "2" },
-            numbers: Numbers { is_long: false, has_nulls: false },
-        };
-        let mut step = |now| {
-            *progress = now;
-            Ok(())
-        };
-        history::write(target, history, &mut step, &|| ())
+        partitions.iter().map(hold).collect()
     }
 
-    /// Makes a snapshot of some partitions, and of `later` ones that come meanwhile. Checks that it
-    /// has exactly their ticks.
-    fn snapshot(&mut self, own: &Partitions, later: &Partitions) -> Result<Made, SnapshotError> {
+    /// Begins a snapshot, and returns its name.
+    fn begin(&mut self) -> String {
         self.now_ms += 1_000;
         let name = directory::name_of(self.now_ms, "");
-        let base = self.base.path().to_owned();
-        let folder = directory::begin(&base, &name, "a")?;
-        let mut progress = [Progress::default(); 2];
-        let mut written = self.write(&name, own, None, &mut progress[0])?;
+        directory::begin(self.base.path(), &name, FOLDER).expect("a directory");
+        name
+    }
+
+    /// Makes a snapshot of some partitions, and of `later` ones that come meanwhile.
+    fn snapshot(&mut self, own: &Partitions, later: &Partitions) -> Result<Made, SnapshotError> {
+        let name = self.begin();
+        let mut writer = Writer::new(0, &name, self.now_ms);
+        writer.write(self.hold(own), self.base.path(), self.reuse)?;
         let later = later.without(own);
         if !later.is_empty() {
-            let more = self.write(&name, &later, Some(&written), &mut progress[1])?;
-            written.files.extend(more.files);
+            writer.write(self.hold(&later), self.base.path(), Reuse::OnlyOwn)?;
         }
-        let partitions: Partitions = own.iter().chain(later.iter()).collect();
-        let leftovers = written.leftovers.partitions().without(&partitions);
-        let files = written.files;
-        let parts =
-            vec![Part { node: "a".into(), folder: folder.clone(), partitions, files, leftovers }];
-        let manifest = Manifest {
-            format: format_of(&parts),
-            name: name.clone(),
-            cluster: format!("{:032x}", 0),
-            cut_ms: self.now_ms,
-            folder,
-            parts,
-            ..Manifest::default()
+        self.complete(&name, vec![writer])
+    }
+
+    /// Lets some writers write into one directory at the same time. Their clocks advance by
+    /// `step_ms` at each look.
+    fn write_shared(&mut self, name: &str, all: &[Partitions], step_ms: u64) -> Vec<Writer> {
+        let held = Vec::from_iter(all.iter().map(|partitions| self.hold(partitions)));
+        let (base, now_ms) = (self.base.path(), self.now_ms);
+        let write = |(node, held)| {
+            let mut writer = Writer { step_ms, ..Writer::new(node, name, now_ms) };
+            writer.write(held, base, Reuse::Jointly).map(|()| writer).expect("a part")
         };
-        directory::seal(&base, &manifest)?;
-        assert!(directory::publish(&base, &name)?);
-        let written_bytes = progress.iter().map(|it| it.bytes).sum();
+        thread::scope(|scope| {
+            let threads = Vec::from_iter((0..).zip(held).map(|it| scope.spawn(move || write(it))));
+            threads.into_iter().map(|thread| thread.join().expect("no panic")).collect()
+        })
+    }
+
+    /// Makes a snapshot in a shared directory. Checks that a plain query finds each tick once.
+    fn shared(&mut self, all: &[Partitions]) -> Made {
+        let name = self.begin();
+        let writers = self.write_shared(&name, all, 0);
+        let made = self.complete(&name, writers).expect("a snapshot");
+        assert_eq!(made.rows(), self.ticks.len() as u64);
+        made
+    }
+
+    /// Makes a snapshot visible, and checks that it has exactly the ticks of its partitions.
+    fn complete(&self, name: &str, writers: Vec<Writer>) -> Result<Made, SnapshotError> {
+        let told = BTreeMap::from_iter(writers.iter().map(|it| (NodeId(it.node), it.told())));
+        let round = snapshots::round(told.iter().map(|(node, (part, _))| snapshots::Written {
+            node: *node,
+            folder: FOLDER,
+            partitions: &part.partitions,
+            files: digest_of(&part.files),
+        }));
+        let header =
+            Header { name, is_scheduled: false, index: 1, cut_ms: self.now_ms, feeds: &[] };
+        let manifest = Manifest::of(header, 0, 1 << BITS, told, round).expect("the same round");
+        let manifest = Manifest { folder: FOLDER.into(), ..manifest };
+        let base = self.base.path();
+        directory::seal(base, &manifest)?;
+        assert!(directory::publish(base, name)?);
+        let progress = || writers.iter().flat_map(|writer| &writer.progress);
+        let written_bytes = progress().map(|it| it.bytes).sum();
         let made = Made { directory: base.join(name), manifest, written_bytes };
-        assert_eq!(self.check(&made)?, progress.iter().map(|it| it.ticks).sum::<u64>());
+        assert_eq!(self.check(&made)?, progress().map(|it| it.ticks).sum::<u64>());
         Ok(made)
     }
 
@@ -157,7 +230,7 @@ impl Node {
         let mut read = Vec::new();
         while reader.next_batch(&mut read)? {}
         let mut times = Vec::from_iter(read.iter().map(|tick| tick.event_time_ns));
-        let own = &manifest.parts[0].partitions;
+        let own: Partitions = manifest.parts.iter().flat_map(|it| it.partitions.iter()).collect();
         let wanted = self.ticks.iter().filter(|it| own.contains(partition(it)));
         let wanted = BTreeSet::from_iter(wanted.map(|tick| tick.event_time_ns));
         times.sort_unstable();
@@ -172,7 +245,7 @@ impl Node {
 
 impl Made {
     fn rows(&self) -> u64 {
-        let files = self.manifest.parts[0].files.iter();
+        let files = self.manifest.parts.iter().flat_map(|part| &part.files);
         files.filter(|file| file.path.starts_with("ticks/")).map(|file| file.rows).sum()
     }
 
@@ -224,10 +297,65 @@ fn partition_that_comes_back_during_a_snapshot_is_not_doubled() {
 fn node_that_joins_a_directory_late_does_not_double_leftovers() {
     let mut node = Node::new();
     node.of("0-7");
-    let mut manifest = node.of("0-5").manifest;
-    manifest.parts.push(Part { folder: "a".into(), partitions: set("7"), ..Part::default() });
-    let sealed = directory::seal(node.base.path(), &manifest);
-    assert!(matches!(sealed, Err(SnapshotError::CameBack(PartitionId(7)))), "{sealed:?}");
+    let name = node.begin();
+    let mut first = Writer::new(1, &name, node.now_ms);
+    first.write(node.hold(&set("0-5")), node.base.path(), Reuse::WithLeftovers).unwrap();
+    let mut writers = node.write_shared(&name, &[set("7")], DAY_MS);
+    writers.push(first);
+    let sealed = node.complete(&name, writers).err();
+    assert!(matches!(sealed, Some(SnapshotError::Doubled(_))), "{sealed:?}");
+}
+
+#[test]
+fn verify_notices_ticks_that_are_neither_listed_nor_leftovers() {
+    let mut node = Node::new();
+    node.of("0-7");
+    let Made { directory, mut manifest, .. } = node.of("0-5");
+    manifest.parts[0].leftover_rows -= 1;
+    let error = verify(&directory, &manifest).unwrap_err().to_string();
+    assert!(error.contains("ticks, expected"), "{error}");
+}
+
+#[test]
+fn writers_in_one_directory_reuse_the_files_of_moved_partitions() {
+    let mut node = Node::new();
+    let first = node.shared(&["0-3", "4-7"].map(set));
+    let moved = ["0-2", "4-6", "3,7"].map(set);
+    let Made { directory, manifest, written_bytes } = node.shared(&moved);
+    assert_eq!((written_bytes, manifest.format), (0, 1));
+    assert!(manifest.spare().is_empty() && !directory.join("ballots").exists());
+    assert_eq!(node.shared(&moved).written_bytes, 0);
+
+    // Only one of its two writers knows that a file has changed.
+    let symbol = (0..SYMBOLS).find(|it| partition_of(0, *it, BITS) == PartitionId(3)).unwrap();
+    node.add(symbol, 1);
+    assert!((1..first.written_bytes / 2).contains(&node.shared(&moved).written_bytes));
+}
+
+#[test]
+fn writer_that_dies_in_a_shared_directory_leaves_no_tick_twice() {
+    for has_voted in [false, true] {
+        let mut node = Node::new();
+        node.shared(&["0-3", "4-7"].map(set));
+        let name = node.begin();
+        let all = ["0-2", "4-5", "3,6-7"].map(set);
+        let mut writers = match has_voted {
+            true => node.write_shared(&name, &all, 0),
+            false => node.write_shared(&name, &all[..2], 10_000),
+        };
+        writers.truncate(2);
+        writers[0].write(node.hold(&all[2]), node.base.path(), Reuse::Jointly).unwrap();
+        let made = node.complete(&name, writers).unwrap();
+        assert_eq!((made.rows(), made.written_bytes == 0), (node.ticks.len() as u64, has_voted));
+    }
+}
+
+#[test]
+fn damaged_file_of_several_writers_is_written_again() {
+    let mut node = Node::new();
+    let file = fs::File::open(node.shared(&["0-7"].map(set)).rot()).unwrap();
+    file.set_modified(std::time::UNIX_EPOCH).unwrap();
+    assert!(node.shared(&["0-3", "4-7"].map(set)).written_bytes > 0);
 }
 
 #[test]
@@ -250,7 +378,7 @@ fn reused_file_is_read_only_after_weeks_or_once_it_is_touched() {
 #[test]
 fn damaged_index_costs_only_the_reuse() {
     let mut node = Node::new();
-    let index = node.of("0-7").directory.join("days/1.index");
+    let index = node.of("0-7").directory.join("days/0-0.index");
     let mut bytes = fs::read(&index).unwrap();
     bytes[5] ^= 1;
     fs::write(index, bytes).unwrap();
@@ -279,7 +407,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
     fn each_snapshot_has_exactly_its_ticks(rounds in rounds(), allows_leftovers: bool) {
-        let mut node = Node { allows_leftovers, ..Node::new() };
+        let reuse = if allows_leftovers { Reuse::WithLeftovers } else { Reuse::OnlyOwn };
+        let mut node = Node { reuse, ..Node::new() };
         let ids = |all: Vec<u32>| Partitions::from_iter(all.into_iter().map(PartitionId));
         for Round { added, removed, away, later } in rounds {
             added.into_iter().for_each(|(symbol, day)| node.add(symbol, day));
@@ -290,6 +419,19 @@ proptest! {
                 Ok(_) | Err(SnapshotError::CameBack(_)) => {}
                 Err(error) => return Err(error.into()),
             }
+        }
+    }
+
+    #[test]
+    fn shared_directory_has_each_tick_once(rounds in rounds()) {
+        let mut node = Node::new();
+        for Round { added, removed, away, later } in rounds {
+            added.into_iter().for_each(|(symbol, day)| node.add(symbol, day));
+            removed.into_iter().for_each(|id| node.remove_last(PartitionId(id)));
+            let writer = |id: &u32| if later.contains(id) { 2 } else { away.contains(id).into() };
+            let of = |one| (0..1 << BITS).filter(|id| writer(id) == one).map(PartitionId).collect();
+            let all = [0, 1, 2].map(of).into_iter().filter(|it: &Partitions| !it.is_empty());
+            node.shared(&Vec::from_iter(all));
         }
     }
 }

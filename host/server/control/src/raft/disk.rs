@@ -37,6 +37,9 @@ const SNAPSHOT: TableDefinition<u8, (&[u8], u64, &[u8])> = TableDefinition::new(
 /// By block: number of names, digest, names. The table exists once a snapshot needs it.
 const NAMES: TableDefinition<u32, (u32, u64, &[u8])> = TableDefinition::new("names");
 
+/// Returns the number of names in a block, and their bytes.
+type ReadBlock<'a> = dyn Fn(u32) -> Result<(u32, Vec<u8>), LogError> + 'a;
+
 const BLANK: u8 = 0;
 const COMMAND: u8 = 1;
 const MEMBERSHIP: u8 = 2;
@@ -153,7 +156,9 @@ impl Disk {
             }
             last = Some(found);
         }
-        let snapshot = self.snapshot()?.map(|(meta, _)| meta);
+        let snapshot =
+            self.with_snapshot(|data, block| snapshot::read_names(data, block, |_| ()))?;
+        let snapshot = snapshot.map(|(meta, ())| meta);
         Ok(Notes { vote, committed, purged, last, snapshot })
     }
 
@@ -178,6 +183,14 @@ impl Disk {
 
     /// The snapshot, if there is one.
     pub fn snapshot(&self) -> Result<Option<(SnapshotMeta, Bytes)>, LogError> {
+        self.with_snapshot(|data, block| Ok(Bytes(snapshot::join(data, block)?.into())))
+    }
+
+    /// Passes the stored bytes of the snapshot to `take`, with a reader of its blocks of names.
+    fn with_snapshot<T>(
+        &self,
+        take: impl FnOnce(&[u8], &ReadBlock<'_>) -> Result<T, LogError>,
+    ) -> Result<Option<(SnapshotMeta, T)>, LogError> {
         let read = self.database.begin_read().map_err(LogError::disk)?;
         let table = read.open_table(SNAPSHOT).map_err(LogError::disk)?;
         let Some(row) = table.get(0).map_err(LogError::disk)? else { return Ok(None) };
@@ -185,7 +198,7 @@ impl Disk {
         if sum != digest(meta) ^ mix(digest(data)) {
             return Err(LogError::Damaged("the digest of the snapshot does not match".into()));
         }
-        let data = snapshot::join(data, |block| {
+        let taken = take(data, &|block| {
             let table = read.open_table(NAMES).map_err(LogError::disk)?;
             let row = table.get(block).map_err(LogError::disk)?;
             let row = row.as_ref().map_or((0, digest(&[]), [].as_slice()), |row| row.value());
@@ -196,7 +209,7 @@ impl Disk {
             }
             Ok((count, names.to_vec()))
         })?;
-        Ok(Some((parse("the snapshot", meta)?, Bytes(data.into()))))
+        Ok(Some((parse("the snapshot", meta)?, taken)))
     }
 
     /// Number of symbol names in the file.

@@ -180,16 +180,24 @@ pub(crate) fn split(topology: &Topology) -> Result<Split, SnapshotError> {
 /// there are, and their bytes. There may be more of them than when the snapshot was made.
 pub(crate) fn join<E: From<SnapshotError>>(
     stored: &[u8],
-    mut block: impl FnMut(u32) -> Result<(u32, Vec<u8>), E>,
+    block: impl FnMut(u32) -> Result<(u32, Vec<u8>), E>,
 ) -> Result<Vec<u8>, E> {
-    let Some((&[SPLIT, a, b, c, d], rest)) = stored.split_first_chunk::<SPLIT_HEAD>() else {
-        return Ok(stored.to_vec());
-    };
-    let names = u32::from_le_bytes([a, b, c, d]);
+    let Some((names, rest)) = take_split(stored) else { return Ok(stored.to_vec()) };
     let mut bytes = vec![0; HEAD];
     bytes[0] = NEWEST;
     bytes.extend(rest);
     bytes = postcard::to_extend(&names, bytes).map_err(malformed)?;
+    read_names(stored, block, |names| bytes.extend(names))?;
+    Ok(seal(bytes)?)
+}
+
+/// Passes the encoded names that [`join`] needs to `each`, block by block.
+pub(crate) fn read_names<E: From<SnapshotError>>(
+    stored: &[u8],
+    mut block: impl FnMut(u32) -> Result<(u32, Vec<u8>), E>,
+    mut each: impl FnMut(&[u8]),
+) -> Result<(), E> {
+    let names = take_split(stored).map_or(0, |(names, _)| names);
     for number in 0..names.div_ceil(BLOCK_NAMES) {
         let wanted = (names - number * BLOCK_NAMES).min(BLOCK_NAMES);
         let (count, block) = block(number)?;
@@ -203,9 +211,17 @@ pub(crate) fn join<E: From<SnapshotError>>(
             }
             rest = &block[..block.len() - rest.len()];
         }
-        bytes.extend(rest);
+        each(rest);
     }
-    Ok(seal(bytes)?)
+    Ok(())
+}
+
+/// The number of names that a stored snapshot leaves out, if it is split.
+fn take_split(stored: &[u8]) -> Option<(u32, &[u8])> {
+    let (&[SPLIT, a, b, c, d], rest) = stored.split_first_chunk::<SPLIT_HEAD>()? else {
+        return None;
+    };
+    Some((u32::from_le_bytes([a, b, c, d]), rest))
 }
 
 /// Decodes and checks a topology.
@@ -326,13 +342,17 @@ fn take_names<'a>(body: &'a [u8], topology: &mut Topology) -> Result<&'a [u8], S
     if count > SYMBOLS_MAX {
         return Err(malformed("too many symbols"));
     }
-    for id in 0..count {
+    if count > 0
+        && version >= Version::COPIES
+        && let ("", rest) = take::<&str>(body)?
+    {
+        topology.symbols = Symbols::from_one();
+        body = rest;
+    }
+    topology.symbols.reserve(body.len().min(count as usize), body.len());
+    for id in topology.symbols.len()..count {
         let (name, rest) = take::<&str>(body)?;
         body = rest;
-        if id == 0 && name.is_empty() && version >= Version::COPIES {
-            topology.symbols = Symbols::from_one();
-            continue;
-        }
         if topology.symbols.intern(name, version).map_err(malformed)? != id {
             return Err(malformed(format!("two symbols are called {name}")));
         }

@@ -11,9 +11,9 @@ use crate::start_error::StartError;
 use crate::tasks::NodeFailure;
 use std::sync::Arc;
 use tokio::time::Instant;
-use zepto_control::{Command, ControlLog};
+use zepto_control::{Command, ControlLog, State};
 use zepto_core::limits::INTERN_BATCH_MAX;
-use zepto_journal::{Found, placeholder_name};
+use zepto_journal::{Found, LoggedNames, placeholder_name};
 
 /// The journal of a starting node.
 pub(super) struct Replayed {
@@ -22,6 +22,22 @@ pub(super) struct Replayed {
     pub last_symbol: Option<u32>,
     /// Whether the control log beside it was gone.
     pub has_new_log: bool,
+}
+
+/// The names of the control log.
+struct Logged<'a>(&'a State);
+
+impl LoggedNames for Logged<'_> {
+    fn name(&self, id: u32) -> String {
+        self.0.symbol_name(id).unwrap_or_default()
+    }
+
+    fn are(&self, first: u32, names: &[&str]) -> bool {
+        self.0.with_topology(|topology| {
+            let logged = (first..).map(|id| topology.symbols.name(id).unwrap_or_default());
+            names.iter().zip(logged).all(|(name, logged)| *name == logged)
+        })
+    }
 }
 
 impl NodeJournal {
@@ -57,8 +73,7 @@ impl NodeJournal {
         let this = Arc::clone(self);
         let found = Arc::clone(&replayed.found);
         let first = on_own_thread(failure, move || {
-            let name_of = |id| state.symbol_name(id).unwrap_or_default();
-            let added = found.add_placeholders(sure..last + 1, &name_of);
+            let added = found.add_placeholders(sure..last + 1, &|id| Logged(&state).name(id));
             added.map_err(|error| this.location.failed(error))
         });
         if let Some(name) = first.await?.map(placeholder_name) {
@@ -83,8 +98,7 @@ impl NodeJournal {
         let found = Arc::clone(found);
         let state = Arc::clone(log.state());
         let names = on_own_thread(failure, move || {
-            let name_of = |id| state.symbol_name(id).unwrap_or_default();
-            let later = found.later_symbols(state.symbols_len(), name_of);
+            let later = found.later_symbols(state.symbols_len(), &Logged(&state));
             later.map_err(|error| this.location.replay_failed(error))
         });
         let names = names.await?;
@@ -117,9 +131,8 @@ impl NodeJournal {
         let this = Arc::clone(self);
         let state = Arc::clone(log.state());
         on_own_thread(failure, move || {
-            let name_of = |id| state.symbol_name(id).unwrap_or_default();
             let found = this.location.find(&this.name)?;
-            let added = found.add_symbols(count, &name_of);
+            let added = found.add_symbols(count, &Logged(&state));
             added.map_err(|error| this.location.failed(error))
         })
         .await

@@ -29,7 +29,7 @@ use zepto_core::partitions::Partitions;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 use zepto_shard::{ShardCommand, cut};
-use zepto_snapshot::history::{self, Earlier, History, Leftovers};
+use zepto_snapshot::history::{self, Earlier, History, Leftovers, Reuse};
 use zepto_snapshot::manifest::{FileEntry, Manifest, Part, digest_of};
 use zepto_snapshot::schema::Numbers;
 use zepto_snapshot::write::{Progress, Source, Target, write};
@@ -90,7 +90,7 @@ struct Done {
     part: PartReport,
     files: Vec<FileEntry>,
     ticks: BTreeMap<PartitionId, u64>,
-    /// What the files of the first write have of other partitions.
+    /// What the files have of partitions that their writes did not have.
     leftovers: Arc<Leftovers>,
     /// The counts of `part` when the running write began.
     before: Counts,
@@ -141,13 +141,16 @@ impl Work {
     /// What the manifest says about this node.
     pub fn part(&self, node: &str) -> Part {
         let done = self.done.locked();
-        Part {
+        let mut part = Part {
             node: node.to_owned(),
             folder: done.part.folder.clone(),
             partitions: done.part.partitions.clone(),
             files: done.files.clone(),
             leftovers: done.leftovers.partitions().without(&done.part.partitions),
-        }
+            ..Part::default()
+        };
+        part.count_leftovers(&done.ticks);
+        part
     }
 
     /// This node's part of the manifest, encoded as an answer to the leader.
@@ -212,9 +215,7 @@ impl Work {
                 }
                 done.files.extend(written.files);
                 done.ticks.extend(written.ticks);
-                if number == 1 {
-                    done.leftovers = Arc::new(written.leftovers);
-                }
+                Arc::make_mut(&mut done.leftovers).extend(written.leftovers);
                 digest_of(&done.files)
             });
             done.part.finish(digest.map_err(|error| error.to_string()));
@@ -284,16 +285,16 @@ impl Work {
         let name_of =
             &|id| state.with_topology(|all| all.symbols.name(id).unwrap_or_default().to_owned());
         let leftovers = Arc::clone(&self.done.locked().leftovers);
-        let history = History {
-            held,
-            name_of,
-            earlier: Earlier::find(&self.base, job.cluster)?,
-            allows_leftovers: job.allows_leftovers
-                && number == 1
-                && !directory::is_shared(&self.base, &self.name)?,
-            leftovers: &leftovers,
-            now_ms: env.wall_ms(),
+        let reuse = match directory::is_shared(&self.base, &self.name)? {
+            _ if !state.version().reads_leftovers() => Reuse::OnlyOwn,
+            true => Reuse::Jointly,
+            // With one copy, other programs may read all directories without the totals.
+            false if number == 1 && state.view().placement().copies > 1 => Reuse::WithLeftovers,
+            false => Reuse::OnlyOwn,
         };
+        let earlier = Earlier::find(&self.base, job.cluster)?;
+        let now_ms = &|| env.wall_ms();
+        let history = History { held, name_of, earlier, reuse, leftovers: &leftovers, now_ms };
         history::write(target, history, &mut step, &give_way)
     }
 }
@@ -307,8 +308,6 @@ pub(crate) struct WriteJob {
     state: Arc<State>,
     numbers: Numbers,
     has_history: bool,
-    /// False with one copy: other programs may then read all directories without the totals.
-    allows_leftovers: bool,
     cluster: u128,
     /// This node and its incarnation, for the names of files.
     node: u32,
@@ -327,8 +326,6 @@ impl WriteJob {
             state: Arc::clone(state),
             numbers: Numbers { is_long, has_nulls },
             has_history: snapshots.has_history(),
-            allows_leftovers: state.version().reads_leftovers()
-                && state.view().placement().copies > 1,
             cluster: snapshots.cluster,
             node: snapshots.node.0,
             incarnation: snapshots.incarnation.0,

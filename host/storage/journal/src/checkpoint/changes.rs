@@ -51,6 +51,11 @@ impl Changes {
         later.all.into_iter().for_each(|(partition, change)| self.add(partition, change));
     }
 
+    /// Whether saved ticks may have become dead.
+    pub fn frees_room(&self) -> bool {
+        self.has_closed || self.has_deletions()
+    }
+
     pub fn has_deletions(&self) -> bool {
         self.all.values().any(|change| !change.masks.is_empty())
     }

@@ -6,6 +6,7 @@ use crate::error::{JournalError, Result};
 use crate::format::manifest::{Manifest, SavedCopy, SavedFile};
 use crate::format::names::{Format, Kind};
 use crate::shared::{Log, Shared};
+use crate::slices::sums::Sums;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
@@ -19,8 +20,9 @@ pub(crate) type AllSeries = BTreeMap<PartitionId, Vec<SeriesImage>>;
 pub(crate) struct Draft<'a> {
     pub shared: &'a Shared,
     pub log: &'a Log,
-    /// The manifest on the disk, and the changes since.
+    /// The manifest on the disk, the sums of its catalog, and the changes since.
     pub old: &'a Manifest,
+    pub sums: &'a Sums,
     pub changes: &'a Changes,
     /// The files that were lost when the checkpoint began.
     pub lost: BTreeSet<Kind>,
@@ -49,8 +51,7 @@ impl Draft<'_> {
     /// which can free disk space only by completing a checkpoint.
     pub fn write(&mut self, format: Format, bytes: &[u8], rows: u64) -> Result<SavedFile> {
         let kind = Kind::Rows(self.next_file, format);
-        let frees = self.changes.has_deletions() || self.changes.has_closed;
-        let left = self.shared.reserve / if frees { 128 } else { 4 };
+        let left = self.shared.reserve / if self.changes.frees_room() { 128 } else { 4 };
         if self.shared.free()? < bytes.len() as u64 + left {
             let name = self.log.stream.name(kind);
             return Err(JournalError::disk("write", &name)(io::ErrorKind::StorageFull.into()));

@@ -11,24 +11,48 @@ use crate::format::catalog_log::{CatalogLog, Edit};
 use crate::format::names::Kind;
 use crate::format::sealed::{WITH_CATALOG_LOG, seal_as};
 use crate::slices::catalog::Catalog;
+use crate::slices::window::Outside;
+use std::borrow::Cow;
 
 /// More than the bytes that both copies of a slice's entry take in a file.
 const ENTRY_BYTES: u64 = 256;
 
-/// Writes the files that a log of `catalog` needs, and returns the log. It may begin again if that
-/// takes at most `room` bytes.
-pub(crate) fn write(draft: &mut Draft<'_>, catalog: &Catalog, room: u64) -> Result<CatalogLog> {
-    let grain = draft.shared.grain;
-    let entries = catalog.entries();
+/// Writes the files that the log needs for a changed `window`, and returns the log. It may begin
+/// again if that takes at most `room` bytes.
+pub(crate) fn write(
+    draft: &mut Draft<'_>,
+    window: &Catalog,
+    outside: &Outside,
+    room: u64,
+) -> Result<CatalogLog> {
+    let Draft { old, sums, .. } = *draft;
+    let entries = outside.entries + window.entries();
     let is_damaged = draft.lost.iter().any(|it| matches!(it, Kind::Catalog(_)));
-    let continued = draft.old.catalog_log.as_ref().zip(draft.old.catalog()).filter(|(log, _)| {
+    let continued = old.catalog_log.as_ref().filter(|log| {
         let edits = log.edits();
         // The log of a catalog that was carried into a new generation is empty.
         edits > 0 && !is_damaged && (edits <= 2 * entries || entries * ENTRY_BYTES > room)
     });
     let empty = Catalog::default();
-    let mut log = continued.map(|(log, _)| log.clone()).unwrap_or_default();
-    for edit in Edit::between(continued.map_or(&empty, |(_, old)| old), catalog) {
+    let before = old.catalog().unwrap_or(&empty);
+    if let Some(log) = continued {
+        return append(draft, log.clone(), Edit::between(before, window, outside));
+    }
+    let mut whole = Cow::Borrowed(window);
+    if !outside.is_empty() {
+        whole = Cow::Owned(before.clone());
+        outside.close(window.clone(), whole.to_mut(), &mut sums.clone(), draft.shared.grain);
+    }
+    append(draft, CatalogLog::default(), Edit::between(&empty, &whole, &Outside::default()))
+}
+
+fn append(
+    draft: &mut Draft<'_>,
+    mut log: CatalogLog,
+    edits: impl Iterator<Item = Edit>,
+) -> Result<CatalogLog> {
+    let grain = draft.shared.grain;
+    for edit in edits {
         log.tail.push(edit);
         if log.tail.len() >= grain.file_edits() {
             write_tail(draft, &mut log)?;

@@ -63,7 +63,8 @@ impl Inventory {
 
     /// Adds a file that a start has found damaged.
     pub fn add_lost(&self, kind: Kind) {
-        self.files.locked().insert(kind, None);
+        let mut files = self.files.locked();
+        files.insert(kind, None);
         self.has_lost.store(true, Release);
     }
 
@@ -96,15 +97,22 @@ impl Inventory {
         *blocks += 1;
     }
 
-    /// Returns the files that it has forgotten.
-    pub fn forget(&self, is_obsolete: impl Fn(Kind) -> bool) -> BTreeMap<Kind, Option<Stamp>> {
+    pub fn forget_manifest(&self) {
+        self.files.locked().remove(&Kind::Manifest);
+    }
+
+    /// Asks about each file, in order. Returns those that it has forgotten.
+    pub fn forget(
+        &self,
+        mut is_obsolete: impl FnMut(Kind) -> bool,
+    ) -> BTreeMap<Kind, Option<Stamp>> {
         self.files.locked().extract_if(.., |kind, _| is_obsolete(*kind)).collect()
     }
 
     /// A checkpoint is complete, and has forgotten the files that it replaces.
     pub fn note_checkpoint(&self) {
         let files = self.files.locked();
-        self.has_lost.store(files.values().any(Option::is_none), Release);
+        self.has_lost.store(self.has_lost() && files.values().any(Option::is_none), Release);
     }
 
     /// Whether the next start would miss a file.
@@ -119,6 +127,9 @@ impl Inventory {
 
     /// The files that are lost.
     pub fn lost(&self) -> BTreeSet<Kind> {
+        if !self.has_lost() {
+            return BTreeSet::new();
+        }
         self.files.locked().iter().filter(|(_, stamp)| stamp.is_none()).map(|it| *it.0).collect()
     }
 
@@ -131,14 +142,7 @@ impl Inventory {
     ) -> Result<Vec<(Kind, Stamp)>> {
         let samples = self.samples.locked().all.clone();
         let mut missing = Vec::new();
-        let mut files = self.files();
-        let check = self.checks.fetch_add(1, Relaxed);
-        let groups = if has_history { files.len() / CHECKED_MAX + 1 } else { 1 };
-        let waits = |number: u64| number as usize % groups != check % groups;
-        files
-            .retain(|kind, _| !matches!(*kind, Kind::Rows(it, _) | Kind::Catalog(it) if waits(it)));
-        for (kind, stamp) in files {
-            let Some(stamp) = stamp else { continue };
+        for (kind, stamp) in self.next_group(has_history) {
             let name = stream.name(kind);
             let is_there = match disk.find(&name, stamp)? {
                 // Only a log grows.
@@ -155,6 +159,21 @@ impl Inventory {
             *blocks = 0;
         }
         Ok(missing)
+    }
+
+    /// The files that the next check looks at.
+    fn next_group(&self, has_history: bool) -> Vec<(Kind, Stamp)> {
+        let files = self.files.locked();
+        let check = self.checks.fetch_add(1, Relaxed);
+        let groups = if has_history { files.len() / CHECKED_MAX + 1 } else { 1 };
+        let waits = |kind: Kind| match kind {
+            Kind::Rows(number, _) | Kind::Catalog(number) => {
+                number as usize % groups != check % groups
+            }
+            Kind::Log(..) | Kind::Manifest | Kind::Position => false,
+        };
+        let due = files.iter().filter(|(kind, _)| !waits(**kind));
+        due.filter_map(|(kind, stamp)| Some((*kind, (*stamp)?))).collect()
     }
 
     /// Records the final size of a log file, so that a smaller size reveals a truncation.

@@ -36,8 +36,12 @@ use crate::format::manifest::{Manifest, Retained, SavedCopy, SavedProducer, Tick
 use crate::format::names::{Format, Kind, Stream};
 use crate::repair::scrub::{Scrubber, note_damage};
 use crate::shared::{Log, Shared, Worker};
+use crate::slices::catalog::Catalog;
 use crate::slices::plan::{self, Budget};
+use crate::slices::sums::Sums;
+use crate::slices::window::{self, Outside};
 use crate::slices::write::SliceWriter;
+use crate::space::Usage;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -88,7 +92,9 @@ pub(crate) struct Image {
 
 /// A checkpoint whose ticks are on the disk, and whose manifest is not committed yet.
 struct Built {
+    /// Its catalog is only a [window](mod@window).
     manifest: Manifest,
+    outside: Outside,
     filling: Filling,
     cold: BTreeMap<PartitionId, ColdCopy>,
 }
@@ -101,6 +107,7 @@ pub struct Checkpointer {
     news: SyncSender<Vec<News>>,
     /// The manifest that is committed on the disk.
     manifest: Manifest,
+    sums: Sums,
     /// Whether the journal still waits for the first checkpoint of this shard.
     pub(crate) is_first: bool,
     /// The cuts and deletions since `manifest`. They add up while checkpoints fail.
@@ -139,7 +146,8 @@ impl Checkpointer {
         let mut leftovers = Leftovers::default();
         leftovers.list(&shared, &shared.logs[shard], &manifest)?;
         leftovers.tidy(&shared, &shared.logs[shard], &manifest, false)?;
-        Ok(Self {
+        let checkpointer = Self {
+            sums: manifest.catalog().map(|it| Sums::of(it, shared.grain)).unwrap_or_default(),
             has_upkeep: manifest.catalog().is_some_and(|catalog| !catalog.masked.is_empty()),
             shared,
             shard,
@@ -157,7 +165,14 @@ impl Checkpointer {
             released_at: None,
             request_at: None,
             bytes_needed: 0,
-        })
+        };
+        checkpointer.note_usage();
+        Ok(checkpointer)
+    }
+
+    fn note_usage(&self) {
+        let usage = self.manifest.catalog().map(|catalog| Usage::of(catalog, &self.sums));
+        *self.shared.logs[self.shard].usage.locked() = usage.unwrap_or_default();
     }
 
     /// Asserts the invariants of the manifest, and that the other workers know the same manifest.
@@ -168,6 +183,9 @@ impl Checkpointer {
     pub fn check(&self) {
         let log = &self.shared.logs[self.shard];
         self.manifest.check();
+        if let Some(catalog) = self.manifest.catalog() {
+            assert_eq!(self.sums, Sums::of(catalog, self.shared.grain), "the sums are up to date");
+        }
         assert_eq!(log.checkpoint.load(Relaxed), self.manifest.position);
         assert_eq!(log.has_history.load(Relaxed), self.manifest.history.is_some());
         assert!(self.manifest.format() <= self.shared.format(), "the root announces each format");
@@ -301,25 +319,28 @@ impl Checkpointer {
             let bytes = built.manifest.seal(&name)?;
             Ok((shared.disk.prepare(&name, &bytes)?, bytes, built))
         });
-        let (stamp, bytes, Built { manifest, filling, cold }) = prepared.or_else(|error| {
-            // The manifest on the disk is the old one for sure, so the new files are of no use.
-            self.leftovers.list(&shared, log, &self.manifest)?;
-            self.leftovers.tidy(&shared, log, &self.manifest, false)?;
-            self.bytes_needed = self.room()?;
-            Err(error)
-        })?;
+        let (stamp, bytes, Built { manifest, outside, filling, cold }) =
+            prepared.or_else(|error| {
+                // The manifest on the disk is the old one for sure, so the new files are of no use.
+                self.leftovers.list(&shared, log, &self.manifest)?;
+                self.leftovers.tidy(&shared, log, &self.manifest, false)?;
+                self.bytes_needed = self.room()?;
+                Err(error)
+            })?;
         assert!(
             (self.manifest.position..=log.written.load(Relaxed)).contains(&manifest.position),
             "a manifest is replaced only by a later one within the log"
         );
-        log.inventory.forget(|kind| kind == Kind::Manifest);
+        log.inventory.forget_manifest();
         // After an error the disk may have the old manifest or the new one. The journal fails, so
         // that the files of both stay.
         let stamp = shared.disk.commit_or_repeat(&name, &bytes, stamp);
         log.inventory.add(Kind::Manifest, stamp.inspect_err(|error| shared.fail(error))?);
-        log.note_manifest(&manifest);
-        news.extend(cold.into_iter().filter_map(|(id, cold)| self.news_of(&manifest, id, &cold)));
-        self.manifest = manifest;
+        let changed = self.adopt(manifest, &outside);
+        self.note_usage();
+        log.note_manifest(&self.manifest);
+        let news_of = |(id, cold)| self.news_of(id, &cold, changed.get(&id).copied());
+        news.extend(cold.into_iter().filter_map(news_of));
         self.filling = filling;
         if self.has_checkpoint_failed() {
             self.leftovers.list(&shared, log, &self.manifest)?;
@@ -334,24 +355,45 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// What the next manifest changes for the readers of a copy, if anything.
-    fn news_of(&self, next: &Manifest, partition: PartitionId, cold: &ColdCopy) -> Option<News> {
+    /// Goes on from a committed manifest. Returns what [`Outside::close`] does.
+    fn adopt(&mut self, next: Manifest, outside: &Outside) -> BTreeMap<PartitionId, usize> {
+        let before = core::mem::replace(&mut self.manifest, next);
+        let Ticks::Slices(catalog) = &mut self.manifest.ticks else { return BTreeMap::new() };
+        let whole = match before.ticks {
+            Ticks::Slices(whole) => whole,
+            Ticks::Layers(_) => Catalog::default(),
+        };
+        let window = core::mem::replace(catalog, whole);
+        outside.close(window, catalog, &mut self.sums, self.shared.grain)
+    }
+
+    /// What the last checkpoint has changed for the readers of a copy, if anything. `changed_from`
+    /// is the place of its first changed slice.
+    fn news_of(
+        &self,
+        partition: PartitionId,
+        cold: &ColdCopy,
+        changed_from: Option<usize>,
+    ) -> Option<News> {
         let log = &self.shared.logs[self.shard];
-        let catalog = next.catalog()?;
+        let catalog = self.manifest.catalog()?;
         let slices = catalog.slices_of(partition);
         let masks = catalog.masks_of(partition);
         // Holes that a start has found are repaired in memory, so eviction must stop before them.
-        let end = before_holes(&catalog.holes, partition, next.copies[&partition].end);
+        let end = before_holes(&catalog.holes, partition, self.manifest.copies[&partition].end);
         let is_known =
             cold.image.0.as_ref().map_or(slices.is_empty() && cold.holes.is_empty(), |known| {
                 (known.saved.end, &*known.saved.masks, &known.saved.holes)
                     == (end, masks, &cold.holes)
                     && !self.is_first
-                    && self.manifest.catalog().is_some_and(|old| old.slices_of(partition) == slices)
+                    && changed_from.is_none()
             });
-        let files = log.cold.get().filter(|_| !is_known)?.slices(log.stream, slices);
+        let files = log.cold.get().filter(|_| !is_known)?;
+        // A store without saved ticks of the copy may have missed earlier changes.
+        let unchanged = cold.image.0.as_ref().map_or(0, |_| changed_from.unwrap_or(slices.len()));
+        let files = files.slices(log.stream, partition, slices, unchanged);
         let saved = Saved { slices: files, masks: masks.into(), holes: cold.holes.clone(), end };
-        Some(cold.news(partition, slices, saved))
+        Some(cold.news(partition, slices, self.sums.of_copy(partition).live, saved))
     }
 
     /// How much compaction a checkpoint may do. The budget shrinks if new ticks come faster than
@@ -398,6 +440,7 @@ impl Checkpointer {
             shared,
             log,
             old,
+            sums: &self.sums,
             changes: &self.changes,
             lost: log.inventory.lost(),
             copies,
@@ -406,6 +449,7 @@ impl Checkpointer {
             cold,
         };
         let mut catalog_log = None;
+        let mut outside = Outside::default();
         let (ticks, filling) = match &old.ticks {
             Ticks::Layers(layers) if image.format == Format::One || !self.has_more_room()? => {
                 let (layers, filling) =
@@ -413,15 +457,16 @@ impl Checkpointer {
                 (Ticks::Layers(layers), filling)
             }
             _ => {
-                let mut catalog = old.catalog().cloned().unwrap_or_default();
                 let budget = self.budget(&draft, image.position)?;
-                let left = plan::choose(&draft, &series, &mut catalog, budget);
+                let mut catalog;
+                (catalog, outside) = window::open(&draft, budget.pressure);
+                let left = plan::choose(&draft, &series, &mut catalog, &outside, budget);
                 self.has_upkeep = left.is_some();
                 if !self.has_checkpoint_failed() {
                     self.bytes_needed = left.unwrap_or(0);
                 }
                 let mut writer = self.writer.take().unwrap_or_else(|| SliceWriter::new(shared));
-                writer.write(&mut draft, series, &mut catalog)?;
+                writer.write(&mut draft, series, &mut catalog, &outside)?;
                 self.writer = Some(writer);
                 if draft.cold.values().any(|copy| copy.has_new_holes) {
                     catalog.retired.extend(retire_damaged(shared, log));
@@ -429,7 +474,7 @@ impl Checkpointer {
                 catalog.holes =
                     if Defect::HoleForgotten.planted() { Holes::new() } else { image.holes };
                 if draft.has_catalog_log {
-                    catalog_log = Some(edits::write(&mut draft, &catalog, self.room()?)?);
+                    catalog_log = Some(edits::write(&mut draft, &catalog, &outside, self.room()?)?);
                 }
                 (Ticks::Slices(catalog), Filling::new())
             }
@@ -444,7 +489,7 @@ impl Checkpointer {
         let Image { position, producers, .. } = image;
         let manifest =
             Manifest { position, copies, producers, ticks, next_file, history, catalog_log };
-        Ok(Built { manifest, filling, cold })
+        Ok(Built { manifest, outside, filling, cold })
     }
 }
 

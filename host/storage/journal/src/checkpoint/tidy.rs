@@ -56,7 +56,12 @@ impl Leftovers {
         manifest: &Manifest,
         keeps_spare: bool,
     ) -> Result<()> {
-        let forgotten = log.inventory.forget(|kind| is_obsolete(manifest, kind));
+        // Both lists are in order, which saves a search for each of perhaps a million files.
+        let mut named = manifest.files().map(|(kind, _)| kind).peekable();
+        let forgotten = log.inventory.forget(|kind| {
+            while named.next_if(|it| *it < kind).is_some() {}
+            named.peek() != Some(&kind) && is_obsolete(manifest, kind)
+        });
         let spare = forgotten.iter().find(|(kind, stamp)| {
             let has_size = stamp.is_some_and(|stamp| stamp.size / shared.interval == 1);
             keeps_spare && has_size && matches!(kind, Kind::Log(_, Format::Two))

@@ -97,6 +97,11 @@ impl ColdCopy {
         }
     }
 
+    /// Whether patches add ticks.
+    pub fn has_gained(&self) -> bool {
+        !self.gained.is_empty()
+    }
+
     /// The ticks with some sequences that patches add.
     pub fn gained(&self, sequences: &Range<u64>) -> &[Tick] {
         let place = |sequence| self.gained.partition_point(|tick| tick.sequence < sequence);
@@ -122,10 +127,17 @@ impl ColdCopy {
         Ok(())
     }
 
-    /// What the store has to learn of the new slices.
-    pub fn news(&self, partition: PartitionId, slices: &[FiledSlice], saved: Saved) -> News {
-        let cold = slices.iter().take_while(|it| it.slice.sequences().start < self.image.border());
-        let ticks = cold.map(FiledSlice::live).sum::<u64>() - self.hot_in_slice;
+    /// What the store has to learn of the new slices, which have so many `live` ticks.
+    pub fn news(
+        &self,
+        partition: PartitionId,
+        slices: &[FiledSlice],
+        live: u64,
+        saved: Saved,
+    ) -> News {
+        let is_hot = |it: &&FiledSlice| it.slice.sequences().start >= self.image.border();
+        let hot: u64 = slices.iter().rev().take_while(is_hot).map(FiledSlice::live).sum();
+        let ticks = live - hot - self.hot_in_slice;
         let counted = self.image.0.as_ref().map_or(0, |cold| cold.ticks);
         News { partition, saved, miscount: ticks.wrapping_sub(counted).cast_signed() }
     }

@@ -12,14 +12,18 @@ use quick_cache::unsync::{Cache, DefaultLifecycle};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::io::ErrorKind::NotFound;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::{AcqRel, Release};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use zepto_chunk::Chunk;
+use zepto_core::PartitionId;
 use zepto_core::kinds::KindSet;
 use zepto_core::lock::Lock;
 use zepto_store::ReadError;
-use zepto_store::cold::{Bounds, Entry, Opened, Outline, Slices};
+use zepto_store::cold::{Bounds, Entry, Opened, Outline, SliceBounds, Slices};
+
+/// The last slices of a copy that are not [`Earlier`] ones, because merges may still change them;
+/// and how many there may be before more are shared.
+const LATER_MIN: usize = 32;
+const LATER_MAX: usize = 64;
 
 std::thread_local! {
 static CHUNK: RefCell<Chunk> = RefCell::default();
@@ -47,9 +51,12 @@ pub(crate) struct ColdFiles {
     cache: Mutex<Cached>,
     /// The files that the store or a reader may hold, by stream and number.
     held: Mutex<BTreeMap<(Stream, u64), Weak<File>>>,
+    /// What the last list of each copy's slices began with.
+    earlier: Mutex<BTreeMap<(Stream, PartitionId), Weak<Earlier>>>,
     /// The files in which a reader has found damage.
     pub damaged: Mutex<BTreeSet<String>>,
-    has_released: AtomicBool,
+    /// The keys of the files that have lost their last holder.
+    released: Mutex<Vec<(Stream, u64)>>,
     /// See [`Found::salvaged`](crate::Found). During a salvage, readers skip damaged chunks, which
     /// the salvage has already reported.
     salvaged: Option<BTreeSet<String>>,
@@ -60,14 +67,29 @@ pub(crate) struct ColdFiles {
 /// A file that is neither removed nor renamed by a checkpoint while this value lives. It is open
 /// only during a read: a node may have 100,000.
 struct File {
+    /// Its key in [`ColdFiles::held`].
+    key: (Stream, u64),
     name: String,
     all: Arc<ColdFiles>,
 }
 
 struct CopySlices {
-    bounds: Vec<Bounds>,
-    slices: Vec<(Arc<File>, Slice)>,
+    bounds: SliceBounds,
+    earlier: Arc<Earlier>,
+    later: Vec<HeldSlice>,
     live_bytes: u64,
+}
+
+/// The first slices of a copy, which its lists from several checkpoints share.
+struct Earlier {
+    bounds: SliceBounds,
+    slices: Vec<HeldSlice>,
+    live_bytes: u64,
+}
+
+struct HeldSlice {
+    file: Arc<File>,
+    slice: Slice,
 }
 
 impl ColdFiles {
@@ -81,32 +103,60 @@ impl ColdFiles {
             disk,
             cache: cache.into(),
             held: Mutex::default(),
+            earlier: Mutex::default(),
             damaged: Mutex::default(),
-            has_released: AtomicBool::new(false),
+            released: Mutex::default(),
             salvaged,
             wake: OnceLock::new(),
         })
     }
 
-    /// The slices of a copy in the catalog of a stream.
-    pub fn slices(self: &Arc<Self>, stream: Stream, all: &[FiledSlice]) -> Arc<dyn Slices> {
+    /// The slices of a copy in the catalog of a stream. So many of them are `unchanged` since the
+    /// last call for this copy.
+    pub fn slices(
+        self: &Arc<Self>,
+        stream: Stream,
+        partition: PartitionId,
+        all: &[FiledSlice],
+        unchanged: usize,
+    ) -> Arc<dyn Slices> {
+        let mut known = self.earlier.locked();
+        let known = known.entry((stream, partition)).or_default();
+        let shareable = all.len().saturating_sub(LATER_MAX)..=unchanged;
+        let earlier = known.upgrade().filter(|it| shareable.contains(&it.slices.len()));
+        let earlier = earlier.unwrap_or_else(|| {
+            let first = &all[..all.len().saturating_sub(LATER_MIN)];
+            Arc::new(Earlier {
+                bounds: SliceBounds::new(first.iter().map(|it| it.slice.bounds)),
+                slices: self.hold(stream, first),
+                live_bytes: live_bytes(first),
+            })
+        });
+        *known = Arc::downgrade(&earlier);
+        let (first, later) = all.split_at(earlier.slices.len());
+        debug_assert!(first.iter().zip(&earlier.slices).all(|(it, held)| it.slice == held.slice));
+        Arc::new(CopySlices {
+            bounds: earlier.bounds.followed_by(later.iter().map(|it| it.slice.bounds)),
+            later: self.hold(stream, later),
+            live_bytes: earlier.live_bytes.saturating_add(live_bytes(later)),
+            earlier,
+        })
+    }
+
+    fn hold(self: &Arc<Self>, stream: Stream, all: &[FiledSlice]) -> Vec<HeldSlice> {
         let mut held = self.held.locked();
         let slices = all.iter().map(|&FiledSlice { file: number, slice, .. }| {
             let known = held.entry((stream, number)).or_default();
             let file = known.upgrade().unwrap_or_else(|| {
                 let name = stream.name(Kind::Rows(number, Format::Two));
                 let name = stored(self.salvaged.as_ref(), name);
-                let file = Arc::new(File { name, all: self.clone() });
+                let file = Arc::new(File { key: (stream, number), name, all: self.clone() });
                 *known = Arc::downgrade(&file);
                 file
             });
-            (file, slice)
+            HeldSlice { file, slice }
         });
-        Arc::new(CopySlices {
-            slices: slices.collect(),
-            bounds: all.iter().map(|it| it.slice.bounds).collect(),
-            live_bytes: all.iter().map(|it| it.bytes_of(it.live())).fold(0, u64::saturating_add),
-        })
+        slices.collect()
     }
 
     pub fn is_held(&self, stream: Stream, number: u64) -> bool {
@@ -115,11 +165,14 @@ impl ColdFiles {
 
     /// Whether a file has lost its last holder since the last call.
     pub fn take_released(&self) -> bool {
-        let has_released = self.has_released.swap(false, AcqRel);
-        if has_released {
-            self.held.locked().retain(|_, file| file.strong_count() > 0);
+        let released = core::mem::take(&mut *self.released.locked());
+        let mut held = self.held.locked();
+        for key in &released {
+            if held.get(key).is_some_and(|file| file.strong_count() == 0) {
+                held.remove(key);
+            }
         }
-        has_released
+        !released.is_empty()
     }
 
     fn wake(&self) {
@@ -129,7 +182,7 @@ impl ColdFiles {
 
 impl Drop for File {
     fn drop(&mut self) {
-        self.all.has_released.store(true, Release);
+        self.all.released.locked().push(self.key);
         self.all.wake();
     }
 }
@@ -205,8 +258,19 @@ fn entry_of_hole(bounds: Bounds) -> Entry {
     Entry { outline, is_chunk: true, is_hole: true, address: [0; 2] }
 }
 
+fn live_bytes(slices: &[FiledSlice]) -> u64 {
+    slices.iter().map(|it| it.bytes_of(it.live())).fold(0, u64::saturating_add)
+}
+
+impl CopySlices {
+    fn at(&self, place: usize) -> &HeldSlice {
+        let earlier = &self.earlier.slices;
+        earlier.get(place).unwrap_or_else(|| &self.later[place - earlier.len()])
+    }
+}
+
 impl Slices for CopySlices {
-    fn bounds(&self) -> &[Bounds] {
+    fn bounds(&self) -> &SliceBounds {
         &self.bounds
     }
 
@@ -215,12 +279,12 @@ impl Slices for CopySlices {
     }
 
     fn stored(&self, slice: usize, chunk: &Entry) -> Option<Vec<u8>> {
-        let (file, slice) = &self.slices[slice];
+        let HeldSlice { file, slice } = self.at(slice);
         file.read(slice, Part::at(chunk.address)).ok()?
     }
 
     fn open(&self, slice: usize, entry: Option<&Entry>) -> Result<Opened, ReadError> {
-        let (file, slice) = &self.slices[slice];
+        let HeldSlice { file, slice } = self.at(slice);
         let (part, bounds) = entry
             .map_or((slice.index, slice.bounds), |it| (Part::at(it.address), it.outline.bounds));
         let is_chunk = entry.is_some_and(|entry| entry.is_chunk);

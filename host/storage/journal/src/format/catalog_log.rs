@@ -9,6 +9,7 @@ use crate::error::{JournalError, Result};
 use crate::format::manifest::SavedFile;
 use crate::format::sealed::{Unsealed, flaw_of, unseal};
 use crate::slices::catalog::{Catalog, FiledSlice};
+use crate::slices::window::Outside;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use zepto_core::PartitionId;
@@ -42,16 +43,19 @@ impl CatalogLog {
 }
 
 impl Edit {
-    /// The edits that turn `old` into `new`.
-    pub fn between<'a>(old: &'a Catalog, new: &'a Catalog) -> impl Iterator<Item = Self> + 'a {
-        let last = old.files.last().map(|file| file.number);
-        let files = &new.files[new.files.partition_point(|file| Some(file.number) <= last)..];
+    /// The edits that turn `old` into `new`, which lacks what is `outside` of it.
+    pub fn between<'a>(
+        old: &'a Catalog,
+        new: &'a Catalog,
+        outside: &'a Outside,
+    ) -> impl Iterator<Item = Self> + 'a {
         let partitions = BTreeSet::from_iter(old.slices.keys().chain(new.slices.keys()).copied());
         let of_copies = partitions.into_iter().flat_map(|id| {
-            let slices = Self::of_slices(id, old.slices_of(id), new.slices_of(id));
+            let inside = &old.slices_of(id)[outside.slices_of(id)..];
+            let slices = Self::of_slices(id, inside, new.slices_of(id));
             slices.into_iter().chain(Self::of_masks(id, old.masks_of(id), new.masks_of(id)))
         });
-        files.iter().copied().map(Self::AddFile).chain(of_copies)
+        new.files_after(old).iter().copied().map(Self::AddFile).chain(of_copies)
     }
 
     fn of_masks(partition: PartitionId, old: &[Mask], new: &[Mask]) -> Vec<Self> {

@@ -196,12 +196,7 @@ impl Manifest {
             let format = if self.history.is_some() { WITH_HISTORY } else { self.format() as u32 };
             return seal_as(name, format, self);
         };
-        let unlogged = Catalog {
-            masked: catalog.masked.clone(),
-            holes: catalog.holes.clone(),
-            retired: catalog.retired.clone(),
-            ..Catalog::default()
-        };
+        let unlogged = catalog.unlogged();
         let Self { position, copies, producers, next_file, history, catalog_log, .. } = self;
         let fields = (position, copies, producers, unlogged, next_file, history, catalog_log);
         seal_as(name, WITH_CATALOG_LOG, &fields)

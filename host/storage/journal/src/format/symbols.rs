@@ -6,11 +6,20 @@
 use crate::disk::{Disk, Stamp};
 use crate::error::{JournalError, Result};
 use crate::format::names::Format;
-use crate::format::sealed::{is_intact, seal, unseal};
+use crate::format::sealed::{is_intact, seal, unseal, unseal_with};
 use core::ops::Range;
 
 /// Names in a file. The last file has fewer, and is replaced when there are more.
 pub(crate) const FILE_NAMES: u32 = 1 << 14;
+
+/// The names of a control log.
+pub trait LoggedNames {
+    /// The name of an id.
+    fn name(&self, id: u32) -> String;
+
+    /// Whether the ids from `first` on have these names. It must be fast for many.
+    fn are(&self, first: u32, names: &[&str]) -> bool;
+}
 
 /// For each file that this incarnation has written or compared: the end of its ids.
 #[derive(Default)]
@@ -46,6 +55,41 @@ impl SymbolFiles {
         Ok(())
     }
 
+    /// See [`Found::later_symbols`](crate::Found::later_symbols). [`Self::save`] need not read the
+    /// files again that are full and right.
+    pub fn compare(
+        &mut self,
+        disk: &(dyn Disk + 'static),
+        known: u32,
+        logged: &dyn LoggedNames,
+    ) -> Result<Vec<String>> {
+        self.0.clear();
+        let mut later = Vec::new();
+        for number in 0.. {
+            let end = (number + 1) * FILE_NAMES;
+            let stamp = if end <= known { stamp_if_right(disk, number, logged) } else { None };
+            self.0.push(stamp.map(|stamp| (end, stamp)));
+            if stamp.is_some() {
+                continue;
+            }
+            let names = read_intact(disk, number)?;
+            let is_last = names.len() != FILE_NAMES as usize && end > known;
+            for (id, own) in (number * FILE_NAMES..).zip(names) {
+                match (id < known).then(|| logged.name(id)) {
+                    None => later.push(own),
+                    Some(other) if other != own => {
+                        return Err(JournalError::Renamed { own, other });
+                    }
+                    Some(_) => {}
+                }
+            }
+            if is_last {
+                break;
+            }
+        }
+        Ok(later)
+    }
+
     /// Reads the files, and returns those that are damaged. The next save writes them again.
     pub fn scrub(&mut self, disk: &(dyn Disk + 'static)) -> Result<Vec<String>> {
         let mut damaged = Vec::new();
@@ -58,6 +102,22 @@ impl SymbolFiles {
         }
         Ok(damaged)
     }
+}
+
+/// The stamp of a file that is full and intact, and has the names of the log. The caller reads any
+/// other file again, and so finds what is wrong with it.
+fn stamp_if_right(
+    disk: &(dyn Disk + 'static),
+    number: u32,
+    logged: &dyn LoggedNames,
+) -> Option<Stamp> {
+    let name = file_name(number);
+    let stamp = disk.stamp(&name).ok()?;
+    let compared = unseal_with(&name, &disk.read(&name).ok()?, |_, body| {
+        let names: Vec<&str> = postcard::from_bytes(body)?;
+        Ok(names.len() == FILE_NAMES as usize && logged.are(number * FILE_NAMES, &names))
+    });
+    compared.is_ok_and(|it| it.value && it.flaw.is_none()).then_some(stamp)
 }
 
 /// The names in a file.

@@ -132,7 +132,7 @@ impl Reading<'_> {
             holes.extend(self.find_holes(all, border, loading)?);
             self.replay.copies.add_holes(partition, core::mem::take(&mut holes));
         }
-        let slices = files.slices(self.stream, all);
+        let slices = files.slices(self.stream, partition, all, 0);
         let masks = catalog.masks_of(partition).into();
         self.replay.store.set_saved(partition, Saved { slices, masks, holes, end }, border, ticks);
         Ok(())

@@ -9,18 +9,19 @@ use crate::format::names::{Format, Kind, ROOT, Stream, stored};
 use crate::format::record::Record;
 use crate::format::root::Root;
 use crate::format::sealed::Unsealed;
-use crate::format::symbols::{self, FILE_NAMES};
+use crate::format::symbols::{self, LoggedNames, SymbolFiles};
 use crate::read::reading::Reading;
 use crate::read::replay::Replay;
 use core::ops::Range;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex};
 use zepto_core::dedupe::Producers;
 use zepto_core::limits::{
     OLD_REMEMBERED_PRODUCERS_MAX, PRODUCERS_PER_SHARD_MAX, REMEMBERED_PRODUCERS_MAX,
 };
+use zepto_core::lock::Lock;
 use zepto_store::Store;
 
 /// What is in the folder of a journal. Reading it changes no file.
@@ -35,6 +36,8 @@ pub struct Found {
     pub(crate) boot: String,
     /// Bytes that were replayed so far.
     pub(crate) done: AtomicU64,
+    /// The journal that opens this folder goes on with these.
+    pub(crate) symbols: Arc<Mutex<SymbolFiles>>,
     /// For a [`Salvage`](crate::Salvage): the entries of `names` whose files are set aside.
     pub(crate) salvaged: Option<BTreeSet<String>>,
 }
@@ -100,7 +103,8 @@ impl Found {
         };
         let damage = Vec::from_iter(damage);
         let boot = boot.to_owned();
-        Ok(Self { disk, names, root, damage, boot, done: AtomicU64::new(0), salvaged: None })
+        let done = AtomicU64::new(0);
+        Ok(Self { disk, names, root, damage, boot, done, symbols: Arc::default(), salvaged: None })
     }
 
     /// The name that a file has in the folder.
@@ -131,38 +135,17 @@ impl Found {
     ///
     /// # Errors
     /// An id has two names, or the system refuses to read.
-    pub fn later_symbols(
-        &self,
-        known: u32,
-        name_of: impl Fn(u32) -> String,
-    ) -> Result<Vec<String>> {
-        let mut later = Vec::new();
-        for number in 0.. {
-            let names = symbols::read_intact(&*self.disk, number)?;
-            let is_last = names.len() != FILE_NAMES as usize && number >= known / FILE_NAMES;
-            for (id, own) in (number * FILE_NAMES..).zip(names) {
-                match (id < known).then(|| name_of(id)) {
-                    None => later.push(own),
-                    Some(other) if other != own => {
-                        return Err(JournalError::Renamed { own, other });
-                    }
-                    Some(_) => {}
-                }
-            }
-            if is_last {
-                break;
-            }
-        }
-        Ok(later)
+    pub fn later_symbols(&self, known: u32, logged: &dyn LoggedNames) -> Result<Vec<String>> {
+        self.symbols.locked().compare(&*self.disk, known, logged)
     }
 
     /// Adds the names that only a control log has. It changes none that the journal has.
     ///
     /// # Errors
     /// As for [`Self::later_symbols`], or the system refuses to write.
-    pub fn add_symbols(&self, known: u32, name_of: &dyn Fn(u32) -> String) -> Result<()> {
-        if self.root.is_some() && self.later_symbols(known, name_of)?.is_empty() {
-            symbols::SymbolFiles::default().save(&*self.disk, known, name_of)?;
+    pub fn add_symbols(&self, known: u32, logged: &dyn LoggedNames) -> Result<()> {
+        if self.root.is_some() && self.later_symbols(known, logged)?.is_empty() {
+            self.symbols.locked().save(&*self.disk, known, &|id| logged.name(id))?;
         }
         Ok(())
     }

@@ -123,19 +123,17 @@ pub(super) fn take(
             Some(cold) => copy.fate_of_cold(&filed, &new, cold),
             None => copy.fate_of_hot(&filed, &new, catalog.masked.contains(&file)),
         };
-        let live = match fate {
-            Fate::Kept(live) | Fate::Reduced(live) => live,
-            Fate::Uncounted => filed.live(),
-            Fate::Gone => 0,
-        };
-        match fate {
-            Fate::Reduced(_) if draft.has_catalog_log => {
+        let (live, is_masked) = match fate {
+            Fate::Kept(live) => (live, false),
+            Fate::Reduced(live) if draft.has_catalog_log => {
                 filed.hidden = slice.bounds.ticks.saturating_sub(live);
+                (live, false)
             }
-            Fate::Kept(_) => {}
-            Fate::Gone if new.is_empty() || draft.has_catalog_log => {}
-            Fate::Reduced(_) | Fate::Uncounted | Fate::Gone => drop(catalog.masked.insert(file)),
-        }
+            Fate::Reduced(live) => (live, true),
+            Fate::Uncounted => (filed.live(), true),
+            Fate::Gone => (0, !new.is_empty() && !draft.has_catalog_log),
+        };
+        catalog.masked.extend(is_masked.then_some(file));
         let is_cut =
             sequences.end > end && !(Defect::CutSliceKept.planted() && sequences.start < end);
         if live > 0 && !is_cut && !draft.lost.contains(&Kind::Rows(file, Format::Two)) {

@@ -1,6 +1,7 @@
 //! What a manifest of format 2 says about ticks. The fields never change.
 
 use super::slice::Slice;
+use super::window::Outside;
 use crate::copies::Holes;
 use crate::format::manifest::SavedFile;
 use serde::{Deserialize, Serialize};
@@ -46,6 +47,11 @@ impl FiledSlice {
         self.slice.bounds.ticks.saturating_sub(self.hidden)
     }
 
+    /// The number of edits that add it to a catalog.
+    pub fn entries(&self) -> u64 {
+        1 + u64::from(self.hidden > 0)
+    }
+
     /// The share of the slice's bytes that some of its ticks take.
     pub fn bytes_of(&self, ticks: u64) -> u64 {
         part_of(self.slice.bytes(), ticks, self.slice.bounds.ticks)
@@ -75,15 +81,36 @@ impl Catalog {
                 end = slice.sequences().end;
             }
         }
-        for partition in self.masks.keys() {
-            assert!(self.slices.contains_key(partition), "masks do not outlive their slices");
-        }
+        // A reader prunes, and later edits name masks by their places.
+        let mut pruned = self.clone();
+        pruned.prune();
+        assert_eq!(pruned.masks, self.masks, "each mask may hide ticks");
     }
 
     /// The number of edits that make this catalog from an empty one.
     pub fn entries(&self) -> u64 {
-        let slices = self.slices.values().flatten().map(|it| 1 + usize::from(it.hidden > 0));
-        (self.files.len() + slices.sum::<usize>() + self.masks.values().flatten().count()) as u64
+        let slices: u64 = self.slices.values().flatten().map(FiledSlice::entries).sum();
+        slices + (self.files.len() + self.masks.values().flatten().count()) as u64
+    }
+
+    /// Only the fields that a [log](crate::format::catalog_log) does not store.
+    pub fn unlogged(&self) -> Self {
+        Self {
+            masked: self.masked.clone(),
+            holes: self.holes.clone(),
+            retired: self.retired.clone(),
+            ..Self::default()
+        }
+    }
+
+    pub fn file(&self, number: u64) -> Option<SavedFile> {
+        Some(self.files[self.files.binary_search_by_key(&number, |file| file.number).ok()?])
+    }
+
+    /// The files that are newer than all those of another catalog.
+    pub fn files_after(&self, old: &Self) -> &[SavedFile] {
+        let last = old.files.last().map(|file| file.number);
+        &self.files[self.files.partition_point(|file| Some(file.number) <= last)..]
     }
 
     pub fn slices_of(&self, partition: PartitionId) -> &[FiledSlice] {
@@ -116,6 +143,11 @@ impl Catalog {
 
     /// Forgets the files without slices, and the masks that hide nothing any more.
     pub fn prune(&mut self) {
+        self.prune_window(&Outside::default());
+    }
+
+    /// [Prunes](Self::prune) a window. The masks of a copy with slices outside are for those.
+    pub fn prune_window(&mut self, outside: &Outside) {
         let ones = self.slices.values().flatten().map(|it| (it.file, 1));
         let mut slices_by_file = self.sums_by_file(ones).into_iter();
         let Self { files, slices, masks, masked, .. } = self;
@@ -125,7 +157,9 @@ impl Catalog {
         masks.retain(|partition, masks| {
             let all = slices.get(partition).into_iter().flatten();
             let all = all.filter(|it| it.hidden > 0 || masked.contains(&it.file));
-            masks.retain(|mask| all.clone().any(|it| mask.touches(&it.slice.bounds)));
+            if outside.slices_of(*partition) == 0 {
+                masks.retain(|mask| all.clone().any(|it| mask.touches(&it.slice.bounds)));
+            }
             !masks.is_empty()
         });
     }

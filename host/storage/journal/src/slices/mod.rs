@@ -12,7 +12,9 @@ pub(crate) mod catalog;
 pub(crate) mod file;
 pub(crate) mod plan;
 pub(crate) mod slice;
+pub(crate) mod sums;
 pub(crate) mod unindexed;
+pub(crate) mod window;
 pub(crate) mod write;
 
 use zepto_core::limits::CHUNK_TICKS_MAX;

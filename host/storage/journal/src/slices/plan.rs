@@ -10,8 +10,10 @@
 
 use super::Grain;
 use super::candidates::{self, Candidate};
-use super::catalog::Catalog;
+use super::catalog::{Catalog, FiledSlice};
+use super::window::Outside;
 use crate::checkpoint::draft::{AllSeries, Draft};
+use crate::format::manifest::SavedFile;
 use crate::space::Pressure;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::defect::Defect;
@@ -19,6 +21,8 @@ use zepto_store::Mask;
 
 /// The fan-in of a merge: the number of slices, and the least factor by which the first one grows.
 const FAN: usize = 8;
+/// The slices from which a run is merged that can get no further neighbours.
+const CLOSED_FAN: usize = FAN / 2;
 /// Files that stay however small they are.
 const SMALL_FILES_MAX: usize = 32;
 /// The masks that a copy may keep. A reader compares each chunk with all of them.
@@ -38,12 +42,13 @@ pub(crate) struct Budget {
     pub pressure: Pressure,
 }
 
-/// Reduces `catalog` to the slices that need no rewriting. Returns the bytes of the smallest job
-/// that was postponed.
+/// Reduces the window `catalog` to the slices that need no rewriting. Returns the bytes of the
+/// smallest job that was postponed.
 pub(crate) fn choose(
     draft: &Draft<'_>,
     series: &AllSeries,
     catalog: &mut Catalog,
+    outside: &Outside,
     mut budget: Budget,
 ) -> Option<u64> {
     let mut all = Vec::with_capacity(catalog.slices.values().map(Vec::len).sum());
@@ -53,11 +58,17 @@ pub(crate) fn choose(
     let mut left = None;
     let grain = draft.shared.grain;
     let pressure = budget.pressure;
+    let wasteful = |all: &[Candidate]| {
+        let inside = catalog.sums_by_file(all.iter().map(|one| (one.filed.file, one.live)));
+        let files = catalog.files.iter().zip(inside);
+        let files = files.map(|(it, live)| (it, live.saturating_add(outside.live_in(it.number))));
+        Wasteful::find(files, grain, pressure)
+    };
     let finders: [&Finder<'_>; 4] = [
         &|all| slices_by_file(all, &catalog.masked).into_values().collect(),
         &|all| surplus_masks(all, catalog),
         &|all| small_slices(all, grain),
-        &|all| wasteful_files(all, catalog, grain, pressure),
+        &|all| wasteful(all).jobs(all),
     ];
     for find in finders {
         for job in find(&all) {
@@ -73,12 +84,17 @@ pub(crate) fn choose(
         }
         all.retain(|one| one.live > 0);
     }
+    // The next window has the rest of such a file. If only merges have made it wasteful, that can
+    // wait for new ticks.
+    if draft.changes.frees_room() && wasteful(&all).all().any(|file| outside.live_in(file) > 0) {
+        left = Some(0);
+    }
     catalog.slices.clear();
     for copy in all.chunk_by(|a, b| a.partition == b.partition) {
         catalog.slices.insert(copy[0].partition, copy.iter().map(|one| one.filed).collect());
     }
     catalog.masks.retain(|_, _| !Defect::MaskForgotten.planted());
-    catalog.prune();
+    catalog.prune_window(outside);
     left
 }
 
@@ -96,6 +112,11 @@ fn slices_by_file(all: &[Candidate], files: &BTreeSet<u64>) -> BTreeMap<u64, Job
     jobs
 }
 
+/// The masks that a copy with so many bytes may keep.
+pub(super) fn masks_max(bytes: u64) -> usize {
+    (bytes / BYTES_PER_MASK).clamp(1, MASKS_MAX) as usize
+}
+
 /// For each copy with too many masks: the slices whose rewriting ends the cheapest of them, so that
 /// half of those that it may keep are left.
 fn surplus_masks(all: &[Candidate], catalog: &Catalog) -> Vec<Job> {
@@ -104,7 +125,7 @@ fn surplus_masks(all: &[Candidate], catalog: &Catalog) -> Vec<Job> {
         let copy = all.partition_point(|one| one.partition < *partition)
             ..all.partition_point(|one| one.partition <= *partition);
         let bytes: u64 = all[copy.clone()].iter().map(|one| one.filed.slice.bytes()).sum();
-        let most = (bytes / BYTES_PER_MASK).clamp(1, MASKS_MAX) as usize;
+        let most = masks_max(bytes);
         if masks.len() <= most {
             continue;
         }
@@ -126,10 +147,12 @@ fn surplus_masks(all: &[Candidate], catalog: &Catalog) -> Vec<Job> {
 /// Finds runs of small neighbours to merge. A tick is written again only if its slice grows by a
 /// factor, or can get no further neighbours.
 fn small_slices(all: &[Candidate], grain: Grain) -> Vec<Job> {
-    let span = |one: &Candidate| (one.partition, one.filed.slice.sequences().start / grain.span);
+    let is_run = |a: &Candidate, b: &Candidate| {
+        a.partition == b.partition && may_merge(&a.filed, &b.filed, a.live.max(b.live), grain)
+    };
     let mut jobs = Vec::new();
     let mut end = 0;
-    for run in all.chunk_by(|a, b| span(a) == span(b) && a.live.max(b.live) < grain.ripe()) {
+    for run in all.chunk_by(is_run) {
         end += run.len();
         let is_closed = all.get(end).is_some_and(|next| next.partition == run[0].partition);
         let mut rest: u64 = run.iter().map(|one| one.live).sum();
@@ -137,35 +160,76 @@ fn small_slices(all: &[Candidate], grain: Grain) -> Vec<Job> {
             rest -= first.live;
             rest < first.live * (FAN as u64 - 1)
         });
-        let (count, least) = if is_closed { (run.len(), FAN / 2) } else { (growing.count(), FAN) };
+        let (count, least) =
+            if is_closed { (run.len(), CLOSED_FAN) } else { (growing.count(), FAN) };
         jobs.extend((count >= least).then(|| (end - count..end).collect()));
     }
     jobs
 }
 
-fn wasteful_files(
-    all: &[Candidate],
-    catalog: &Catalog,
-    grain: Grain,
-    pressure: Pressure,
-) -> Vec<Job> {
-    let live = catalog.sums_by_file(all.iter().map(|one| (one.filed.file, one.live)));
-    let mut wasteful = Vec::new();
-    let mut small = Vec::new();
-    for (file, live) in catalog.files.iter().zip(live).filter(|(_, live)| *live > 0) {
-        if pressure.reclaims(file, live) {
-            wasteful.push((live as f64 / file.rows as f64, file.number));
-        } else if file.bytes < grain.file_bytes() / FAN as u64 {
-            small.push((file.bytes, file.number));
+/// Whether two neighbours belong to one run, if the `larger` one has so many live ticks.
+fn may_merge(a: &FiledSlice, b: &FiledSlice, larger: u64, grain: Grain) -> bool {
+    let span = |filed: &FiledSlice| filed.slice.sequences().start / grain.span;
+    span(a) == span(b) && larger < grain.ripe()
+}
+
+/// The number of a copy's first slices that are not merged, whatever follows them. The search may
+/// pass over `known` slices, which were such ones before the later slices changed.
+pub(super) fn unmerged(all: &[FiledSlice], known: usize, grain: Grain) -> usize {
+    let is_run = |a: &FiledSlice, b: &FiledSlice| may_merge(a, b, a.live().max(b.live()), grain);
+    let from = known - all[..known].chunk_by(is_run).next_back().map_or(0, <[_]>::len);
+    let mut closed = all[from..].chunk_by(is_run).map(<[_]>::len);
+    closed.next_back();
+    from + closed.take_while(|slices| *slices < CLOSED_FAN).sum::<usize>()
+}
+
+/// The numbers of the files that are worth writing again.
+pub(super) struct Wasteful {
+    /// Those with enough dead ticks, the emptiest first.
+    emptied: Vec<u64>,
+    /// The small ones, if there are too many; the smallest first.
+    small: Vec<u64>,
+}
+
+impl Wasteful {
+    /// Judges files by the numbers of their live ticks.
+    pub fn find<'a>(
+        files: impl Iterator<Item = (&'a SavedFile, u64)>,
+        grain: Grain,
+        pressure: Pressure,
+    ) -> Self {
+        let mut emptied = Vec::new();
+        let mut small = Vec::new();
+        for (file, live) in files.filter(|(_, live)| *live > 0) {
+            if pressure.reclaims(file, live) {
+                emptied.push((live as f64 / file.rows as f64, file.number));
+            } else if file.bytes < grain.file_bytes() / FAN as u64 {
+                small.push((file.bytes, file.number));
+            }
+        }
+        emptied.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+        if small.len() <= SMALL_FILES_MAX {
+            small.clear();
+        }
+        small.sort_unstable();
+        Self {
+            emptied: emptied.into_iter().map(|(_, file)| file).collect(),
+            small: small.into_iter().map(|(_, file)| file).collect(),
         }
     }
-    wasteful.sort_by(|(a, _), (b, _)| a.total_cmp(b));
-    small.sort_unstable();
-    small.truncate(if small.len() > SMALL_FILES_MAX { FAN } else { 0 });
-    let files = wasteful.iter().map(|(_, file)| *file).chain(small.iter().map(|(_, file)| *file));
-    let mut slices = slices_by_file(all, &files.collect());
-    let mut take = |file: &u64| slices.remove(file).unwrap_or_default();
-    let mut jobs = Vec::from_iter(wasteful.iter().map(|(_, file)| take(file)));
-    jobs.extend((!small.is_empty()).then(|| small.iter().flat_map(|(_, it)| take(it)).collect()));
-    jobs
+
+    pub fn all(&self) -> impl Iterator<Item = u64> {
+        self.emptied.iter().chain(&self.small).copied()
+    }
+
+    /// One job for each emptied file, and one for the smallest ones.
+    fn jobs(mut self, all: &[Candidate]) -> Vec<Job> {
+        self.small.truncate(FAN);
+        let mut slices = slices_by_file(all, &self.all().collect());
+        let mut take = |file: &u64| slices.remove(file).unwrap_or_default();
+        let mut jobs = Vec::from_iter(self.emptied.iter().map(&mut take));
+        jobs.push(self.small.iter().flat_map(take).collect());
+        jobs.retain(|job| !job.is_empty());
+        jobs
+    }
 }

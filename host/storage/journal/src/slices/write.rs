@@ -3,6 +3,7 @@
 use super::catalog::{Catalog, FiledSlice};
 use super::file::Directory;
 use super::slice::Slice;
+use super::window::Outside;
 use crate::checkpoint::draft::{AllSeries, Draft};
 use crate::error::Result;
 use crate::format::manifest::SavedCopy;
@@ -18,8 +19,8 @@ use zepto_store::{SeriesImage, SeriesRows};
 /// The buffers of checkpoints.
 pub(crate) struct SliceWriter {
     encoder: Encoder,
-    /// One file for slices that will be merged, and one for ripe slices. So a merge leaves no dead
-    /// bytes in a file that stays.
+    /// One file for slices that will be merged, and one for those that stay. So a merge leaves few
+    /// dead bytes in a file that stays.
     files: [FileBuffer; 2],
 }
 
@@ -45,25 +46,27 @@ impl SliceWriter {
         draft: &mut Draft<'_>,
         all: AllSeries,
         catalog: &mut Catalog,
+        outside: &Outside,
     ) -> Result<()> {
         self.encoder.cuts_by_time = !draft.cold.is_empty();
         for (partition, series) in all {
-            self.write_copy(draft, partition, &series, catalog)?;
+            self.write_copy(draft, partition, &series, catalog, outside.end_of(partition))?;
         }
         (0..self.files.len()).try_for_each(|file| self.finish(draft, file, catalog))?;
         catalog.slices.values_mut().for_each(|all| all.sort_by_key(|it| it.slice.bounds.sequences));
         Ok(())
     }
 
-    /// Writes the ticks of one copy that are between or after the slices that stay.
+    /// Writes the ticks of one copy from a sequence on that are in none of the slices that stay.
     fn write_copy(
         &mut self,
         draft: &mut Draft<'_>,
         partition: PartitionId,
         series: &[SeriesImage],
         catalog: &mut Catalog,
+        from: u64,
     ) -> Result<()> {
-        let gaps = gaps(catalog.slices_of(partition), &draft.copies[&partition]);
+        let gaps = gaps(from, catalog.slices_of(partition), &draft.copies[&partition]);
         let mut cold = draft.cold.remove(&partition);
         let border = cold.as_ref().map_or(1, |cold| cold.image.border());
         let kept = catalog.slices_of(partition).iter().map(|it| it.slice.sequences());
@@ -114,7 +117,8 @@ impl SliceWriter {
     ) -> Result<Option<usize>> {
         let grain = draft.shared.grain;
         let ticks: u64 = rows.iter().map(|rows| rows.count(&sequences)).sum();
-        let file = usize::from(ticks >= grain.ripe());
+        let open_span = draft.saved_end(partition).saturating_sub(1) / grain.span;
+        let file = usize::from(ticks >= grain.ripe() || sequences.start / grain.span < open_span);
         let FileBuffer { bytes, directory } = &mut self.files[file];
         if directory.slices.is_empty() {
             Directory::begin(bytes);
@@ -141,10 +145,9 @@ impl SliceWriter {
     }
 }
 
-/// The sequences of a copy that are in none of its `kept` slices. Some ranges may be empty.
-fn gaps(kept: &[FiledSlice], copy: &SavedCopy) -> Vec<Range<u64>> {
+/// The sequences of a copy, `from` one on, that no `kept` slice has. Some ranges may be empty.
+fn gaps(mut from: u64, kept: &[FiledSlice], copy: &SavedCopy) -> Vec<Range<u64>> {
     let mut gaps = Vec::new();
-    let mut from = 1;
     for taken in kept.iter().map(|it| it.slice.sequences()) {
         gaps.push(from..taken.start);
         from = taken.end;

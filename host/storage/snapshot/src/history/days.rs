@@ -85,7 +85,7 @@ fn write_together(
     }
     days.iter().try_for_each(|day| {
         write_sorted(&mut waiting, &day.rest, writer)?;
-        complete(&day.rest, history.now_ms, writer)
+        complete(&day.rest, (history.now_ms)(), writer)
     })
 }
 

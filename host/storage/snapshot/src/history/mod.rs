@@ -8,15 +8,19 @@ mod count;
 mod day;
 mod days;
 mod index;
+mod joint;
 mod plan;
 mod reuse;
 
-pub use plan::Leftovers;
+pub use plan::{Leftovers, Reuse};
 pub use reuse::Earlier;
 
 use crate::SnapshotError;
 use crate::error::StopCause;
+use crate::schema::Numbers;
 use crate::write::{Progress, Target, Writer, Written, times_of};
+use core::slice::from_ref;
+use joint::Verdict;
 use plan::{Plan, Rules};
 use std::collections::BTreeMap;
 use zepto_core::PartitionId;
@@ -25,6 +29,8 @@ use zepto_store::HeldPartition;
 
 /// Steps of a pass over a partition after which the caller is told the progress.
 const STEPS_PER_REPORT: usize = 1024;
+/// How long a writer waits for the ballots of others, besides the time that it needed for its own.
+const BALLOTS_WITHIN_MS: u64 = 30_000;
 
 /// The ticks to write.
 pub struct History<'a> {
@@ -34,13 +40,12 @@ pub struct History<'a> {
     pub name_of: &'a dyn Fn(u32) -> String,
     /// The files that may be reused.
     pub earlier: Earlier,
-    /// Whether reused files may have [`Leftovers`]. Only the first write of a part may allow that,
-    /// and only in a directory that no other node writes to.
-    pub allows_leftovers: bool,
-    /// The leftovers of the first write of this part.
+    /// Which of them.
+    pub reuse: Reuse,
+    /// The leftovers of the earlier writes of this part.
     pub leftovers: &'a Leftovers,
-    /// Milliseconds since 1970, UTC.
-    pub now_ms: u64,
+    /// Tells the milliseconds since 1970, UTC.
+    pub now_ms: &'a dyn Fn() -> u64,
 }
 
 /// Does what [`write`](crate::write::write) does.
@@ -57,14 +62,26 @@ pub fn write(
     let mut writer = Writer::new(target, step, give_way);
     writer.written.not_reused = core::mem::take(&mut history.earlier.flaws);
     let own = Partitions::from_iter(history.held.keys().copied());
+    let begun_ms = (history.now_ms)();
     let (mut days, totals) = count::count(&history, &mut writer)?;
     writer.progress.ticks += history.leftovers.take_from(&mut days, &own)?;
     let numbers = writer.target.numbers;
+    // Whether prices may be null depends on the writer, and all must know the same sets.
+    let either = [false, true].map(|has_nulls| Numbers { has_nulls, ..numbers });
+    let is_joint = history.reuse == Reuse::Jointly;
+    let mut sets = history.earlier.take_sets(if is_joint { &either } else { from_ref(&numbers) });
+    let find_files = &|content: &_| history.earlier.find_files(content, &[numbers]);
+    let rules = Rules { own: &own, reuse: history.reuse, find_files };
+    let mut verdict = Verdict::new();
+    if is_joint {
+        let now_ms = (history.now_ms)();
+        let late_ms = now_ms + now_ms.saturating_sub(begun_ms) + BALLOTS_WITHIN_MS;
+        let is_late = &|| !(now_ms..late_ms).contains(&(history.now_ms)());
+        verdict = joint::agree(&sets, &days, rules, is_late, &mut writer)?;
+    }
     let mut plans = Vec::from_iter(days.into_iter().map(|counted| {
-        let earlier = history.earlier.take_contents(counted.day.number);
-        let has_files = &|content: &_| history.earlier.has(content, numbers);
-        let rules = Rules { own: &own, allows_leftovers: history.allows_leftovers, has_files };
-        Plan::new(counted, earlier, rules)
+        let earlier = sets.remove(&counted.day.number).unwrap_or_default();
+        Plan::new(counted, earlier, &verdict, rules)
     }));
     writer.progress.unwritten = plans.iter().map(|plan| plan.rest.ticks()).sum();
     writer.report()?;
@@ -73,7 +90,7 @@ pub fn write(
     for is_hot in [true, false] {
         for neighbours in plans.split_mut(|plan| plan.is_hot != is_hot) {
             for plan in &mut *neighbours {
-                history.earlier.reuse(plan, &own, history.now_ms, &mut writer)?;
+                history.earlier.reuse(plan, &own, (history.now_ms)(), &mut writer)?;
             }
             for unwritten in neighbours.split(|plan| plan.rest.is_empty()) {
                 days::write(&history, unwritten, &mut writer)?;
@@ -81,7 +98,10 @@ pub fn write(
         }
         history.held.values_mut().for_each(HeldPartition::release_memory);
     }
-    index::write(writer.target, &Vec::from_iter(plans.iter().flat_map(Plan::contents)))?;
+    index::write(
+        writer.target,
+        &Vec::from_iter(plans.iter().flat_map(|plan| plan.contents(rules))),
+    )?;
     writer.written.leftovers = Leftovers::of(&plans, &own);
     // A restore sends the ticks in this order.
     writer.written.files.sort_by_cached_key(|file| times_of(&file.path).map(|day| *day.start()));

@@ -3,7 +3,7 @@
 
 use super::day::Day;
 use super::index;
-use super::plan::Plan;
+use super::plan::{FileSet, Plan};
 use crate::disk::sync_directory;
 use crate::file::{Stamp, open_checked_in_steps};
 use crate::manifest::FileEntry;
@@ -20,16 +20,16 @@ use zepto_core::partitions::Partitions;
 #[derive(Debug, Default)]
 pub struct Earlier {
     /// By the digests of their ticks.
-    sets: BTreeMap<String, FileSet>,
+    sets: BTreeMap<String, Stored>,
     /// By day: what the newest sets have of each partition.
     contents: BTreeMap<u64, Vec<Day>>,
     /// Why indexes could not be read.
     pub(super) flaws: Vec<String>,
 }
 
-/// The files that were written together for one day.
+/// The files of a [`FileSet`].
 #[derive(Debug)]
-struct FileSet {
+struct Stored {
     /// The newest snapshot that has them.
     snapshot: PathBuf,
     files: Vec<FileEntry>,
@@ -49,7 +49,7 @@ impl Earlier {
             for part in manifest.here() {
                 for files in part.files.chunk_by(|a, b| a.day_digest == b.day_digest) {
                     let Some(digest) = files[0].day_digest.clone() else { continue };
-                    let set = || FileSet { snapshot: snapshot.clone(), files: files.to_vec() };
+                    let set = || Stored { snapshot: snapshot.clone(), files: files.to_vec() };
                     earlier.sets.entry(digest).or_insert_with(set);
                 }
             }
@@ -70,13 +70,18 @@ impl Earlier {
         has_index
     }
 
-    /// The contents of the newest sets of a day.
-    pub(super) fn take_contents(&mut self, day: u64) -> Vec<Day> {
-        self.contents.remove(&day).unwrap_or_default()
+    /// By day: the newest sets whose files have one of some types of columns.
+    pub(super) fn take_sets(&mut self, types: &[Numbers]) -> BTreeMap<u64, Vec<FileSet>> {
+        let contents = core::mem::take(&mut self.contents);
+        let set = |content| Some(FileSet { digest: self.find_files(&content, types)?, content });
+        let sets = |contents: Vec<Day>| contents.into_iter().filter_map(set).collect();
+        contents.into_iter().map(|(day, contents)| (day, sets(contents))).collect()
     }
 
-    pub(super) fn has(&self, content: &Day, numbers: Numbers) -> bool {
-        self.sets.contains_key(&content.digest(numbers))
+    /// The digest of the files that have exactly some ticks, and one of some types of columns.
+    pub(super) fn find_files(&self, content: &Day, types: &[Numbers]) -> Option<String> {
+        let mut digests = types.iter().map(|numbers| content.digest(*numbers));
+        digests.find(|digest| self.sets.contains_key(digest))
     }
 
     /// Adds the reused files of a plan to those of a writer. If some cannot be used, the plan
@@ -93,9 +98,9 @@ impl Earlier {
         }
         let directory = writer.target.directory.join(directory_of(plan.rest.number));
         fs::create_dir_all(&directory).map_err(SnapshotError::file(&directory))?;
-        for content in core::mem::take(&mut plan.reused) {
-            let FileSet { snapshot, files } = &self.sets[&content.digest(writer.target.numbers)];
-            let needed = content.shares().iter().filter(|share| own.contains(share.partition));
+        for set in core::mem::take(&mut plan.reused) {
+            let Stored { snapshot, files } = &self.sets[&set.digest];
+            let needed = set.content.shares().iter().filter(|share| own.contains(share.partition));
             let ticks: u64 = needed.clone().map(|share| share.ticks).sum();
             let linked: Result<Vec<_>, _> =
                 files.iter().map(|file| link(snapshot, file, now_ms, writer)).collect();
@@ -104,7 +109,7 @@ impl Earlier {
                     writer.progress.ticks += ticks;
                     writer.progress.reused_bytes += files.iter().map(|it| it.bytes).sum::<u64>();
                     writer.written.files.extend(files);
-                    plan.reused.push(content);
+                    plan.reused.push(set);
                 }
                 Err(stopped @ SnapshotError::Stopped(_)) => return Err(stopped),
                 // Links that the manifest does not name are removed when the snapshot becomes

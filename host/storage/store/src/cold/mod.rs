@@ -13,6 +13,7 @@ pub(crate) mod order;
 mod outline;
 mod search;
 mod sequences;
+mod slice_bounds;
 pub(crate) mod walk;
 
 use core::fmt::Debug;
@@ -21,13 +22,14 @@ use std::sync::Arc;
 pub(crate) use decoded::ColdRows;
 pub use decoded::Decoded;
 pub use outline::{Bounds, MinMax, Outline, SeriesBounds, TimeBounds};
+pub use slice_bounds::SliceBounds;
 
 use crate::{Mask, ReadError};
 
 /// The slices of one copy. Their files stay while this value lives.
 pub trait Slices: Debug + Send + Sync {
-    /// The bounds of each slice, in order of sequence. No two ranges of sequences overlap.
-    fn bounds(&self) -> &[Bounds];
+    /// The bounds of each slice.
+    fn bounds(&self) -> &SliceBounds;
 
     /// The bytes of the slices on disk, without the share of deleted ticks.
     fn bytes(&self) -> u64;
@@ -94,8 +96,8 @@ impl Saved {
     }
 
     /// The slices that have this sequence or a higher one.
-    pub(crate) fn since(&self, from: u64) -> &[Bounds] {
-        &self.slices.bounds()[self.place_of(from)..]
+    pub(crate) fn since(&self, from: u64) -> impl Iterator<Item = &Bounds> {
+        self.slices.bounds().iter_from(self.place_of(from))
     }
 
     fn place_of(&self, from: u64) -> usize {
@@ -119,10 +121,8 @@ pub struct Cold {
 impl Cold {
     pub(crate) fn new(saved: Saved, border: u64, ticks: u64) -> Arc<Self> {
         debug_assert!(border <= saved.end, "the disk has all cold ticks");
-        let slices = saved.slices.bounds().iter().take_while(|slice| slice.sequences.0 < border);
-        let widen =
-            |(first, last): (u64, u64), it: &Bounds| (first.min(it.times.0), last.max(it.times.1));
-        let times = slices.chain(&saved.holes).fold((u64::MAX, 0), widen);
+        let times = saved.slices.bounds().times_below(border);
+        let times = saved.holes.iter().fold(times, slice_bounds::widen);
         Arc::new(Self { saved, border, ticks, times })
     }
 
@@ -136,7 +136,7 @@ impl Cold {
 
     /// The end of the sequences from `from` on that have at most so many cold ticks.
     pub fn reach(&self, from: u64, mut ticks: u64) -> u64 {
-        let cold = self.saved.since(from).iter().map_while(|it| it.within(&(from..self.border)));
+        let cold = self.saved.since(from).map_while(|it| it.within(&(from..self.border)));
         for (earlier, slice) in cold.enumerate() {
             let range = slice.range();
             match ticks.checked_sub(slice.ticks.min(range.end - range.start)) {

@@ -100,7 +100,7 @@ impl ColdView {
 impl Saved {
     /// Whether a deletion may hide ticks of the slice that begins at a sequence. Reads its index.
     pub fn is_touched(&self, first: u64, mask: &Mask) -> bool {
-        self.since(first).is_empty() || self.touches(self.place_of(first), None, mask)
+        self.since(first).next().is_none() || self.touches(self.place_of(first), None, mask)
     }
 
     fn touches(&self, slice: usize, page: Option<&Entry>, mask: &Mask) -> bool {

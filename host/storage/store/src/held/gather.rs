@@ -43,7 +43,7 @@ impl HeldPartition {
     ) -> impl Iterator<Item = Swept<Gathered>> {
         let first = *times.start();
         let last = *times.end();
-        let slices = self.saved.iter().flat_map(|view| view.cold.saved.slices.bounds());
+        let slices = self.saved.iter().flat_map(|view| view.cold.saved.slices.bounds().iter());
         let slices = slices.filter(|it| it.times.0 <= last && first <= it.times.1).count();
         let most = if copies_all { usize::MAX } else { FEW_MAX.min(FEW_PER_SLICE * slices) };
         self.sweep((first, last), Copier { times, most }).map(|mut step| {

@@ -150,7 +150,8 @@ impl ColdImage {
     /// Ranges that cover all event times, each with about so many cold ticks.
     #[must_use]
     pub fn periods(&self, ticks: u64) -> Vec<TimeBounds> {
-        let mut slices = self.0.as_ref().map_or(Vec::new(), |it| it.saved.slices.bounds().to_vec());
+        let slices = self.0.iter().flat_map(|cold| cold.saved.slices.bounds().iter());
+        let mut slices = Vec::from_iter(slices.copied());
         slices.sort_unstable_by_key(|slice| slice.times.1);
         let mut periods = Vec::new();
         let mut first = 0;

@@ -201,7 +201,7 @@ impl Store {
         let cold = self.cold(id)?;
         let settled = self.history.as_ref()?.copies[id.0 as usize].settled;
         let end = settled.min(cold.saved.end);
-        let slice = cold.saved.since(cold.border).first()?.within(&(cold.border..end))?;
+        let slice = cold.saved.since(cold.border).next()?.within(&(cold.border..end))?;
         let series = u64::from(self.partitions[id.0 as usize].series);
         let most = slice.sequences.0 + STEP_SEQUENCES + series * STEP_SEQUENCES_PER_SERIES;
         Some(EvictionStep { latest_ns: slice.times.1, border: slice.range().end.min(most) })
