@@ -294,6 +294,26 @@ fn ticks_wait_only_while_room_is_being_made() {
     assert_eq!(waits(&world, DiskUse { live: 80, dead: 20, capacity: 100 }, 1), [true, true]);
 }
 
+#[test]
+fn ticks_do_not_wait_for_a_copy_that_the_full_node_itself_gets() {
+    for (to, waits) in [(A, false), (C, true)] {
+        let mut world = World::new(3, 2, |_| 1_000);
+        let mut all = (0..).map(PartitionId).zip(&world.placement().assignments);
+        let (partition, it) = all.find(|(_, it)| !it.holds(to)).unwrap();
+        let node = it.owner().unwrap();
+        let changes =
+            vec![AssignmentChange { partition, epoch: it.epoch, what: ChangeKind::Move(to) }];
+        assert!(world.run(&Command::Change { node, incarnation: INCARNATION, changes }));
+        let placement = world.placement();
+        let disk = DiskUse { live: 100, dead: 0, capacity: 100 };
+        let situation =
+            Situation { placement, balancing: Balancing::Running, me: A, disk, is_full: true };
+        let mut patience = Patience::default();
+        let steps = [0, 11].map(|at| patience.step(Nanos(at * SECOND), &situation));
+        assert_eq!(steps, [true, waits], "a copy for {to}");
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Mishap {
     Join { percent: u64 },

@@ -65,7 +65,7 @@ impl Balancer {
             .journal
             .get()
             .filter(|_| view.placement().journals.has_history)
-            .map(|it| (it.space(), disk_use(it, view.placement(), self.node).dead));
+            .map(|journal| disk_use(journal, view.placement(), self.node));
         let measured = tokio::task::spawn_blocking(move || {
             let seconds = begun.elapsed().as_secs_f64().max(0.001);
             let rate = |ticks: u64| (ticks as f64 / seconds).round() as u64;
@@ -94,11 +94,10 @@ impl Balancer {
             partitions: measured.await.unwrap_or_default(),
             used_bytes: disk.map_or_else(
                 || self.shards.iter().map(|port| port.reader().counters().bytes).sum(),
-                |(space, dead)| space.used.saturating_sub(dead),
+                |disk| disk.live,
             ),
-            capacity_bytes: disk.map_or(self.store_limit_bytes, |(space, _)| {
-                space.used.saturating_add(space.spare).max(1)
-            }),
+            // No capacity would mean that the node has not answered.
+            capacity_bytes: disk.map_or(self.store_limit_bytes, |disk| disk.capacity.max(1)),
         }
     }
 

@@ -25,6 +25,8 @@ const FAN: usize = 8;
 const CLOSED_FAN: usize = FAN / 2;
 /// Files that stay however small they are.
 const SMALL_FILES_MAX: usize = 32;
+/// The most small files that a checkpoint considers. They must still be too many after its merges.
+const SMALL_FILES_LISTED: usize = 2 * SMALL_FILES_MAX;
 /// The masks that a copy may keep. A reader compares each chunk with all of them.
 const MASKS_MAX: u64 = 32;
 /// A small copy keeps one mask for so many of its bytes, so that masks take far less room than
@@ -187,7 +189,7 @@ pub(super) fn unmerged(all: &[FiledSlice], known: usize, grain: Grain) -> usize 
 pub(super) struct Wasteful {
     /// Those with enough dead ticks, the emptiest first.
     emptied: Vec<u64>,
-    /// The small ones, if there are too many; the smallest first.
+    /// The smallest ones in order, if too many are small.
     small: Vec<u64>,
 }
 
@@ -210,6 +212,9 @@ impl Wasteful {
         emptied.sort_by(|(a, _), (b, _)| a.total_cmp(b));
         if small.len() <= SMALL_FILES_MAX {
             small.clear();
+        } else if small.len() > SMALL_FILES_LISTED {
+            small.select_nth_unstable(SMALL_FILES_LISTED);
+            small.truncate(SMALL_FILES_LISTED);
         }
         small.sort_unstable();
         Self {

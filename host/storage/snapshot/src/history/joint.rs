@@ -113,7 +113,9 @@ fn decide(
     let mut verdict = Verdict::new();
     for sets in earlier.values() {
         let mut taken = BTreeSet::new();
-        for set in sets.iter().filter(is_accepted) {
+        // The oldest sets are those of a whole snapshot. Later ones, from stops, overlap each
+        // other.
+        for set in sets.iter().rev().filter(is_accepted) {
             if !set.partitions().any(|partition| taken.contains(&partition)) {
                 taken.extend(set.partitions());
                 verdict.insert(set.digest.clone());

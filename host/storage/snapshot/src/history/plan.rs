@@ -29,8 +29,8 @@ pub struct Leftovers(Vec<Day>);
 pub enum Reuse {
     /// None.
     OnlyOwn,
-    /// Those with [`Leftovers`]. Only the first write of a part may do that, and only in a directory
-    /// that no other node writes to.
+    /// Those with [`Leftovers`]. Only the first write of a part may do that, and only in a
+    /// directory that no other node writes to.
     WithLeftovers,
     /// Those that the other writers in the directory reuse, too.
     Jointly,

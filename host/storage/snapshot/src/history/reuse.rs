@@ -21,7 +21,7 @@ use zepto_core::partitions::Partitions;
 pub struct Earlier {
     /// By the digests of their ticks.
     sets: BTreeMap<String, Stored>,
-    /// By day: what the newest sets have of each partition.
+    /// By day: what the newest sets have of each partition, the newest first.
     contents: BTreeMap<u64, Vec<Day>>,
     /// Why indexes could not be read.
     pub(super) flaws: Vec<String>,
