@@ -152,8 +152,8 @@ measure_join() {
 for days; do
     {
         row days "$days"
-        for bits in 12 2; do
-            measure_days "$days" $bits
+        for partition_bits in 12 2; do
+            measure_days "$days" $partition_bits
             rm -rf "$work/a"
         done
         measure_symbols "$days"

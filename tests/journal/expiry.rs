@@ -39,6 +39,27 @@ fn written_by(disk: &SimDisk, change: impl FnOnce()) -> usize {
 }
 
 #[test]
+fn start_frees_the_room_of_a_deletion_that_a_kill_has_interrupted() {
+    for checkpoints in 0..3 {
+        let (disk, mut node) = with_days(400, evicting());
+        let before = node.journal.counters().checkpoint_bytes;
+        let symbol = symbols().next().unwrap();
+        let end = node.shard_of(P).store.next_sequence(P).unwrap();
+        // These are too many masks, and it takes several checkpoints to rewrite their slices.
+        for first in (0..end).step_by(100) {
+            let rows = RowFilter::new(0..=u64::MAX, first..first + 80);
+            node.delete(P, &Mask::of([(0, symbol)], rows));
+        }
+        node.shard_of(P).write();
+        (0..checkpoints).for_each(|_| node.checkpoint());
+        let mut next = Node::start_with(Arc::new(disk), 2, 0, 1, evicting()).unwrap();
+        (0..20).for_each(|_| next.work());
+        let after = next.journal.counters().checkpoint_bytes;
+        assert!(after < before * 4 / 5, "{after} of {before} bytes, after {checkpoints}");
+    }
+}
+
+#[test]
 fn deleted_ticks_stay_in_their_file_and_count_as_dead_bytes() {
     let (disk, mut node) = with_days(200, evicting());
     assert_eq!(written_by(&disk, || delete(&mut node, 1_000..=1_039)), 0);

@@ -1,7 +1,7 @@
 //! Whether a node with a full disk lets producers wait, or refuses their ticks for good.
 //!
-//! Ticks wait while room is being made: the node reclaims dead bytes, or other members take its
-//! copies. Waiting for nothing would hide a full cluster from its producers.
+//! Ticks wait while room is being made: the node deletes ticks or reclaims dead bytes, or other
+//! members take its copies. Waiting for nothing would hide a full cluster from its producers.
 
 use crate::topology::{Assignment, Balancing, Member, Placement};
 use core::time::Duration;
@@ -11,6 +11,8 @@ use zepto_core::time::Nanos;
 
 /// Longest wait without progress. Reports, a plan and the first move take a few seconds.
 const STANDSTILL_MAX: Duration = Duration::from_secs(10);
+/// Time for a checkpoint to find out how much room a deletion frees.
+const COUNTED_WITHIN: Duration = Duration::from_secs(5);
 
 /// What a node knows when it decides.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +36,9 @@ pub struct Patience {
     progress_at: Option<Nanos>,
     /// The bytes of the checkpoints at the last step.
     bytes: u64,
+    /// The index of the last deletion at the last step, and when a step first saw it.
+    deletion: Option<u64>,
+    deleted_at: Option<Nanos>,
 }
 
 impl Patience {
@@ -44,6 +49,13 @@ impl Patience {
         let is_giving = situation.is_giving();
         if !is_full || self.bytes < before || is_giving {
             self.progress_at = Some(now);
+        }
+        let deletion = situation.placement.deletions.last();
+        if self.deletion.replace(deletion).is_some_and(|before| before != deletion) {
+            self.deleted_at = Some(now);
+        }
+        if self.deleted_at.is_some_and(|at| now.since(at) < COUNTED_WITHIN) {
+            return true;
         }
         let can_reclaim = disk.dead > 0 && !disk.is_full();
         // Owners may not know yet that the node has given its last copy away.

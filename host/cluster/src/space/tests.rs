@@ -7,12 +7,14 @@ use crate::controllers::Decision;
 use crate::controllers::comparison::Outcome;
 use crate::controllers::jobs::{self, Planner};
 use crate::controllers::replication::{self, Compared, Event, Look, Replication};
+use crate::topology::deletions::Deletion;
 use crate::topology::{Applied, AssignmentChange, Balancing, ChangeKind, Topology};
 use core::time::Duration;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use zepto_abi::Incarnation;
 use zepto_core::disk_use::high_water;
+use zepto_core::selector::Selector;
 use zepto_core::time::Nanos;
 use zepto_core::version::Version;
 
@@ -292,6 +294,25 @@ fn ticks_wait_only_while_room_is_being_made() {
     world.settle();
     assert_eq!(waits(&world, full, 0), [false, false], "no member has room");
     assert_eq!(waits(&world, DiskUse { live: 80, dead: 20, capacity: 100 }, 1), [true, true]);
+}
+
+#[test]
+fn ticks_wait_until_a_deletion_is_counted() {
+    let mut world = World::new(1, 1, |_| 1_000);
+    let mut patience = Patience::default();
+    let mut waits = |world: &World, seconds: u64| {
+        let placement = world.placement();
+        let disk = DiskUse { live: 100, dead: 0, capacity: 100 };
+        let situation =
+            Situation { placement, balancing: Balancing::Running, me: A, disk, is_full: true };
+        patience.step(Nanos(seconds * SECOND), &situation)
+    };
+    assert!(!waits(&world, 0));
+    let selector = Selector::new(0, None, 0..=9);
+    let cut = vec![(PartitionId(0), 5)];
+    let deletion = Deletion { selector, cut, seen: world.placement().index, ticks: 1 };
+    assert!(world.run(&Command::Delete(Box::new(deletion))));
+    assert_eq!([60, 64, 66].map(|seconds| waits(&world, seconds)), [true, true, false]);
 }
 
 #[test]

@@ -528,14 +528,16 @@ impl Parts {
             evictor.holed.extend(copies.all.keys());
         }
         shared.logs[shard].findings.locked().note_holes(&copies.holes, &[]);
+        let has_deletions = copies.changes.has_deletions();
         let mut recorder =
             Recorder::new(shared.clone(), shard, blocks, buffers, copies, evictor, &producers);
         if !is_first {
             records.into_iter().for_each(|record| recorder.record(record));
             flawed.into_iter().for_each(|kind| shared.logs[shard].inventory.add_lost(kind));
         }
-        if !damage.is_empty() {
+        if !damage.is_empty() || has_deletions {
             // One of the two copies in the manifest may be damaged. A checkpoint writes both again.
+            // And only a checkpoint frees the room of the deletions that the log has.
             recorder.want_checkpoint();
         }
         let writer = Writer {

@@ -19,7 +19,7 @@ use zepto_core::limits::SNAPSHOT_LABEL_MAX;
 
 /// In the directory of a snapshot that is being written: the name of the folder.
 const FOLDER: &str = "folder";
-/// Beside [`FOLDER`], once a second node has come to write there.
+/// Beside [`FOLDER`]: a directory with a file for each further node that has come to write there.
 const SHARED: &str = "shared";
 /// Beside [`FOLDER`]: the directory in which the writers agree on the files that they reuse.
 pub(crate) const BALLOTS: &str = "ballots";
@@ -88,7 +88,8 @@ pub fn begin(base: &Path, name: &str, own: &str) -> Result<String, SnapshotError
             Ok(own.to_owned())
         }
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            let shared = directory.join(SHARED);
+            create_directories(&directory.join(SHARED))?;
+            let shared = directory.join(SHARED).join(own);
             File::create(&shared).map_err(SnapshotError::file(&shared))?;
             // The other node may not have written it yet.
             for _ in 0..ATTEMPTS {
@@ -121,6 +122,11 @@ pub fn folder_of(base: &Path, name: &str) -> Result<Option<String>, SnapshotErro
 /// A file system call fails.
 pub fn is_shared(base: &Path, name: &str) -> Result<bool, SnapshotError> {
     exists(&partial(base, name).join(SHARED))
+}
+
+/// The number of nodes that have [begun](begin) a snapshot in its hidden directory.
+pub(crate) fn writers(directory: &Path) -> Result<usize, SnapshotError> {
+    Ok(1 + files_below(&directory.join(SHARED))?.len())
 }
 
 /// Whether a name is taken, by a snapshot that is complete or not.
@@ -160,10 +166,11 @@ fn clean(directory: &Path) -> Result<(), SnapshotError> {
         found(&path, fs::remove_file(&path))?;
         path.parent().map_or(Ok(()), sync_directory)?;
     }
-    let ballots = directory.join(BALLOTS);
-    found(&ballots, fs::remove_dir_all(&ballots))?;
-    let notes = [FOLDER, SHARED].map(|name| directory.join(name));
-    notes.iter().try_for_each(|note| found(note, fs::remove_file(note)).map(drop))
+    for notes in [BALLOTS, SHARED].map(|name| directory.join(name)) {
+        found(&notes, fs::remove_dir_all(&notes))?;
+    }
+    let folder = directory.join(FOLDER);
+    found(&folder, fs::remove_file(&folder)).map(drop)
 }
 
 /// The files among the ticks and totals of a snapshot that its manifest does not name.

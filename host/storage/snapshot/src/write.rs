@@ -46,6 +46,13 @@ pub struct Target<'a> {
     pub numbers: Numbers,
 }
 
+impl Target<'_> {
+    /// The prefix without its number.
+    pub(crate) fn writer(&self) -> &str {
+        self.prefix.rsplit_once('-').map_or(self.prefix, |(writer, _)| writer)
+    }
+}
+
 /// What was written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Written {

@@ -20,6 +20,7 @@ use zepto_snapshot::schema::Numbers;
 use zepto_snapshot::verify::verify;
 use zepto_snapshot::write::{Progress, Target, Written};
 use zepto_snapshot::{SnapshotError, directory};
+use zepto_store::query::NO_PRICE;
 use zepto_store::{HeldPartition, Retention, Store, StoreConfig, StoreReader};
 
 const BITS: u8 = 3;
@@ -78,7 +79,7 @@ impl Writer {
         let target = Target {
             directory: &directory::partial(base, &self.name),
             prefix: &format!("{}-{}", self.node, self.progress.len()),
-            numbers: Numbers { is_long: false, has_nulls: false },
+            numbers: Numbers { is_long: false, has_nulls: true },
         };
         let mut progress = Progress::default();
         let mut step = |now| {
@@ -132,9 +133,13 @@ impl Node {
     }
 
     fn add(&mut self, symbol: u32, day: u64) {
+        self.add_with(symbol, day, 0);
+    }
+
+    fn add_with(&mut self, symbol: u32, day: u64, flags: u8) {
         self.now_ms += 1;
         let event_time_ns = (20_000 + day) * DAY_NS + self.now_ms;
-        let tick = Tick { symbol, event_time_ns, ..Tick::default() };
+        let tick = Tick { symbol, event_time_ns, flags, ..Tick::default() };
         let series = self.store.create_series(0, symbol).expect("a series");
         self.store.append(series, &tick).expect("room");
         self.ticks.push(tick);
@@ -158,16 +163,18 @@ impl Node {
     }
 
     /// Begins a snapshot, and returns its name.
-    fn begin(&mut self) -> String {
+    fn begin(&mut self, writers: usize) -> String {
         self.now_ms += 1_000;
         let name = directory::name_of(self.now_ms, "");
-        directory::begin(self.base.path(), &name, FOLDER).expect("a directory");
+        for own in [FOLDER, "b", "c"].into_iter().take(writers) {
+            directory::begin(self.base.path(), &name, own).expect("a directory");
+        }
         name
     }
 
     /// Makes a snapshot of some partitions, and of `later` ones that come meanwhile.
     fn snapshot(&mut self, own: &Partitions, later: &Partitions) -> Result<Made, SnapshotError> {
-        let name = self.begin();
+        let name = self.begin(1);
         let mut writer = Writer::new(0, &name, self.now_ms);
         writer.write(self.hold(own), self.base.path(), self.reuse)?;
         let later = later.without(own);
@@ -194,10 +201,11 @@ impl Node {
 
     /// Makes a snapshot in a shared directory. Checks that a plain query finds each tick once.
     fn shared(&mut self, all: &[Partitions]) -> Made {
-        let name = self.begin();
+        let name = self.begin(all.len());
         let writers = self.write_shared(&name, all, 0);
         let made = self.complete(&name, writers).expect("a snapshot");
-        assert_eq!(made.rows(), self.ticks.len() as u64);
+        let is_written = |tick: &&Tick| all.iter().any(|own| own.contains(partition(tick)));
+        assert_eq!(made.rows(), self.ticks.iter().filter(is_written).count() as u64);
         made
     }
 
@@ -297,7 +305,7 @@ fn partition_that_comes_back_during_a_snapshot_is_not_doubled() {
 fn node_that_joins_a_directory_late_does_not_double_leftovers() {
     let mut node = Node::new();
     node.of("0-7");
-    let name = node.begin();
+    let name = node.begin(2);
     let mut first = Writer::new(1, &name, node.now_ms);
     first.write(node.hold(&set("0-5")), node.base.path(), Reuse::WithLeftovers).unwrap();
     let mut writers = node.write_shared(&name, &[set("7")], DAY_MS);
@@ -337,7 +345,7 @@ fn writer_that_dies_in_a_shared_directory_leaves_no_tick_twice() {
     for has_voted in [false, true] {
         let mut node = Node::new();
         node.shared(&["0-3", "4-7"].map(set));
-        let name = node.begin();
+        let name = node.begin(3);
         let all = ["0-2", "4-5", "3,6-7"].map(set);
         let mut writers = match has_voted {
             true => node.write_shared(&name, &all, 0),
@@ -350,12 +358,29 @@ fn writer_that_dies_in_a_shared_directory_leaves_no_tick_twice() {
     }
 }
 
+/// The clocks of these writers stand still, so they would wait forever.
 #[test]
-fn damaged_file_of_several_writers_is_written_again() {
+fn writers_do_not_wait_for_a_partition_that_has_left_their_directory() {
     let mut node = Node::new();
-    let file = fs::File::open(node.shared(&["0-7"].map(set)).rot()).unwrap();
-    file.set_modified(std::time::UNIX_EPOCH).unwrap();
-    assert!(node.shared(&["0-3", "4-7"].map(set)).written_bytes > 0);
+    let first = node.shared(&["0-3", "4-7"].map(set));
+    let fewer = node.shared(&["0-2", "3-6"].map(set));
+    assert!((1..first.written_bytes * 2 / 3).contains(&fewer.written_bytes));
+}
+
+#[test]
+fn damaged_file_of_several_writers_is_written_again_once() {
+    for lacks_a_price in [false, true] {
+        let mut node = Node::new();
+        let file = fs::File::open(node.shared(&["0-7"].map(set)).rot()).unwrap();
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        if lacks_a_price {
+            // The next files get another type of column.
+            node.add_with(0, DAYS, NO_PRICE);
+        }
+        let writers = if lacks_a_price { vec![set("0-7")] } else { vec![set("0-3"), set("4-7")] };
+        assert!(node.shared(&writers).written_bytes > 0);
+        assert_eq!(node.shared(&writers).written_bytes, 0);
+    }
 }
 
 #[test]

@@ -63,7 +63,7 @@ pub use worker::DiskWorker;
 use crate::outcome::Reason;
 use crate::state::State;
 use core::fmt;
-use core::sync::atomic::{AtomicU32, AtomicU64};
+use core::sync::atomic::AtomicU64;
 use flights::Flights;
 use handle::Incoming;
 use machine::Machine;
@@ -92,8 +92,6 @@ pub struct Raft {
     flights: Arc<Flights>,
     incoming: Mutex<Option<Incoming>>,
     transactions: Arc<AtomicU64>,
-    /// The names that the last snapshot had, as far as `pace` knows.
-    names_in_snapshot: AtomicU32,
     /// When a leader last sent something to this peer.
     leader_heard_at: Mutex<Option<Instant>>,
     /// See [`Self::has_forked`].

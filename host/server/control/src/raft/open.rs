@@ -185,7 +185,6 @@ impl Unstarted {
         let id = self.id();
         let config = config(&self.wire.times, self.compaction)?;
         let state = Arc::clone(self.applier.state());
-        let names_in_snapshot = self.store.disk().names()?;
         let replaying = Arc::new(AtomicBool::new(true));
         let machine =
             Machine::new(self.applier, self.store.clone(), self.snapshot, Arc::clone(&replaying));
@@ -214,7 +213,6 @@ impl Unstarted {
             incoming: Mutex::new(None),
             transactions: self.transactions,
             has_forked: false.into(),
-            names_in_snapshot: names_in_snapshot.into(),
             leader_heard_at: Mutex::default(),
         });
         // This task times heartbeats and elections. It ends by itself when consensus stops.

@@ -2,21 +2,13 @@
 //!
 //! That timer fires five times for each heartbeat, to see whether a heartbeat or an election is
 //! due. Both have known deadlines, so a peer with a leader sleeps until then.
-//!
-//! openraft makes a snapshot after some number of entries. One entry may have thousands of names,
-//! so each step here also asks for a snapshot if there are many new ones.
 
 use super::Raft;
-use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use std::sync::{Arc, Weak};
 use tokio::time::timeout;
 use zepto_core::lock::Lock;
-
-/// The new names after which a snapshot is due. A start reads names from there several times faster
-/// than from entries.
-const SNAPSHOT_AFTER_NAMES: u32 = 1 << 14;
 
 /// Runs until consensus has ended.
 pub(super) fn run(raft: &Arc<Raft>) -> impl Future<Output = ()> + use<> {
@@ -36,11 +28,6 @@ pub(super) fn run(raft: &Arc<Raft>) -> impl Future<Output = ()> + use<> {
 /// Does what is due, and returns the time until the next step. `None` if consensus has ended.
 async fn step(raft: &Weak<Raft>, is_leader: bool) -> Option<Duration> {
     let raft = raft.upgrade()?;
-    let names = raft.state.symbols_len();
-    if names.saturating_sub(raft.names_in_snapshot.load(Relaxed)) >= SNAPSHOT_AFTER_NAMES {
-        raft.names_in_snapshot.store(names, Relaxed);
-        raft.core.trigger().snapshot().await.ok()?;
-    }
     let times = raft.wire.times;
     if is_leader {
         raft.core.runtime_config().tick(false);

@@ -146,9 +146,11 @@ impl Checkpointer {
         let mut leftovers = Leftovers::default();
         leftovers.list(&shared, &shared.logs[shard], &manifest)?;
         leftovers.tidy(&shared, &shared.logs[shard], &manifest, false)?;
+        let sums = manifest.catalog().map(|it| Sums::of(it, shared.grain)).unwrap_or_default();
+        let has_upkeep = manifest.catalog().is_some_and(|it| plan::may_free_room(it, &sums));
         let checkpointer = Self {
-            sums: manifest.catalog().map(|it| Sums::of(it, shared.grain)).unwrap_or_default(),
-            has_upkeep: manifest.catalog().is_some_and(|catalog| !catalog.masked.is_empty()),
+            sums,
+            has_upkeep,
             shared,
             shard,
             images,

@@ -11,11 +11,13 @@
 use super::Grain;
 use super::candidates::{self, Candidate};
 use super::catalog::{Catalog, FiledSlice};
+use super::sums::Sums;
 use super::window::Outside;
 use crate::checkpoint::draft::{AllSeries, Draft};
 use crate::format::manifest::SavedFile;
 use crate::space::Pressure;
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
 use zepto_store::Mask;
 
@@ -100,6 +102,18 @@ pub(crate) fn choose(
     left
 }
 
+/// Whether a catalog may have upkeep left that frees room.
+pub(crate) fn may_free_room(catalog: &Catalog, sums: &Sums) -> bool {
+    !catalog.masked.is_empty()
+        || catalog.masks.keys().any(|partition| has_surplus_masks(catalog, sums, *partition))
+        || sums.files(catalog).any(|(file, live)| Pressure::None.reclaims(file, live))
+}
+
+/// Whether a copy has more masks than its live bytes allow.
+pub(super) fn has_surplus_masks(catalog: &Catalog, sums: &Sums, partition: PartitionId) -> bool {
+    catalog.masks_of(partition).len() > masks_max(sums.of_copy(partition).bytes)
+}
+
 /// The indices of candidates that are written again together.
 type Job = Vec<usize>;
 /// Finds the jobs of one kind among some candidates.
@@ -115,7 +129,7 @@ fn slices_by_file(all: &[Candidate], files: &BTreeSet<u64>) -> BTreeMap<u64, Job
 }
 
 /// The masks that a copy with so many bytes may keep.
-pub(super) fn masks_max(bytes: u64) -> usize {
+fn masks_max(bytes: u64) -> usize {
     (bytes / BYTES_PER_MASK).clamp(1, MASKS_MAX) as usize
 }
 

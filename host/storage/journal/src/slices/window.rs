@@ -76,14 +76,13 @@ pub(crate) fn open(draft: &Draft<'_>, pressure: Pressure) -> (Catalog, Outside) 
 fn untouched(draft: &Draft<'_>, whole: &Catalog, partition: PartitionId) -> usize {
     let Some(cold) = draft.cold.get(&partition) else { return 0 };
     let change = draft.changes.of(partition);
-    let sum = draft.sums.of_copy(partition);
-    let has_surplus_masks = whole.masks_of(partition).len() > plan::masks_max(sum.bytes);
+    let has_surplus_masks = plan::has_surplus_masks(whole, draft.sums, partition);
     if cold.has_gained() || !change.masks.is_empty() || has_surplus_masks {
         return 0;
     }
     let end = cold.image.border().min(change.from).min(draft.saved_end(partition));
     let is_below = |it: &FiledSlice| it.slice.sequences().end <= end;
-    whole.slices_of(partition)[..sum.unmerged].partition_point(is_below)
+    whole.slices_of(partition)[..draft.sums.of_copy(partition).unmerged].partition_point(is_below)
 }
 
 /// Lowers the numbers of `skipped` slices until none of them is in one of some files. These are

@@ -6,8 +6,8 @@
 //!
 //! 1. Each writer leaves a *ballot*: its partitions, and the sets of files in which they have
 //!    changed.
-//! 2. A writer that shares sets with others waits for the ballots of all their partitions, but not
-//!    forever: a node may have died.
+//! 2. A writer that shares sets with others waits until all their partitions or all writers have
+//!    a ballot, but not forever: a node may have died.
 //! 3. It proposes a *verdict*: the sets for whose partitions it has ballots, and none against. The
 //!    first verdict holds for all writers, also for later ones.
 //!
@@ -17,7 +17,7 @@
 use super::count::Counted;
 use super::plan::{FileSet, Rules};
 use crate::SnapshotError;
-use crate::directory::{BALLOTS, pause};
+use crate::directory::{BALLOTS, pause, writers};
 use crate::disk::{files_below, found, read_checked, write_checked};
 use crate::write::Writer;
 use serde::{Deserialize, Serialize};
@@ -35,6 +35,8 @@ pub(super) type Verdict = BTreeSet<String>;
 
 #[derive(Serialize, Deserialize)]
 struct Ballot {
+    /// The same in all ballots of one writer.
+    voter: String,
     partitions: Partitions,
     /// The digests of the sets in which some of these have changed.
     changed: BTreeSet<String>,
@@ -57,7 +59,8 @@ pub(super) fn agree(
         rules.unchanged_ticks(&set.content, day.map(|place| &days[place].day)).is_none()
     };
     let changed = sets().filter(has_changed).map(|set| set.digest.clone()).collect();
-    write_checked(&draft, &Ballot { partitions: rules.own.clone(), changed })?;
+    let voter = writer.target.writer().to_owned();
+    write_checked(&draft, &Ballot { voter, partitions: rules.own.clone(), changed })?;
     fs::rename(&draft, draft.with_extension(BALLOT)).map_err(SnapshotError::file(&draft))?;
 
     if !sets().any(|set| set.is_shared_by(rules.own)) {
@@ -72,7 +75,11 @@ pub(super) fn agree(
         }
         read_new_ballots(&directory, &mut ballots)?;
         let voted: Partitions = ballots.values().flat_map(|it| it.partitions.iter()).collect();
-        if awaited.without(&voted).is_empty() || is_late() {
+        let voters = BTreeSet::from_iter(ballots.values().map(|ballot| &ballot.voter));
+        if awaited.without(&voted).is_empty()
+            || voters.len() >= writers(writer.target.directory)?
+            || is_late()
+        {
             write_checked(&draft, &decide(earlier, &Vec::from_iter(ballots.values()), &voted))?;
             // If the link fails, another writer was first, or no file can be reused anyway.
             let linked = fs::hard_link(&draft, &verdict);

@@ -32,6 +32,8 @@ pub struct Earlier {
 struct Stored {
     /// The newest snapshot that has them.
     snapshot: PathBuf,
+    /// The number of newer snapshots.
+    age: usize,
     files: Vec<FileEntry>,
 }
 
@@ -44,12 +46,13 @@ impl Earlier {
         let mut earlier = Self::default();
         let cluster = format!("{cluster:032x}");
         let mut wants_index = true;
-        for manifest in directory::list(base)?.iter().rev().filter(|it| it.cluster == cluster) {
+        let all = directory::list(base)?;
+        for (age, manifest) in all.iter().rev().filter(|it| it.cluster == cluster).enumerate() {
             let snapshot = base.join(&manifest.name);
             for part in manifest.here() {
                 for files in part.files.chunk_by(|a, b| a.day_digest == b.day_digest) {
                     let Some(digest) = files[0].day_digest.clone() else { continue };
-                    let set = || Stored { snapshot: snapshot.clone(), files: files.to_vec() };
+                    let set = || Stored { snapshot: snapshot.clone(), age, files: files.to_vec() };
                     earlier.sets.entry(digest).or_insert_with(set);
                 }
             }
@@ -79,9 +82,10 @@ impl Earlier {
     }
 
     /// The digest of the files that have exactly some ticks, and one of some types of columns.
+    /// Newer files go first, because they may have replaced damaged ones.
     pub(super) fn find_files(&self, content: &Day, types: &[Numbers]) -> Option<String> {
-        let mut digests = types.iter().map(|numbers| content.digest(*numbers));
-        digests.find(|digest| self.sets.contains_key(digest))
+        let found = types.iter().filter_map(|it| self.sets.get_key_value(&content.digest(*it)));
+        found.min_by_key(|(_, stored)| stored.age).map(|(digest, _)| digest.clone())
     }
 
     /// Adds the reused files of a plan to those of a writer. If some cannot be used, the plan
@@ -99,7 +103,7 @@ impl Earlier {
         let directory = writer.target.directory.join(directory_of(plan.rest.number));
         fs::create_dir_all(&directory).map_err(SnapshotError::file(&directory))?;
         for set in core::mem::take(&mut plan.reused) {
-            let Stored { snapshot, files } = &self.sets[&set.digest];
+            let Stored { snapshot, files, .. } = &self.sets[&set.digest];
             let needed = set.content.shares().iter().filter(|share| own.contains(share.partition));
             let ticks: u64 = needed.clone().map(|share| share.ticks).sum();
             let linked: Result<Vec<_>, _> =

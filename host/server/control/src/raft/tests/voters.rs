@@ -246,20 +246,6 @@ async fn peer_far_behind_gets_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_names_in_few_entries_get_into_a_snapshot() {
-    let mut fleet = Fleet::with(&["a"], Compaction::default()).await;
-    fleet.commit("a", bootstrap()).await;
-    for batch in 0..4 {
-        let names = (batch * 4096..).take(4096).map(|id| format!("S{id}")).collect();
-        fleet.commit("a", Command::Intern { names }).await;
-    }
-    let index = fleet.raft("a").state().index();
-    assert!(shows(|| fleet.raft("a").status().snapshot >= index).await);
-    fleet.stop("a").await;
-    assert_eq!(fleet.start("a").await.state().symbol_id("S16383"), Some(16_383));
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn interrupted_snapshot_is_resumed() {
     let compaction = Compaction { every: 10, keep: 0 };
     let mut fleet = Fleet::with(&["a"], compaction).await;
