@@ -121,7 +121,9 @@ fn full_node_gives_away_only_its_excess_and_lets_ticks_wait() {
 /// table 2, and the deletion of the first `deleted` rows.
 fn leave_behind_and_full(site: &mut Site, node: usize, deleted: u64) {
     site.wait_calm();
-    let most = stored(site, node) * 9 / 10;
+    // Reclaiming its dead bytes must not be enough.
+    let dead = space(site, node)["dead_bytes"].as_u64().expect("a number");
+    let most = (stored(site, node) - dead) * 9 / 10;
     site.back_up(node, "journal");
     let file = site.path().join("more.csv");
     data::write(&file, (0..1_000).map(noise));
