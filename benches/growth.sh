@@ -98,10 +98,12 @@ measure_symbols() {
     local last=$(($1 / 30 - 1)) before
     start
     feed 0 $((last + 1)) 10000 1
+    rest
     stop_node
     start
     row 'expired symbols: a start, ms of the processor' $(($(micros /proc/"$node"/task/*) / 1000))
     row 'memory after it, MiB' $(($(awk '$1 == "RssAnon:" { print $2 }' "/proc/$node/status") / 1024))
+    rest
     before=$(micros /proc/"$node"/task/*)
     for _ in {1..20}; do
         "$host" export --from "$(date_of $last)T14:00" --to "$(date_of $last)T14:01" >/dev/null 2>&1
