@@ -246,7 +246,8 @@ fn replicated_batches_allocate_nothing() {
 
 /// The bytes that a checkpoint of one tick allocates, in a history of so many slices.
 fn bytes_of_checkpoint(slices: u64) -> usize {
-    let (folder, partition) = (tempfile::tempdir().expect("a folder"), PartitionId(0));
+    let folder = tempfile::tempdir().expect("a folder");
+    let partition = PartitionId(0);
     let config = StoreConfig { partition_bits: 2, bytes_max: 64 << 20, retention: <_>::default() };
     let (mut store, _) = zepto_store::open(config).expect("a store");
     store.keep_history();

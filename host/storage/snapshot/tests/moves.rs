@@ -188,7 +188,8 @@ impl Node {
     /// `step_ms` at each look.
     fn write_shared(&mut self, name: &str, all: &[Partitions], step_ms: u64) -> Vec<Writer> {
         let held = Vec::from_iter(all.iter().map(|partitions| self.hold(partitions)));
-        let (base, now_ms) = (self.base.path(), self.now_ms);
+        let base = self.base.path();
+        let now_ms = self.now_ms;
         let write = |(node, held)| {
             let mut writer = Writer { step_ms, ..Writer::new(node, name, now_ms) };
             writer.write(held, base, Reuse::Jointly).map(|()| writer).expect("a part")

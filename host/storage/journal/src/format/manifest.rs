@@ -97,6 +97,11 @@ pub(crate) struct SavedFile {
 }
 
 impl SavedFile {
+    /// The file with a number, among files that are in order.
+    pub fn find(files: &[Self], number: u64) -> Option<Self> {
+        Some(files[files.binary_search_by_key(&number, |file| file.number).ok()?])
+    }
+
     pub fn matches(&self, bytes: &[u8]) -> bool {
         (bytes.len() as u64, xxh3_64(bytes)) == (self.bytes, self.checksum)
     }
@@ -260,13 +265,14 @@ impl Manifest {
 
     /// A file with ticks or edits, if the manifest names it.
     pub fn file(&self, kind: Kind) -> Option<SavedFile> {
-        let (files, number) = match (kind, &self.ticks) {
-            (Kind::Rows(number, Format::Two), Ticks::Slices(catalog)) => (&catalog.files, number),
-            (Kind::Catalog(number), _) => (&self.catalog_log.as_ref()?.files, number),
-            (_, Ticks::Slices(_)) => return None,
-            (_, Ticks::Layers(_)) => return self.files().find(|it| it.0 == kind).map(|it| it.1),
-        };
-        Some(files[files.binary_search_by_key(&number, |file| file.number).ok()?])
+        match (kind, &self.ticks) {
+            (Kind::Rows(number, Format::Two), Ticks::Slices(catalog)) => catalog.file(number),
+            (Kind::Catalog(number), _) => {
+                SavedFile::find(&self.catalog_log.as_ref()?.files, number)
+            }
+            (_, Ticks::Slices(_)) => None,
+            (_, Ticks::Layers(_)) => self.files().find(|it| it.0 == kind).map(|it| it.1),
+        }
     }
 
     /// The bytes of the files with ticks or edits.

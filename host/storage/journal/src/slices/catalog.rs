@@ -104,7 +104,7 @@ impl Catalog {
     }
 
     pub fn file(&self, number: u64) -> Option<SavedFile> {
-        Some(self.files[self.files.binary_search_by_key(&number, |file| file.number).ok()?])
+        SavedFile::find(&self.files, number)
     }
 
     /// The files that are newer than all those of another catalog.

@@ -18,7 +18,7 @@ use super::count::Counted;
 use super::plan::{FileSet, Rules};
 use crate::SnapshotError;
 use crate::directory::{BALLOTS, pause, writers};
-use crate::disk::{files_below, found, read_checked, write_checked};
+use crate::disk::{exists, files_below, found, read_checked, write_checked};
 use crate::write::Writer;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,11 +82,11 @@ pub(super) fn agree(
         {
             write_checked(&draft, &decide(earlier, &Vec::from_iter(ballots.values()), &voted))?;
             // If the link fails, another writer was first, or no file can be reused anyway.
-            let linked = fs::hard_link(&draft, &verdict);
-            writer
-                .written
-                .not_reused
-                .extend(linked.err().filter(|_| !verdict.exists()).map(|error| error.to_string()));
+            if let Err(error) = fs::hard_link(&draft, &verdict)
+                && !exists(&verdict)?
+            {
+                writer.written.not_reused.push(error.to_string());
+            }
             found(&draft, fs::remove_file(&draft))?;
             return Ok(read_checked(&verdict)?.unwrap_or_default());
         }
