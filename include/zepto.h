@@ -369,6 +369,9 @@
 // The disks have no room to rebuild the copies of a node, if it is lost. Since 1.17.
 #define ZEPTO_PROBLEM_LITTLE_DISK_ROOM 20
 
+// The heartbeats of a node arrive, but requests or ticks do not. Since 1.17.
+#define ZEPTO_PROBLEM_CUT_OFF 21
+
 // Select all symbols of the table, instead of names or a prefix. Since 1.8.
 #define ZEPTO_SELECT_ALL_SYMBOLS 1
 
@@ -1883,7 +1886,7 @@ zepto_status zepto_gaps_get(const struct zepto_client *client,
                             struct zepto_gaps *out,
                             struct zepto_error **error);
 
-// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
+// Returns the worst problem that a member sees, as `zepto-host status` names it. An empty
 // `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
 // `text` receives what is wrong and what helps, or an empty text; free it with `zepto_text_free`.
 // A `timeout_ns` of 0 is 10 seconds. Since 1.5. [any thread] [not callback-safe]

@@ -1,5 +1,5 @@
 /* zepto_plugin.h - the one header of zepto's plugins, native (.so) and WebAssembly (.wasm).
- * ABI 1.4.  C11 and C++17.  Needs <stddef.h> and <stdint.h> only, and no libc on wasm.
+ * ABI 1.5.  C11 and C++17.  Needs <stddef.h> and <stdint.h> only, and no libc on wasm.
  *
  * A plugin is one file that defines zp_plugin_open_v1, zp_plugin_event_v1, zp_plugin_close_v1 and
  * invokes ZP_PLUGIN(...) once.  The host opens it, then delivers events; the plugin answers with
@@ -29,7 +29,7 @@
 #include <stdint.h>
 
 #define ZP_ABI_MAJOR 1
-#define ZP_ABI_MINOR 4
+#define ZP_ABI_MINOR 5
 /* Lowest host minor this plugin must be able to load on; the header hides anything newer.  Define
  * it as N before the #include to use what is marked with 1.N; older hosts then refuse the plugin. */
 #ifndef ZP_TARGET_MINOR
@@ -127,6 +127,9 @@ enum { ZP_ROLE_OWNER = 0, ZP_ROLE_COPY = 1 };  /* zp_move.role */
 enum { ZP_REASON_ASKED = 1, ZP_REASON_JOINED = 2, ZP_REASON_LEAVING = 3, ZP_REASON_LOAD = 4 };
 /* 1.4: zp_plan.rest */
 enum { ZP_REST_UNSPECIFIED = 0, ZP_REST_BALANCED = 1, ZP_REST_COPIES = 2, ZP_REST_STAYS = 3 };
+/* 1.5: the status of ZP_EV_STOP: the node stops, or goes on with another version of the plugin.
+ * Earlier hosts send UNKNOWN, so a plugin needs no higher ZP_TARGET_MINOR for it. */
+enum { ZP_STOP_UNKNOWN = 0, ZP_STOP_NODE = 1, ZP_STOP_REPLACED = 2 };
 enum { ZP_DNS_A = 1, ZP_DNS_AAAA = 28, ZP_DNS_SRV = 33 }; /* 1.4: types of zp_resolve */
 /* items of zp_info */
 enum { ZP_INFO_FEATURES = 1, ZP_INFO_NODE_ID = 2, ZP_INFO_LAST_ERROR = 3 };
@@ -152,7 +155,8 @@ enum { /* message kinds that are not events */
 enum { /* events.  Host never sends a kind newer than the plugin's abi_minor. */
   ZP_EV_START = 0x100,        /* begin work: after open, and again after STOP when the host goes
                                  back to this instance from a newer one that failed */
-  ZP_EV_STOP = 0x101,         /* timers, requests and sockets end with this; reply when done */
+  ZP_EV_STOP = 0x101,         /* timers, requests and sockets end with this; status = ZP_STOP_*;
+                                 reply when done */
   ZP_EV_CONFIG = 0x102,       /* body = new config JSON; reply ZP_OK to accept, error = keep old */
   ZP_EV_EXPORT_STATE = 0x103, /* reply with bytes, at most 1 MiB of them */
   ZP_EV_IMPORT_STATE = 0x104, /* body = what the instance before exported, status = its

@@ -7,8 +7,12 @@ toolchain_tests=(go_runs rust_for_wasi_runs new_plugins_in_rust_work)
 server_tests=(every_snapshot_reaches_the_bucket alerts_follow_the_uploads)
 cluster_tests=(thirty_nodes_are_killed distant_machines_fail_over folder_with_more_files_than_positions
     folder_with_more_files_than_places_replaces)
+kubernetes_tests=(real_kubernetes)
 skips=()
-for name in "${valgrind_tests[@]}" "${toolchain_tests[@]}" "${server_tests[@]}" "${cluster_tests[@]}"; do skips+=(--skip "$name"); done
+for name in "${valgrind_tests[@]}" "${toolchain_tests[@]}" "${server_tests[@]}" "${cluster_tests[@]}" \
+    "${kubernetes_tests[@]}"; do
+    skips+=(--skip "$name")
+done
 # It needs the modules of `compare_plugins`.
 plugin_test=committed_modules_match_their_sources
 
@@ -57,6 +61,13 @@ long_servers() {
     borrow weed seaweedfs=4
     borrow prometheus prometheus
     step servers tests --workspace --test process -- "${server_tests[@]}"
+}
+
+long_kubernetes() {
+    borrow kube-apiserver kubernetes-server=1.34
+    borrow kubectl kubernetes-client=1.34
+    borrow etcd etcd
+    step kubernetes tests --workspace --test process -- "${kubernetes_tests[@]}"
 }
 
 long_fuzz() { step fuzz fuzz_all; }

@@ -4,13 +4,13 @@
 #   tests/run.sh rest           all other tests, format and lints, packages, Python and the web page
 #   tests/run.sh all            both
 #   tests/run.sh long [NAME...] what takes longer; all parts, or those named:
-#       seeds operator clusters defects loom valgrind toolchains servers fuzz sanitizers ucx rdma power wheel api peers
+#       seeds operator clusters defects loom valgrind toolchains servers kubernetes fuzz sanitizers ucx rdma power wheel api peers
 # Each step prints its processor time, and the last line counts the passed and failed tests. The exit
 # code is 0 only if every step passed.
 #
 # As root on a machine with apt, it installs missing packages; elsewhere it lists them in one line.
-# Where micromamba is, it installs cargo-nextest, cargo-deny, SeaweedFS, Prometheus and Go. Python
-# needs version 3.11 or later with venv. The web page needs Node.js 20 or later.
+# Where micromamba is, it installs cargo-nextest, cargo-deny, SeaweedFS, Prometheus, Kubernetes and Go.
+# Python needs version 3.11 or later with venv. The web page needs Node.js 20 or later.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source tests/steps.sh
@@ -123,7 +123,7 @@ case $#:${1:-} in
 1:all) run_promises; run_rest ;;
 *:long)
     shift
-    [ $# -gt 0 ] || set -- seeds operator clusters defects loom valgrind toolchains servers fuzz sanitizers ucx rdma power wheel api peers
+    [ $# -gt 0 ] || set -- seeds operator clusters defects loom valgrind toolchains servers kubernetes fuzz sanitizers ucx rdma power wheel api peers
     for part in "$@"; do declare -F "long_$part" >/dev/null || usage; done
     run_long "$@"
     ;;

@@ -16,7 +16,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} sees no leader, so nothing can be decided"
-          description: Run `zepto-host status`. Its first line names the missing nodes and what helps.
+          description: Run `zepto-host status`. Its first lines name the missing nodes and what helps.
       - alert: ZeptoPartitionsOffline
         expr: max by (job) (zepto_partitions_offline) > 0
         for: 30s
@@ -39,7 +39,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Ticks of {{ $labels.job }} are still returning from snapshots, and no new ones are taken"
-          description: The first line of `zepto-host status` says what the return waits for.
+          description: "`zepto-host status` says what the return waits for."
       - alert: ZeptoShortOfCopies
         expr: max by (job) (zepto_partitions_short_of_copies) > 0
         for: 10m
@@ -187,6 +187,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use its access file, certificate or audit log"
           description: "`zepto-host status` says why. Until then, removed keys may still work there."
+      - alert: ZeptoAccessExpiresSoon
+        expr: max by (job, kind, name) (zepto_access_expires_soon) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.kind }} of {{ $labels.name }} expires soon"
+          description: "`zepto-host status` says when. Replace the certificate's files, or change `expires` in the access file."
+      - alert: ZeptoNodeCutOff
+        expr: zepto_links_broken > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} hears other nodes, but its requests or ticks do not reach them"
+          description: No replacement helps. `zepto-host status` names the cause. Check certificates, firewalls and proxies.
       - alert: ZeptoPluginDown
         expr: zepto_plugin_up == 0
         for: 5m

@@ -396,6 +396,15 @@ impl Site {
         });
     }
 
+    /// Waits until every node is calm and has no problem.
+    #[track_caller]
+    pub fn wait_healthy(&mut self) {
+        self.wait_calm();
+        self.until("no node has a problem", |site| {
+            site.all().try_for_each(|node| site.status(node)?["problem"].is_null().then_some(()))
+        });
+    }
+
     /// Repeats a check until it returns a result.
     #[track_caller]
     pub fn until<T>(&mut self, what: &str, mut check: impl FnMut(&Self) -> Option<T>) -> T {

@@ -51,9 +51,28 @@ impl SmallDisk {
     #[track_caller]
     pub fn leave_free(&self, bytes: u64) {
         let now = rustix::fs::statvfs(self.path()).expect("a file system");
-        let size = format!("remount,size={}", (now.f_blocks - now.f_bfree) * now.f_frsize + bytes);
+        self.remount(&format!("size={}", (now.f_blocks - now.f_bfree) * now.f_frsize + bytes));
+    }
+
+    /// The files, links and directories that it has.
+    #[track_caller]
+    pub fn entries(&self) -> u64 {
+        let now = rustix::fs::statvfs(self.path()).expect("a file system");
+        now.f_files - now.f_ffree
+    }
+
+    /// Lets it have so many [entries](Self::entries), which must not be fewer than it has.
+    #[track_caller]
+    pub fn limit_entries(&self, entries: u64) {
+        self.remount(&format!("nr_inodes={entries}"));
+    }
+
+    #[track_caller]
+    fn remount(&self, option: &str) {
         let holder = self.holder.id().to_string();
         let point = self.mount_point.to_str().expect("a path");
-        assert!(system::works("nsenter", &["--mount", "-t", &holder, "mount", "-o", &size, point]));
+        let option = format!("remount,{option}");
+        let line = ["--mount", "-t", &holder, "mount", "-o", &option, point];
+        assert!(system::works("nsenter", &line));
     }
 }

@@ -78,6 +78,7 @@ fn scan(
     let mut step = Step { question, index: 0, parts: vec![part.clone()], cursor: None, rows_max };
     let mut ticks = Vec::new();
     let mut summaries = Vec::new();
+    let mut bars = Vec::new();
     let mut count = Count::default();
     loop {
         let mut page = match reading::read(&step, |_| Ok((reader, reader.epoch(P).expect("open"))))?
@@ -91,10 +92,11 @@ fn scan(
         }
         ticks.extend(page.block.ticks().map(|(_, tick)| tick));
         summaries.extend(page.summaries);
+        bars.extend(page.bars);
         page.counts.into_values().for_each(|more| count.add(more));
         step.cursor = page.cursor;
         if page.done > 0 {
-            return Ok(format!("{count:?} {summaries:?} {ticks:?}"));
+            return Ok(format!("{count:?} {summaries:?} {bars:?} {ticks:?}"));
         }
     }
 }
@@ -166,6 +168,11 @@ fn answers(
         Wanted::Summaries,
         Wanted::PresentSummaries,
         Wanted::Count,
+        Wanted::Bars {
+            interval_ns: core::num::NonZeroU64::MIN.saturating_add(limit as u64),
+            limit: limit as u32,
+            counting: Default::default(),
+        },
     ] {
         all.push(scan(
             reader,
@@ -275,6 +282,25 @@ fn running_checkpoint_saves_no_tick_from_after_a_fill() {
     let mut next = Node::start_with(Arc::new(disk), 2, 0, 1, evicting()).unwrap();
     assert_eq!(next.journal.damage(), [""; 0]);
     assert_eq!(next.holding(P), node.holding(P));
+}
+
+/// The record of the drop is lost with the process. So the series must have no gap between its cold
+/// ticks and its end.
+#[test]
+fn running_checkpoint_saves_the_ticks_that_a_fill_drops_meanwhile() {
+    let (disk, mut node) = Node::first(evicting());
+    node.append(P, &trades(0..100));
+    node.checkpoint();
+    node.append(P, &trades(100..200));
+    node.change(P, Change::Fill(201));
+    let before = node.holding(P);
+    node.shard_of(P).parts.recorder.want_checkpoint();
+    node.shard_of(P).write();
+    node.change(P, Change::Expire);
+    assert_eq!(node.holding(P).ticks, []);
+    node.shard_of(P).step_checkpointer(zepto_core::time::Nanos(0));
+    let mut next = Node::start_with(Arc::new(disk), 2, 0, 1, evicting()).unwrap();
+    assert_eq!(next.holding(P), before);
 }
 
 #[test]

@@ -371,7 +371,7 @@ impl Shard {
             Change::Expire => {
                 let ticks = Expired { table: 0, symbol, below: *fill };
                 store.create_series(0, symbol).expect("room");
-                store.drop_series(ticks);
+                store.drop_series(ticks).expect("room");
                 store.note_expired(ticks);
                 Record::Expired(ticks)
             }

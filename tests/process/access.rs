@@ -2,6 +2,7 @@
 
 mod audit;
 pub mod certificates;
+mod expiry;
 pub mod page;
 mod revocation;
 mod table;
@@ -113,6 +114,16 @@ impl Firm {
     #[track_caller]
     fn run(&self, name: &str, line: &str) -> Ended {
         self.spawn(name, line).wait(LONG)
+    }
+
+    /// Runs another program in the directory of the cluster.
+    #[track_caller]
+    fn outside(&self, program: &str, line: &str) -> Ended {
+        let mut command = Command::new(program);
+        command.args(line.split_whitespace()).current_dir(self.0.path());
+        let mut process = Process::spawn(command);
+        process.close_stdin();
+        process.wait(SOON)
     }
 
     fn connect(&self, name: &str) -> (Runtime, Client) {

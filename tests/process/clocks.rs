@@ -51,8 +51,10 @@ fn clock_that_is_days_ahead_deletes_no_history() {
         site.until("an answer", |site| site.summary(0));
         assert_all_stay(&mut site);
     }
-    let problem = site.status(0).unwrap()["problem"].to_string();
-    assert!(problem.contains("check the clocks"), "{problem}");
+    let remedy = site.remedy(0, "old ticks are not deleted");
+    remedy.step("check the clocks");
+    remedy.run_with(&site, "history keep", "AGE", "5d");
+    site.wait_healthy();
 }
 
 #[test]

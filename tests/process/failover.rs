@@ -1,8 +1,9 @@
 //! Failover: a node dies, is paused or has a full disk, and the others replace it without loss.
 
 mod alone;
+mod cut_off;
 mod disk;
-mod reports;
+pub mod reports;
 mod system;
 
 use core::time::Duration;

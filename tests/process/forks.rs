@@ -124,10 +124,17 @@ fn assert_restore_keeps_the_names(site: &Site, directory: &Path) {
 fn lost_node_that_returns_gives_no_tick_another_name() {
     let mut site = without_a();
     let directory = reuse_an_id(&mut site);
-    assert_b_is_refused(&mut site, "control.redb");
-    std::fs::remove_file(directory.join("control.redb")).unwrap();
     assert_b_is_refused(&mut site, "journal restore --all");
-    assert_restore_keeps_the_names(&site, &directory);
+    let remedy = site.remedy(0, "node b has decisions that the cluster lacks");
+    remedy.run(&site, "mv ");
+    remedy.run(&site, "journal restore --all");
+    remedy.step("start b with the --seed");
+    site.start([1]);
+    site.own_state(1);
+    assert_restore_keeps_the_names(&site, &directory.with_extension("old"));
+    site.remedy(0, "noticed at").run(&site, "losses --clear");
+    site.nodes.truncate(2);
+    site.wait_healthy();
 }
 
 #[test]

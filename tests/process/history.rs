@@ -5,6 +5,7 @@ use core::time::Duration;
 use rustix::io::Errno;
 use rustix::process::Signal;
 use serde_json::Value;
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
@@ -244,6 +245,28 @@ fn node_that_stays_away_is_replaced_after_the_wait() {
     assert_summary(&mut site, &expected);
 }
 
+/// As a pod that is Pending.
+#[test]
+fn discovery_removes_no_node_that_the_others_wait_for() {
+    let mut site = found(3, "", &[]);
+    let expected = fill(&site);
+    let listed = site.nodes[..2].iter().map(|it| json!({ "id": it.name, "address": it.address }));
+    let config = format!("--plugin-config=static={}", json!({ "nodes": Vec::from_iter(listed) }));
+    for node in [0, 1] {
+        site.nodes[node].more.extend(["--plugin=static.wasm".into(), config.clone()]);
+        restart(&mut site, node);
+    }
+    assert!(site.end([2], Signal::TERM));
+    let remedy = site.remedy(0, "short of copies");
+    // Longer than discovery takes to remove another dead node.
+    pause(Duration::from_secs(45));
+    assert_eq!(site.status(0).unwrap()["members"][2]["name"], "c");
+    remedy.run(&site, "member remove");
+    site.nodes.truncate(2);
+    site.wait_healthy();
+    assert_summary(&mut site, &expected);
+}
+
 #[test]
 fn pages_of_several_fills_do_not_block_a_small_memory() {
     let mut site = found(2, "", &["--copies=1"]);
@@ -447,7 +470,7 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
     let watch = site.spawn(&["watch", "*", "--from=0", &format!("--limit={}", ROWS - lost), &at]);
     site.run(0, &["export"]).code(1).reports(&["Z are damaged", "history discard"]);
     watch.wait_for("cannot read the next ticks", LONG);
-    site.run(0, &["history", "discard", "--yes"]).code(0);
+    site.remedy(0, "has damaged").run(&site, "history discard");
     watch.wait(LONG).code(0).reports(&["or they were damaged"]);
     assert_eq!(ticks(&site, "0") as u64, ROWS - lost);
     assert_eq!(site.status(0).expect("a status")["problem"]["kind"], "lost_ticks");
@@ -457,10 +480,11 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
         site.run(0, &["watch", "*", "--from=0", &limit]).code(0).stderr
     };
     assert!(past(&site).contains("or they were damaged"), "a start has forgotten the gap");
-    site.run(0, &["losses", "--clear"]).code(0);
+    site.remedy(0, "noticed at").run(&site, "losses --clear");
     assert!(!past(&site).contains("or they were damaged"));
     site.feed_with(&data::make(site.path(), ROWS).file, &["--overlap=skip"]).wait(LONG).code(0);
     assert_summary(&mut site, &expected);
+    site.wait_healthy();
 }
 
 #[test]

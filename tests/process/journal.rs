@@ -13,6 +13,7 @@ mod slips;
 mod surplus;
 mod verify;
 
+pub use damage::with_half_a_log;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::path::PathBuf;
@@ -22,6 +23,8 @@ use zepto_tests::harness::{LONG, Process, SOON, Site, data, eventually};
 
 /// A checkpoint after about 4,000 ticks.
 pub const SHORT_LOG: &str = "[journal]\ncheckpoint_bytes = \"64KiB\"\n";
+/// No checkpoint, so that only the log has the ticks.
+pub const LONG_LOG: &str = "[journal]\ncheckpoint_bytes = \"64MiB\"\n";
 /// A sync that takes so many milliseconds does not end within a test.
 const ENDLESS: i64 = i64::MAX;
 

@@ -1,6 +1,10 @@
 //! Kubernetes: `zepto-host --plugin k8s.wasm` in namespaces that look like pods, with the mounts
 //! and variables of a pod, beside a fake API server. Discovery needs no other configuration.
 
+mod control_plane;
+mod kubelet;
+mod real;
+
 use crate::access::certificates::Authority;
 use crate::access::{SECRET, put};
 use rustix::process::Signal;
@@ -12,18 +16,17 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use zepto_apiserver::{Double, Pod, Resource, Slice};
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{
-    Host, LONG, Process, SOON, cluster, data, eventually, run, skipped, system,
-};
+use zepto_tests::harness::{Host, LONG, Process, SOON, cluster, data, eventually, skipped, system};
 
 const TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.pod";
-/// Sets the host name, mounts the service account and runs a command. The machine is unchanged,
-/// since the shell runs in its own namespaces.
+/// Sets the host name, mounts the service account with its file `hosts`, and runs a command. The
+/// machine is unchanged, since the shell runs in its own namespaces.
 const POD: &str = r#"set -e
 echo "$1" > /proc/sys/kernel/hostname
 mount -t tmpfs none /run
 mkdir -p /run/secrets/kubernetes.io
 cp -r "$2" /run/secrets/kubernetes.io/serviceaccount
+mount --bind "$2/hosts" /etc/hosts
 shift 2
 exec "$@""#;
 
@@ -62,6 +65,8 @@ impl Cluster {
         for (name, text) in files {
             fs::write(account.path().join(name), text).expect("a file");
         }
+        let names = String::from_iter((0..pods).map(|i| format!(" zepto-{i}.zepto.trading.svc")));
+        put(&account.path().join("hosts"), &format!("127.0.0.1 localhost{names}\n"));
         let data = tempfile::tempdir().expect("a directory");
         let certificate = Authority::new("firm").issue(&["zepto"], 2200);
         let files = [
@@ -91,14 +96,18 @@ impl Cluster {
         fs::create_dir_all(volume.join("lost+found")).expect("a directory");
         let manifest = manifest("zepto.yaml");
         let arguments = manifest.lines().filter_map(|line| line.trim().strip_prefix("- --"));
-        let arguments = arguments.map(|argument| {
+        // The test reads the announcement from standard output.
+        let arguments = arguments.filter(|it| *it != "audit-file=-").map(|argument| {
             let argument = argument.replace("$(POD_NAME)", &name).replace(":9900", ":0");
+            let argument = argument.replace("$(POD_NAMESPACE)", "trading");
             let argument = argument.replace(":9000", &format!(":{}", self.ports[i]));
             let argument =
                 argument.replace("/etc/zepto/access", &self.data.path().to_string_lossy());
             format!("--{}", argument.replace("/var/lib/zepto", &volume.to_string_lossy()))
         });
-        let arguments: Vec<String> = arguments.chain([self.secret()]).collect();
+        // The manifest is not for UCX, which no secret protects.
+        let more = [self.secret(), "--transport=shm".into()];
+        let arguments: Vec<String> = arguments.chain(more).collect();
         assert!(arguments.len() > 5 && !manifest.contains("--insecure-bind"), "{arguments:?}");
         self.run("worker-1", arguments.iter().map(String::as_str))
     }
@@ -114,11 +123,15 @@ impl Cluster {
     }
 
     fn run<'a>(&self, host_name: &str, arguments: impl Iterator<Item = &'a str>) -> Process {
-        let node = zepto_host(["--profile", "fast", "--announce", "--exit-with-stdin"]);
+        let flags = ["--profile", "fast", "--announce", "--exit-with-stdin"];
+        self.in_pod(host_name, flags.into_iter().chain(arguments))
+    }
+
+    fn in_pod<'a>(&self, host_name: &str, arguments: impl Iterator<Item = &'a str>) -> Process {
+        let program = zepto_host(arguments);
         let mut command = Command::new("unshare");
         command.args(["--mount", "--uts", "sh", "-c", POD, "sh", host_name]);
-        command.arg(self.account.path());
-        command.arg(node.get_program()).args(node.get_args()).args(arguments);
+        command.arg(self.account.path()).arg(program.get_program()).args(program.get_args());
         command.env("KUBERNETES_SERVICE_HOST", "127.0.0.1");
         command.env("KUBERNETES_SERVICE_PORT", self.double.address.port().to_string());
         Process::spawn(command)
@@ -247,10 +260,8 @@ fn manifest_keeps_its_ticks_over_several_nights() {
         rows += 5_000;
         data::write_made(&file, 0..rows);
         let feed = ["feed", file.to_str().expect("a path"), "--json", "--to", &nodes[0].address];
-        assert_eq!(
-            run(feed.into_iter().chain([&*pods.secret()]), LONG).code(0).acknowledged(),
-            5_000
-        );
+        let feeding = pods.in_pod("client", feed.into_iter().chain([&*pods.secret()]));
+        assert_eq!(feeding.wait(LONG).code(0).acknowledged(), 5_000);
         nodes.iter().for_each(|node| node.process.signal(signal));
         for node in nodes {
             let ended = node.process.wait(LONG);

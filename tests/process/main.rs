@@ -40,6 +40,7 @@ mod producers;
 mod queries;
 mod random;
 mod rebalance;
+mod remedies;
 mod repairing;
 mod replace;
 mod restarts;

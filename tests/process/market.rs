@@ -1,6 +1,7 @@
 //! Books, quotes, their bars, the last ticks and replays, as an analyst asks for them.
 
 mod live;
+mod many;
 mod sales;
 mod sources;
 mod vendors;

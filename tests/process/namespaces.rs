@@ -1,8 +1,7 @@
 //! Three nodes in three network namespaces, like three machines.
 //!
 //! They share no memory: ticks go over TCP or UCX, and heartbeats over a network device. The tests
-//! need root and iproute2, and some iptables or dnsmasq; otherwise they are skipped. They remove
-//! their namespaces, and those of killed runs, which they know by the process id in the name.
+//! need root and iproute2, and some iptables or dnsmasq; otherwise they are skipped.
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -10,72 +9,33 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tempfile::TempDir;
+use zepto_tests::harness::network::{Network, ip};
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
     Ended, Host, LONG, Process, SOON, data, dns, eventually, skipped, system,
 };
 
-/// The names of all namespaces begin with this prefix.
-const PREFIX: &str = "zt";
 const NODES: [&str; 3] = ["a", "b", "c"];
-
-/// The number of nets that this process has made. Its tests run in parallel.
-static MADE: AtomicU32 = AtomicU32::new(0);
 
 /// Three namespaces with one address each, connected by a bridge in a fourth one.
 struct Net {
-    /// Prefix, process id and number.
-    tag: String,
+    network: Network,
     /// Whether the nodes use UCX over TCP.
     has_ucx: bool,
-}
-
-#[track_caller]
-fn ip(line: &str) {
-    let output = Command::new("ip").args(line.split(' ')).output().expect("iproute2");
-    assert!(output.status.success(), "ip {line}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
 impl Net {
     /// Makes the namespaces, or reports why this machine cannot.
     fn new(has_ucx: bool) -> Option<Self> {
-        if !system::is_root() || !system::works("ip", &["-V"]) {
-            skipped("network namespaces: they need root and iproute2");
-            return None;
-        }
-        remove_stale();
-        let number = MADE.fetch_add(1, Ordering::Relaxed);
-        let net = Self { tag: format!("{PREFIX}{}-{number}", std::process::id()), has_ucx };
-        let hub = net.namespace("hub");
-        if !system::works("ip", &["netns", "add", &hub]) {
-            skipped("network namespaces: this machine does not allow them");
-            return None;
-        }
-        ip(&format!("-n {hub} link add br0 type bridge"));
-        ip(&format!("-n {hub} link set br0 up"));
-        for (number, name) in NODES.iter().enumerate() {
-            let space = net.namespace(name);
-            ip(&format!("netns add {space}"));
-            ip(&format!("-n {space} link set lo up"));
-            ip(&format!("-n {hub} link add port-{name} type veth peer name eth0 netns {space}"));
-            ip(&format!("-n {hub} link set port-{name} master br0 up"));
-            ip(&format!("-n {space} addr add {}/24 dev eth0", address(number)));
-            ip(&format!("-n {space} link set eth0 up"));
-            // UCX uses only devices that are up when it is loaded.
-            eventually("the network device is up", SOON, || {
-                let line = ["-n", &space, "link", "show", "eth0"];
-                let shown = Command::new("ip").args(line).output().expect("iproute2");
-                String::from_utf8_lossy(&shown.stdout).contains("LOWER_UP").then_some(())
-            });
-        }
-        Some(net)
+        let network = Network::new()?;
+        NODES.iter().enumerate().for_each(|(number, name)| network.attach(name, &address(number)));
+        Some(Self { network, has_ucx })
     }
 
     fn namespace(&self, name: &str) -> String {
-        format!("{}-{name}", self.tag)
+        self.network.namespace(name)
     }
 
     /// `zepto-host` inside a namespace.
@@ -144,28 +104,6 @@ impl Net {
     /// Disconnects a node ("down") or connects it again ("up").
     fn set_link(&self, name: &str, state: &str) {
         ip(&format!("-n {} link set port-{name} {state}", self.namespace("hub")));
-    }
-}
-
-impl Drop for Net {
-    fn drop(&mut self) {
-        for name in NODES.iter().chain(&["hub"]) {
-            // This removes the devices, too. It fails for namespaces that were never made.
-            system::works("ip", &["netns", "del", &self.namespace(name)]);
-        }
-    }
-}
-
-/// Removes the namespaces of test runs that were killed.
-fn remove_stale() {
-    let output = Command::new("ip").args(["netns", "list"]).output().expect("iproute2");
-    for line in String::from_utf8_lossy(&output.stdout).lines() {
-        let name = line.split(' ').next().unwrap_or_default();
-        let pid = name.strip_prefix(PREFIX).and_then(|rest| rest.split('-').next());
-        let Some(pid) = pid.and_then(|pid| pid.parse::<u32>().ok()) else { continue };
-        if !system::is_running(pid) {
-            system::works("ip", &["netns", "del", name]);
-        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Nights with all nodes off, and mornings that go wrong: no saved tick is lost or doubled, and the
 //! reports are true. The [random operator](super::random) combines these troubles.
 
+use crate::failover::reports::problems_in;
 use rustix::process::Signal;
 use std::fs;
 use std::path::PathBuf;
@@ -48,15 +49,12 @@ fn assert_exact(site: &mut Site, made: &Made) {
     assert_eq!(site.summary(0).as_ref(), Some(&made.expected));
 }
 
-/// Waits until the first line of the status has these words.
+/// Waits until the problems in the status have these words.
 #[track_caller]
 fn wait_problem(site: &mut Site, words: &[&str]) {
     site.until(&format!("the status begins with {words:?}"), |site| {
         let status = site.run(0, &["status"]).stdout;
-        words
-            .iter()
-            .all(|word| status.lines().next().is_some_and(|l| l.contains(word)))
-            .then_some(())
+        words.iter().all(|word| problems_in(&status).contains(word)).then_some(())
     });
 }
 
@@ -240,8 +238,8 @@ fn cancelled_return_keeps_its_files_for_a_restore() {
     site.start([0]);
     wait_problem(&mut site, &["returning", "--memory"]);
     site.run(0, &["snapshot", "delete", &name]).code(1).reports(&["cancel-return"]);
-    site.run(0, &["snapshot", "cancel-return"]).code(0);
-    wait_problem(&mut site, &["lost their ticks"]);
+    site.remedy(0, "returning").run(&site, "cancel-return");
+    let remedy = site.remedy(0, "lost their ticks");
     site.run(0, &["snapshot", "cancel-return"]).code(1).reports(&["no ticks are returning"]);
     set_memory(&mut site, "64MiB");
     for _ in 0..2 {
@@ -250,8 +248,10 @@ fn cancelled_return_keeps_its_files_for_a_restore() {
         site.wait_calm();
     }
     let directory = site.nodes[0].folder.join(name);
-    site.run(0, &["snapshot", "restore", directory.to_str().expect("a path")]).code(0);
+    remedy.run_with(&site, "snapshot restore", "DIR", directory.to_str().expect("a path"));
     assert_exact(&mut site, &made);
+    remedy.run(&site, "losses --clear");
+    site.wait_healthy();
 }
 
 #[test]

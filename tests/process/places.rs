@@ -143,6 +143,7 @@ fn identity_without_a_place_waits_and_shows_in_status_while_others_write() {
     assert_eq!(problem["kind"], "waiting_producers");
     drop(two.write(0));
 
+    site.remedy(0, "producers wait").step("flush and free producers");
     drop(last);
     send(&mut waiting, one.symbols[0], []);
     site.until("no problem", |site| site.status(0).filter(|status| status["problem"].is_null()));

@@ -10,6 +10,7 @@ use zepto_snapshot::manifest::{Manifest, choose};
 use zepto_snapshot::read::{Selection, Ticks};
 use zepto_tests::harness::cluster::ALL_PARTITIONS;
 use zepto_tests::harness::process::zepto_host;
+use zepto_tests::harness::small_disk::SmallDisk;
 use zepto_tests::harness::{Cluster, Host, LONG, Process, SOON, data, eventually, run, system};
 
 /// 2024-01-01, the day with the number 1.
@@ -175,17 +176,47 @@ fn snapshot_with_one_copy_of_each_tick_has_no_leftovers() {
     assert_eq!(rows(&create(cluster.get("a"))), 1_000);
 }
 
-#[test]
-fn after_a_join_no_node_writes_old_days_to_a_shared_directory() {
-    let top = tempfile::tempdir().expect("a directory");
-    let config = top.path().join("shared.toml");
-    fs::write(&config, format!("[snapshots]\ndir = {:?}\n", top.path())).expect("a file");
+/// Two nodes have written two days to a shared directory. Then a day and a node were added.
+fn joined_after_a_snapshot(shared: &Path) -> Cluster {
+    let config = shared.join("shared.toml");
+    fs::write(&config, format!("[snapshots]\ndir = {shared:?}\n")).expect("a file");
     let mut cluster = Cluster::pair(&["--config", text(&config)]);
     feed_days(cluster.get("a"), &[1, 2], 500, 200);
     create(cluster.get("a"));
     feed_days(cluster.get("a"), &[3], 500, 200);
     cluster.nodes.push(cluster.node("c"));
     cluster.wait_balanced(3);
+    cluster
+}
+
+/// The free bytes are checked beforehand, so only a lack of inodes fails each single step.
+#[test]
+fn shared_directory_that_is_full_at_any_step_costs_only_that_snapshot() {
+    let top = tempfile::tempdir().expect("a directory");
+    let Some(disk) = SmallDisk::mount(&top.path().join("disk")) else { return };
+    let cluster = joined_after_a_snapshot(&disk.path());
+    let node = cluster.get("a");
+    let before = disk.entries();
+    for spare in 0.. {
+        disk.limit_entries(before + spare);
+        let tried = node.run(&["snapshot", "create"]);
+        if tried.status.success() {
+            assert!(spare > 10, "{tried:?}");
+            break;
+        }
+        tried.code(1).reports(&["No space left"]);
+        eventually("nothing of it is left", SOON, || (disk.entries() == before).then_some(()));
+    }
+    disk.limit_entries(2 * disk.entries() + 100);
+    let last = create(node);
+    assert_eq!((written(&last), rows(&last)), (vec![], 1_500));
+    assert_eq!(restored(&last), node.summary());
+}
+
+#[test]
+fn after_a_join_no_node_writes_old_days_to_a_shared_directory() {
+    let top = tempfile::tempdir().expect("a directory");
+    let cluster = joined_after_a_snapshot(top.path());
     let node = cluster.get("a");
     let joined = create(node);
     assert_eq!((written(&joined), rows(&joined)), (vec![3], 1_500));

@@ -203,6 +203,13 @@ fn loss_of_a_node_is_announced_and_leaves_room_for_new_ticks() {
     });
     let count = |table| site.run(1, &["export", "--table", table]).code(0).stdout.lines().count();
     assert_eq!([count("0") as u64 - 1, count("1") as u64 - 1], [ROWS, 1_000]);
+    site.remedy(1, "wait for room").step("free disk space");
+    site.end(site.running(), Signal::KILL);
+    for node in &mut site.nodes {
+        node.config.truncate(node.config.rfind("[history]").expect("a limit"));
+    }
+    site.start(site.all());
+    site.wait_healthy();
 }
 
 #[test]

@@ -4,10 +4,12 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
-use zepto_tests::harness::{Cluster, Host, SOON, eventually, now, pause, run, skipped};
+use zepto_tests::harness::{Cluster, Host, SOON, eventually, now, pause, run, skipped, system};
 
 /// The most wakeups of three idle nodes in a second.
 const WAKEUPS_MAX: u64 = 300;
+/// What the heartbeats of their lanes add over UCX.
+const UCX_WAKEUPS_MAX: u64 = 100;
 /// Seconds in which they are counted.
 const SECONDS: u64 = 3;
 
@@ -103,5 +105,6 @@ fn idle_nodes_seldom_wake() {
         println!("{per_second} wakeups a second; in {SECONDS} s: {by_name:?}");
         per_second
     });
-    assert!(counts.any(|per_second| per_second <= WAKEUPS_MAX));
+    let most = WAKEUPS_MAX + if system::is_over_ucx() { UCX_WAKEUPS_MAX } else { 0 };
+    assert!(counts.any(|per_second| per_second <= most));
 }

@@ -253,20 +253,35 @@ fn node_must_allow_clients_over_ucx() {
     }
 }
 
-#[test]
-fn released_nodes_keep_their_messages() {
+/// Upgrades three nodes with a value of `UCX_TLS`. Returns what each new one says about its lanes.
+fn upgrade_over(tls: &'static str) -> Vec<String> {
     let mut site = Site::small(3);
-    let Some(released) = THIRD.program(site.path()) else { return };
-    (site.program, site.ucx) = (released, Some("tcp"));
+    let Some(released) = THIRD.program(site.path()) else { return Vec::new() };
+    (site.program, site.ucx) = (released, Some(tls));
     let mut site = site.started();
     site.program = binary::path();
+    let mut notes = Vec::new();
     for (node, rows) in site.all().zip([1_000, 2_000, 3_000]) {
         site.end([node], Signal::TERM);
         site.start([node]);
         site.wait_calm();
         site.feed(&data::make(site.path(), rows).file).wait(LONG).code(0);
         assert_rows(&mut site, rows);
-        let notes = site.status(node).expect("a status")["transport_notes"].to_string();
+        notes.push(site.status(node).expect("a status")["transport_notes"].to_string());
+    }
+    notes
+}
+
+#[test]
+fn released_nodes_keep_their_messages() {
+    for notes in upgrade_over("tcp") {
         assert!(notes.contains("lanes by messages") && !notes.contains("by tcp"), "{notes}");
     }
+}
+
+#[test]
+fn released_nodes_with_only_shared_memory_abort_no_new_one() {
+    let [first, _, last] = &upgrade_over("shm")[..] else { return };
+    assert!(first.contains("by tcp") && !first.contains("by messages"), "{first}");
+    assert!(last.contains("by mapped") && !last.contains("by tcp"), "{last}");
 }

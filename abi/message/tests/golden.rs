@@ -33,8 +33,8 @@ fn golden(name: &str, bytes: &[u8]) -> Vec<u8> {
 fn descriptors() {
     let bytes = Info::bytes((1, 2, 12), (3, 2), ("static", "0.1.0", "zepto"));
     let earlier = ["info-64.bin", "info-64-1.1.bin", "info-64-1.2.bin", "info-64-1.3.bin"];
-    let earlier = earlier.map(first);
-    let all = earlier.into_iter().chain([golden("info-64-1.4.bin", &bytes)]);
+    let earlier = earlier.into_iter().chain(["info-64-1.4.bin"]).map(first);
+    let all = earlier.chain([golden("info-64-1.5.bin", &bytes)]);
     for (minor, bytes) in (0..).zip(all) {
         let info = Info::read(&bytes).unwrap();
         assert_eq!((info.abi_minor, info.min_host_minor), (minor, 0));

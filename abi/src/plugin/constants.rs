@@ -20,7 +20,7 @@ constants! {
     /// Major version of the interface.
     ABI_MAJOR: u16 = 1, "ZP_ABI_MAJOR";
     /// Minor version of the interface.
-    ABI_MINOR: u16 = 4, "ZP_ABI_MINOR";
+    ABI_MINOR: u16 = 5, "ZP_ABI_MINOR";
     /// Set in every token of the host, clear in the ids of timers.
     TOKEN_BIT: u64 = 1 << 63, "ZP_TOKEN_BIT";
     /// Level of a log line.
@@ -111,6 +111,12 @@ constants! {
     REST_BALANCED: u32 = 1, "ZP_REST_BALANCED";
     /// No other owner changes, and the built-in policy evens out the copies. Since 1.4.
     REST_COPIES: u32 = 2, "ZP_REST_COPIES";
+    /// The status of `EV_STOP` from a host before 1.5, which tells no reason.
+    STOP_UNKNOWN: i32 = 0, "ZP_STOP_UNKNOWN";
+    /// The node stops. Since 1.5.
+    STOP_NODE: i32 = 1, "ZP_STOP_NODE";
+    /// The node goes on with another version of the plugin. Since 1.5.
+    STOP_REPLACED: i32 = 2, "ZP_STOP_REPLACED";
     /// Record with an IPv4 address. Since 1.4.
     DNS_A: u32 = 1, "ZP_DNS_A";
     /// Record with an IPv6 address. Since 1.4.

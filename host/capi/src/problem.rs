@@ -49,8 +49,10 @@ pub const ZEPTO_PROBLEM_ACCESS: u32 = 18;
 pub const ZEPTO_PROBLEM_WAITING_PRODUCERS: u32 = 19;
 /// The disks have no room to rebuild the copies of a node, if it is lost. Since 1.17.
 pub const ZEPTO_PROBLEM_LITTLE_DISK_ROOM: u32 = 20;
+/// The heartbeats of a node arrive, but requests or ticks do not. Since 1.17.
+pub const ZEPTO_PROBLEM_CUT_OFF: u32 = 21;
 
-/// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
+/// Returns the worst problem that a member sees, as `zepto-host status` names it. An empty
 /// `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
 /// `text` receives what is wrong and what helps, or an empty text; free it with `zepto_text_free`.
 /// A `timeout_ns` of 0 is 10 seconds. Since 1.5. [any thread] [not callback-safe]
@@ -113,6 +115,7 @@ mod tests {
             (Access, ZEPTO_PROBLEM_ACCESS),
             (WaitingProducers, ZEPTO_PROBLEM_WAITING_PRODUCERS),
             (LittleDiskRoom, ZEPTO_PROBLEM_LITTLE_DISK_ROOM),
+            (CutOff, ZEPTO_PROBLEM_CUT_OFF),
         ];
         for (kind, number) in kinds {
             assert_eq!(kind as u32, number, "{kind:?}");

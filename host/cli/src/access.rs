@@ -94,7 +94,8 @@ struct AddArgs {
     /// Give shared memory to its producers that run as this user id; may be repeated
     #[arg(long, value_name = "UID")]
     unix_user: Vec<u32>,
-    /// It shows a certificate that has this among its alternative DNS names
+    /// It shows a certificate that has this alternative name: a DNS name, an e-mail address, a
+    /// user principal name, or a URI such as spiffe://firm/desk
     #[arg(long, value_name = "NAME")]
     certificate: Option<String>,
     /// A new file for its key

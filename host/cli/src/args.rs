@@ -140,7 +140,8 @@ pub struct RunArgs {
     /// File with identities and their roles, as `zepto-host access add` writes it
     #[arg(long, value_name = "FILE")]
     access_file: Option<PathBuf>,
-    /// The audit log of a node with an access file [default: audit.log in the data directory]
+    /// The audit log of a node with an access file; - is standard output [default: audit.log in the
+    /// data directory]
     #[arg(long, value_name = "FILE")]
     audit_file: Option<PathBuf>,
     /// Certificate of the node in PEM; the admin server then has TLS and a login
@@ -152,6 +153,9 @@ pub struct RunArgs {
     /// Authorities of clients and nodes; requests and lanes may then use mutual TLS
     #[arg(long, value_name = "FILE")]
     tls_ca: Option<PathBuf>,
+    /// Revocation lists of these authorities, in PEM or DER
+    #[arg(long, value_name = "FILE")]
+    tls_crl: Option<PathBuf>,
     /// Whether the node only accepts TLS beside keys, also connects with it, or requires it
     /// [default: accept]
     #[arg(long, value_name = "MODE", value_parser = ["accept", "connect", "require"])]
@@ -232,6 +236,7 @@ impl RunArgs {
         set(&mut config.tls.cert, self.tls_cert.map(Some));
         set(&mut config.tls.key, self.tls_key.map(Some));
         set(&mut config.tls.ca, self.tls_ca.map(Some));
+        set(&mut config.tls.crl, self.tls_crl.map(Some));
         let mode = self.tls_mode.as_deref().map(|mode| match mode {
             "connect" => TlsMode::Connect,
             "require" => TlsMode::Require,

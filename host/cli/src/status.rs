@@ -5,7 +5,7 @@ use core::time::Duration;
 use clap::Args;
 use jiff::Timestamp;
 use zepto_client::admin::{Report, Uploads};
-use zepto_client::message::{Emptied, MemberStatus, SnapshotList, Status};
+use zepto_client::message::{Emptied, Expiring, Expiry, MemberStatus, SnapshotList, Status};
 use zepto_core::limits::WEIGHT_DEFAULT;
 use zepto_core::version::Version;
 
@@ -58,9 +58,9 @@ pub async fn run(StatusArgs { hot, cluster }: StatusArgs) -> Result<(), Failure>
     format::print(&text(&report, version, &lines))
 }
 
-/// The first line of `status` and of `member list`, if something is wrong.
-pub(crate) fn problem_line(report: &Report) -> String {
-    report.problem.iter().map(|problem| format!("problem    {problem}\n")).collect()
+/// The first lines of `status` and of `member list`, if something is wrong.
+pub(crate) fn problem_lines(report: &Report) -> String {
+    report.problems.iter().map(|problem| problem.lines("problem    ")).collect()
 }
 
 /// Which partitions have lost their ticks, or may lack the last ones.
@@ -126,13 +126,26 @@ fn upload_lines(Uploads { waiting, unknown, .. }: &Uploads) -> String {
     lines.map(|line| format!("uploads    {line}\n")).collect()
 }
 
+fn expiry_line(Expiry { at_s, kind, name }: &Expiry, now: Timestamp) -> String {
+    let what = match kind {
+        Expiring::NodeCertificate => format!("the certificate of node {name}"),
+        Expiring::ClientCertificate => format!("the certificate of the identity {name}"),
+        Expiring::Identity => format!("the identity {name}"),
+    };
+    let at = Timestamp::from_second(*at_s).unwrap_or(Timestamp::MAX);
+    match u64::try_from(at_s.saturating_sub(now.as_second())).map(Duration::from_secs) {
+        Ok(left) => format!("expiry     {what} expires in {}, at {at}\n", format::age(left)),
+        Err(_) => format!("expiry     {what} has expired at {at}\n"),
+    }
+}
+
 fn text(report: &Report, version: Version, snapshots: &str) -> String {
     let status = &report.status;
     let log = if status.leader { ", leads the control log" } else { "" };
     let store = &status.store;
     let log_counters = &status.log;
     let commit = report.commit.as_ref().map(|commit| format!(" ({commit})")).unwrap_or_default();
-    let mut text = problem_line(report);
+    let mut text = problem_lines(report);
     text += &format!(
         "node       {} (id {}, incarnation {}){log}\n\
          cluster    {}, version {version}, {}, copies {}, {}\n\
@@ -170,6 +183,7 @@ fn text(report: &Report, version: Version, snapshots: &str) -> String {
     text.extend(report.journal.iter().map(journal_lines));
     text.extend(report.history.iter().map(history_line));
     text.push_str(snapshots);
+    text.extend(report.expiries.iter().map(|it| expiry_line(it, Timestamp::now())));
     text.push_str(&upload_lines(&report.uploads));
     for note in &status.transport_notes {
         text.push_str(&format!("{:<10} {note}\n", status.transport));
@@ -416,21 +430,24 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn first_line_names_the_worst_problem() {
+    fn first_lines_name_the_problems_and_their_steps() {
         let first = |change: &dyn Fn(&mut Status)| {
             let mut status = Status { short_of_copies: 0, not_ready: None, ..status() };
             status.members[1].suspect = false;
             change(&mut status);
-            text(status).lines().next().unwrap().to_owned()
+            let text = text(status);
+            let is_problem = |line: &&str| line.starts_with("problem") || line.starts_with(' ');
+            Vec::from_iter(text.lines().take_while(is_problem)).join("\n")
         };
-        assert!(first(&|status| status.offline = 0).starts_with("node "));
+        assert_eq!(first(&|status| status.offline = 0), "");
         assert!(first(&|_| ()).contains("5 partitions are offline"));
         let line = first(&|status| {
             status.members[1].state = MemberState::Leaving;
             (status.copies, status.short_of_copies, status.offline) = (2, 9, 0);
         });
         assert!(line.contains("9 partitions are short of copies"), "{line}");
-        assert!(line.ends_with("`zepto-host copies 1`"), "{line}");
+        let last = "\n           3. or lower the number with `zepto-host copies 1`";
+        assert!(line.ends_with(last), "{line}");
         let line =
             first(&|status| (status.copies, status.short_of_copies, status.offline) = (2, 9, 0));
         assert!(line.contains("short of copies") && line.contains("rebalance status"), "{line}");

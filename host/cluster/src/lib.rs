@@ -9,7 +9,7 @@
 //! * [`balance`], [`forecast`], [`room`]: plans owners and copies, and checks that they fit.
 //! * [`controllers`]: state machines for members, copies and owners.
 //! * [`recovery`]: where the ticks of a partition come from, and which files are obsolete.
-//! * [`detect`]: which members are alive.
+//! * [`detect`], [`links`]: which members are alive, and which of them are cut off.
 //! * [`departure`]: when a node that is told to stop may exit.
 //! * [`breakdown`]: what a node does when a part of it breaks.
 //! * [`member_settings`]: who decides about the weight and the zone of a member.
@@ -24,6 +24,7 @@ pub mod controllers;
 pub mod departure;
 pub mod detect;
 pub mod forecast;
+pub mod links;
 pub mod member_settings;
 mod paged;
 pub mod recovery;

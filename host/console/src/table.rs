@@ -48,6 +48,14 @@ impl<R> Table<R> {
         self.column(heading, Alignment::Right, cell)
     }
 
+    /// Adds a column before all others, with the same word in each row.
+    #[must_use]
+    pub fn first(self, heading: &str, word: &str) -> Self {
+        let mut table = self.left(heading, |_| word);
+        table.columns.rotate_right(1);
+        table
+    }
+
     fn column<T: Display>(
         mut self,
         heading: &str,

@@ -182,6 +182,8 @@ pub const RECORD_BYTES_MAX: usize = (1 << 16) - 1;
 pub const SECRET_FILE_BYTES_MAX: u64 = 4 << 10;
 /// Bytes of a file with certificates.
 pub const PEM_FILE_BYTES_MAX: u64 = 1 << 20;
+/// Bytes of a file with revocation lists: about 300,000 certificates.
+pub const CRL_FILE_BYTES_MAX: u64 = 16 << 20;
 /// Bytes of an access file: over 20,000 identities.
 pub const ACCESS_FILE_BYTES_MAX: u64 = 4 << 20;
 /// Bytes of the name of an identity.

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod connection;
+mod each_symbol;
 mod errors;
 mod frame;
 mod market;

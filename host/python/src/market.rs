@@ -1,6 +1,7 @@
 //! Books, quotes, trades, bars, the last ticks and replays.
 
 use crate::connection::Connection;
+use crate::each_symbol::{Gathered, Read, gather};
 use crate::errors::{InputError, invalid, of_argument, of_scan};
 use crate::position::{Positions, text_of};
 use crate::runtime::{ProcessLocal, wait};
@@ -12,9 +13,9 @@ use zepto_arrow::{LateTimes, answers};
 use zepto_client::Client;
 use zepto_client::market::{
     self, BarOptions, BookError, BookKind, Fill, Flaws, JoinOptions, MarketError, QuoteOptions,
-    QuotePrice, Speed, TradeOptions,
+    QuotePrice, Speed, TradeOptions, TradePage,
 };
-use zepto_client::query::{Calendar, CalendarError};
+use zepto_client::query::{Calendar, CalendarError, Series};
 use zepto_client::scan::ColumnSet;
 use zepto_console::argument::{parse_wait, parse_zone, show_time};
 
@@ -24,9 +25,9 @@ type Intervals = (String, Option<String>, String);
 type Join = (Option<String>, Vec<String>, Option<String>);
 /// For Python: the rows, the counts of times that Arrow cannot hold, and the warnings about the
 /// book.
-type Answer = (Batch, Late, Vec<String>);
+pub(crate) type Answer = (Vec<Batch>, Late, Vec<String>);
 
-fn warnings(flaws: Flaws) -> Vec<String> {
+pub(crate) fn warnings(flaws: Flaws) -> Vec<String> {
     flaws.warnings(show_time)
 }
 
@@ -82,15 +83,21 @@ fn ask<T: Send, F: Future<Output = Result<T, MarketError>> + Send>(
 
 /// Why ticks give no book, with the argument that helps.
 pub(crate) fn of_book(why: BookError) -> PyErr {
+    of_book_in(None, &why)
+}
+
+/// As [`of_book`], for one of many symbols.
+pub(crate) fn of_book_in(symbol: Option<&String>, why: &BookError) -> PyErr {
+    let text = symbol.map_or_else(|| why.to_string(), |symbol| format!("{symbol}: {why}"));
     match why {
         BookError::TopOrLevels => {
-            of_argument("book", format!("{why}; give book=\"top\" or \"levels\""))
+            of_argument("book", format!("{text}; give book=\"top\" or \"levels\""))
         }
         BookError::Mixed => {
-            of_argument("book", format!("{why}; give book=\"orders\", \"top\" or \"levels\""))
+            of_argument("book", format!("{text}; give book=\"orders\", \"top\" or \"levels\""))
         }
         BookError::Markouts => of_argument("after", format!("after: {why}")),
-        _ => InputError::new_err(why.to_string()),
+        _ => InputError::new_err(text),
     }
 }
 
@@ -111,7 +118,7 @@ pub(crate) fn book(
         client.book_with_position(series.clone(), ..to_ns, kind).await
     })?;
     let rows = batch(answers::book(&book, depth.unwrap_or(usize::MAX)))?;
-    Ok(((rows, (0, 0), warnings(book.flaws())), position.to_string()))
+    Ok(((vec![rows], (0, 0), warnings(book.flaws())), position.to_string()))
 }
 
 #[pyfunction]
@@ -123,24 +130,17 @@ pub(crate) fn quotes(
     book: Option<&str>,
 ) -> PyResult<Answer> {
     let (every, zone) = intervals.as_ref().map(calendar).transpose()?.unzip();
-    let series = filter.series()?;
     let book = book_kind(book)?;
-    let (quotes, flaws) = ask(py, connection, &filter, |client| {
+    let read = |client: Client, series: Series| {
         let options = QuoteOptions { book, every: every.clone(), limit: None };
-        let series = series.clone();
         let times = filter.times();
         async move {
             let mut pages = client.quotes(series, times, options).await?;
-            Ok((pages.all().await?, pages.flaws()))
+            Ok(Read { rows: pages.all().await?, flaws: pages.flaws(), position: None })
         }
-    })?;
+    };
     let zone = zone.as_deref().unwrap_or("UTC");
-    let made = py.detach(|| answers::quotes(&series.symbol, &quotes, zone));
-    Ok((
-        batch(made)?,
-        late(LateTimes::of_events(quotes.iter().map(|it| it.time_ns))),
-        warnings(flaws),
-    ))
+    Ok(gather(py, connection, &filter, read, |rows| answers::quotes("", rows, zone))?.answer)
 }
 
 /// No quotes, for their columns.
@@ -167,21 +167,25 @@ pub(crate) fn trades(
             after: after.map_err(invalid("after"))?,
         })
     };
-    let series = filter.series()?;
     let quotes = join.map(options).transpose()?;
-    let (page, flaws, position) = ask(py, connection, &filter, |client| {
+    let read = |client: Client, series: Series| {
         let options = TradeOptions { quotes: quotes.clone(), limit: None };
-        let series = series.clone();
         let times = filter.times();
         async move {
             let mut pages = client.trades(series, times, options).await?;
-            Ok((pages.all().await?, pages.flaws(), pages.position()))
+            let rows = pages.all().await?;
+            Ok(Read { rows, flaws: pages.flaws(), position: Some(pages.position()) })
         }
-    })?;
+    };
     let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
-    let made = py.detach(|| answers::trades(&series.symbol, &page, &endings, with_conditions));
-    let times = LateTimes::of_events(page.trades.iter().map(|trade| trade.event_time_ns));
-    Ok(((batch(made)?, late(times), warnings(flaws)), position.to_string()))
+    // Without a symbol, the page has no lists of quotes, but the batch needs their columns.
+    let empty = TradePage { trades: Vec::new(), quotes: vec![Vec::new(); endings.len()] };
+    let convert = |page: &TradePage| {
+        let page = if page.trades.is_empty() { &empty } else { page };
+        answers::trades("", page, &endings, with_conditions)
+    };
+    let Gathered { answer, position } = gather(py, connection, &filter, read, convert)?;
+    Ok((answer, position.unwrap_or_default()))
 }
 
 #[pyfunction]
@@ -201,23 +205,16 @@ pub(crate) fn bars(
         book: book_kind(book)?,
         limit: None,
     };
-    let series = filter.series()?;
     let (calendar, zone) = calendar(&intervals)?;
-    let (bars, flaws) = ask(py, connection, &filter, |client| {
-        let series = series.clone();
+    let read = |client: Client, series: Series| {
         let times = filter.times();
         let calendar = calendar.clone();
         async move {
             let mut pages = client.bars_with(series, times, calendar, options).await?;
-            Ok((pages.all().await?, pages.flaws()))
+            Ok(Read { rows: pages.all().await?, flaws: pages.flaws(), position: None })
         }
-    })?;
-    let made = py.detach(|| answers::bars(&series.symbol, &bars, &zone));
-    Ok((
-        batch(made)?,
-        late(LateTimes::of_events(bars.iter().map(|bar| bar.start_ns))),
-        warnings(flaws),
-    ))
+    };
+    Ok(gather(py, connection, &filter, read, |rows| answers::bars("", rows, &zone))?.answer)
 }
 
 #[pyfunction]

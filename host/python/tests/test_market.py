@@ -4,8 +4,9 @@ import asyncio
 import threading
 
 import pandas as pd
+import pyarrow as pa
 import pytest
-from support import START_NS
+from support import START_NS, generate, one
 from zepto_client import GapWarning, InputError
 
 SECOND = 10**9
@@ -120,6 +121,51 @@ def test_trades_have_the_quotes_before_and_after_them(quoted):
     assert quoted.trades("A", with_quotes=True, tolerance="1s").to_pandas()["bid"].isna().all()
     assert quoted.trades("A").schema.names == ["symbol", "time", "price", "size", "side", "id"]
     assert quoted.trades("B", with_quotes=True).schema.names[-1] == "ask_size"
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda db, symbol: db.ohlcv(symbol, "1s"),
+        lambda db, symbol: db.ohlcv(symbol, "1s", price="mid", fill="previous"),
+        lambda db, symbol: db.quotes(symbol),
+        lambda db, symbol: db.trades(symbol, with_quotes=True, after="1s"),
+    ],
+)
+def test_many_symbols_have_the_rows_of_each(quoted, call):
+    quoted.write(one(symbol=["C"]))
+    expected = pa.concat_tables(call(quoted, name).to_arrow() for name in "ABC")
+    for symbols in "*", ["C", "B", "A"], ["B*", "A", "C"]:
+        assert call(quoted, symbols).to_arrow().equals(expected)
+    for nothing in "X*", []:
+        assert call(quoted, nothing).to_arrow().equals(expected.slice(0, 0))
+
+
+def test_bars_of_many_symbols_fill_several_batches(db):
+    db.write(generate(150_000, [f"S{it}" for it in range(600)], step_ns=SECOND))
+    trades = db.ticks(kinds="trade").to_pandas()
+    groups = trades.groupby(["symbol", trades["time"].dt.floor("1s")])
+    bars = db.ohlcv("S*", "1s").to_pandas().set_index(["symbol", "start"])
+    assert len(bars) > 40_000
+    assert bars["high"].to_dict() == groups["price"].max().to_dict()
+    assert bars.index.is_monotonic_increasing
+
+
+def test_many_symbols_are_named_in_errors_and_warnings(db):
+    bids = {"time": [START_NS, START_NS + SECOND], "kind": "bid", "price": [2, 1], "size": 1}
+    for symbol in "ABCDE":
+        db.write(pd.DataFrame(bids), symbol=symbol)
+    with pytest.raises(InputError, match='A: .*book="top"'):
+        db.quotes("*")
+    with pytest.warns(GapWarning, match="A, B, C and 2 more: .*beginning"):
+        assert len(db.quotes("*", book="levels")) == 5
+
+
+def test_subscription_continues_after_the_trades_of_many_symbols(quoted):
+    position = quoted.trades("*").position()
+    quoted.write(one(symbol=["B"], price=[7]))
+    with quoted.subscribe("*", position=position) as ticks:
+        assert next(ticks).to_pandas()["price"].tolist() == [7]
 
 
 def test_side_and_id_come_on_request(quoted):

@@ -193,7 +193,7 @@ class Client:
 
     def ohlcv(
         self,
-        symbol: str,
+        symbol: Names,
         interval: Length = "1m",
         start: Time = None,
         end: Time = None,
@@ -208,8 +208,13 @@ class Client:
         extended_hours: bool = False,
         timezone: Zone = "UTC",
         table: int = 0,
+        star: Star = None,
     ) -> Rows:
         """Bars with symbol, start, open, high, low, close, volume, vwap and ticks.
+
+        `symbol` is a name, a prefix such as `"spot:*"`, or a list of these. Many symbols are read
+        at one cut and sorted by name, and those without a tick from `start` to `end` are left out.
+        The same holds for `quotes` and `trades`.
 
         `interval` is a length such as `"500ms"`, `"1m"`, `"1d"` or `"1w"`. Bars follow the clocks
         of `timezone`, and begin `offset` later. An interval without a price has no bar, unless
@@ -225,7 +230,7 @@ class Client:
         0 2024-07-01 08:30:00-05:00  5500.25
         1 2024-07-01 08:31:00-05:00  5501.25
         """
-        selected = filter_of(symbol, start, end, kinds, timezone, table)
+        selected = filter_of(symbol, start, end, kinds, timezone, table, star)
         selected = selected.counting(venue, all_trades, extended_hours)
         intervals = intervals_of(interval, offset, timezone)
         with self._session.reading(selected) as connection:
@@ -260,7 +265,7 @@ class Client:
 
     def quotes(
         self,
-        symbol: str,
+        symbol: Names,
         start: Time = None,
         end: Time = None,
         *,
@@ -270,6 +275,7 @@ class Client:
         venue: Venue = None,
         timezone: Zone = "UTC",
         table: int = 0,
+        star: Star = None,
     ) -> Rows:
         """The best bid and ask at each change: symbol, time, bid, bid_size, ask and ask_size.
 
@@ -279,7 +285,7 @@ class Client:
                                time     bid
         0 2024-07-01 13:31:00+00:00  5500.0
         """
-        selected = filter_of(symbol, start, end, None, timezone, table).counting(venue)
+        selected = filter_of(symbol, start, end, None, timezone, table, star).counting(venue)
         if interval is None and offset is not None:
             raise InputError("offset needs an interval", argument="offset")
         intervals = None if interval is None else intervals_of(interval, offset, timezone)
@@ -288,7 +294,7 @@ class Client:
 
     def trades(
         self,
-        symbol: str,
+        symbol: Names,
         start: Time = None,
         end: Time = None,
         *,
@@ -300,6 +306,7 @@ class Client:
         venue: Venue = None,
         timezone: Zone = "UTC",
         table: int = 0,
+        star: Star = None,
     ) -> StoredRows:
         """The trades: symbol, time, price, size, side and id.
 
@@ -313,7 +320,7 @@ class Client:
         0  5500.25  5500.0
         1  5501.25  5500.0
         """
-        selected = filter_of(symbol, start, end, None, timezone, table).counting(venue)
+        selected = filter_of(symbol, start, end, None, timezone, table, star).counting(venue)
         later = after if isinstance(after, Sequence) and not isinstance(after, str) else [after]
         if not with_quotes and (tolerance is not None or later or book):
             raise InputError(

@@ -36,7 +36,7 @@ __all__ = [
 
 _Late: TypeAlias = tuple[int, int]
 _Rows: TypeAlias = tuple[pa.RecordBatch, _Late]
-_Answer: TypeAlias = tuple[pa.RecordBatch, _Late, list[str]]
+_Answer: TypeAlias = tuple[list[pa.RecordBatch], _Late, list[str]]
 _Intervals: TypeAlias = tuple[str, str | None, str]
 
 def end_waits(is_exiting: bool) -> None: ...

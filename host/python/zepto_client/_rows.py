@@ -100,12 +100,12 @@ class HeldRows(Rows):
         return "\n".join([*map("  ".join, zip(*padded, strict=True)), count])
 
 
-def of_books(rows: pa.RecordBatch, late: Sequence[int], flaws: Sequence[str]) -> Rows:
+def of_books(batches: Sequence[pa.RecordBatch], late: Sequence[int], flaws: Sequence[str]) -> Rows:
     """An answer that is built from books, after its warnings."""
     for flaw in flaws:
         warn(GapWarning, flaw)
     warn_of_late(late)
-    return HeldRows(rows)
+    return HeldRows(pa.Table.from_batches(batches))
 
 
 def _texts(column: pa.ChunkedArray) -> list[str]:

@@ -22,7 +22,7 @@ use foca::Member;
 use identity::Peer;
 use swim::{Received, Swim};
 use zepto_sdk::{
-    About, Datagram, Error, Host, Level, Node, Open, Plugin, Status, Token, capability,
+    About, Datagram, Error, Host, Level, Node, Open, Plugin, Status, StopReason, Token, capability,
 };
 
 /// The only timer.
@@ -37,8 +37,6 @@ const REPORT_PAUSE: u64 = 20_000;
 /// Intervals after which a node reports that it is alone, if it has other nodes to contact.
 const ALONE_AFTER: u32 = 5;
 const MS: u64 = 1_000_000;
-/// Maximum time between the export of the state and the stop when another version takes over.
-const HANDOVER: u64 = 5000 * MS;
 
 /// The plugin.
 pub struct Gossip {
@@ -57,8 +55,6 @@ pub struct Gossip {
     report_at: (Option<u64>, u64),
     /// When the timer expires.
     armed: u64,
-    /// When the state was exported. Another version may be about to take over.
-    exported: Option<u64>,
     /// Whether a refused datagram was logged.
     is_warned: bool,
 }
@@ -191,7 +187,6 @@ impl Plugin for Gossip {
             revision: 0,
             report_at: (None, 0),
             armed: 0,
-            exported: None,
             is_warned: false,
         })
     }
@@ -220,14 +215,13 @@ impl Plugin for Gossip {
         self.follow_up(host)
     }
 
-    fn stop(&mut self, host: &Host) -> Result<(), Error> {
+    fn stop_because(&mut self, host: &Host, reason: StopReason) -> Result<(), Error> {
         let now = host.moment().mono_ns;
         let Some(swim) = &mut self.swim else { return Ok(()) };
         (self.inherited, self.generation) = (swim.members(), swim.me().generation);
         // If another version takes over, the node does not leave, so the others keep it as a
         // member.
-        let is_replaced = self.exported.take().is_some_and(|at| now.saturating_sub(at) < HANDOVER);
-        if !is_replaced {
+        if reason != StopReason::Replaced {
             swim.leave(now);
             self.send(host);
         }
@@ -269,8 +263,7 @@ impl Plugin for Gossip {
         self.follow_up(host)
     }
 
-    fn export_state(&mut self, host: &Host) -> Result<Vec<u8>, Error> {
-        self.exported = Some(host.moment().mono_ns);
+    fn export_state(&mut self, _: &Host) -> Result<Vec<u8>, Error> {
         let state = match &self.swim {
             Some(swim) => (swim.me().generation, swim.members()),
             None => (self.generation, self.inherited.clone()),

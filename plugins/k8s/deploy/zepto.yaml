@@ -6,6 +6,7 @@
 # Clusters before 1.21 need endpoints.yaml instead of disruption-budget.yaml.
 # The StatefulSet and its Service need the same name, because a node derives the name of the Service
 # from the name of its pod. If they differ, set --plugin-config 'k8s={"service": "NAME"}'.
+# --advertise has the name of the Service, too.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -86,6 +87,8 @@ spec:
     spec:
       serviceAccountName: zepto
       automountServiceAccountToken: true
+      # The same as the default, but pods with the host network can resolve the nodes' names, too.
+      dnsPolicy: ClusterFirstWithHostNet
       # A stopping node first moves data that no other node has, for up to 10 minutes
       # (--stop-timeout), and then completes requests for up to 30 s.
       terminationGracePeriodSeconds: 660
@@ -125,11 +128,15 @@ spec:
             - --expect=3
             # All addresses, IPv4 and IPv6.
             - --listen=[::]:9000
+            # Unlike its address, the name of a pod stays the same, so a certificate can have it.
+            - --advertise=$(POD_NAME).zepto.$(POD_NAMESPACE).svc:9000
             - --admin=[::]:9900
             # The admin pages have TLS, and all but the probes need the key of an identity.
             - --tls-cert=/etc/zepto/access/tls.crt
             - --tls-key=/etc/zepto/access/tls.key
             - --access-file=/etc/zepto/access/access.toml
+            # The audit log goes to the logs of the pod: the image has no shell to read a file.
+            - --audit-file=-
             - --data-dir=/var/lib/zepto
             # For ticks alone. The limit below must be at least 512 MiB higher, and another 4 MiB for
             # each lane of a producer or node. Beyond its limit, the kernel ends the node.
@@ -139,6 +146,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
             - name: ZEPTO_CLUSTER_SECRET_FILE
               value: /etc/zepto/secret/key
             - name: ZEPTO_LOG
@@ -206,9 +217,9 @@ spec:
           secret:
             secretName: zepto
             defaultMode: 0440
-  # Holds the identity, the control log and the journal. The journal needs 1.5 times --memory plus
-  # 384 MiB, and more while checkpoints fall behind. Kubernetes refuses another size for a
-  # StatefulSet that exists; docs/kubernetes.md says how to change it.
+  # Holds the identity, the control log and the history. Three volumes of 100Gi hold about 9 billion
+  # ticks, also while one node is gone; docs/history.md has the rule. Kubernetes refuses another size
+  # for a StatefulSet that exists; docs/kubernetes.md says how to change it.
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -218,4 +229,4 @@ spec:
         accessModes: ["ReadWriteOnce"]
         resources:
           requests:
-            storage: 4Gi
+            storage: 100Gi

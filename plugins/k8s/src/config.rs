@@ -44,6 +44,8 @@ pub struct Config {
     pub service: String,
     /// The port of the nodes; see [`crate::port::choose`].
     pub port: Option<Port>,
+    /// Whether a pod with a host name is reported under its DNS name, which a certificate can have.
+    pub names: bool,
     /// The kind of objects to list.
     pub source: Source,
     /// Whether the host adds the token.
@@ -63,6 +65,7 @@ impl Default for Config {
             namespace: String::new(),
             service: String::new(),
             port: None,
+            names: false,
             source: Source::Auto,
             token: true,
             resync_s: 300,

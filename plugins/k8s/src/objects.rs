@@ -38,6 +38,7 @@ impl Found {
                 let address = endpoint.addresses.as_deref().and_then(|all| all.first());
                 let host = address.map_or("", |address| address.as_str());
                 let (hostname, zone) = (text(&endpoint.hostname), text(&endpoint.zone));
+                let host = &host_of(config, host, hostname);
                 self.add(host, port, hostname, endpoint.target_ref.as_ref(), zone);
             }
         }
@@ -48,6 +49,7 @@ impl Found {
         let port = choose(config.port.as_ref(), ports);
         for address in subset.addresses.as_deref().unwrap_or_default() {
             let (host, hostname) = (text(&address.ip), text(&address.hostname));
+            let host = &host_of(config, host, hostname);
             self.add(host, port, hostname, address.target_ref.as_ref(), "");
         }
     }
@@ -75,6 +77,14 @@ impl Found {
                 self.ignored = Some((count + 1, why));
             }
         }
+    }
+}
+
+/// The host at which other nodes reach a pod. The search path of a pod completes the name.
+fn host_of(config: &Config, address: &str, hostname: &str) -> String {
+    match config.names && !hostname.is_empty() {
+        true => format!("{hostname}.{}.{}.svc", config.service, config.namespace),
+        false => address.to_owned(),
     }
 }
 

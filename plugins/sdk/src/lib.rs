@@ -40,7 +40,7 @@ pub mod glue;
 
 pub use error::{Error, Veto, check_response};
 pub use host::{Host, Level, Moment, Question, Token};
-pub use plugin::{About, Plugin, capability};
+pub use plugin::{About, Plugin, StopReason, capability};
 pub use zepto_abi::plugin as abi;
 pub use zepto_abi::plugin::PluginStatus as Status;
 pub use zepto_message::{

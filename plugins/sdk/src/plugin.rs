@@ -10,6 +10,28 @@ use zepto_message::{
     SnapDetails, SnapFiles, SnapKept,
 };
 
+/// Why an instance stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StopReason {
+    /// The host does not tell, as before plugin ABI 1.5.
+    Unknown,
+    /// The node stops.
+    Node,
+    /// The node goes on with another version of the plugin.
+    Replaced,
+}
+
+impl StopReason {
+    pub(crate) fn of(status: i32) -> Self {
+        match status {
+            zepto_abi::plugin::STOP_NODE => Self::Node,
+            zepto_abi::plugin::STOP_REPLACED => Self::Replaced,
+            _ => Self::Unknown,
+        }
+    }
+}
+
 /// The capabilities that a plugin can request.
 pub mod capability {
     pub use zepto_abi::plugin::{
@@ -120,6 +142,15 @@ pub trait Plugin: Send + Sized + 'static {
     /// As for `start`.
     fn stop(&mut self, _host: &Host) -> Result<(), Error> {
         Ok(())
+    }
+
+    /// As [`Self::stop`], which it calls by default, with the reason. A plugin that deregisters its
+    /// node does so only if the node stops.
+    ///
+    /// # Errors
+    /// As for `start`.
+    fn stop_because(&mut self, host: &Host, _reason: StopReason) -> Result<(), Error> {
+        self.stop(host)
     }
 
     /// A timer has expired.

@@ -1,10 +1,13 @@
 //! Scans and subscriptions: what a store does with the step or the request of a client, and what a
 //! client does with the page of a node.
 
+use core::num::NonZeroU64;
 use zepto_client::message::{VERSION, decode, encode};
 use zepto_client::scan::{Cut, Progress};
 use zepto_cluster::view::View;
+use zepto_core::counting::Counting;
 use zepto_core::hash::partition_of;
+use zepto_core::limits::BARS_MAX;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{self, ColumnSet, End, Page, Part, Question, Step, StepError, Wanted};
@@ -54,8 +57,11 @@ pub(crate) fn store() -> (Store, StoreReader) {
 pub fn run(input: &[u8]) {
     let input = [&[VERSION], input].concat();
     if let Ok(step) = decode::<Step>(&input)
-        && let Ok(page) = read(&step)
+        && let Ok(mut page) = read(&step)
     {
+        // They travel beside the page.
+        let bars = core::mem::take(&mut page.bars);
+        assert!(bars.iter().map(|it| it.bars.bars.len()).sum::<usize>() <= BARS_MAX);
         assert!(page.block.len() <= step.rows_max.max(1) as usize);
         assert!(page.done as usize <= step.parts.len());
         assert_eq!(decode::<Page>(&encode(&page)), Ok(page));
@@ -109,6 +115,7 @@ pub(crate) fn steps() -> Vec<(Step, Page)> {
         Wanted::Summaries,
         Wanted::PresentSummaries,
         Wanted::Count,
+        Wanted::Bars { interval_ns: NonZeroU64::MIN, limit: 3, counting: Counting::default() },
     ] {
         let (mut progress, view) = progress(wanted);
         progress.rows_max = 2;

@@ -1,9 +1,11 @@
 //! The audit log.
 
-use super::{Firm, add};
-use serde_json::json;
+use super::{Firm, add, edit, key};
+use serde_json::{Value, json};
 use std::fs;
-use zepto_tests::harness::{SOON, eventually};
+use zepto_client::message::Request;
+use zepto_tests::harness::data::START_NS;
+use zepto_tests::harness::{SOON, eventually, system};
 
 #[test]
 fn audit_log_has_commands_and_denials_as_text() {
@@ -48,4 +50,115 @@ fn full_audit_log_stops_operators_but_no_ticks() {
     fs::remove_file(log).unwrap();
     firm.run("olga", "delete ES --yes").code(0);
     assert_eq!(firm.audit("command").len(), 1);
+}
+
+/// Waits for the last line with an event that has a field.
+#[track_caller]
+fn wait_line(firm: &Firm, event: &str, field: &str, value: &Value) -> Value {
+    eventually(&format!("{event} with {field} {value}"), SOON, || {
+        firm.audit(event).into_iter().rfind(|line| line[field] == *value)
+    })
+}
+
+#[test]
+fn audit_log_has_rights_counts_and_outcomes_of_jobs() {
+    let firm = Firm::new(2);
+    add(&firm.0, "ann", "reader --symbols ES");
+    let added = wait_line(&firm, "identities", "added", &json!(["ann"]));
+    assert_eq!(added["rights"]["ann"]["old"], Value::Null);
+    let file = firm.0.path().join("access.toml");
+    let text = fs::read_to_string(&file).unwrap();
+    super::put(&file, &text.replace("\"reader\"", "\"producer\"").replace("\"ES\"", "\"*\""));
+    let changed = wait_line(&firm, "identities", "changed", &json!(["ann"]));
+    let [old, new] = ["old", "new"].map(|when| &changed["rights"]["ann"][when]);
+    assert_eq!(json!([old["role"], old["symbols"]]), json!(["reader", ["ES"]]));
+    assert_eq!(json!([new["role"], new["symbols"]]), json!(["producer", ["*"]]));
+    edit(&firm.0, "remove ann").code(0);
+    let removed = wait_line(&firm, "identities", "removed", &json!(["ann"]));
+    assert_eq!(removed["rights"]["ann"], json!({ "old": new, "new": null }));
+
+    firm.write("both.csv", &["ES", "NQ"], 7);
+    firm.run("root", "feed both.csv").code(0);
+    firm.run("root", "delete ES --yes").code(0);
+    assert_eq!(wait_line(&firm, "outcome", "request", &json!("delete"))["ticks"], 7);
+    firm.run("root", "snapshot create").code(0);
+    let snapshot = wait_line(&firm, "job", "kind", &json!("snapshot"));
+    assert_eq!(json!([snapshot["outcome"], snapshot["ticks"]]), json!(["done", 7]));
+    firm.run("root", "copies 1").code(0);
+    firm.run("root", "drain b").code(0);
+    assert_eq!(wait_line(&firm, "job", "kind", &json!("moves"))["outcome"], "done");
+}
+
+#[test]
+fn audit_log_tells_who_has_read_what_in_bulk() {
+    let firm = Firm::new(1);
+    ["ann", "bob", "eve"].iter().for_each(|name| add(&firm.0, name, "reader"));
+    firm.write("all.csv", &["ES", "NQ", "CL"], 50_000);
+    firm.run("root", "feed all.csv").code(0);
+    firm.run("eve", "query count ES").code(0);
+    let [from, to] = [START_NS + 10, START_NS + 20];
+    firm.run("ann", &format!("replay ES NQ --from {from} --to {to} --csv")).code(0);
+    firm.run("bob", "export -o out.csv").code(0);
+    let ann = wait_line(&firm, "read", "identity", &json!("ann"));
+    assert_eq!(ann["symbols"], json!(["ES", "NQ"]));
+    assert_eq!(ann["range"]["from_ns"], from);
+    let bob = wait_line(&firm, "read", "identity", &json!("bob"));
+    assert!(bob["all_symbols"] == true || bob["symbols"] == json!(["CL", "ES", "NQ"]), "{bob}");
+    let all = firm.audit("read");
+    assert!(all.len() < 10 && all.iter().all(|line| line["identity"] != "eve"), "{all:?}");
+}
+
+#[test]
+fn flood_of_denials_takes_little_disk() {
+    let mut firm = Firm::new(1);
+    ["ann", "bob"].iter().for_each(|name| add(&firm.0, name, "monitor"));
+    let (runtime, client) = firm.connect("ann");
+    for _ in 0..2_000 {
+        assert!(runtime.block_on(client.intern(&["ES".into()], SOON)).is_err());
+    }
+    assert!(firm.ask("bob", &Request::Writers).is_err());
+    wait_line(&firm, "denied", "identity", &json!("bob"));
+    assert_eq!(firm.audit("denied").len(), 101);
+    assert!(firm.0.end([0], rustix::process::Signal::TERM));
+    let counts = firm.audit("more_denied").into_iter().map(|line| line["count"].as_u64().unwrap());
+    assert_eq!(counts.sum::<u64>(), 1_900);
+}
+
+#[test]
+fn audit_log_rotates_by_size_and_keeps_so_many_files() {
+    let firm = Firm::with(1, |site| {
+        site.nodes[0].config = "audit_bytes = \"64KiB\"\naudit_keep = 2\n".into();
+    });
+    let directory = firm.0.path().join("a");
+    fs::write(directory.join("audit.log.saved"), "not from the node").unwrap();
+    for round in 0..8 {
+        firm.run("root", &format!("weight {round}{} 5", "x".repeat(20_000))).code(1);
+    }
+    let mut files = system::entries(&directory);
+    files.retain(|name| name.starts_with("audit.log.2"));
+    assert_eq!(files.len(), 2, "{files:?}");
+    for file in files {
+        let text = fs::read_to_string(directory.join(file)).unwrap();
+        assert!(text.len() < 128 << 10 && text.lines().all(|it| it.parse::<Value>().is_ok()));
+    }
+    assert!(directory.join("audit.log.saved").exists());
+}
+
+#[test]
+fn audit_log_can_go_to_standard_output() {
+    let mut firm = Firm::with(1, |site| site.nodes[0].more.push("--audit-file=-".into()));
+    firm.run("root", "weight a 5").code(0);
+    firm.0.signal(0, rustix::process::Signal::TERM);
+    let output = firm.0.ended(0).unwrap().code(0).stdout;
+    let lines = Vec::from_iter(output.lines().map(|line| line.parse::<Value>().expect("JSON")));
+    assert!(lines.iter().any(|it| it["event"] == "command" && it["request"] == "weight"));
+    assert!(!output.contains(fs::read_to_string(key(&firm.0, "root")).unwrap().trim()));
+    assert!(!firm.0.path().join("a/audit.log").exists());
+}
+
+#[test]
+fn denied_query_is_named_as_one() {
+    let firm = Firm::with(1, |site| add(site, "nina", "reader --symbols NQ"));
+    firm.run("nina", "query range ES").code(1).reports(&["denied"]);
+    wait_line(&firm, "denied", "request", &json!("query"));
 }

@@ -1,6 +1,7 @@
 //! The certificate authority of a firm.
 
 use super::{edit, give_files, key, put};
+use core::time::Duration;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use zepto_tests::harness::Site;
 
@@ -24,8 +25,43 @@ impl Authority {
         let names = Vec::from_iter(names.iter().map(|name| (*name).to_owned()));
         let mut params = CertificateParams::new(names).expect("valid names");
         params.not_after = date_time_ymd(year, 1, 1);
+        self.sign(&params)
+    }
+
+    /// A certificate that began a year ago and ends after so much time, and its key.
+    pub fn issue_for(&self, names: &[&str], left: Duration) -> String {
+        let names = Vec::from_iter(names.iter().map(|name| (*name).to_owned()));
+        let mut params = CertificateParams::new(names).expect("valid names");
+        let since_1970 = Duration::from_secs(jiff::Timestamp::now().as_second() as u64);
+        let now = date_time_ymd(1970, 1, 1) + since_1970;
+        params.not_before = now - Duration::from_hours(365 * 24);
+        params.not_after = now + left;
+        self.sign(&params)
+    }
+
+    /// A certificate with these fields, and its key.
+    pub fn sign(&self, params: &CertificateParams) -> String {
         let key = KeyPair::generate().expect("a key");
         params.signed_by(&key, &self.issuer).expect("a certificate").pem() + &key.serialize_pem()
+    }
+
+    /// A list that revokes these serial numbers.
+    pub fn revoke(&self, serials: &[u64]) -> rcgen::CertificateRevocationList {
+        let revoked = |serial: &u64| rcgen::RevokedCertParams {
+            serial_number: (*serial).into(),
+            revocation_time: date_time_ymd(2020, 1, 1),
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let params = rcgen::CertificateRevocationListParams {
+            this_update: date_time_ymd(2020, 1, 1),
+            next_update: date_time_ymd(2020, 2, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: serials.iter().map(revoked).collect(),
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        params.signed_by(&self.issuer).expect("a list")
     }
 
     /// Writes the certificate of the nodes.

@@ -219,8 +219,15 @@ fn scan_that_loses_a_symbol_is_denied() {
 #[test]
 fn broken_access_file_keeps_the_last_identities() {
     let mut firm = Firm::new(1);
-    put(&firm.0.path().join("access.toml"), "");
-    firm.wait_logged("the earlier identities stay in use", 1);
+    let file = firm.0.path().join("access.toml");
+    let sound = fs::read_to_string(&file).unwrap();
+    put(&file, "");
+    firm.0.remedy(0, "cannot use the access file").step("mend or replace that file");
+    put(&file, &sound);
+    firm.0.wait_healthy();
+
+    put(&file, "");
+    firm.wait_logged("the earlier identities stay in use", 2);
     firm.run("root", "whoami").code(0).reports(&["cannot use the access file"]);
     assert_eq!(firm.0.status(0).unwrap()["problem"]["kind"], "access");
     firm.0.end([0], Signal::KILL);

@@ -2,10 +2,10 @@
 
 use super::certificates::{Authority, host};
 use super::{Firm, add, edit, key, put};
+use rcgen::{CertificateParams, OtherNameValue, SanType};
 use std::fs;
-use std::process::Command;
 use zepto_tests::harness::faults::Fault;
-use zepto_tests::harness::{Ended, Process, SOON, eventually, system};
+use zepto_tests::harness::{SOON, eventually, system};
 
 #[test]
 fn wrong_certificates_are_refused_with_their_reason() {
@@ -24,15 +24,23 @@ fn wrong_certificates_are_refused_with_their_reason() {
         (own.issue(&["ann.test"], 2100), 2, "lacks the certificate of an authority"),
         (own.issue(&["bob.test"], 2100) + &own.pem, 1, "no identity has the certificate"),
         (own.issue(&["*.test"], 2100) + &own.pem, 1, "no identity has the certificate"),
-        (foreign.issue(&["ann.test"], 2100) + &both, 1, "UnknownCA"),
-        (foreign.issue(&["ann.test"], 2100) + &foreign.pem, 1, "not from a trusted authority"),
+        (
+            foreign.issue(&["ann.test"], 2100) + &both,
+            1,
+            "not from an authority that the peer trusts",
+        ),
+        (
+            foreign.issue(&["ann.test"], 2100) + &foreign.pem,
+            1,
+            "has failed: the peer's certificate is not from",
+        ),
     ] {
         put(&key(&firm.0, "other"), &text);
         firm.run("other", "whoami").code(code).reports(&[words]);
     }
     firm.0.nodes[0].disk().faults.set(Fault::ClockAhead, 100 * 365 * 86_400);
     eventually("the connection ends", SOON, || runtime.block_on(open.whoami()).err());
-    firm.run("ann", "whoami").code(1).reports(&["CertificateExpired"]);
+    firm.run("ann", "whoami").code(1).reports(&["has expired or is not valid yet"]);
     put(&firm.0.path().join("nodes.pem"), &own.issue(&["elsewhere.test"], 2200));
     firm.wait_logged("the earlier certificates stay in use", 1);
     firm.0.end([0], rustix::process::Signal::KILL);
@@ -95,13 +103,7 @@ fn curl_and_openssl_need_a_login_and_tls_1_3() {
         let admin = format!("--admin={}:23999", host(site));
         site.nodes[0].more.push(admin);
     });
-    let outside = |program, line: String| -> Ended {
-        let mut command = Command::new(program);
-        command.args(line.split_whitespace()).current_dir(firm.0.path());
-        let mut process = Process::spawn(command);
-        process.close_stdin();
-        process.wait(SOON)
-    };
+    let outside = |program, line: String| firm.outside(program, &line);
     let admin = format!("{}:23999", host(&firm.0));
     let text = |name| fs::read_to_string(key(&firm.0, name)).unwrap();
     for (page, login, status) in [
@@ -126,4 +128,99 @@ fn curl_and_openssl_need_a_login_and_tls_1_3() {
             .reports(&["TLSv1.3", "Verification: OK"]);
         outside("openssl", format!("{line} -tls1_2")).code(1);
     }
+}
+
+#[test]
+fn identities_match_addresses_and_uris_exactly() {
+    let own = Authority::new("own");
+    let upn = |name: &str| {
+        let oid = vec![1, 3, 6, 1, 4, 1, 311, 20, 2, 3];
+        SanType::OtherName((oid, OtherNameValue::Utf8String(name.into())))
+    };
+    let mail = |name: &str| SanType::Rfc822Name(name.try_into().unwrap());
+    let uri = |name: &str| SanType::URI(name.try_into().unwrap());
+    let firm = Firm::with(1, |site| {
+        own.equip(site, "accept");
+        for line in ["ann ann@firm.test", "bob bob@corp.test", "gate spiffe://firm.test/gate"] {
+            edit(site, &format!("add {} --role reader", line.replace(' ', " --certificate ")))
+                .code(0);
+        }
+    });
+    for (name, identity) in [
+        (mail("ann@firm.test"), Some("ann")),
+        (upn("bob@corp.test"), Some("bob")),
+        (uri("spiffe://firm.test/gate"), Some("gate")),
+        (uri("spiffe://firm.test/gate/other"), None),
+        (uri("ann@firm.test"), None),
+        (mail("nodes.test"), None),
+        (upn("spiffe://firm.test/gate"), None),
+    ] {
+        let mut params = CertificateParams::default();
+        params.subject_alt_names = vec![name];
+        put(&key(&firm.0, "other"), &(own.sign(&params) + &own.pem));
+        let asked = firm.run("other", "whoami --json");
+        match identity {
+            Some(identity) => assert_eq!(asked.code(0).json()["name"], identity),
+            None => drop(asked.code(1).reports(&["no identity has the certificate"])),
+        }
+    }
+}
+
+#[test]
+fn bundle_of_many_authorities_works_on_both_sides() {
+    let own = Authority::new("own");
+    let others = (0..500).map(|number| Authority::new(&format!("{number:0>200}")).pem);
+    let bundle = String::from_iter(others) + &own.pem;
+    let firm = Firm::with(2, |site| {
+        own.equip(site, "connect");
+        put(&site.path().join("ca.pem"), &bundle);
+        own.add(site, "ann", "reader");
+        own.issue_to(site, "ann", 2100, &bundle);
+    });
+    assert_eq!(firm.run("ann", "whoami --json").code(0).json()["name"], "ann");
+}
+
+#[test]
+fn revocation_list_ends_one_certificate_without_a_restart() {
+    let own = Authority::new("own");
+    let foreign = Authority::new("foreign");
+    let mut firm = Firm::with(1, |site| {
+        own.equip(site, "accept");
+        own.add(site, "ann", "reader");
+        put(&site.path().join("crl.pem"), &own.revoke(&[1]).pem().unwrap());
+        super::give_files(site, &[("tls-crl", "crl.pem")]);
+    });
+    let mut params = CertificateParams::new(["ann.test".to_owned()]).unwrap();
+    params.serial_number = Some(200.into());
+    put(&key(&firm.0, "stolen"), &(own.sign(&params) + &own.pem));
+    let (runtime, open) = firm.connect("stolen");
+    let list = firm.0.path().join("crl.pem");
+    firm.write("es.csv", &["ES"], 1);
+    firm.run("root", "feed es.csv").code(0);
+    let stolen = key(&firm.0, "stolen").display().to_string();
+    let at = firm.0.nodes[0].address.clone();
+    let watch = firm.0.spawn(&["watch", "ES", "--from=0", "--at", &at, "--secret-file", &stolen]);
+    watch.wait_for("new ones follow", SOON);
+
+    put(&list, &(own.revoke(&[1]).pem().unwrap() + &foreign.revoke(&[200]).pem().unwrap()));
+    firm.wait_logged("the revocation lists have changed", 1);
+    firm.run("stolen", "whoami").code(0);
+
+    let both = [foreign.revoke(&[7]), own.revoke(&[1, 200])].map(|list| list.der().to_vec());
+    let new = list.with_extension("new");
+    fs::write(&new, both.concat()).and_then(|()| fs::rename(new, &list)).unwrap();
+    eventually("the connection ends", SOON, || runtime.block_on(open.whoami()).err());
+    firm.run("stolen", "whoami").code(1).reports(&["the client's certificate is revoked"]);
+    firm.run("ann", "whoami").code(0);
+    eventually("watch names the cause", SOON, || {
+        let is_told = |line: &str| line.contains("waiting: ") && line.contains("is revoked");
+        watch.stderr().lines().any(is_told).then_some(())
+    });
+
+    put(&list, "half a download");
+    firm.wait_logged("the earlier revocation lists stay in use", 1);
+    firm.run("stolen", "whoami").code(1).reports(&["is revoked"]);
+    firm.0.end([0], rustix::process::Signal::KILL);
+    firm.0.start([0]);
+    firm.0.ended(0).unwrap().code(2).reports(&["crl.pem"]);
 }

@@ -16,15 +16,20 @@ const NUMBERS: [(&str, &str); 4] = [
     ("zepto_control_log_has_leader", "/log/has_leader"),
 ];
 
+/// The problems with their steps, at the head of `status` or `member list`.
+pub fn problems_in(text: &str) -> String {
+    let is_problem = |line: &&str| line.starts_with("problem ") || line.starts_with(' ');
+    text.split_inclusive('\n').take_while(is_problem).collect()
+}
+
 /// Waits until the first lines of `status` and `member list` have these words, and until pages and
 /// metrics agree with the status. Without words, there must be no problem. Returns the status.
 #[track_caller]
 pub fn assert_trouble(node: &Host, words: &[&str], is_ready: bool) -> Value {
     let is_named = |command: &[&str]| {
         let text = node.run(command).code(0).stdout;
-        let problem = text.lines().next().and_then(|line| line.strip_prefix("problem "));
-        problem.is_some() != words.is_empty()
-            && words.iter().all(|word| problem.is_some_and(|line| line.contains(word)))
+        let problems = problems_in(&text);
+        problems.is_empty() == words.is_empty() && words.iter().all(|word| problems.contains(word))
     };
     eventually(&format!("all reports of {} agree on {words:?}", node.name), SOON, || {
         let status = node.status();

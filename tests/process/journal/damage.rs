@@ -1,8 +1,8 @@
 //! The files of one node are damaged or outdated. Other copies repair them.
 
 use super::{
-    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, first_rows, in_memory, journal, journaled,
-    kill_all, wait_checkpoint,
+    LONG_LOG, SHORT_LOG, assert_no_loss, assert_rows, crash, feed, first_rows, in_memory, journal,
+    journaled, kill_all, wait_checkpoint,
 };
 use core::ops::Range;
 use rustix::process::Signal;
@@ -64,7 +64,7 @@ fn with_checkpoint(mut site: Site) -> Site {
 
 #[test]
 fn flipped_bit_in_a_log_is_repaired() {
-    let site = journaled(3, "");
+    let site = journaled(3, LONG_LOG);
     feed(&site, ROWS);
     repair_flipped_bit(site, ".blocks");
 }
@@ -80,17 +80,23 @@ fn flipped_bit_in_a_manifest_is_repaired() {
     repair_flipped_bit(with_checkpoint(journaled(3, SHORT_LOG)), ".manifest");
 }
 
-#[test]
-fn damage_of_the_only_copy_is_reported_and_the_feed_repairs_it() {
-    let mut site = journaled(1, "");
+/// A single node that has started with the first half of its log.
+pub fn with_half_a_log(rows: u64) -> Site {
+    let mut site = journaled(1, LONG_LOG);
     feed(&site, 1_000);
-    feed(&site, ROWS);
+    feed(&site, rows);
     kill_all(&mut site);
     // A log that ends early looks like a torn one, but it was synced further.
     let (length, log) = site.nodes[0].disk().files(".blocks").remove(0);
     let log = fs::File::options().write(true).open(log).expect("a file");
     log.set_len(length / 2).expect("a file");
     site.start([0]);
+    site
+}
+
+#[test]
+fn damage_of_the_only_copy_is_reported_and_the_feed_repairs_it() {
+    let mut site = with_half_a_log(ROWS);
     assert!((1..ROWS).contains(&first_rows(&mut site)));
     assert!(journal(&mut site, 0)["damage"][0].is_string());
     site.run(0, &["query", "count"]).code(0).reports(&["may be incomplete"]);

@@ -52,6 +52,7 @@ fn other_nodes_take_over_while_a_disk_is_full() {
             || Some(node.status()["problem"].take()).filter(|it| it["kind"] == "full_disk");
         let problem = eventually("a full disk", SOON, problem).to_string();
         assert!(problem.contains("node b") && problem.contains("b/journal"), "{problem}");
+        assert!(node.status()["problem"]["steps"].to_string().contains("free"), "{problem}");
     }
     eventually("b has no copy", SOON, || (b.status()["store"]["partitions"] == 0).then_some(()));
     data::write_made(&file, 0..20_000);

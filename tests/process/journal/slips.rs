@@ -3,6 +3,7 @@
 use super::{
     SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, journaled, wait_checkpoint,
 };
+use crate::failover::reports::problems_in;
 use crate::forks::feed_symbol;
 use rustix::io::Errno;
 use rustix::process::Signal;
@@ -162,9 +163,9 @@ fn founder_on_an_empty_disk_is_reported_and_gets_no_tick() {
     site.feed(&file(&site, 2 * ROWS)).wait(LONG).code(1).reports(&words);
     site.run(1, &["copies", "1", "--at", &site.nodes[0].address]).code(1).reports(&words);
     for node in site.all() {
-        site.until("the first line names both clusters", |site| {
+        site.until("the problem names both clusters", |site| {
             let status = site.run(node, &["status"]).stdout;
-            status.lines().next().filter(|line| words.iter().all(|it| line.contains(it))).map(drop)
+            words.iter().all(|it| problems_in(&status).contains(it)).then_some(())
         });
     }
 

@@ -1,6 +1,7 @@
 //! A cluster goes on without ticks that a disk still has.
 
 use super::{assert_no_loss, assert_rows, crash, feed, file, one_copy};
+use crate::failover::reports::problems_in;
 use core::ops::Range;
 use core::time::Duration;
 use rustix::process::Signal;
@@ -19,12 +20,12 @@ fn feed_other(site: &Site, rows: Range<u64>) {
     site.feed(&file).wait(LONG).code(0);
 }
 
-/// Waits until the first line of every running node's status has some words.
+/// Waits until the problems in every running node's status have some words.
 #[track_caller]
 pub(super) fn wait_problem(site: &mut Site, words: &str) {
     for node in site.running() {
         site.until(words, |site| {
-            site.run(node, &["status"]).stdout.lines().next()?.contains(words).then_some(())
+            problems_in(&site.run(node, &["status"]).stdout).contains(words).then_some(())
         });
     }
 }
@@ -289,8 +290,9 @@ fn node_whose_symbols_have_other_ids_by_now_does_not_mix_them_up() {
     assert_rows(&mut site, ROWS);
 }
 
-#[test]
-fn ticks_come_back_after_a_majority_has_formed_on_an_old_control_log() {
+/// b is put back from a backup while c is away. c returns after so many further entries.
+#[track_caller]
+fn return_to_old_majority(entries: usize) {
     let mut site = Site::small(3).started();
     feed(&site, ROWS);
     site.end(site.all(), Signal::KILL);
@@ -306,19 +308,33 @@ fn ticks_come_back_after_a_majority_has_formed_on_an_old_control_log() {
     site.put_back(1, "");
     site.start([0, 1]);
     [0, 1].into_iter().for_each(|node| wait_without(&mut site, node, "c"));
-    // First c has the longer log, and then the shorter one. Its term would win an election.
-    for entries in [0, 200] {
-        (0..entries).for_each(|_| drop(site.run(0, &["weight", "a", "100"]).code(0)));
-        site.start([2]);
-        site.ended(2).unwrap().code(1).reports(&["move only its control.redb"]);
-    }
-    wait_problem(&mut site, "c/control.redb away");
-    fs::remove_file(site.path().join("c/control.redb")).unwrap();
+    // The term of c would win an election.
+    (0..entries).for_each(|_| drop(site.run(0, &["weight", "a", "100"]).code(0)));
     site.start([2]);
     site.wait_calm();
-    wait_problem(&mut site, "node c has set aside");
-    ["a", "b", "c"].into_iter().for_each(|dir| drop(restore(&site, dir, &[])));
+    let fork = site.remedy(0, "node c had decisions that the cluster lacks");
+    site.remedy(0, "node c has set aside").run(&site, "journal restore");
+    let problems = site.status(0).expect("a status")["problems"].to_string();
+    for words in ["a", "b"].map(|node| format!("node {node} has set aside")) {
+        if problems.contains(&words) {
+            site.remedy(0, &words).run(&site, "journal restore");
+        }
+    }
     assert_rows(&mut site, 2 * ROWS);
+    site.remedy(0, "noticed at").run(&site, "losses --clear");
+    fork.run(&site, "rm ");
+    site.wait_healthy();
+    assert_rows(&mut site, 2 * ROWS);
+}
+
+#[test]
+fn node_with_a_longer_log_than_a_majority_from_a_backup_returns_by_itself() {
+    return_to_old_majority(0);
+}
+
+#[test]
+fn ticks_come_back_after_a_majority_has_formed_on_an_old_control_log() {
+    return_to_old_majority(200);
 }
 
 #[test]

@@ -126,8 +126,11 @@ fn old_ticks_that_are_sent_again_push_out_no_newer_ones() {
         let count = |site: &Site, more: &[&str]| {
             site.run(0, &[&["query", "count", "--csv"], more].concat()).code(0).stdout
         };
-        let old = site.run(0, &["export", "--to", &(data::START_NS + ROWS).to_string()]).code(0);
-        assert_eq!(old.stdout.lines().nth(1), None, "{limit}");
+        // Retention follows the acknowledgements.
+        site.until("retention drops the old ticks", |site| {
+            let old = site.run(0, &["export", "--to", &(data::START_NS + ROWS).to_string()]);
+            (old.status.success() && old.stdout.lines().count() <= 1).then_some(())
+        });
         let from = (data::START_NS + MANY - ROWS).to_string();
         let newest = count(&site, &["S1", "--from", &from]);
         let data_dir = site.path().join("a");

@@ -156,6 +156,26 @@ fn probation_outlasts_restarts() {
     assert_eq!(running(&site), [json!(good.sha256)]);
 }
 
+/// No real module is sure to exhaust the memory, so the test ends the node as the kernel would.
+#[test]
+fn version_under_which_a_node_ends_again_and_again_is_rolled_back_everywhere() {
+    let (mut site, configured) = prepare(3);
+    found(&mut site);
+    let deadly = Version::new(&site, "deadly");
+    deploy(&site, &deadly).code(0);
+    for signal in [Signal::KILL, Signal::TERM, Signal::KILL, Signal::KILL] {
+        assert_eq!(running(&site), vec![json!(deadly.sha256); 3]);
+        site.end([2], signal);
+        site.start([2]);
+        site.wait_calm();
+    }
+    wait_all_run(&mut site, &configured);
+    let why = listed(&site, 2)["last_error"].to_string();
+    assert!(site.nodes[0].log().contains("the node has ended 3 times"), "{why}");
+    assert!(why.contains("(at 20"), "an error has its date: {why}");
+    deploy(&site, &deadly).code(0);
+}
+
 #[test]
 fn version_that_does_not_open_at_a_restart_fails_its_probation() {
     let (mut site, _) = prepare(1);
@@ -263,4 +283,67 @@ fn plugins_are_listed_before_the_node_has_joined() {
     });
     assert!(list.stdout.contains("discovery"), "{}", list.stdout);
     run(["status", "--at", &listen], SOON).code(1);
+}
+
+/// As when one pod of three restarts.
+#[test]
+fn node_that_leaves_discovery_rolls_no_deploy_back() {
+    let mut site = Site::small(3);
+    let list = site.path().join("nodes.json");
+    let write_list = |site: &Site, nodes: usize| {
+        let all =
+            site.nodes[..nodes].iter().map(|it| json!({"id": it.name, "address": it.address}));
+        write(&list, json!({ "nodes": Vec::from_iter(all) }).to_string().as_bytes());
+    };
+    write_list(&site, 3);
+    let [old, new] = [1, 2].map(|note| {
+        write(&site.path().join(format!("{note}.wasm")), &static_module(note)).display().to_string()
+    });
+    for node in &mut site.nodes {
+        node.more.extend([format!("--plugin=static={old}"), "--allow-deploy=static".into()]);
+        node.more
+            .extend([format!("--plugin-config=static=@{}", list.display()), "--expect=3".into()]);
+    }
+    site.start(site.all());
+    site.wait_calm();
+    let deployed =
+        site.run(0, &["plugin", "deploy", &new, "--name=static", "--json"]).code(0).json();
+    // Discovery may know it before the cluster does.
+    write_list(&site, 2);
+    [0, 1].into_iter().for_each(|node| site.signal(node, Signal::HUP));
+    let discovery = |site: &Site, node| Some(site.status(node)?["plugins"][0].take());
+    site.until("a held answer", |site| discovery(site, 0).filter(|it| !it["held"].is_null()));
+    assert!(site.end([2], Signal::TERM));
+    for node in [0, 1] {
+        site.until("the answer counts", |site| discovery(site, node).filter(|it| it["nodes"] == 1));
+    }
+    assert_eq!(running(&site), vec![deployed["sha256"].clone(); 2]);
+}
+
+#[test]
+fn plugin_learns_whether_it_is_replaced_or_its_node_stops() {
+    let (mut site, _) = prepare(1);
+    found(&mut site);
+    let reasons = |site: &Site| {
+        let log = site.nodes[0].log();
+        String::from_iter(log.split("stops for reason ").skip(1).map(|rest| &rest[..1]))
+    };
+    deploy(&site, &Version::new(&site, "next")).code(0);
+    assert_eq!(reasons(&site), "2", "ZP_STOP_REPLACED");
+    assert!(site.end([0], Signal::TERM));
+    assert_eq!(reasons(&site), "21", "ZP_STOP_NODE");
+}
+
+#[test]
+fn version_that_has_trapped_as_it_was_replaced_works_after_a_rollback() {
+    let (mut site, _) = prepare(1);
+    site.nodes[0].more.push("--on-failure=own=max=0/10m;then=abort".into());
+    found(&mut site);
+    let [traps_at_stop, weak] = ["0x101", "0x140"].map(|event| Version::with(&site, "TRAP", event));
+    deploy(&site, &traps_at_stop).code(0);
+    deploy(&site, &weak).code(0);
+    site.run(0, &["snapshot", "create"]).code(0);
+    wait_all_run(&mut site, &traps_at_stop);
+    site.run(0, &["snapshot", "create"]).code(0);
+    assert_eq!(listed(&site, 0)["state"], "running");
 }

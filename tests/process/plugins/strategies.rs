@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
-use zepto_tests::harness::{Cluster, Host, LONG, SOON, data, eventually, skipped, system};
+use zepto_tests::harness::{Cluster, Host, LONG, Process, SOON, data, eventually, skipped, system};
 
 /// The files of scripted_strategy.c.
 struct Script(TempDir);
@@ -32,6 +32,18 @@ impl Script {
         let cluster = Cluster::of(names, &[&more[..], &[&script.path("zepto.toml")]].concat());
         wait_for_end_of_jobs(cluster.get("a"));
         Some((script, cluster))
+    }
+
+    /// A strategy that has just ended the only node of a new cluster.
+    fn after_crash() -> Option<Self> {
+        let script = Self::new("crash")?;
+        script.spawn_alone().wait(SOON).killed_by(Signal::KILL);
+        Some(script)
+    }
+
+    fn spawn_alone(&self) -> Process {
+        let more = ["--profile", "fast", "--allow-native", "--config", &self.path("zepto.toml")];
+        Host::spawn("a", &self.0.path().join("a"), &[], &more)
     }
 
     fn path(&self, file: &str) -> String {
@@ -154,16 +166,26 @@ fn only_what_the_strategy_says_moves() {
 
 #[test]
 fn native_strategy_ends_a_new_node_only_once() {
-    let Some(script) = Script::new("crash") else { return };
-    let data_dir = script.0.path().join("a");
-    let config = script.path("zepto.toml");
-    let more = ["--profile", "fast", "--allow-native", "--config", &config];
-    Host::spawn("a", &data_dir, &[], &more).wait(SOON).killed_by(Signal::KILL);
-    let again = Host::start("a", &data_dir, &[], &more);
+    let Some(script) = Script::after_crash() else { return };
+    let again = Host::serving("a", script.spawn_alone());
     again.process.wait_for("it is suspended, because a ended", SOON);
     let listed = &again.run(&["plugin", "list", "--json"]).code(0).json()[0];
     assert_eq!(listed["state"], "suspended");
     assert!(listed["last_error"].to_string().contains("rebalance resume"), "{listed}");
+}
+
+#[test]
+fn death_outside_the_code_of_a_native_strategy_suspends_nothing() {
+    let Some(script) = Script::after_crash() else { return };
+    // As after a kill just before or after the call, which no test can time.
+    let data_dir = script.0.path().join("a");
+    let mut files = system::entries(&data_dir).into_iter();
+    let mark = files.find(|name| name.starts_with("strategy-called-")).unwrap();
+    fs::remove_file(data_dir.join(mark)).unwrap();
+    script.say("balanced");
+    let again = Host::serving("a", script.spawn_alone());
+    again.process.wait_for("says balanced", SOON);
+    assert_eq!(status(&again)["suspended"], Value::Null);
 }
 
 #[test]

@@ -180,6 +180,6 @@ fn fault_is_one_line_with_its_cause_first() {
         node.run(&["rebalance", "plan", "--strategy", "traps"]).code(1).reports(&[FAULT]);
     }
     let list = node.run(&["plugin", "list"]).code(0).stdout;
-    assert!(list.contains(&format!("traps: {FAULT} < function 4\n")), "{list}");
+    assert!(list.contains(&format!("traps: {FAULT} < function 4 (at 20")), "{list}");
     node.process.wait_for(&format!("{FAULT} < function 4 plugin=\"traps\""), SOON);
 }

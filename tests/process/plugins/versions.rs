@@ -8,18 +8,24 @@ use std::process::Command;
 use zepto_tests::harness::Site;
 
 /// Snapshot hooks that only say that they are healthy. They need the capabilities CAPS, and trap
-/// at the event TRAP.
+/// at the event TRAP. At a stop, they log its reason.
 const HOOKS: &str = r#"(module
   (import "zepto_host_v1" "reply" (func $reply (param i64 i64 i32 i32 i32) (result i32)))
+  (import "zepto_host_v1" "log" (func $log (param i64 i32 i32 i32) (result i32)))
   (global $ctx (mut i64) (i64.const 0))
   (memory (export "memory") 2)
   (data (i32.const 1024) "ZEPTOPLG\00\01\00\00\01\00\00\00\00\00\20\00\04\00\00\00\00\00\00\00")
   (data (i32.const 1056) "CAPS")
+  (data (i32.const 2048) "stops for reason ?")
   (func (export "zp_plugin_info_v1") (result i32) (i32.const 1024))
   (func (export "zp_plugin_open_v1") (param i64 i32 i32) (result i64)
     (global.set $ctx (local.get 0)) (i64.const 1))
   (func (export "zp_plugin_event_v1") (param i64 i32 i32) (result i32)
     (if (i32.eq (i32.load offset=8 (local.get 1)) (i32.const TRAP)) (then unreachable))
+    (if (i32.eq (i32.load offset=8 (local.get 1)) (i32.const 0x101))
+      (then (i32.store8 (i32.const 2065)
+                        (i32.add (i32.const 48) (i32.load offset=56 (local.get 1))))
+            (drop (call $log (global.get $ctx) (i32.const 2) (i32.const 2048) (i32.const 18)))))
     (if (i32.eq (i32.load offset=8 (local.get 1)) (i32.const 0x105))
       (then (return (call $reply (global.get $ctx) (i64.load offset=24 (local.get 1))
                                  (i32.const 0) (i32.const 0) (i32.const 0)))))

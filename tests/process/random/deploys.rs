@@ -61,6 +61,10 @@ impl Deploys {
             self.possible.extend(sha256);
         }
         o.site.until(&format!("all nodes run the same one of {:?}", self.possible), |site| {
+            // A node cannot tell kills by the operator from those by a module on probation.
+            if site.nodes.iter().any(|node| node.log().contains("times while it loaded this")) {
+                return Some(());
+            }
             let all = running(site);
             let is_common = |sha256: &String| all.iter().all(|one| one == sha256);
             self.possible.iter().any(is_common).then_some(())

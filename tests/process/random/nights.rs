@@ -6,6 +6,7 @@
 use super::folders;
 use super::operations::start_feed;
 use super::operator::{AMPLE, Operator};
+use crate::failover::reports::problems_in;
 use rustix::process::Signal;
 
 /// More rows than the cluster takes if each node has so many MiB, at 32 bytes a row. Copies do not
@@ -144,7 +145,7 @@ fn wait_held(o: &mut Operator, hold: Hold) {
     let word = if hold == Hold::Memory { "memory" } else { "folder" };
     o.site.until(&format!("the status begins with \"returning\" and {word:?}"), |site| {
         let status = site.run(node, &["status"]).stdout;
-        status.lines().next().filter(|l| l.contains("returning") && l.contains(word)).map(drop)
+        ["returning", word].iter().all(|it| problems_in(&status).contains(it)).then_some(())
     });
 }
 

@@ -1,6 +1,7 @@
-//! Changes around the cluster that must cost no tick: clocks that jump, and rights that are lost.
+//! Changes around the cluster that must cost no tick: clocks that jump, rights that are lost, and
+//! proxies that swallow data.
 
-use super::operations::feed;
+use super::operations::{feed, start_feed};
 use super::operator::Operator;
 use crate::access;
 use crate::lanes::connect;
@@ -8,6 +9,8 @@ use zepto_client::ClientError;
 use zepto_client::scan::{Selection, Symbols};
 use zepto_tests::harness::data::START_NS;
 use zepto_tests::harness::faults::Fault;
+use zepto_tests::harness::proxy::Proxy;
+use zepto_tests::harness::system;
 
 const DAY_S: i64 = 86_400;
 
@@ -47,4 +50,28 @@ pub fn narrowed_key(o: &mut Operator) {
             Err(error) => return assert!(matches!(error, ClientError::Denied(_)), "{error:?}"),
         }
     }
+}
+
+/// Whether all bytes for a node can pass a proxy, and the others can do without that node.
+pub fn can_cut_off(o: &Operator) -> bool {
+    o.site.is_apart && !system::is_over_ucx() && o.site.nodes.len() > 2 && o.copies > 1
+}
+
+/// During a feed, a proxy swallows all but the heartbeats for one node, until that is replaced.
+pub fn cut_off(o: &mut Operator) {
+    let node = o.any_node();
+    o.stop(&[node]);
+    let proxy = Proxy::before(&mut o.site.nodes[node]);
+    o.start(&[node]);
+    o.settle();
+    let feed = start_feed(o);
+    o.dawdle(100);
+    o.note("its proxy swallows data");
+    o.may_log_errors = true;
+    proxy.swallow_all();
+    o.site.ended(node).expect("a node that ran").code(1).reports(&["did not hear or reach it"]);
+    o.site.nodes[node].more.remove(0);
+    drop(proxy);
+    o.start(&[node]);
+    o.finish(feed);
 }

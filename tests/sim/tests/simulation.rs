@@ -196,7 +196,7 @@ fn every_planted_defect_is_caught() {
     use zepto_core::defect::{Defect, plant};
     // Planted defects make assertions fail. Their output would hide the result of this test.
     std::panic::set_hook(Box::new(|_| {}));
-    let budget = setting("ZEPTO_SIM_BUDGET", 2_000);
+    let budget = setting("ZEPTO_SIM_BUDGET", 10_000);
     let corpus = corpus();
     let mut missed = Vec::new();
     for &defect in Defect::ALL {

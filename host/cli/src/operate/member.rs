@@ -1,16 +1,22 @@
 //! `zepto-host member`: lists the members of a cluster, and removes dead ones.
 
 use clap::{Args, Subcommand};
+use core::time::Duration;
 use serde_json::json;
-use zepto_client::admin::ListedMember;
-use zepto_client::message::{Operation, Status};
+use tokio::time::{Instant, sleep};
+use zepto_client::admin::{ListedMember, Problem};
+use zepto_client::message::{MemberStatus, Operation, Status};
+use zepto_cluster::topology::MemberState;
 
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
-use crate::status::problem_line;
+use crate::status::problem_lines;
 use zepto_client::Client;
 use zepto_console::failure::Failure;
 use zepto_console::format::{self, show_state};
 use zepto_console::table::{Table, or_dash};
+
+/// The pause between two questions about a suspect member.
+const ASK_EVERY: Duration = Duration::from_millis(100);
 
 /// Follows the sentence about a removed voter that no other node can replace.
 const KEEPS_VOTE: &str = ", but keeps its vote until another node can replace it; with fewer than \
@@ -46,8 +52,9 @@ VERSION is that of its program, or - if it does not answer within a second.")]
 Example:
   zepto-host member remove c --at localhost:9000
 
-Drain and stop a running member first. A member that held the last copy of a partition cannot be
-removed before that partition is recovered.")]
+Drain and stop a running member first. If the member is SUSPECT, the command waits up to 15 seconds
+until it is DEAD. A member that held the last copy of a partition cannot be removed before that
+partition is recovered.")]
     Remove(RemoveArgs),
     /// Approve a pending removal by discovery
     #[command(after_help = "\
@@ -55,8 +62,9 @@ Example:
   zepto-host member confirm --at localhost:9000
 
 An answer of the discovery plugin that would remove more than 30 % of the nodes is held until it is
-repeated after 30 s; `zepto-host plugin list` shows it. An empty answer is applied only after this
-command. The command affects the node at --at and removes no member of the cluster.")]
+repeated after 30 s, or these nodes have died or left; `zepto-host plugin list` shows it. An answer
+without any of the active nodes is applied only after this command.
+The command affects the node at --at and removes no member of the cluster.")]
     Confirm(ClusterArgs),
 }
 
@@ -78,6 +86,7 @@ pub async fn member(args: MemberArgs) -> Result<(), Failure> {
     match args.command {
         MemberCommand::List(cluster) => list(&cluster).await,
         MemberCommand::Remove(RemoveArgs { node, cluster }) => {
+            wait_while_suspect(&node, &cluster).await;
             let remove = Operation::Remove { node: node.clone() };
             let index = cluster.operate("member remove", remove).await?;
             // The member is removed, so a node that does not answer now is no error.
@@ -92,6 +101,20 @@ pub async fn member(args: MemberArgs) -> Result<(), Failure> {
             let text = cluster.explain("member confirm", client.confirm_removals().await)?;
             cluster.print(&json!({"confirmed": text}), &text)
         }
+    }
+}
+
+/// Problems name a member as soon as it is silent, but it can be removed only once it is dead. In
+/// any other case this returns, and the removal says what is wrong.
+async fn wait_while_suspect(node: &str, cluster: &ClusterArgs) {
+    let is_undecided = |status: Status| {
+        let is_suspect =
+            |it: &MemberStatus| it.name == node && it.suspect && it.state != MemberState::Dead;
+        status.members.iter().any(is_suspect) && Problem::of_log(&status).is_none()
+    };
+    let until = Instant::now() + DECIDE_WITHIN;
+    while Instant::now() < until && cluster.status("member remove").await.is_ok_and(is_undecided) {
+        sleep(ASK_EVERY).await;
     }
 }
 
@@ -113,7 +136,7 @@ async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     let leader = leader(cluster.client()?, status).await;
     format::print(&format!(
         "{}{}{}",
-        problem_line(&report),
+        problem_lines(&report),
         table(&members),
         summary(status, leader.as_deref())
     ))

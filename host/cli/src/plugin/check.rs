@@ -20,7 +20,7 @@ use zepto_plugin::wasm::is_closed;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 
-const RANDOM_NOTE: &str = "; without the grant random, random_get returns one fixed seed";
+const RANDOM_NOTE: &str = "; without the grant random, random_get gives only one seed";
 
 /// Check whether a file is a valid plugin, and show what it asks for
 #[derive(Args, Clone, Debug)]

@@ -2,12 +2,10 @@
 
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
-use zepto_client::Client;
 use zepto_client::market::{
-    BarOptions, Book, BookError, BookKind, Fill, Flaws, Level, MarketError, QuoteOptions,
-    QuotePrice, Venue,
+    BarOptions, Book, BookKind, Fill, Flaws, Level, QuoteOptions, QuotePrice, Venue,
 };
-use zepto_client::query::{KindSet, Series, TradeRule};
+use zepto_client::query::{KindSet, TradeRule};
 use zepto_console::argument::show_time_in;
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -15,6 +13,7 @@ use zepto_console::table::{Table, or_dash};
 use zepto_store::query::TimeRange;
 
 use super::show::{MissingNodes, Pages, number, price, size};
+use super::subject::Subject;
 use super::{LIMIT_DEFAULT, QueryArgs, QueryName, csv};
 
 const RULES: &str = "--extended-hours or --all-trades counts more trades";
@@ -132,7 +131,7 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
         (book.is_some() && !has_book, "--book is only for book, quotes, --price and --with-quotes"),
         (venue.is_some() && is(QueryName::Range), "range has all venues; use trades or quotes"),
         (
-            venue.is_some() && is(QueryName::Count) && args.symbol.is_none(),
+            venue.is_some() && is(QueryName::Count) && args.symbols.is_empty(),
             "a count of one venue needs a SYMBOL; summary has those of all symbols",
         ),
         (
@@ -157,130 +156,111 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
     refusals.into_iter().find(|(applies, _)| *applies).map_or(Ok(()), |(_, text)| Err(text))
 }
 
-pub(super) fn failure(args: &QueryArgs, error: &MarketError) -> Failure {
-    let hint = match error {
-        MarketError::Client(error) => return args.failure(error),
-        MarketError::Book(BookError::TopOrLevels) => "; add --book top or --book levels",
-        MarketError::Book(BookError::Mixed) => "; add --book orders, --book top or --book levels",
-        MarketError::Book(_) => "",
-    };
-    Failure::failed(&args.cluster.doing("query"), format!("{error}{hint}"))
-}
-
-pub(super) fn warn_of(args: &QueryArgs, flaws: Flaws) {
-    for text in flaws.warnings(|time_ns| show_time_in(time_ns, &args.zone())) {
-        eprintln!("zepto-host: warning: {text}");
+pub(super) fn warn_of(subject: &Subject<'_>, flaws: Flaws) {
+    for text in flaws.warnings(|time_ns| show_time_in(time_ns, &subject.args.zone())) {
+        eprintln!("zepto-host: warning: {}", subject.about(&text));
     }
 }
 
 /// Says why an answer is empty, if that may be because of `--venue`. Returns whether it has.
-pub(super) fn note_venue(args: &QueryArgs) -> bool {
-    let Some(venue) = args.market.venue else { return false };
-    eprintln!(
-        "zepto-host: the venue {venue} has no such ticks; `query book --json` lists those of a \
-         book, and ticks of futures and of consolidated quotes have none"
-    );
+pub(super) fn note_venue(subject: &Subject<'_>) -> bool {
+    let Some(venue) = subject.args.market.venue else { return false };
+    subject.note(&format!(
+        "the venue {venue} has no such ticks; `query book --json` lists those of a book, and \
+         ticks of futures and of consolidated quotes have none"
+    ));
     true
 }
 
 /// Says why an answer has no price, if that is because of sizes, sale conditions or `--venue`.
-pub(super) async fn note_unpriced(
-    args: &QueryArgs,
-    client: &Client,
-    series: Series,
-) -> Result<(), Failure> {
+pub(super) async fn note_unpriced(subject: &Subject<'_>) -> Result<(), Failure> {
+    let Subject { args, client, ref series, .. } = *subject;
     let TimeRange { from_ns, to_ns } = args.times()?;
     let is_of_quotes = series.kinds.is_some_and(|kinds| kinds != KindSet::TRADES);
     let client = client.with_trades(TradeRule::Eligible);
-    let (Some(all), _) = args.result(client.aggregate(series.clone(), from_ns..to_ns).await)?
+    let (Some(all), _) = subject.result(client.aggregate(series.clone(), from_ns..to_ns).await)?
     else {
         return Ok(());
     };
     let ticks = format::counted(all.count, "tick");
     // An older cluster refuses the rule, and knows no sale conditions either.
     let has_sizes = async || {
-        let unlimited = client.with_trades(TradeRule::All).aggregate(series, from_ns..to_ns).await;
+        let unlimited =
+            client.with_trades(TradeRule::All).aggregate(series.clone(), from_ns..to_ns).await;
         unlimited.is_ok_and(|all| all.size > 0)
     };
     if all.count == 0 {
-        note_venue(args);
+        note_venue(subject);
     } else if all.size == 0 && !has_sizes().await {
         let hint = if is_of_quotes {
             "for bars of quotes, write --price bid, ask or mid instead of --kinds"
         } else {
             "`query range` shows such ticks"
         };
-        eprintln!("zepto-host: no price counts, because of {ticks} of size 0; {hint}");
+        subject.note(&format!("no price counts, because of {ticks} of size 0; {hint}"));
     } else if all.last.is_none() {
-        eprintln!(
-            "zepto-host: no price counts, because of the sale conditions of {ticks}; {RULES}"
-        );
+        subject
+            .note(&format!("no price counts, because of the sale conditions of {ticks}; {RULES}"));
     }
     Ok(())
 }
 
 /// Says that some volume is in no bar.
-pub(super) fn note_missing_bars(intervals: u64) {
+pub(super) fn note_missing_bars(subject: &Subject<'_>, intervals: u64) {
     if intervals > 0 {
-        eprintln!(
-            "zepto-host: no bar for {} in which sale conditions let no trade set a price; --fill \
-             shows the volume, and {RULES}",
+        subject.note(&format!(
+            "no bar for {} in which sale conditions let no trade set a price; --fill shows the \
+             volume, and {RULES}",
             format::counted(intervals, "interval")
-        );
+        ));
     }
 }
 
-pub(super) async fn last(
-    args: &QueryArgs,
-    client: &Client,
-    series: Series,
-    count: u32,
-) -> Result<(), Failure> {
+pub(super) async fn last(subject: &Subject<'_>, count: u32) -> Result<(), Failure> {
+    let Subject { args, client, ref series, .. } = *subject;
     let TimeRange { from_ns, to_ns } = args.times()?;
     let ticks = client.last_n(series.clone(), from_ns..to_ns, count as usize).await;
     let ticks = ticks.map_err(|error| args.failure(&error))?;
     if ticks.is_empty() {
-        note_unpriced(args, client, series.clone()).await?;
+        note_unpriced(subject).await?;
     }
-    let mut show = Pages::of_ticks(args, &series.symbol);
+    let mut show = Pages::of_ticks(subject);
     ticks.chunks(LIMIT_DEFAULT as usize).try_for_each(|page| show.ticks(page))?;
     show.end("count", ticks.len().into(), None, &MissingNodes::default())
 }
 
-pub(super) async fn quotes(
-    args: &QueryArgs,
-    client: &Client,
-    series: Series,
-) -> Result<(), Failure> {
+pub(super) async fn quotes(subject: &Subject<'_>) -> Result<(), Failure> {
+    let Subject { args, client, ref series, .. } = *subject;
     let TimeRange { from_ns, to_ns } = args.times()?;
     let every = args.interval.map(|_| args.calendar()).transpose()?;
     let limit = args.limit.or(Some(LIMIT_DEFAULT));
     let options = QuoteOptions { book: args.market.kind(), every, limit };
-    let failed = |error| failure(args, &error);
+    let failed = |error| subject.failure(&error);
     let mut quotes =
         client.quotes(series.clone(), from_ns..to_ns, options).await.map_err(failed)?;
-    let mut show = Pages::of_quotes(args, &series.symbol);
+    let mut show = Pages::of_quotes(subject);
     let mut is_empty = true;
     while let Some(page) = quotes.next_page().await.map_err(failed)? {
         is_empty &= page.is_empty();
         show.quotes(&page)?;
     }
     let has_more = quotes.next_ns().is_some();
-    warn_of(args, quotes.flaws());
+    warn_of(subject, quotes.flaws());
     if is_empty {
-        note_venue(args);
+        note_venue(subject);
     }
     let more =
         has_more.then(|| "more quotes follow; raise --limit or narrow --from and --to".into());
     show.end("more", has_more.into(), more, &MissingNodes::default())
 }
 
-pub(super) async fn book(args: &QueryArgs, client: &Client, series: Series) -> Result<(), Failure> {
+pub(super) async fn book(subject: &Subject<'_>) -> Result<(), Failure> {
+    let Subject { args, client, ref series, .. } = *subject;
     let book = client.book(series.clone(), ..args.times()?.to_ns, args.market.kind()).await;
-    let book = book.map_err(|error| failure(args, &error))?;
-    warn_of(args, book.flaws());
+    let book = book.map_err(|error| subject.failure(&error))?;
+    warn_of(subject, book.flaws());
     let is_empty = book.bids().chain(book.asks()).next().is_none();
-    if is_empty && (book.changed_ns().is_some() || !note_venue(args)) {
+    if is_empty && (book.changed_ns().is_some() || !note_venue(subject)) {
         eprintln!("zepto-host: the book is empty; if it should not be, check --to and --book");
     }
     let depth = args.market.depth.map_or(usize::MAX, |depth| depth as usize);

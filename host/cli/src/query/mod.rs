@@ -5,8 +5,10 @@
 //! printed page by page, so `--limit` bounds its length, not memory.
 
 mod csv;
+mod many;
 pub(crate) mod market;
 pub(crate) mod show;
+mod subject;
 mod summary;
 mod trades;
 
@@ -15,16 +17,18 @@ use core::time::Duration;
 
 use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
-use zepto_client::market::MarketError;
-use zepto_client::query::{BarLength, Calendar, CalendarError, KindSet, Series};
+use zepto_client::query::{BarLength, Calendar, CalendarError, KindSet};
 use zepto_client::{Client, ClientError};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
 use crate::gaps::GapArgs;
 use crate::selection::{SelectionArgs, with_help};
+use crate::star::StarArgs;
+use many::Asked;
 use market::MarketArgs;
 use show::{MissingNodes, Pages};
+use subject::Subject;
 use zepto_console::argument::{parse_interval, parse_kinds, parse_wait, show_time_in};
 use zepto_console::failure::Failure;
 
@@ -37,6 +41,7 @@ Examples:
   zepto-host query ohlcv spot:BTCUSDT --at localhost:9000 --interval 1d --timezone Asia/Tokyo
   zepto-host query range spot:BTCUSDT --at localhost:9000 --kinds trade --limit 20
   zepto-host query ohlcv spot:BTCUSDT --at localhost:9000 --csv > bars.csv
+  zepto-host query ohlcv 'spot:*' ESU4 --at localhost:9000 --interval 1m --csv
   zepto-host query count --at localhost:9000
   zepto-host query book spot:BTCUSDT --book levels --to 2024-08-08T23:55 --depth 10
   zepto-host query quotes EURUSD --interval 1s --csv
@@ -49,7 +54,8 @@ Times are RFC 3339, such as 2024-08-08T23:55:00Z, 2024-08-08T23:55 or 2024-08-08
 since 1970; seconds, milliseconds and microseconds since 1970 are refused. A range includes --from
 but not --to. vwap, ohlcv and last use only trades unless --kinds is given. Ticks of size 0 count,
 but have no price, and US trades count for what their sale conditions allow. Prices and sizes in
-JSON are integers in units of 1e-9. An answer about several symbols is not a snapshot of one moment.")]
+JSON are integers in units of 1e-9. A summary or count of all symbols is not a snapshot of one
+moment. Lists and prefixes are read at one cut, and have a line of JSON for each symbol.")]
 #[command(mut_args = with_help(
     "timezone",
     "Time zone of times that are written without one, of bars, and of times in text output, such \
@@ -59,8 +65,13 @@ pub struct QueryArgs {
     /// The query
     #[arg(value_enum)]
     pub query: QueryName,
-    /// Name of the symbol; without it, summary and count cover all symbols
-    pub symbol: Option<String>,
+    /// Name of the symbol; without it, summary and count cover all symbols. ohlcv, quotes, trades
+    /// and last also take several names, and prefixes such as 'spot:*'
+    #[arg(value_name = "SYMBOL")]
+    pub symbols: Vec<String>,
+    /// What a star means
+    #[command(flatten)]
+    pub star: StarArgs,
     /// The table and the event times
     #[command(flatten)]
     pub selection: SelectionArgs,
@@ -71,7 +82,8 @@ pub struct QueryArgs {
     /// Begin intervals this much later than at the full interval, midnight or Monday: 9h30m
     #[arg(long, value_name = "LENGTH", value_parser = parse_interval)]
     pub offset: Option<u64>,
-    /// Maximum number of bars (ohlcv), quotes, trades, or ticks (range) [default: 1000]
+    /// Maximum number of bars (ohlcv), quotes, trades, or ticks (range) of each symbol [default:
+    /// 1000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
     /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254, or all
@@ -151,20 +163,6 @@ impl QueryArgs {
     fn failure(&self, error: &ClientError) -> Failure {
         Failure::of_client(&self.cluster.doing("query"), error)
     }
-
-    /// The result of the owner, or with `--partial` the nodes that failed.
-    fn result<T>(
-        &self,
-        result: Result<T, impl Into<MarketError>>,
-    ) -> Result<(Option<T>, MissingNodes), Failure> {
-        match result.map_err(Into::into) {
-            Ok(result) => Ok((Some(result), MissingNodes::default())),
-            Err(MarketError::Client(ClientError::Missing(missing))) => {
-                Ok((None, MissingNodes::warn(missing)))
-            }
-            Err(error) => Err(market::failure(self, &error)),
-        }
-    }
 }
 
 fn usage(text: &str) -> Failure {
@@ -180,28 +178,28 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     let client = args.cluster.client()?.within(args.timeout).at_venue(args.market.venue);
     let client = client.with_trades(args.market.trades());
     let client = if args.partial { client.partial() } else { client };
-    let table = args.selection.table();
-    let kinds = args.kinds;
-    let series = args.symbol.clone().map(|symbol| Series { table, symbol, kinds });
+    let asked = Asked::of(&args, &client).await?;
     let answer = async {
-        match series.clone() {
-            Some(series) => one_symbol(&args, &client, series).await,
-            None => all_symbols(&args, &client).await,
+        match &asked {
+            Asked::All => all_symbols(&args, &client).await,
+            Asked::Many(symbols) => many::show(&args, &client, symbols).await,
+            Asked::One(series) => {
+                let series = series.clone();
+                one_symbol(&Subject { args: &args, client: &client, series, among: None }).await
+            }
         }
     };
-    args.gaps.check(&client, series.as_ref(), &args.cluster.doing("query"), "answer", answer).await
+    let series = if let Asked::One(series) = &asked { Some(series) } else { None };
+    args.gaps.check(&client, series, &args.cluster.doing("query"), "answer", answer).await
 }
 
 /// Refuses flags that the query would ignore.
 fn check(args: &QueryArgs) -> Result<(), Failure> {
     let refuse = |text: &str| Err(usage(text));
-    let over_all = matches!(args.query, QueryName::Summary | QueryName::Count);
-    if args.symbol.is_none() && !over_all {
-        return refuse("this query is about one symbol; add its name");
-    }
+    many::check(args)?;
     let SelectionArgs { times, timezone, .. } = &args.selection;
     let selects = times.from.is_some() || times.to.is_some() || args.kinds.is_some();
-    if args.symbol.is_none() && (selects || timezone.is_some()) {
+    if args.symbols.is_empty() && (selects || timezone.is_some()) {
         return refuse(
             "--from, --to, --timezone and --kinds need a SYMBOL; without one, all ticks count",
         );
@@ -256,73 +254,69 @@ async fn all_symbols(args: &QueryArgs, client: &Client) -> Result<(), Failure> {
 }
 
 /// Runs a query about one symbol.
-async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result<(), Failure> {
-    let symbol = &series.symbol.clone();
+async fn one_symbol(subject: &Subject<'_>) -> Result<(), Failure> {
+    let Subject { args, client, .. } = *subject;
+    let symbol = &subject.series.symbol;
+    let series = subject.series.clone();
     let TimeRange { from_ns, to_ns } = args.times()?;
     let range = from_ns..to_ns;
     let limit = args.limit.unwrap_or(LIMIT_DEFAULT);
     match args.query {
         QueryName::Summary => {
-            let (summary, missing) = args.result(client.summary(series, range).await)?;
+            let (summary, missing) = subject.result(client.summary(series, range).await)?;
             let named = summary.map(|summary| (args.selection.table(), symbol.clone(), summary));
             summary::show(args, named.as_slice(), &missing)
         }
         QueryName::Count => {
-            let (ticks, missing) = args.result(client.count(series, range).await)?;
+            let (ticks, missing) = subject.result(client.count(series, range).await)?;
             show::count(args, Some(symbol), ticks, &missing)
         }
         QueryName::Vwap => {
-            let (aggregate, missing) = args.result(client.aggregate(series, range).await)?;
+            let (aggregate, missing) = subject.result(client.aggregate(series, range).await)?;
             show::vwap(args, symbol, aggregate.as_ref(), &missing)
         }
         QueryName::Last => match args.market.count {
-            Some(count) => market::last(args, client, series, count).await,
+            Some(count) => market::last(subject, count).await,
             None => {
-                let (last, missing) = args.result(client.last(series.clone(), range).await)?;
+                let (last, missing) = subject.result(client.last(series, range).await)?;
                 if last == Some(None) {
-                    market::note_unpriced(args, client, series).await?;
+                    market::note_unpriced(subject).await?;
                 }
-                show::last(args, symbol, last.flatten(), &missing)
+                show::last(subject, last.flatten(), &missing)
             }
         },
-        QueryName::Book => market::book(args, client, series).await,
-        QueryName::Quotes => market::quotes(args, client, series).await,
-        QueryName::Trades => trades::show(args, client, series).await,
-        QueryName::Ohlcv => bars(args, client, series, range, limit).await,
-        QueryName::Range => ticks(args, client, series, range, limit).await,
+        QueryName::Book => market::book(subject).await,
+        QueryName::Quotes => market::quotes(subject).await,
+        QueryName::Trades => trades::show(subject).await,
+        QueryName::Ohlcv => bars(subject, range, limit).await,
+        QueryName::Range => ticks(subject, range, limit).await,
     }
 }
 
 /// Prints up to `limit` bars, page by page.
-async fn bars(
-    args: &QueryArgs,
-    client: &Client,
-    series: Series,
-    range: Range<u64>,
-    limit: u64,
-) -> Result<(), Failure> {
-    let symbol = &series.symbol.clone();
+async fn bars(subject: &Subject<'_>, range: Range<u64>, limit: u64) -> Result<(), Failure> {
+    let Subject { args, client, ref series, .. } = *subject;
     let calendar = args.calendar()?;
     let zone = args.zone();
     let length = calendar.length_ns();
-    let mut show = Pages::of_bars(args, symbol, length);
+    let mut show = Pages::of_bars(subject, length);
     let bars = client.bars_with(series.clone(), range, calendar, args.market.bars(limit));
-    let mut bars = bars.await.map_err(|error| market::failure(args, &error))?;
+    let mut bars = bars.await.map_err(|error| subject.failure(&error))?;
     let mut has_ticks = false;
     let missing = loop {
-        let page = match args.result(bars.next_page().await)? {
+        let page = match subject.result(bars.next_page().await)? {
             (Some(Some(page)), _) => page,
             (_, missing) => break missing,
         };
         has_ticks |= page.iter().any(|bar| bar.aggregate.count > 0);
         show.bars(&page)?;
     };
-    market::warn_of(args, bars.flaws());
-    market::note_missing_bars(bars.unpriced());
+    market::warn_of(subject, bars.flaws());
+    market::note_missing_bars(subject, bars.unpriced());
     if !has_ticks && missing.0.is_empty() && bars.unpriced() == 0 {
         match args.market.price {
-            None => market::note_unpriced(args, client, series).await?,
-            Some(_) => drop(market::note_venue(args)),
+            None => market::note_unpriced(subject).await?,
+            Some(_) => drop(market::note_venue(subject)),
         }
     }
     let more = bars.next_start_ns().map(|next| show_time_in(next, &zone)).map(|next| {
@@ -333,18 +327,11 @@ async fn bars(
 }
 
 /// Prints up to `limit` ticks, page by page.
-async fn ticks(
-    args: &QueryArgs,
-    client: &Client,
-    series: Series,
-    range: Range<u64>,
-    limit: u64,
-) -> Result<(), Failure> {
-    let symbol = &series.symbol.clone();
-    let mut show = Pages::of_ticks(args, symbol);
-    let mut ticks = client.ticks(series, range).limit(limit);
+async fn ticks(subject: &Subject<'_>, range: Range<u64>, limit: u64) -> Result<(), Failure> {
+    let mut show = Pages::of_ticks(subject);
+    let mut ticks = subject.client.ticks(subject.series.clone(), range).limit(limit);
     let (has_more, missing) = loop {
-        match args.result(ticks.next_page().await)? {
+        match subject.result(ticks.next_page().await)? {
             (Some(Some(page)), _) => show.ticks(&page)?,
             (page, missing) => break (page.is_some() && ticks.has_more(), missing),
         }
@@ -402,6 +389,8 @@ mod tests {
             ("ohlcv A --at h:1 --price mid --kinds bid", "--kinds"),
             ("range A --at h:1 --fill empty", "only for ohlcv"),
             ("range A --at h:1 --count 2", "only for last"),
+            ("book A B --at h:1", "takes one symbol"),
+            ("vwap A --at h:1 --star name", "--star is only"),
             ("median A --at h:1", "vwap"),
         ];
         for (line, text) in cases {

@@ -10,11 +10,13 @@ use zepto_client::market::Quote;
 use zepto_client::message::Missing;
 use zepto_store::query::{Aggregate, Bar, price_of};
 
+use super::subject::Subject;
 use super::{QueryArgs, csv};
 use zepto_console::argument::{show_kind, show_time_in};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
+use zepto_core::lock::Lock;
 use zepto_export::Text;
 use zepto_feed::decimal::Units;
 
@@ -100,26 +102,23 @@ pub(super) fn vwap(
 }
 
 pub(super) fn last(
-    args: &QueryArgs,
-    symbol: &str,
+    subject: &Subject<'_>,
     tick: Option<Tick>,
     missing: &MissingNodes,
 ) -> Result<(), Failure> {
-    if args.cluster.json {
+    if subject.args.cluster.json {
         let tick = tick.as_ref().map(tick_json);
-        return print_object(json!({"symbol": symbol, "tick": tick}), missing);
+        return print_object(json!({"symbol": subject.series.symbol, "tick": tick}), missing);
     }
-    if args.csv {
-        return format::print(&(Text::Csv.header() + &csv::ticks(symbol, tick.as_slice())));
+    if tick.is_none() && !subject.args.csv && subject.among.is_none() {
+        return format::print("no tick\n");
     }
-    let Some(tick) = tick else { return format::print("no tick\n") };
-    format::print(&tick_table(&[tick], &args.zone()).text())
+    Pages::of_ticks(subject).ticks(tick.as_slice())
 }
 
 /// Prints rows page by page, and nothing before the first page, since the query may fail.
 pub(super) struct Pages<'a> {
-    args: &'a QueryArgs,
-    symbol: &'a str,
+    subject: &'a Subject<'a>,
     /// The beginning of the JSON object, or the header, until it is printed.
     start: String,
     has_rows: bool,
@@ -127,26 +126,28 @@ pub(super) struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    pub(super) fn of_bars(args: &'a QueryArgs, symbol: &'a str, length_ns: u64) -> Self {
-        Self::new(args, symbol, &format!("\"interval_ns\":{length_ns},\"bars\""), csv::BARS)
+    pub(super) fn of_bars(subject: &'a Subject<'a>, length_ns: u64) -> Self {
+        Self::new(subject, &format!("\"interval_ns\":{length_ns},\"bars\""), csv::BARS)
     }
 
-    pub(super) fn of_ticks(args: &'a QueryArgs, symbol: &'a str) -> Self {
-        Self::new(args, symbol, "\"ticks\"", &Text::Csv.header())
+    pub(super) fn of_ticks(subject: &'a Subject<'a>) -> Self {
+        Self::new(subject, "\"ticks\"", &Text::Csv.header())
     }
 
-    pub(super) fn of_quotes(args: &'a QueryArgs, symbol: &'a str) -> Self {
-        Self::new(args, symbol, "\"quotes\"", csv::QUOTES)
+    pub(super) fn of_quotes(subject: &'a Subject<'a>) -> Self {
+        Self::new(subject, "\"quotes\"", csv::QUOTES)
     }
 
-    /// `list` opens the list of the JSON object, after any fields before it.
-    pub(super) fn new(args: &'a QueryArgs, symbol: &'a str, list: &str, header: &str) -> Self {
+    /// `list` opens the list of the JSON object, after any fields before it. The header of many
+    /// symbols is printed before all of them.
+    pub(super) fn new(subject: &'a Subject<'a>, list: &str, header: &str) -> Self {
+        let Subject { args, series, among, .. } = subject;
         let start = match args.cluster.json {
-            true => format!("{{\"symbol\":{},{list}:[", json!(symbol)),
-            false if args.csv => header.to_owned(),
+            true => format!("{{\"symbol\":{},{list}:[", json!(series.symbol)),
+            false if args.csv && among.is_none() => header.to_owned(),
             false => String::new(),
         };
-        Self { args, symbol, start, has_rows: false, widths: Vec::new() }
+        Self { subject, start, has_rows: false, widths: Vec::new() }
     }
 
     pub(super) fn bars(&mut self, bars: &[Bar]) -> Result<(), Failure> {
@@ -168,21 +169,28 @@ impl<'a> Pages<'a> {
         lines: impl Fn(&str, &[R]) -> String,
         table: impl Fn(&'r [R], &TimeZone) -> Table<&'r R>,
     ) -> Result<(), Failure> {
+        let Subject { args, series, among, .. } = self.subject;
         let mut text = core::mem::take(&mut self.start);
-        if self.args.cluster.json {
+        if args.cluster.json {
             for row in rows {
                 let comma = if core::mem::replace(&mut self.has_rows, true) { "," } else { "" };
                 text += &format!("{comma}{}", object(row));
             }
-        } else if self.args.csv {
-            text += &lines(self.symbol, rows);
+        } else if args.csv {
+            text += &lines(&series.symbol, rows);
+        } else if let Some(shared) = among {
+            if !rows.is_empty() {
+                let heading = format!("{:1$}", "SYMBOL", shared.name_width);
+                let named = table(rows, &args.zone()).first(&heading, &series.symbol);
+                text = named.page(&mut shared.widths.locked());
+            }
         } else if rows.is_empty() {
             // The headings wait for rows, which give their widths.
-            let headings = self.widths.is_empty().then(|| table(rows, &self.args.zone()).text());
+            let headings = self.widths.is_empty().then(|| table(rows, &args.zone()).text());
             self.start = headings.unwrap_or_default();
             return Ok(());
         } else {
-            text = table(rows, &self.args.zone()).page(&mut self.widths);
+            text = table(rows, &args.zone()).page(&mut self.widths);
         }
         format::print(&text)
     }
@@ -197,8 +205,8 @@ impl<'a> Pages<'a> {
         missing: &MissingNodes,
     ) -> Result<(), Failure> {
         let start = self.start;
-        if !self.args.cluster.json {
-            more.iter().for_each(|more| eprintln!("{more}"));
+        if !self.subject.args.cluster.json {
+            more.iter().for_each(|more| eprintln!("{}", self.subject.about(more)));
             return format::print(&start);
         }
         let mut fields = missing.fields();

@@ -6,10 +6,9 @@ use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 use zepto_abi::Tick;
-use zepto_client::Client;
 use zepto_client::market::word::{conditions_of, id_of, side_of};
 use zepto_client::market::{JoinOptions, Quote, TradeOptions, Venue};
-use zepto_client::query::{Eligibility, Series};
+use zepto_client::query::Eligibility;
 use zepto_console::argument::{parse_wait, show_time, show_time_in};
 use zepto_console::failure::Failure;
 use zepto_console::table::{Table, or_dash};
@@ -18,6 +17,7 @@ use zepto_store::query::{TimeRange, price_of};
 
 use super::csv::{self, or_empty};
 use super::show::{MissingNodes, Pages, price, quote_json, size};
+use super::subject::Subject;
 use super::{LIMIT_DEFAULT, QueryArgs, QueryName, market};
 
 /// The flags that give trades their quotes and conditions.
@@ -92,35 +92,45 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
     }
 }
 
-pub(super) async fn show(args: &QueryArgs, client: &Client, series: Series) -> Result<(), Failure> {
-    let TimeRange { from_ns, to_ns } = args.times()?;
-    let JoinArgs { with_quotes, with_conditions, tolerance, after } = args.join.clone();
-    let quotes = with_quotes.then(|| JoinOptions { book: args.market.kind(), tolerance, after });
-    let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
-    let options = TradeOptions { quotes, limit: args.limit.or(Some(LIMIT_DEFAULT)) };
-    let failed = |error| market::failure(args, &error);
-    let mut trades =
-        client.trades(series.clone(), from_ns..to_ns, options).await.map_err(failed)?;
+fn join_options(args: &QueryArgs) -> Option<JoinOptions> {
+    let JoinArgs { with_quotes, tolerance, after, .. } = args.join.clone();
+    with_quotes.then(|| JoinOptions { book: args.market.kind(), tolerance, after })
+}
+
+/// The first line of the CSV.
+pub(super) fn header(args: &QueryArgs) -> String {
+    let endings = join_options(args).as_ref().map(JoinOptions::endings).unwrap_or_default();
     let names = ["quote_time", "bid", "bid_size", "ask", "ask_size"];
     let columns = endings.iter().flat_map(|ending| names.map(|name| format!(",{name}{ending}")));
-    let of_sale = if with_conditions { SaleColumns::HEADER } else { "" };
-    let header = format!("symbol,time,price,size,side,id{of_sale}{}\n", String::from_iter(columns));
-    let mut show = Pages::new(args, &series.symbol, "\"trades\"", &header);
+    let of_sale = if args.join.with_conditions { SaleColumns::HEADER } else { "" };
+    format!("symbol,time,price,size,side,id{of_sale}{}\n", String::from_iter(columns))
+}
+
+pub(super) async fn show(subject: &Subject<'_>) -> Result<(), Failure> {
+    let Subject { args, client, ref series, .. } = *subject;
+    let TimeRange { from_ns, to_ns } = args.times()?;
+    let quotes = join_options(args);
+    let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
+    let options = TradeOptions { quotes, limit: args.limit.or(Some(LIMIT_DEFAULT)) };
+    let failed = |error| subject.failure(&error);
+    let mut trades =
+        client.trades(series.clone(), from_ns..to_ns, options).await.map_err(failed)?;
+    let mut show = Pages::new(subject, "\"trades\"", &header(args));
     let mut is_empty = true;
     while let Some(page) = trades.next_page().await.map_err(failed)? {
         is_empty &= page.trades.is_empty();
         let quotes = |at: usize| page.quotes.iter().map(|all| all[at]).collect();
         let row = |(at, trade): (usize, &Tick)| {
-            let sale = with_conditions.then(|| SaleColumns::of(trade));
+            let sale = args.join.with_conditions.then(|| SaleColumns::of(trade));
             Row { trade: *trade, quotes: quotes(at), sale }
         };
         let rows = Vec::from_iter(page.trades.iter().enumerate().map(row));
         let object = |row: &Row| object(row, &endings);
         show.page(&rows, object, lines, |rows, zone| table(rows, &endings, zone))?;
     }
-    market::warn_of(args, trades.flaws());
+    market::warn_of(subject, trades.flaws());
     if is_empty {
-        market::note_venue(args);
+        market::note_venue(subject);
     }
     let has_more = trades.next_ns().is_some();
     let more = "more trades follow; raise --limit or narrow --from and --to";

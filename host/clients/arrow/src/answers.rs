@@ -2,6 +2,7 @@
 //! Times after 2262 are null; [`LateTimes`](crate::LateTimes) counts them.
 
 use crate::columns::{PRICE, ZONE, batch, timestamps};
+use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int16Type, UInt8Type, UInt64Type};
 use arrow_array::{ArrayRef, BooleanArray, Decimal128Array, Int64Array, RecordBatch, StringArray};
@@ -177,6 +178,28 @@ pub fn bars(symbol: &str, bars: &[Bar], zone: &str) -> Result<RecordBatch, Arrow
         ("vwap", vwap),
         ("ticks", ticks),
     ])
+}
+
+/// Consecutive rows of one symbol.
+#[derive(Clone, Debug)]
+pub struct SymbolRows {
+    /// Its name.
+    pub symbol: String,
+    /// The number of rows.
+    pub rows: usize,
+}
+
+/// A batch of [`bars`], [`quotes`] or [`trades`] whose rows are those of these symbols in turn.
+///
+/// # Errors
+/// The symbols have another number of rows than the batch.
+pub fn with_symbols(batch: &RecordBatch, all: &[SymbolRows]) -> Result<RecordBatch, ArrowError> {
+    let bytes = all.iter().map(|it| it.symbol.len() * it.rows).sum();
+    let mut names = StringBuilder::with_capacity(batch.num_rows(), bytes);
+    all.iter().for_each(|it| names.append_value_n(&it.symbol, it.rows));
+    let names: ArrayRef = Arc::new(names.finish());
+    let columns = [names].into_iter().chain(batch.columns().iter().skip(1).cloned());
+    RecordBatch::try_new(batch.schema(), columns.collect())
 }
 
 /// The summaries of symbols.

@@ -11,6 +11,7 @@ use crate::producer::tick_producer::{ProducerOptions, TickProducer};
 use crate::producer::unsynced::Unsynced;
 use crate::query::{DirectConnections, SymbolIds};
 use crate::real::{Real, random};
+use crate::scan::AtCut;
 use crate::subscriber::liveness::Liveness;
 use crate::{ClientError, Durability};
 use arc_swap::ArcSwap;
@@ -75,6 +76,8 @@ pub struct Client {
     pub(crate) is_unconfirmed: bool,
     /// Set by [`Client::at_venue`] and [`Client::with_trades`].
     pub(crate) counting: Counting,
+    /// Set by [`Client::many_symbols`].
+    pub(crate) at_cut: Option<Arc<AtCut>>,
     /// Whether a request that may be repeated also waits for nodes that start.
     pub(crate) is_patient: bool,
     /// Set if producers and subscribers use UCX.
@@ -173,6 +176,7 @@ impl Client {
             is_partial: false,
             is_unconfirmed: false,
             counting: Counting::default(),
+            at_cut: None,
             is_patient: false,
             ucx: None,
         }

@@ -166,6 +166,10 @@ impl Region for AnyRegion {
         each!(Either, &self.1, region => region.is_left())
     }
 
+    fn needs_proof(&self) -> bool {
+        each!(Either, &self.1, region => region.needs_proof())
+    }
+
     #[inline]
     fn wakes(&self) -> bool {
         each!(Either, &self.1, region => region.wakes())
@@ -191,6 +195,10 @@ impl Remote for AnyRemote {
     #[inline]
     fn is_left(&self) -> bool {
         each!(Either, &self.1, remote => remote.is_left())
+    }
+
+    fn needs_proof(&self) -> bool {
+        each!(Either, &self.1, remote => remote.needs_proof())
     }
 }
 

@@ -97,6 +97,12 @@ pub trait Region {
         false
     }
 
+    /// Whether only a device keeps the order that a fence asks for. The reader then checks it.
+    #[inline]
+    fn needs_proof(&self) -> bool {
+        false
+    }
+
     /// Publishes one word atomically. A peer that loads the value also sees everything that the
     /// last [`fence`](Region::fence) ordered before it.
     fn store(&mut self, line: usize, word: usize, value: u64);
@@ -118,6 +124,11 @@ pub trait Remote {
     /// Loads one word that the peer stores. Writes that the peer's fence ordered before are then
     /// visible.
     fn load(&self, line: usize, word: usize) -> u64;
+
+    /// Whether a device writes the lines. See [`Region::needs_proof`].
+    fn needs_proof(&self) -> bool {
+        false
+    }
 
     /// Whether the writer is known to be gone. Its data stays. Most transports never know.
     #[inline]

@@ -27,6 +27,8 @@ const IDENTITY_NEW_FILE: &str = "identity.toml.new";
 const NEW: &str = ".new";
 /// The name of the control log in a data directory.
 pub const LOG_FILE: &str = "control.redb";
+/// Begins the name of a control log whose decisions the cluster lacks.
+const FORKED_LOG: &str = "control.redb.forked-";
 /// Where `fsck` puts the files that it recovers: in the root of each ext4 file system.
 const RECOVERED: &str = "lost+found";
 
@@ -225,6 +227,16 @@ impl DataDir {
         self.path.join(LOG_FILE)
     }
 
+    /// Renames the control log, so that the next start begins with an empty one. Returns its path.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn put_log_aside(&self) -> Result<PathBuf> {
+        let aside = self.path.join(format!("{FORKED_LOG}{}", self.incarnation()));
+        fs::rename(self.log_path(), &aside).map_err(io_error("rename", &self.log_path()))?;
+        sync_directory(&self.path).map(|()| aside)
+    }
+
     /// Whether this node keeps a control log.
     ///
     /// # Errors
@@ -271,6 +283,22 @@ impl DataDir {
         self.identity = identity;
         Ok(())
     }
+}
+
+/// The control logs that were [put aside](DataDir::put_log_aside) in a directory, the oldest first.
+///
+/// # Errors
+/// The directory cannot be read.
+pub fn forked_logs(directory: &Path) -> Result<Vec<PathBuf>> {
+    let mut logs = Vec::new();
+    for entry in fs::read_dir(directory).map_err(io_error("read", directory))? {
+        let entry = entry.map_err(io_error("read", directory))?;
+        if entry.file_name().to_string_lossy().starts_with(FORKED_LOG) {
+            logs.push(entry.path());
+        }
+    }
+    logs.sort();
+    Ok(logs)
 }
 
 fn check_name(node: &str) -> Result<()> {

@@ -3,6 +3,7 @@
 use crate::access::Access;
 use crate::heartbeat::opinions::Opinions;
 use crate::log::Log;
+use crate::membership::links::OwnLinks;
 use crate::shards::ShardPort;
 use std::sync::{Arc, OnceLock};
 use zepto_cluster::clock::Started;
@@ -64,4 +65,5 @@ pub(crate) struct Joined {
     pub store_limit_bytes: u64,
     /// The opinions of the failure detector.
     pub opinions: Opinions,
+    pub links: OwnLinks,
 }

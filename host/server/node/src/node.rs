@@ -15,7 +15,7 @@ use crate::journal::start::Prepared;
 use crate::machine::container::lack_of_memory;
 use crate::machine::cores::CoreSet;
 use crate::membership::start::{Entered, Entrant, activate_first, enter};
-use crate::membership::{self, gone};
+use crate::membership::{self, fork, gone, links};
 use crate::observe::Observer;
 use crate::observe::admin::Admin;
 use crate::query::{DirectQueries, Queries};
@@ -39,6 +39,7 @@ use zepto_cluster::clock::Started;
 use zepto_control::ControlLog;
 use zepto_control::datadir::DataDir;
 use zepto_core::env::Env;
+use zepto_core::limits::SEEDS_MAX;
 use zepto_core::lock::Lock;
 use zepto_plugin::config::PluginConfig;
 use zepto_protocol::host;
@@ -72,7 +73,25 @@ struct RpcServer {
     task: tokio::task::JoinHandle<DrainReport>,
 }
 
+/// Starts a node, and once more if the first attempt has put its control log aside.
 async fn start(mut config: Config) -> Result<Node, StartError> {
+    match Box::pin(start_once(config.clone())).await {
+        Err(StartError::LogPutAside { path, voters }) => {
+            tracing::warn!(
+                path = %path.display(),
+                "the cluster lacks decisions of this node; it has put its control log aside, and \
+                 joins with its journal; `zepto-host status` names what is left to do"
+            );
+            let new = Vec::from_iter(voters.into_iter().filter(|it| !config.seeds.contains(it)));
+            config.seeds.extend(new);
+            config.seeds.truncate(SEEDS_MAX);
+            Box::pin(start_once(config)).await
+        }
+        started => started,
+    }
+}
+
+async fn start_once(mut config: Config) -> Result<Node, StartError> {
     config.check()?;
     let other_cores = config.cores.as_ref().map(CoreSet::beside).transpose()?;
     if let Some(why) = lack_of_memory(config.memory.0) {
@@ -117,10 +136,23 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         let node = entered.node;
         let log = entered.log.clone();
         let failure = tasks.failure();
-        let shards = storage.journal.offer(starting, &config, &log, node, &failure).await?;
+        let offered = storage.journal.offer(starting, &config, &log, node, &failure).await;
+        if offered.as_ref().is_err_and(StartError::has_other_names) {
+            fork::report(&log, &local, data_dir.path()).await;
+        }
+        let shards = offered?;
         let rounds =
             assemble(&config, other_cores, &service, entered, shards, bound.udp, &mut tasks)?;
         tasks.spawn(settings.follow(node, log.clone()));
+        if let Some(Parts { joined, .. }) = service.parts.get() {
+            let profile = config.heartbeat.profile.profile();
+            tasks.spawn(links::watch(
+                Arc::clone(&local),
+                joined.clone(),
+                consensus.clone(),
+                profile,
+            ));
+        }
         tasks.spawn(gone::forget(log.clone(), local.peers.clone(), consensus));
         activate_first(&log, node, local.incarnation).await?;
         Ok(Mutex::new(rounds))
@@ -129,6 +161,12 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         Ok(rounds) => rounds,
         Err(error) => {
             close(server.task, admin).await;
+            if let Some(deployer) = service.deployer.get() {
+                deployer.end_trials().await;
+            }
+            if matches!(error, StartError::LogPutAside { .. }) {
+                tasks.end().await;
+            }
             return Err(error);
         }
     };
@@ -269,7 +307,8 @@ fn assemble(
     }
     let store_limit_bytes = config.memory.0;
     let opinions = Default::default();
-    let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions };
+    let links = Default::default();
+    let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions, links };
     if let Some(access) = &local.access {
         access.joined.get_or_init(|| joined.clone());
     }
@@ -290,14 +329,18 @@ fn assemble(
     let profile = config.heartbeat.profile.profile();
     let changes = heartbeat::start(udp, profile, local, &joined, &observer.heartbeats, tasks)?;
     membership::watch::start(changes, profile, local, &joined, tasks);
-    if let Some(nodes) = local.plugins.get().and_then(|all| all.nodes()) {
+    if let Some(all) = local.plugins.get()
+        && let Some(nodes) = all.nodes()
+    {
+        tasks.spawn(plugins::tell_members(joined.log.clone(), node, Arc::clone(all)));
         tasks.spawn(plugins::forget_unlisted(joined.log.clone(), nodes));
     }
     if let Some(deployer) = service.deployer.get().cloned() {
         tasks.spawn(plugins::deploy::follow(deployer, Arc::clone(&service.local), joined.clone()));
     }
     Replication::start(&service.local, &joined, observer.switches.clone(), tasks);
-    let balancer = Balancer::start(local, &joined, Arc::clone(&storage.journal), tasks);
+    let balancer =
+        Balancer::start(local, &joined, &config.data_dir, Arc::clone(&storage.journal), tasks);
     let emptied = Arc::clone(&observer.emptied);
     let snapshots = Arc::new(Snapshots::new(config, local, &joined, emptied, is_new));
     let history = storage.start_history(config, &service.local, &joined, tasks);

@@ -64,6 +64,14 @@ pub enum StartError {
     /// The control log has another history than that of the cluster.
     #[error("control log: {CONTRADICTED}")]
     Forked,
+    /// The control log had another history than that of the cluster, and was put aside.
+    #[error("the cluster lacks the decisions of the control log, which is now {path}; start again")]
+    LogPutAside {
+        /// Where the log is now.
+        path: std::path::PathBuf,
+        /// The addresses of the other voters in it.
+        voters: Vec<String>,
+    },
     /// Consensus has ended while the control log caught up, which a fork may cause.
     #[error("control log: {0}; if the next start fails, too, {CONTRADICTED}")]
     CatchUp(#[source] WaitError),
@@ -96,6 +104,12 @@ pub enum StartError {
 }
 
 impl StartError {
+    /// Whether the cluster has given the symbol ids of the journal to other names.
+    pub(crate) fn has_other_names(&self) -> bool {
+        use zepto_journal::JournalError::Renamed;
+        matches!(self, Self::Journal(OpenError::Replay { source: Renamed { .. }, .. }))
+    }
+
     pub(crate) fn system(what: &'static str, source: std::io::Error) -> Self {
         Self::System { what, source }
     }

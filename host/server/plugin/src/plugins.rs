@@ -58,6 +58,8 @@ pub struct Deployed {
     pub file: PluginFile,
     /// If it is on probation, the file to which a failure returns.
     pub before: Option<PathBuf>,
+    /// Why it has failed its probation already, and must not be opened.
+    pub refusal: Option<String>,
 }
 
 /// Receives the version in service after a replacement, or why there was none.
@@ -159,11 +161,14 @@ pub async fn start_deployed(
 /// before is opened.
 async fn open_deployed(
     config: &PluginConfig,
-    Deployed { file, before }: Deployed,
+    Deployed { file, before, refusal }: Deployed,
     around: &Surroundings,
     loader: &Arc<Loader>,
 ) -> Result<(Manager, Handle), LoadError> {
-    let opened = open(config, file, around, loader).await;
+    let opened = match refusal {
+        Some(why) => Err(LoadError::Quarantined(why)),
+        None => open(config, file, around, loader).await,
+    };
     let Some(before) = before else { return opened };
     match opened {
         Ok((mut manager, handle)) => {
@@ -391,6 +396,15 @@ impl Plugins {
         let (reply, answer) = oneshot::channel();
         send(&handle.commands, Command::Confirm(reply)).await?;
         answer.await.map_err(|_| CommandError::Stopping)
+    }
+
+    /// Tells discovery how many other members of the cluster are active. The loss of other entries
+    /// in its answers needs no explanation.
+    pub async fn tell_members(&self, active: usize) {
+        if let Some(handle) = self.discovery() {
+            // A plugin that has stopped has no use for it.
+            let _stopped = send(&handle.commands, Command::Members(active)).await;
+        }
     }
 
     /// Stops all plugins at the same time and waits until they have stopped.

@@ -74,9 +74,9 @@ impl Delivery {
         Self::plain(EV_START)
     }
 
-    /// The instance has to stop.
-    pub fn stop() -> Self {
-        Self::question(EV_STOP, Vec::new())
+    /// The instance has to stop, for a reason `STOP_*`.
+    pub fn stop(reason: i32) -> Self {
+        Self { status: reason, ..Self::question(EV_STOP, Vec::new()) }
     }
 
     /// The instance has to use another configuration.

@@ -7,6 +7,7 @@ use core::time::Duration;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver as Commands;
 use zepto_cluster::clock::Started;
+use zepto_cluster::links::WaitingLanes;
 use zepto_cluster::view::View;
 use zepto_core::copying::CopyProgress;
 use zepto_core::counters::ShardCounters;
@@ -48,6 +49,10 @@ impl Agent {
 
     pub fn copies(&self) -> Vec<CopyProgress> {
         self.0.copies()
+    }
+
+    pub fn list_waiting_lanes(&self, lanes: &mut WaitingLanes) {
+        self.0.list_waiting_lanes(lanes);
     }
 
     pub fn counters(&self) -> ShardCounters {

@@ -34,6 +34,8 @@ pub enum ShardCommand<T: Transport> {
     ReceiveLane(LaneReceiver<T>, ReceiveLaneTerms),
     /// Sends ticks to a replica that [`Shard::requests`] named.
     SendLane(Opened<T>),
+    /// Gives up the lane to a replica with this number, and asks for a new one.
+    CloseLane(u32),
     /// Sends settled ticks to a subscriber.
     Subscriber(LaneSender<T>, ShardRequest, Option<Guard>),
     /// Takes no more ticks for these partitions. Once their replicas have confirmed everything,
@@ -153,6 +155,7 @@ impl<T: Transport> Shard<T> {
                 self.receive_lanes.push(lane);
             }
             ShardCommand::SendLane(opened) => self.send_lanes.attach(opened, &self.ledger),
+            ShardCommand::CloseLane(number) => self.send_lanes.close(number, &mut self.ledger),
             ShardCommand::Subscriber(sender, terms, guard) => {
                 let partitions = self.view.load().partitions();
                 self.subscribers.add(sender, terms, guard, &mut self.ledger, partitions);

@@ -63,6 +63,7 @@ use std::sync::mpsc::Receiver as Commands;
 use subscribers::Subscribers;
 use subscribers::discards::Discards;
 use syncs::Syncs;
+use zepto_cluster::links::WaitingLanes;
 use zepto_cluster::topology::AssignmentChange;
 use zepto_cluster::view::{Destination, View};
 use zepto_core::copying::CopyProgress;
@@ -241,8 +242,9 @@ impl<T: Transport> Shard<T> {
             }
             self.release_producers(now);
             self.ingest_lanes.rest_quiet();
-            work += usize::from(self.retention.expire(&mut self.ledger, wall_ns));
+            self.retention.make_due(&mut self.ledger);
         }
+        work += usize::from(self.retention.expire(&mut self.ledger, wall_ns));
         work
     }
 
@@ -362,6 +364,14 @@ impl<T: Transport> Shard<T> {
     /// The copies that the shard sends to other nodes.
     pub fn copies(&self) -> Vec<CopyProgress> {
         self.send_lanes.copies()
+    }
+
+    /// Replaces a list by the lanes between owners and replicas that have unsettled slots.
+    pub fn list_waiting_lanes(&self, WaitingLanes { sent, received }: &mut WaitingLanes) {
+        sent.clear();
+        sent.extend(self.send_lanes.waiting());
+        received.clear();
+        received.extend(self.receive_lanes.iter().filter_map(|it| it.waiting(self.identity.shard)));
     }
 
     /// What the shard did so far.

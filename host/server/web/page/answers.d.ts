@@ -4,7 +4,13 @@ interface Cluster {
   node: string;
   copies: number;
   symbols: number;
-  problems: { text: string; node?: string; is_severe?: boolean }[];
+  problems: {
+    text: string;
+    summary?: string;
+    steps?: string[];
+    node?: string;
+    is_severe?: boolean;
+  }[];
   nodes: ClusterNode[];
   rates: Rates;
   /** Each with its number of partitions. */

@@ -43,11 +43,12 @@ function draw(cluster) {
 /** @param {Cluster} cluster */
 function drawProblems({ problems, nodes, node: own }) {
   const at = nodes.find(({ member }) => member.name === own)?.member.address;
-  const all = problems.map(({ node, text, is_severe }) =>
+  const all = problems.map(({ node, text, summary, steps = [], is_severe }) =>
     element(
-      `p.notice.${is_severe ? "bad" : "warn"}`,
+      `div.notice.${is_severe ? "bad" : "warn"}`,
       element("b", `${node ?? "Problem"}: `),
-      ...message(text),
+      ...message(summary ?? text),
+      steps.length > 0 && element("ol", ...steps.map((step) => element("li", ...message(step)))),
     ),
   );
   show(

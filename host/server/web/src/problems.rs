@@ -1,20 +1,20 @@
-//! What is wrong, beyond the one problem that `status` names.
+//! What is wrong, in the cluster and at its single members.
 
 use crate::members::Answers;
 use serde_json::{Value, json};
-use zepto_client::admin::{ProblemKind, Report};
+use zepto_client::admin::{Problem, ProblemKind, Report};
 use zepto_client::message::{JobsReport, MemberStatus, SnapshotList};
 use zepto_cluster::balance;
 use zepto_cluster::topology::{MemberState, Placement};
 use zepto_core::text::shell_word;
 
-/// The problem of `status`, and then those of single members.
+/// The problems of `status`, and then those of single members.
 pub(crate) fn of_members(
     report: &Report,
     members: &[(&MemberStatus, Option<Answers>)],
 ) -> Vec<Value> {
     use ProblemKind as Kind;
-    let mut all = Vec::from_iter(report.problem.iter().map(|problem| {
+    let mut all = Vec::from_iter(report.problems.iter().map(|problem| {
         let is_mild = matches!(
             problem.kind,
             Kind::ShortOfCopies
@@ -23,7 +23,8 @@ pub(crate) fn of_members(
                 | Kind::ManySymbols
                 | Kind::PausedRetention
         );
-        json!({ "text": problem.text, "is_severe": !is_mild })
+        let Problem { text, summary, steps, .. } = problem;
+        json!({ "text": text, "summary": summary, "steps": steps, "is_severe": !is_mild })
     }));
     let is_told = |text: &String| report.problem.as_ref().is_some_and(|it| it.text.contains(text));
     for (MemberStatus { name, address, state, .. }, answers) in members {

@@ -55,6 +55,7 @@ struct Writer {
     name: String,
     now_ms: Cell<u64>,
     step_ms: u64,
+    dead_writers: usize,
     partitions: Partitions,
     written: Written,
     /// Of each write.
@@ -74,6 +75,7 @@ impl Writer {
             earlier: Earlier::find(base, 0)?,
             reuse,
             leftovers: &self.written.leftovers,
+            dead_writers: &|| self.dead_writers,
             now_ms: &|| self.now_ms.replace(self.now_ms.get() + self.step_ms),
         };
         let target = Target {
@@ -357,6 +359,19 @@ fn writer_that_dies_in_a_shared_directory_leaves_no_tick_twice() {
         let made = node.complete(&name, writers).unwrap();
         assert_eq!((made.rows(), made.written_bytes == 0), (node.ticks.len() as u64, has_voted));
     }
+}
+
+/// The clock of this writer stands still, so it would wait forever.
+#[test]
+fn writer_does_not_wait_for_one_that_is_known_to_be_dead() {
+    let mut node = Node::new();
+    node.shared(&["0-7"].map(set));
+    let name = node.begin(2);
+    let mut writer = Writer { dead_writers: 1, ..Writer::new(0, &name, node.now_ms) };
+    for partitions in ["0-3", "4-7"] {
+        writer.write(node.hold(&set(partitions)), node.base.path(), Reuse::Jointly).unwrap();
+    }
+    assert_eq!(node.complete(&name, vec![writer]).unwrap().rows(), node.ticks.len() as u64);
 }
 
 /// The clocks of these writers stand still, so they would wait forever.

@@ -4,6 +4,7 @@
 //! a slow reader takes no memory from producers, and any copy can continue a scan.
 
 use crate::cold::{Bounds, Outline};
+use core::num::NonZeroU64;
 use core::ops::ControlFlow::{self, Break, Continue};
 use std::collections::BTreeMap;
 
@@ -12,11 +13,12 @@ use zepto_abi::{Epoch, PartitionId};
 use zepto_core::counting::Counting;
 use zepto_core::defect::Defect;
 use zepto_core::fetch::SeriesKey;
-use zepto_core::limits::{BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
+use zepto_core::limits::{BARS_MAX, BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 
 use crate::cold::walk::{ALL_TIMES, Patience};
 use crate::partition::SeriesList;
-use crate::query::{Filter, KindSet, Position, Summary, TimeRange};
+use crate::query::{Bars, Filter, KindSet, Position, Summary, TimeRange};
+use crate::read::bars;
 use crate::read::block::BlockBuilder;
 pub use crate::read::block::{Block, BlockSeries, ColumnSet, StoredChunk};
 use crate::read::merge::{self, Piece, Sink};
@@ -30,6 +32,8 @@ use crate::{ReadError, StoreReader};
 const LOOKED_AT_PER_ROW: usize = 16;
 /// The cost ratio: reading one row takes as long as counting this many.
 const READ_TO_COUNT_COST: u64 = 16;
+/// A page with so many bars takes no further series. They are about half a megabyte.
+const PAGE_BARS: usize = 8192;
 
 /// What a scan returns of each series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,6 +56,15 @@ pub enum Wanted {
     /// As [`Self::Summaries`], but only if it has a tick at the selected times. So series that have
     /// ended long ago cost nothing.
     PresentSummaries,
+    /// Its first bars, if it has any. The reader asks for later ones with a later start.
+    Bars {
+        /// The length of a bar in nanoseconds.
+        interval_ns: NonZeroU64,
+        /// The most bars of a series.
+        limit: u32,
+        /// The venue, and the rule for trades.
+        counting: Counting,
+    },
 }
 
 impl Wanted {
@@ -68,7 +81,9 @@ impl Wanted {
 
     fn counting(self) -> Counting {
         match self {
-            Self::CountedLast(counting) | Self::CountedSummaries(counting) => counting,
+            Self::CountedLast(counting)
+            | Self::CountedSummaries(counting)
+            | Self::Bars { counting, .. } => counting,
             _ => Counting::default(),
         }
     }
@@ -150,6 +165,15 @@ impl Count {
     }
 }
 
+/// The first bars of a series.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeriesBars {
+    /// The id of its symbol.
+    pub symbol: u32,
+    /// At least one bar.
+    pub bars: Bars,
+}
+
 /// The answer to a [`Step`]. It may be empty, but it always advances. The store leaves the names of
 /// symbols empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -159,6 +183,9 @@ pub struct Page {
     /// To [`Wanted::Chunks`]. The series of the block count their rows.
     #[serde(skip)]
     pub chunks: Vec<StoredChunk>,
+    /// To [`Wanted::Bars`].
+    #[serde(skip)]
+    pub bars: Vec<SeriesBars>,
     /// To [`Wanted::Summaries`]: table, symbol, its name, and the summary.
     pub summaries: Vec<(u16, u32, String, Summary)>,
     /// To [`Wanted::Count`], by table.
@@ -332,6 +359,7 @@ struct Reading {
     rows_max: usize,
     looks_left: usize,
     series_left: usize,
+    bars_left: usize,
 }
 
 impl Reading {
@@ -345,11 +373,11 @@ impl Reading {
         let block = BlockBuilder::new(question.table.unwrap_or(0), columns);
         let looks_left = rows_max * LOOKED_AT_PER_ROW;
         let series_left = rows_max.min(SCAN_SYMBOLS_MAX);
-        Self { question, block, rows_max, looks_left, series_left }
+        Self { question, block, rows_max, looks_left, series_left, bars_left: PAGE_BARS }
     }
 
     fn is_full(&self) -> bool {
-        !self.takes_rows() || self.series_left == 0
+        !self.takes_rows() || self.series_left == 0 || self.bars_left == 0
     }
 
     fn takes_rows(&self) -> bool {
@@ -446,6 +474,16 @@ impl Reading {
                 };
                 if ticks > 0 || times == TimeRange::ALL {
                     page.counts.entry(view.table).or_default().add(Count { symbols: 1, ticks });
+                }
+                ticks
+            }
+            Wanted::Bars { interval_ns, limit, .. } => {
+                let limit = (limit as usize).min(BARS_MAX - PAGE_BARS);
+                let bars = bars::bars(view, times, interval_ns, &filter, limit)?;
+                self.bars_left = self.bars_left.saturating_sub(bars.bars.len());
+                let ticks = bars.bars.iter().map(|bar| bar.aggregate.count).sum();
+                if !bars.bars.is_empty() {
+                    page.bars.push(SeriesBars { symbol: view.symbol, bars });
                 }
                 ticks
             }

@@ -146,7 +146,9 @@ fn handle<P: Plugin>(plugin: &mut P, host: &Host, event: &Event<'_>) -> Result<(
     let no_bytes = |done: Result<(), Error>| done.map(|()| Vec::new());
     match event.kind {
         abi::EV_START => plugin.start(host),
-        abi::EV_STOP => answer(host, event, |host| no_bytes(plugin.stop(host))),
+        abi::EV_STOP => answer(host, event, |host| {
+            no_bytes(plugin.stop_because(host, crate::StopReason::of(event.status)))
+        }),
         abi::EV_CONFIG => answer(host, event, |host| {
             let json = core::str::from_utf8(event.body);
             let json = json.map_err(|error| Error::invalid(error.to_string()))?;

@@ -75,6 +75,7 @@ fn damaged_file_stays_out_and_status_says_why() {
         let problem =
             eventually(words, LONG, || Some(node.status()["problem"].take()).filter(has_words));
         assert_eq!((&problem["kind"], backlog()), (&json!("failed_upload"), [1.0; 2]));
+        assert!(problem["steps"].to_string().contains("mend that cause, and wait"), "{problem}");
     };
     node.run(&["snapshot", "create"]).code(0);
     fails("no key for the role r: it answers 400, ... is unknown");

@@ -76,7 +76,7 @@ fn text(all: &[MemberHistory]) -> String {
         text.extend(notes.iter().map(|note| format!("node {}: {note}\n", one.member.name)));
     }
     let problem = all.iter().find_map(|one| Problem::of_space(one.space.as_ref()?));
-    text.extend(problem.map(|problem| format!("problem: {problem}\n")));
+    text.extend(problem.map(|problem| problem.lines("problem: ")));
     text
 }
 

@@ -1,6 +1,6 @@
 //! Follows a drain to its end.
 
-use super::problem::too_few_nodes;
+use super::diagnosis::too_few_nodes;
 use crate::message::MemberStatus;
 use crate::{Client, ClientError};
 use core::time::Duration;
@@ -52,7 +52,7 @@ impl Client {
         let leaves =
             self.jobs(false, self.timeout).await?.jobs.into_iter().filter(|job| job.is_leave());
         match leaves.map(|job| job.error).find(|error| !error.is_empty()) {
-            None => Ok(too_few_nodes(&self.status(self.timeout).await?)),
+            None => Ok(too_few_nodes(&self.status(self.timeout).await?).map(|it| it.text)),
             found => Ok(found),
         }
     }

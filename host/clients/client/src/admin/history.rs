@@ -147,21 +147,26 @@ impl Client {
 }
 
 impl Report {
-    /// Adds the member's history status, and appends its problems to the existing problem.
+    /// Adds the member's history status, with its problems.
     pub fn add_history(&mut self, history: Option<HistoryStatus>) {
         let Some(history) = history else { return };
         if let Some(short) =
-            self.problem.as_mut().filter(|it| it.kind == ProblemKind::ShortOfCopies)
+            self.problems.iter_mut().find(|it| it.kind == ProblemKind::ShortOfCopies)
             && let Some(name) = history.restarting.first()
         {
-            short.text += &format!(
-                "; they wait some minutes for the restart of node {name}, unless you run \
-                 `zepto-host member remove {name}`"
-            );
+            *short = short.kind.problem(&short.summary).steps([
+                format!("start node {name} again: the others wait some minutes for its restart"),
+                format!(
+                    "or end the wait with `zepto-host member remove {}`",
+                    text::shell_word(name)
+                ),
+            ]);
         }
-        self.problem = super::status::joined(
-            self.problem.take().into_iter().chain(Problem::of_history(&history)),
-        );
+        let full = self.problems.iter_mut().find(|it| it.kind == ProblemKind::FullMemory);
+        if let Some(full) = full.filter(|_| history.is_on) {
+            *full = Problem::of_full_memory(&full.summary, super::shortage::HISTORY_ADVICE);
+        }
+        self.add(Problem::of_history(&history));
         self.history = Some(history);
     }
 }
@@ -170,20 +175,22 @@ impl Problem {
     /// What is wrong with the history of a member.
     pub fn of_history(history: &HistoryStatus) -> impl Iterator<Item = Self> + use<> {
         let damaged = (history.damaged_ticks > 0).then(|| {
-            format!(
-                "the disk of this node has damaged up to {}, and queries of their times fail until \
-                 another copy has mended them; `zepto-host journal verify` names them",
+            let summary = format!(
+                "the disk of this node has damaged up to {}, and queries of their times fail",
                 text::counted(history.damaged_ticks, "tick")
-            )
+            );
+            ProblemKind::DamagedJournal.problem(summary).steps([
+                "start all nodes, so that another copy mends them",
+                "if this lasts, `zepto-host journal verify` names them",
+                "give them up with `zepto-host history discard --yes`",
+            ])
         });
         let paused = history.keep.is_paused(history.now_ns).then(|| {
-            "old ticks are not deleted, because the clock of this node is several days away from the \
-             last sweep; check the clocks, then repeat `zepto-host history keep`"
-                .into()
+            let summary = "old ticks are not deleted, because the clock of this node is several \
+                           days away from the last sweep";
+            let steps = ["check the clocks", "repeat `zepto-host history keep AGE --yes`"];
+            ProblemKind::PausedRetention.problem(summary).steps(steps)
         });
-        ProblemKind::DamagedJournal
-            .of(damaged)
-            .into_iter()
-            .chain(ProblemKind::PausedRetention.of(paused))
+        damaged.into_iter().chain(paused)
     }
 }

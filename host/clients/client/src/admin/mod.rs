@@ -24,9 +24,13 @@
 
 mod access;
 mod delete;
+mod diagnosis;
 mod drain;
+mod gaps;
 mod history;
 mod journal;
+mod links;
+mod notices;
 mod offline;
 mod plan;
 mod plugins;

@@ -10,6 +10,11 @@ use zepto_core::partitions::Partitions;
 use zepto_core::symbols::for_cluster;
 use zepto_core::text;
 
+const FORKED: &str = "decisions that the cluster lacks, as after a backup was put back or the \
+                      cluster went on without its majority";
+const REPEAT_DELETIONS: &str =
+    "repeat the deletions since then, and feeds only with --overlap skip";
+
 impl Client {
     /// The losses on record, the disks that need an operator, and what
     /// [`Operation::Recover`] would do.
@@ -42,41 +47,64 @@ impl Client {
 impl Problem {
     /// Why the disk of a member takes no ticks, if so.
     pub(super) fn of_reported((node, disk): &(String, DiskReport)) -> Option<Self> {
-        let (kind, what) = match disk.state {
-            DiskState::Sound => return None,
-            DiskState::Forked => return Some(Self::of_fork(node, &disk.dir)),
-            DiskState::Full => (ProblemKind::FullDisk, "is full, or at `max_bytes`; free space in"),
-            DiskState::Failed => {
-                (ProblemKind::FailedJournal, "has failed; check its free space, or repair that of")
-            }
-        };
-        let text = format!(
-            "the disk of node {node} {what} {}; meanwhile the other nodes take its ticks, if they \
-             have room and are enough for all copies",
-            disk.dir
-        );
-        Some(Self { kind, text })
+        let DiskReport { dir, state, .. } = disk;
+        let meanwhile =
+            "the others take its ticks, if they have room and are enough for all copies";
+        match state {
+            DiskState::Sound => None,
+            DiskState::Forked => Some(Self::of_fork(node, dir)),
+            DiskState::Full => Some(
+                ProblemKind::FullDisk
+                    .problem(format!("the disk of node {node} is full, or at `max_bytes`"))
+                    .step(format!("free space in {dir}; meanwhile {meanwhile}")),
+            ),
+            DiskState::Failed => Some(
+                ProblemKind::FailedJournal
+                    .problem(format!("the disk of node {node} has failed"))
+                    .step(format!("check the free space of {dir}, or repair its disk"))
+                    .step(format!("start {node} again; until then {meanwhile}")),
+            ),
+        }
     }
 
-    fn of_fork(node: &str, dir: &str) -> Self {
-        let text = format!(
-            "node {node} has decisions and perhaps ticks that the cluster lacks, as when another \
-             node was put back from a backup; move only {dir}/control.redb away, start the node \
-             with --seed, and run `zepto-host journal restore {}` on its machine; deletions since \
-             that backup are undone, so repeat them, but not the feeds",
-            text::shell_word(dir)
-        );
-        Self { kind: ProblemKind::LostTicks, text }
+    /// A node that cannot join on its data directory `dir`, because that has another history.
+    #[doc(hidden)]
+    pub fn of_fork(node: &str, dir: &str) -> Self {
+        let old = text::shell_word(&format!("{dir}.old"));
+        ProblemKind::LostTicks.problem(format!("node {node} has {FORKED}")).steps([
+            format!(
+                "on its machine, move its files away with `mv -T {} {old}`; if its journal is \
+                 elsewhere, configure another, empty folder for it",
+                text::shell_word(dir)
+            ),
+            format!("bring its ticks back with `zepto-host journal restore --all {old}`"),
+            REPEAT_DELETIONS.into(),
+            // The last step, because it ends the problem.
+            format!("start {node} with the --seed of another node"),
+        ])
+    }
+
+    /// A node that has put its control log aside in `file`, because that has another history.
+    pub(super) fn of_forked_log(node: &str, file: &str) -> Self {
+        ProblemKind::LostTicks.problem(format!("node {node} had {FORKED}")).steps([
+            "restore the ticks that it has set aside, if another problem names any".to_owned(),
+            REPEAT_DELETIONS.into(),
+            format!("on its machine, end this warning with `rm {}`", text::shell_word(file)),
+        ])
     }
 
     /// The ticks that a member has set aside, if any.
     pub fn of_aside((node, disk): &(String, DiskReport)) -> Option<Self> {
-        let text = format!(
-            "node {node} has set aside {} that the cluster may lack; to bring them back, run \
-             `zepto-host journal restore {}` on its machine",
-            text::counted(disk.aside_ticks, "tick"),
-            text::shell_word(&disk.dir)
-        );
-        (disk.aside_ticks > 0).then_some(Self { kind: ProblemKind::LostTicks, text })
+        (disk.aside_ticks > 0).then(|| {
+            let ticks = text::counted(disk.aside_ticks, "tick");
+            let summary = format!("node {node} has set aside {ticks} that the cluster may lack");
+            ProblemKind::LostTicks.problem(summary).steps([
+                format!(
+                    "on its machine, bring them back with `zepto-host journal restore {}`",
+                    text::shell_word(&disk.dir)
+                ),
+                "if that leaves ticks in the files, it says which flag sends them, too".into(),
+            ])
+        })
     }
 }

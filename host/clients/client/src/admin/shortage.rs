@@ -14,7 +14,8 @@ use zepto_core::{NodeId, text};
 /// What helps if ticks do not fit.
 pub(super) const ADVICE: &str = "raise --memory, add a node, or set [retention]; or keep old \
     ticks on disk with `zepto-host history on`";
-const HISTORY_ADVICE: &str = "eviction has not freed enough; raise --memory, or add a node";
+pub(super) const HISTORY_ADVICE: &str =
+    "eviction has not freed enough; raise --memory, or add a node";
 pub(super) const DISK_ADVICE: &str =
     "free disk space, add a node, or see `zepto-host history keep`";
 /// Delay that lets owners notify a full replica of the ticks that they refused on its behalf.

@@ -1,7 +1,6 @@
 //! The room on the disks of a cluster.
 
 use super::shortage::DISK_ADVICE;
-use super::status::joined;
 use super::{Problem, ProblemKind, Report};
 use crate::connection::ask::{answer, if_supported};
 use crate::message::{HistoryAnswer, HistoryRequest, Request, Response, Shortfall, SpaceStatus};
@@ -19,10 +18,9 @@ impl Client {
 }
 
 impl Report {
-    /// Appends a lack of disk space to the existing problem.
+    /// Adds a lack of disk space as a problem.
     pub fn add_space(&mut self, space: Option<SpaceStatus>) {
-        let of_space = space.as_ref().and_then(Problem::of_space);
-        self.problem = joined(self.problem.take().into_iter().chain(of_space));
+        self.add(space.as_ref().and_then(Problem::of_space));
     }
 }
 
@@ -41,6 +39,6 @@ impl Problem {
                 names.join(" and ")
             ),
         };
-        ProblemKind::LittleDiskRoom.of(Some(format!("{what}; {DISK_ADVICE}")))
+        Some(ProblemKind::LittleDiskRoom.problem(what).step(DISK_ADVICE))
     }
 }

@@ -4,8 +4,8 @@ use super::{Problem, ProblemKind, Uploads};
 use crate::connection::ask::{TRY_PAUSES, answer, if_supported, mismatch};
 use crate::connection::placement::ANSWER_WITHIN;
 use crate::message::{
-    Activity, Emptied, Gaps, HistoryStatus, JournalStatus, MemberStatus, Request, Response,
-    RestoreReport, Retention, SecondCluster, Status,
+    Activity, Emptied, Expiry, Gaps, HistoryStatus, JournalStatus, Links, MemberStatus, Request,
+    Response, RestoreReport, Retention, SecondCluster, Status,
 };
 use crate::{Client, ClientError};
 use core::time::Duration;
@@ -57,14 +57,18 @@ pub struct Report {
     pub gaps: Gaps,
     /// The journal of the member; `None` if it runs an older program.
     pub journal: Option<JournalStatus>,
-    /// The worst problem that the member sees, if it sees one.
+    /// The worst problem that the member sees, if it sees one. Its `text` has the others, too.
     pub problem: Option<Problem>,
+    /// All problems that the member sees, the worst first.
+    pub problems: Vec<Problem>,
     /// The commit that the member's program was built from, if it is known.
     pub commit: Option<String>,
     /// The snapshots that wait for their upload.
     pub uploads: Uploads,
     /// The history of the member, without times; `None` if it runs an older program.
     pub history: Option<HistoryStatus>,
+    /// The certificates and identities that end soon, the earliest first.
+    pub expiries: Vec<Expiry>,
 }
 
 impl Report {
@@ -87,23 +91,58 @@ impl Report {
         journal: Option<JournalStatus>,
     ) -> Self {
         let none = JournalStatus::default();
-        let problem = Problem::worst(&status, &gaps, restores, journal.as_ref().unwrap_or(&none));
+        let found = Problem::of_status(&status, &gaps, restores, journal.as_ref().unwrap_or(&none));
         let uploads = Uploads::of_one(&status);
-        let problem =
-            problem.or_else(|| uploads.problem()).or_else(|| Problem::of_symbols(&status));
-        Self { status, emptied, gaps, journal, problem, commit: None, uploads, history: None }
+        let mut report = Self {
+            status,
+            emptied,
+            gaps,
+            journal,
+            problem: None,
+            problems: Vec::new(),
+            commit: None,
+            uploads,
+            history: None,
+            expiries: Vec::new(),
+        };
+        report.add(found.into_iter().chain(report.uploads.problem()));
+        report
     }
 
-    /// Asks the other members for their pending uploads, for up to a second. A failed upload
-    /// becomes the report's problem only if there is no worse one.
+    /// Adds problems that are less severe than the known ones.
+    pub(super) fn add(&mut self, problems: impl IntoIterator<Item = Problem>) {
+        self.insert(self.problems.len(), problems);
+    }
+
+    /// Puts problems before the one at a place.
+    pub(super) fn insert(&mut self, place: usize, problems: impl IntoIterator<Item = Problem>) {
+        self.problems.splice(place..place, problems);
+        self.problem = Problem::joined(self.problems.clone());
+    }
+
+    /// Asks the other members for their pending uploads, for up to a second.
     pub async fn add_uploads(&mut self, peers: &Peers) {
         self.uploads = Uploads::of_all(&self.status, peers).await;
-        let worse = self
-            .problem
-            .take()
-            .filter(|it| !matches!(it.kind, ProblemKind::FailedUpload | ProblemKind::ManySymbols));
-        self.problem =
-            worse.or_else(|| self.uploads.problem()).or_else(|| Problem::of_symbols(&self.status));
+        self.problems.retain(|it| it.kind != ProblemKind::FailedUpload);
+        self.add(self.uploads.problem());
+    }
+
+    /// Adds what only the single members know. All are asked at once, for up to a second.
+    #[doc(hidden)]
+    pub async fn add_members(&mut self, peers: &Peers, has_secret: bool, own: Links) {
+        let access =
+            async { if has_secret { self.access_problems(peers).await } else { Vec::new() } };
+        let (cut_off, waiting, access, notices) = futures_util::future::join4(
+            self.broken_link(peers, own),
+            self.waiting_producers(peers),
+            access,
+            self.notices(peers),
+        )
+        .await;
+        // A broken link may be the cause of all other problems.
+        self.insert(0, cut_off);
+        self.add(waiting.into_iter().chain(access).chain(notices.problems));
+        self.expiries = notices.expiries;
     }
 
     /// The answer of each running member, with its name. Each has a second, because a report can do
@@ -123,28 +162,22 @@ impl Report {
 
     /// Puts a second cluster, if there is one, before any other problem.
     pub fn add_second_cluster(&mut self, found: Option<SecondCluster>) {
-        self.problem =
-            joined(found.iter().map(Problem::of_second_cluster).chain(self.problem.take()));
+        self.insert(0, found.iter().map(Problem::of_second_cluster));
     }
 
     /// Adds the disk problems that members have reported. Only an outage is listed before them.
     pub fn add_disks(&mut self, disks: &[(String, DiskReport)]) {
         use ProblemKind::{FailedJournal, FullDisk, NoLeader, NoMajority, Offline, TooFewNodes};
         let is_own = |it: &Problem| matches!(it.kind, FullDisk | FailedJournal);
-        let outage = self.problem.take_if(|it| {
+        let outage = self.problems.first().filter(|it| {
             is_own(it) || matches!(it.kind, NoMajority | NoLeader | Offline | TooFewNodes)
         });
-        let is_told = outage.as_ref().is_some_and(is_own);
+        let is_told = outage.is_some_and(is_own);
         let others = disks.iter().filter(|(node, _)| !is_told || *node != self.status.name);
         let aside = disks.iter().filter_map(Problem::of_aside);
-        let of_disks = others.filter_map(Problem::of_reported).chain(aside);
-        self.problem = joined(outage.into_iter().chain(of_disks).chain(self.problem.take()));
+        let of_disks = Vec::from_iter(others.filter_map(Problem::of_reported).chain(aside));
+        self.insert(outage.iter().count(), of_disks);
     }
-}
-
-/// Several problems as one, of the kind of the first.
-pub(super) fn joined(all: impl Iterator<Item = Problem>) -> Option<Problem> {
-    all.reduce(|first, next| Problem { text: format!("{first}; besides, {next}"), ..first })
 }
 
 impl Client {
@@ -173,10 +206,11 @@ impl Client {
             let found = answer!(response, Response::SecondCluster(found) => found)?;
             report.add_second_cluster(found.map(|found| *found));
         }
-        report.add_waiting_producers(&self.inner.peers).await;
-        if self.inner.seeds.secret.is_some() {
-            report.add_access(&self.inner.peers).await;
-        }
+        let links = match self.within(OPTIONAL_WITHIN).ask(Request::Links).await {
+            Ok(Response::Links(links)) => links,
+            _ => Links::default(),
+        };
+        report.add_members(&self.inner.peers, self.inner.seeds.secret.is_some(), links).await;
         Ok(report)
     }
 

@@ -81,12 +81,12 @@ impl Uploads {
         let mut others: Vec<&str> =
             failing.map(|one| one.node.as_str()).filter(|node| *node != first.node).collect();
         others.dedup();
-        let text = if others.is_empty() {
-            first.to_string()
-        } else {
-            format!("{first}; uploads also fail on {}", others.join(", "))
+        let elsewhere = match others.is_empty() {
+            true => String::new(),
+            false => format!("; uploads also fail on {}", others.join(", ")),
         };
-        Some(Problem { kind: ProblemKind::FailedUpload, text })
+        let step = "mend that cause, and wait: the hook tries again by itself";
+        Some(ProblemKind::FailedUpload.problem(format!("{first}{elsewhere}")).step(step))
     }
 }
 
@@ -130,7 +130,7 @@ mod tests {
         assert!(all.waiting.iter().map(|one| one.snapshots).eq([1200, 1, 1]), "{all:?}");
         assert_eq!(all.unknown, ["c"]);
         let first = "plugin s3 of node b has 1 snapshot not uploaded yet: PUT x: 403";
-        assert_eq!(all.problem().unwrap().text, format!("{first}; uploads also fail on e"));
+        assert_eq!(all.problem().unwrap().summary, format!("{first}; uploads also fail on e"));
         assert_eq!(Uploads::of(names.iter().zip([Some(vec![]), None])), Uploads::default());
     }
 }

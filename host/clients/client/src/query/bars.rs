@@ -4,10 +4,10 @@
 //! shorter ones that add up to those of the [`Calendar`], and merges them page by page.
 
 use super::{Bar, Calendar, Selection, Series, mismatch};
-use crate::message::{Figure, PartialResult};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use zepto_core::limits::BARS_MAX;
+use zepto_store::query as stored;
 
 /// Reads the bars that have prices, in order. It holds one page at a time.
 #[derive(Clone, Debug)]
@@ -76,11 +76,8 @@ impl Bars {
         let of = &mut self.selection;
         let merge = &mut self.merge;
         of.range.from_ns = from_ns;
-        let interval_ns = merge.calendar.unit_ns();
-        let query = of.figure(Figure::Bars { interval_ns, limit: merge.limit() });
-        let PartialResult::Bars { bars, next_ns } = of.ask(query).await? else {
-            return Err(mismatch());
-        };
+        let stored::Bars { bars, next_start_ns: next_ns } =
+            of.bars(merge.calendar.unit_ns(), merge.limit()).await?;
         if next_ns.is_some_and(|next_ns| next_ns <= from_ns) {
             return Err(mismatch());
         }
@@ -169,7 +166,6 @@ impl Merge {
 
 #[cfg(test)]
 mod tests {
-    use core::num::NonZeroU64;
     use core::time::Duration;
     use std::collections::BTreeMap;
 
@@ -253,7 +249,7 @@ mod tests {
         limit: u64,
         page_max: usize,
     ) -> (Vec<Bar>, Option<u64>) {
-        let interval = NonZeroU64::new(calendar.unit_ns()).unwrap();
+        let interval = calendar.unit_ns();
         let mut merge = Merge::new(calendar.clone(), limit);
         let mut bars = Vec::new();
         loop {

@@ -1,5 +1,6 @@
 //! Where bars begin: equal intervals, days and weeks, by the clock of a time zone.
 
+use core::num::NonZeroU64;
 use core::str::FromStr;
 use core::time::Duration;
 use zepto_core::time::DAY_NS;
@@ -72,7 +73,7 @@ pub struct Calendar {
     length: BarLength,
     shift: SignedDuration,
     zone: TimeZone,
-    unit_ns: u64,
+    unit_ns: NonZeroU64,
 }
 
 impl Calendar {
@@ -85,7 +86,8 @@ impl Calendar {
             Ok(shift_ns) if shift_ns < length.nanoseconds() => shift_ns,
             _ => return Err(CalendarError::Offset),
         };
-        let unit_ns = unit_ns(length, shift_ns, &zone);
+        let unit_ns =
+            NonZeroU64::new(unit_ns(length, shift_ns, &zone)).ok_or(CalendarError::Length)?;
         let shift = SignedDuration::from_nanos_i128(shift_ns.into());
         Ok(Self { length, shift, zone, unit_ns })
     }
@@ -97,6 +99,10 @@ impl Calendar {
 
     /// The start of the bar that a time is in.
     pub fn start_of(&self, time_ns: u64) -> u64 {
+        // No offset and no change of the clocks moves such bars, so the time zone does not matter.
+        if self.length == BarLength::Interval(self.unit_ns.get()) {
+            return time_ns - time_ns % self.unit_ns;
+        }
         let Ok(time) = Timestamp::from_nanosecond(time_ns.into()) else { return 0 };
         let start = match self.length {
             BarLength::Interval(length_ns) => self.interval_start(time, length_ns),
@@ -128,7 +134,7 @@ impl Calendar {
 
     /// The start of every bar is a multiple of this interval in UTC. So bars of this interval add
     /// up to those of the calendar.
-    pub(super) fn unit_ns(&self) -> u64 {
+    pub(super) fn unit_ns(&self) -> NonZeroU64 {
         self.unit_ns
     }
 
@@ -269,7 +275,11 @@ mod tests {
             ("1s", 0, "Asia/Kathmandu", SECOND_NS),
         ];
         for (length, shift_ns, zone, expected) in cases {
-            assert_eq!(calendar(length, shift_ns, zone).unit_ns(), expected, "{length} in {zone}");
+            assert_eq!(
+                calendar(length, shift_ns, zone).unit_ns().get(),
+                expected,
+                "{length} in {zone}"
+            );
         }
     }
 

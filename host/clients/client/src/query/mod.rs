@@ -26,15 +26,19 @@ use crate::connection::ask::{if_supported, impossible};
 use crate::message::{
     Answer, AnswerBody, Figure, Missing, PartialResult, Query, QueryKind, SeriesQuery,
 };
+use crate::scan::Found;
 use crate::{Client, ClientError};
+use core::num::NonZeroU64;
 use core::ops::{Bound, RangeBounds};
 use core::time::Duration;
 use zepto_core::limits::TABLES_MAX;
 use zepto_core::{Tick, slot, symbols};
-use zepto_store::query::{Filter, TimeRange};
+use zepto_store::query::{self as stored, Filter, TimeRange};
+use zepto_store::reading::{Question, Wanted};
 
 const NO_VENUES: &str =
     "a range of ticks has all venues; ask for the trades or quotes of this one, or for a scan";
+const NO_CUT: &str = "a range of ticks reads no cut; ask the client of many symbols for a scan";
 
 /// The ticks of one symbol in one table. A name converts to the series of table 0.
 ///
@@ -84,10 +88,36 @@ impl Selection {
         Self { client: client.clone(), series, range: time_range(range) }
     }
 
+    /// The kinds whose prices count.
+    fn priced_kinds(&self) -> KindSet {
+        self.series.kinds.unwrap_or(KindSet::TRADES)
+    }
+
     /// The query for a figure of the ticks whose prices count.
     fn figure(&self, figure: Figure) -> SeriesQuery {
-        let kinds = self.series.kinds.unwrap_or(KindSet::TRADES);
+        let kinds = self.priced_kinds();
         SeriesQuery::of(figure, Filter { kinds, counting: self.client.counting })
+    }
+
+    /// The answer from the cut of the client; `None` if it has no cut.
+    async fn at_cut(&self, wanted: Wanted) -> Result<Option<Found>, ClientError> {
+        let Some(at_cut) = &self.client.at_cut else { return Ok(None) };
+        let table = Some(self.series.table);
+        let question = Question { table, times: self.range, kinds: self.priced_kinds(), wanted };
+        at_cut.find(&self.client, &self.series.symbol, question).await.map(Some)
+    }
+
+    /// The first bars that begin at multiples of an interval: `limit` or fewer.
+    async fn bars(&self, interval_ns: NonZeroU64, limit: u32) -> Result<stored::Bars, ClientError> {
+        let counting = self.client.counting;
+        if let Some(found) = self.at_cut(Wanted::Bars { interval_ns, limit, counting }).await? {
+            return Ok(found.bars);
+        }
+        let query = self.figure(Figure::Bars { interval_ns: interval_ns.get(), limit });
+        let PartialResult::Bars { bars, next_ns } = self.ask(query).await? else {
+            return Err(mismatch());
+        };
+        Ok(stored::Bars { bars, next_start_ns: next_ns })
     }
 
     /// Unpacks the ticks of an answer, and keeps those of the selected kinds.
@@ -117,6 +147,9 @@ impl Selection {
     pub(crate) async fn ask(&self, of: SeriesQuery) -> Result<PartialResult, ClientError> {
         check_table(self.series.table)?;
         let client = &self.client;
+        if client.at_cut.is_some() {
+            return Err(impossible(NO_CUT.into()));
+        }
         if client.counting.venue.is_some() && !matches!(of, SeriesQuery::Counted { .. }) {
             return Err(impossible(NO_VENUES.into()));
         }
@@ -189,6 +222,12 @@ impl Client {
         range: impl RangeBounds<u64>,
     ) -> Result<Aggregate, ClientError> {
         let of = Selection::new(self, series.into(), range);
+        if self.at_cut.is_some() {
+            // All times lie in the first two of the longest bars.
+            let mut all = Aggregate::default();
+            of.bars(NonZeroU64::MAX, 2).await?.bars.iter().for_each(|it| all.merge(&it.aggregate));
+            return Ok(all);
+        }
         let part = of.ask(of.figure(Figure::Aggregate)).await?;
         if let PartialResult::Aggregate(all) = part { Ok(all) } else { Err(mismatch()) }
     }
@@ -213,6 +252,9 @@ impl Client {
         range: impl RangeBounds<u64>,
     ) -> Result<Option<Tick>, ClientError> {
         let of = Selection::new(self, series.into(), range);
+        if let Some(found) = of.at_cut(Wanted::last(self.counting)).await? {
+            return Ok(found.last);
+        }
         let part = match if_supported(of.ask(of.last()).await)? {
             Some(part) => part,
             None => of.ask(of.figure(Figure::Last)).await?,
@@ -230,6 +272,9 @@ impl Client {
         range: impl RangeBounds<u64>,
     ) -> Result<Summary, ClientError> {
         let of = Selection::new(self, series.into(), range);
+        if let Some(found) = of.at_cut(Wanted::summaries(self.counting)).await? {
+            return Ok(found.summary);
+        }
         let part = of.ask(of.figure(Figure::Summary)).await?;
         if let PartialResult::Summary(summary) = part { Ok(summary) } else { Err(mismatch()) }
     }

@@ -37,8 +37,12 @@ pub struct Cut {
 impl Cut {
     /// Whether the tick with this sequence in a partition is one of the cut.
     pub fn has(&self, partition: PartitionId, sequence: u64) -> bool {
+        self.end_of(partition).is_some_and(|end| sequence < end.sequence)
+    }
+
+    pub(super) fn end_of(&self, partition: PartitionId) -> Option<End> {
         let place = self.ends.binary_search_by_key(&partition, |end| end.partition);
-        place.is_ok_and(|place| sequence < self.ends[place].sequence)
+        place.ok().map(|place| self.ends[place])
     }
 
     /// Whether it has partitions of this cluster, in order and each once.

@@ -33,7 +33,7 @@ pub(crate) struct Extent {
     pub selection: Selection,
     /// The position after all selected ticks.
     pub position: Position,
-    pages: Pages,
+    pub(super) pages: Pages,
     /// Reads half of the symbols of [`Self::collect`].
     second: Pages,
 }

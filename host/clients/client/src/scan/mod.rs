@@ -18,6 +18,7 @@
 
 mod cut;
 mod extent;
+mod many;
 mod overview;
 mod owners;
 mod pages;
@@ -27,6 +28,8 @@ mod split;
 pub use crate::symbols::Symbols;
 pub use cut::Cut;
 pub(crate) use extent::Extent;
+pub use many::ManySymbols;
+pub(crate) use many::{AtCut, Found};
 pub use overview::Totals;
 pub(crate) use owners::Owners;
 pub use progress::Progress;
@@ -168,6 +171,10 @@ impl Client {
         wanted: Wanted,
     ) -> Result<Pages, ClientError> {
         check_table(table)?;
+        let question = Question { table: Some(table), times, kinds, wanted };
+        if let (Some(at_cut), None) = (&self.at_cut, cut) {
+            return at_cut.pages(self, question, &at_cut.ids_of(table, symbols)?).await;
+        }
         let mut unlisted_from = 0;
         let mut ids = match symbols {
             Symbols::All => None,
@@ -180,7 +187,6 @@ impl Client {
         };
         // Nothing could tell the caller what a partial answer lacks.
         let owners = Owners::of(&Self { is_partial: false, ..self.clone() }).await?;
-        let question = Question { table: Some(table), times, kinds, wanted };
         let mut pages = Pages::begin(owners, cut, question, ids.as_deref()).await?;
         // A symbol may have got its id and ticks between the list and the cut. A subscriber that
         // continues at the cut would skip these ticks.

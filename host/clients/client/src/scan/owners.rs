@@ -85,11 +85,13 @@ pub(crate) fn running_owner(view: &View, partition: PartitionId) -> Result<&Memb
 }
 
 impl Owners {
-    /// The owners in the view of a client. One that follows no placement asks for it.
+    /// The owners in the view of a client. One that follows no placement asks for it, unless it
+    /// has a cut.
     pub async fn of(client: &Client) -> Result<Self, ClientError> {
-        let view = match client.given {
-            Some(_) => Self::fetch(client).await?,
-            None => client.view(),
+        let view = match (&client.given, &client.at_cut) {
+            (Some(_), Some(at_cut)) => at_cut.view.load_full(),
+            (Some(_), None) => Self::fetch(client).await?,
+            (None, _) => client.view(),
         };
         Ok(Self { client: client.clone(), view, distant: Arc::default() })
     }
@@ -112,7 +114,10 @@ impl Owners {
         }
         sleep_until(until).await;
         match Self::fetch(&self.client).await {
-            Ok(view) if view.index() > known => self.view = view,
+            Ok(view) if view.index() > known => {
+                self.client.at_cut.iter().for_each(|at_cut| at_cut.view.store(Arc::clone(&view)));
+                self.view = view;
+            }
             Ok(_) => {}
             Err(error) => tracing::debug!(%error, "a scan goes on with its view"),
         }

@@ -109,6 +109,7 @@ impl Pages {
         let mut page = match self.owners.ask(owner, ReadRequest::Step(step)).await {
             Ok(ReadAnswer::Step(Ok(page))) => *page,
             Ok(ReadAnswer::Chunks(page, chunks)) => Page { chunks, ..*page },
+            Ok(ReadAnswer::Bars(page, bars)) => Page { bars, ..*page },
             Ok(ReadAnswer::Step(Err(moved @ StepError::Moved(_)))) => {
                 return Ok(Err(Failed::moving(owner, moved.to_string())));
             }
@@ -117,6 +118,7 @@ impl Pages {
             Ok(_) => return Err(mismatch()),
             Err(failed) => return Ok(Err(failed)),
         };
+        page.bars.iter_mut().for_each(|it| it.symbol = for_programs(it.symbol));
         let of_block = page.block.series.iter_mut().map(|it| (&mut it.symbol, &mut it.name));
         let of_summaries = page.summaries.iter_mut().map(|(_, symbol, name, _)| (symbol, name));
         let mut unnamed = Vec::new();

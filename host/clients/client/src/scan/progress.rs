@@ -94,6 +94,7 @@ impl Progress {
             Wanted::Summaries
             | Wanted::CountedSummaries(_)
             | Wanted::PresentSummaries
+            | Wanted::Bars { .. }
             | Wanted::Count => page.block.is_empty(),
         };
         let fits = has_columns

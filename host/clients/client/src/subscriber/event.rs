@@ -17,7 +17,7 @@ pub enum Event {
     /// Ticks are missing.
     Gap(Gap),
     /// Some symbols get no ticks for now, for this reason. The subscriber keeps trying, and skips
-    /// none.
+    /// none. It comes a second time if a node then denies its key or certificate.
     Interrupted(String),
     /// The interruption is over.
     Resumed,

@@ -53,7 +53,7 @@ pub(super) struct Opener {
     pub answered: Arc<Notify>,
     /// The last failure that another attempt would not help with.
     pub refusal: Option<ClientError>,
-    /// Whether a lane has opened since the last denial that was logged.
+    /// Whether a lane has opened since the last denial that was told.
     had_access: bool,
     /// A denial or failure that the subscriber has not reported yet.
     pub event: Option<Event>,
@@ -169,6 +169,8 @@ impl Lanes for Opener {
             let why = format!("cannot subscribe at node {name:?}: {error}");
             if matches!(error, Denied(_)) && core::mem::take(&mut self.had_access) {
                 tracing::warn!("{why}");
+                // So far the subscriber has only told that its lane has ended.
+                self.event.get_or_insert(Event::Interrupted(why.clone()));
             }
             if lacks_right && !core::mem::replace(&mut self.is_denied, true) {
                 self.event = Some(Event::Denied(why.clone()));

@@ -128,7 +128,7 @@ impl Client {
 
     /// A client that asks the owners themselves, and accepts only whole answers.
     pub(super) fn for_subscriber(&self) -> Self {
-        Self { given: None, is_partial: false, ..self.clone() }
+        Self { given: None, is_partial: false, at_cut: None, ..self.clone() }
     }
 
     async fn begin_subscriber(

@@ -91,6 +91,9 @@ impl Client {
 
     /// The cluster's ids of names that must exist.
     pub(crate) async fn known_ids(&self, names: &[String]) -> Result<Vec<u32>, ClientError> {
+        if let Some(ids) = self.at_cut.as_ref().and_then(|at_cut| at_cut.known_ids(names)) {
+            return Ok(ids);
+        }
         let ids = self.find_symbols(names).await?;
         let mut unknown = names.iter().zip(&ids).filter(|(_, id)| id.is_none());
         let Some((name, _)) = unknown.next() else {

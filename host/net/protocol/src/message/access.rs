@@ -147,6 +147,8 @@ impl Request {
             | Self::SecondCluster
             | Self::Activity
             | Self::WaitingProducers
+            | Self::Links
+            | Self::Notices
             | Self::Recovery
             | Self::Placement { .. }
             | Self::PlacementNews { .. }

@@ -10,7 +10,10 @@ mod access;
 mod encoding;
 mod history;
 mod jobs;
+mod joining;
 mod journal;
+mod lanes;
+mod notices;
 mod operation;
 mod plugins;
 mod query;
@@ -28,16 +31,21 @@ pub use jobs::{
     JobReport, JobsReport, MoveReport, NamedMove, NamedPlan, NodeLoad, Outlook, PartitionLoad,
     SenderReport, SymbolLoad, Waiting,
 };
+pub use joining::{FoundingState, JoinRequest};
 pub use journal::{
     CutRequest, DeleteRequest, Deleted, JournalCounters, JournalState, JournalStatus, MissingTicks,
     PartitionCut, Verification,
 };
+pub use lanes::{LaneOffer, LanePurpose, LaneRequest};
+pub use notices::{Expiring, Expiry, Notices};
 pub use operation::Operation;
 pub use plugins::{
     DeployAnswer, DeployNode, DeployReport, DeployRequest, ListedPlugin, ModulePart, PluginList,
+    PluginRequest,
 };
 pub use query::{
     Answer, AnswerBody, Figure, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
+    partition_of,
 };
 pub use reading::{ReadAnswer, ReadRequest, SubscribeRequest};
 pub use recovery::{Forks, KnownDeletions, NewsRequest, RecoveryReport};
@@ -50,6 +58,7 @@ pub use status::{
     MemberStatus, PeerCounters, PluginStatus, SecondCluster, ServerCounters, ShardCounters, Status,
     StatusWithLosses,
 };
+pub use zepto_cluster::links::{BrokenLink, Links};
 pub use zepto_store::Retention;
 
 use encoding::bounded_names;
@@ -61,7 +70,7 @@ use zepto_cluster::topology::{Balancing, FeedPosition, Placement};
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress};
 use zepto_core::fetch::{Fetch, NoPage, Page};
 use zepto_core::version::Version;
-use zepto_core::{Incarnation, NodeId, PartitionId};
+use zepto_core::{Incarnation, NodeId};
 
 /// A request from a client or another node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -253,6 +262,10 @@ pub enum Request {
         /// The node first applies the log up to this index.
         applied: u64,
     },
+    /// Which members get the requests and ticks of the node.
+    Links,
+    /// What the node has to tell its operator beside its status.
+    Notices,
 }
 
 impl Request {
@@ -273,6 +286,8 @@ impl Request {
             | Self::ProducerNames
             | Self::NoteMixtures(_)
             | Self::Mixtures { .. }
+            | Self::Links
+            | Self::Notices
             | Self::WaitingProducers => Version::CHECKS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
@@ -507,117 +522,8 @@ pub enum Response {
     /// To [`Request::Fetch`] of a new copy, which inherits these holes as far as they are within
     /// the page. Only since [`Version::CHECKS`].
     FetchedWithHoles(Box<Page>, Vec<zepto_store::cold::Bounds>),
-}
-
-/// A command of an operator about plugins.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PluginRequest {
-    /// Starts a new version of a plugin.
-    Reload {
-        /// Name of the plugin.
-        name: String,
-        /// Its new file, on the node's machine.
-        path: String,
-    },
-    /// Approves the removals that discovery has requested.
-    Confirm,
-}
-
-/// The state of a node, for another node that wants to found a cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FoundingState {
-    /// It is not known yet whether the node belongs to a cluster.
-    Unknown,
-    /// The node belongs to a cluster.
-    Belongs,
-    /// The node belongs to no cluster. It waits for the node that asks, if that one founds one.
-    Waits,
-    /// The node belongs to no cluster, and waits for another node.
-    Promised {
-        /// Text id of the other node.
-        to: String,
-    },
-}
-
-/// A request for a lane, over shared memory or over the connection.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LaneRequest {
-    /// The node that the lane leads to. Another incarnation refuses.
-    pub node: NodeId,
-    /// The incarnation in the view of the sender.
-    pub incarnation: Incarnation,
-    /// The shard.
-    pub shard: u16,
-    /// Slots of the lane.
-    pub slots: u32,
-    /// What the lane is for.
-    pub purpose: LanePurpose,
-}
-
-/// The sending end of a lane, offered to the receiver.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LaneOffer {
-    /// The lane.
-    pub lane: LaneRequest,
-    /// A new random number that identifies the lane.
-    pub nonce: u128,
-    /// Address of the sender's memory.
-    pub address: Vec<u8>,
-}
-
-/// What a lane is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LanePurpose {
-    /// Ticks of a producer.
-    Producer {
-        /// Acknowledge ticks that the owner has, without waiting for replicas.
-        memory_only: bool,
-    },
-    /// Ticks from an owner to a replica.
-    Replica {
-        /// The owner.
-        owner: NodeId,
-        /// The incarnation of the owner.
-        incarnation: Incarnation,
-    },
-    /// Ticks of a producer that waits for the disks of all copies. Only in a cluster with journals.
-    SyncedProducer,
-}
-
-impl LanePurpose {
-    /// Whether the lane comes from an owner, and not from a producer.
-    pub fn is_replica(self) -> bool {
-        matches!(self, Self::Replica { .. })
-    }
-}
-
-/// A node that wants to join.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JoinRequest {
-    /// Text id.
-    pub name: String,
-    /// Incarnation.
-    pub incarnation: Incarnation,
-    /// Address of the node.
-    pub address: String,
-    /// Number of shards.
-    pub shards: u16,
-    /// Weight of the node.
-    pub weight: u16,
-    /// Failure zone, or empty.
-    pub zone: String,
-    /// The cluster to which its data directory belongs, if any.
-    pub cluster: Option<u128>,
-    /// Id of its file of the control log.
-    pub voter: u64,
-}
-
-/// The partition of an owner's part of a query; `None` for a summary.
-pub fn partition_of(query: &SubQuery, bits: u8) -> Option<PartitionId> {
-    match query {
-        SubQuery::PartialSummary { .. } | SubQuery::Summary { .. } => None,
-        SubQuery::Series { table, symbol, .. } => {
-            Some(zepto_core::hash::partition_of(*table, *symbol, bits))
-        }
-    }
+    /// To [`Request::Links`].
+    Links(Links),
+    /// To [`Request::Notices`].
+    Notices(Notices),
 }

@@ -119,3 +119,17 @@ pub struct DeployNode {
     /// Its answer, if it had its turn.
     pub answer: Option<Answer>,
 }
+
+/// A command of an operator about plugins.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PluginRequest {
+    /// Starts a new version of a plugin.
+    Reload {
+        /// Name of the plugin.
+        name: String,
+        /// Its new file, on the node's machine.
+        path: String,
+    },
+    /// Approves the removals that discovery has requested.
+    Confirm,
+}

@@ -247,3 +247,13 @@ impl fmt::Display for Missing {
         }
     }
 }
+
+/// The partition of an owner's part of a query; `None` for a summary.
+pub fn partition_of(query: &SubQuery, bits: u8) -> Option<zepto_core::PartitionId> {
+    match query {
+        SubQuery::PartialSummary { .. } | SubQuery::Summary { .. } => None,
+        SubQuery::Series { table, symbol, .. } => {
+            Some(zepto_core::hash::partition_of(*table, *symbol, bits))
+        }
+    }
+}

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use zepto_core::partitions::Partitions;
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId};
-use zepto_store::reading::{End, Page, Step, StepError, StoredChunk, Wanted};
+use zepto_store::reading::{End, Page, SeriesBars, Step, StepError, StoredChunk, Wanted};
 use zepto_store::subscription::ShardRequest;
 
 /// A request of a reader. It changes nothing in the cluster.
@@ -39,9 +39,10 @@ impl ReadRequest {
     pub(super) const fn since(&self) -> Version {
         match self {
             Self::Step(step) => match step.question.wanted {
-                Wanted::CountedLast(_) | Wanted::CountedSummaries(_) | Wanted::PresentSummaries => {
-                    Version::CHECKS
-                }
+                Wanted::CountedLast(_)
+                | Wanted::CountedSummaries(_)
+                | Wanted::PresentSummaries
+                | Wanted::Bars { .. } => Version::CHECKS,
                 Wanted::Chunks(_) => Version::HISTORY,
                 _ => Version::SCANS,
             },
@@ -81,6 +82,8 @@ pub enum ReadAnswer {
     },
     /// To [`ReadRequest::Step`]: a page, and its [`Page::chunks`].
     Chunks(Box<Page>, Vec<StoredChunk>),
+    /// To [`ReadRequest::Step`]: a page, and its [`Page::bars`].
+    Bars(Box<Page>, Vec<SeriesBars>),
 }
 
 /// A request for a lane from a shard to a subscriber.

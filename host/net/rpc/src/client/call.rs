@@ -68,14 +68,14 @@ pub enum NotSent {
         /// What happened.
         text: String,
     },
-    /// The peer refused the connection.
-    #[error("{address} refused the connection: {text}")]
+    /// One side refused the other.
+    #[error("{text}")]
     Unwelcome {
         /// The peer.
         address: String,
         /// The reason.
         reason: HelloRefusal,
-        /// A readable explanation.
+        /// A readable explanation, which names the peer.
         text: String,
     },
 }

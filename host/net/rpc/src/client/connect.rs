@@ -52,13 +52,13 @@ pub enum ConnectError {
         text: String,
     },
     /// One side refused the other. [`HelloRefusal`] says when to retry.
-    #[error("{address} refused the connection: {text}")]
+    #[error("{text}")]
     Refused {
         /// The peer.
         address: String,
         /// The reason.
         reason: HelloRefusal,
-        /// A readable explanation.
+        /// A readable explanation, which names the peer.
         text: String,
     },
     /// The last attempt failed, and the next one is not due yet.

@@ -101,12 +101,15 @@ pub(crate) async fn greet(
         }
         Ok(Ok(HelloReply::Refused { code, text })) => (HelloRefusal::from_code(code), text),
         Ok(Err(HandshakeError::Refused { reason, text })) => (reason, text),
-        Ok(Err(HandshakeError::Secure(error @ SecureError::Tls(_)))) => {
-            (HelloRefusal::Secret, error.to_string())
+        Ok(Err(HandshakeError::Secure(SecureError::Tls(why)))) => {
+            // Either side may have refused the certificate of the other.
+            let text = format!("TLS with {address} has failed: {why}");
+            return Err(ConnectError::Refused { address, reason: HelloRefusal::Secret, text });
         }
         Ok(Err(error)) => return Err(ConnectError::Handshake { address, text: error.to_string() }),
         Err(_) => return Err(ConnectError::HelloTimeout { address }),
     };
+    let text = format!("{address} refused the connection: {text}");
     Err(ConnectError::Refused { address, reason, text })
 }
 

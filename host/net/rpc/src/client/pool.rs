@@ -83,6 +83,13 @@ impl Peers {
         Peers { pool: Arc::new(Pool { config, hello, seed, draws, peers: Mutex::default() }) }
     }
 
+    /// An empty pool with the same settings.
+    #[must_use]
+    pub fn apart(&self) -> Peers {
+        let pool = Arc::clone(&self.pool);
+        Peers::new(Config::clone(&pool.config), pool.seed, move || (pool.hello)())
+    }
+
     /// Returns a usable connection to `address` ("host:port"), and connects if there is none.
     /// Reports a failed attempt at once. If the next attempt is not due yet, waits up to
     /// `deadline`.

@@ -180,7 +180,9 @@ async fn prove(
     secret.refresh().await;
     let answer = if let Some(certificates) = secret.tls(TlsMode::Connect) {
         match wire.begin_tls(certificates.connect(address)?).await {
-            Ok(Some(_)) => return Ok(()),
+            Ok(Some(chain)) => {
+                return Ok(certificates.check_not_revoked(&chain).map_err(SecureError::from)?);
+            }
             Ok(None) => wire.read_frame(reader).await?,
             Err(HandshakeError::Closed) => return Err(HandshakeError::NoTls),
             Err(error) => return Err(error),

@@ -120,7 +120,7 @@ impl ClusterSecret {
             let cert = path.into();
             let key = path.into();
             let ca = Some(path.into());
-            let files = TlsFiles { cert, key, ca, address: None, connects: true };
+            let files = TlsFiles { cert, key, ca, crl: None, address: None, connects: true };
             tls = Some(Arc::new((Certificates::open(files)?, TlsMode::Require)));
         } else {
             keys = parse(path, &bytes)?;

@@ -22,7 +22,7 @@ pub use counts::SecretCounts;
 pub use file::{ClusterSecret, SecretError, TlsMode};
 pub use heartbeat::HeartbeatKeys;
 pub use key::{Key, KeyId};
-pub use tls::{Certificates, Chain, TlsFiles};
+pub use tls::{Certificates, Chain, Facts, TlsFiles};
 
 use thiserror::Error;
 

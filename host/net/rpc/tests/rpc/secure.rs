@@ -40,11 +40,13 @@ async fn try_connect(address: &str, config: &Config) -> Result<Connection, Conne
     Connection::connect(address, &hello(), Arc::new(config.clone()), LONG).await
 }
 
+/// The reason of a refusal, whose error begins with the peer.
 fn refusal(error: ConnectError) -> String {
-    match error {
-        ConnectError::Refused { reason: HelloRefusal::Secret, text, .. } => text,
-        error => panic!("{error}"),
-    }
+    let ConnectError::Refused { reason: HelloRefusal::Secret, address, .. } = &error else {
+        panic!("{error}")
+    };
+    let text = error.to_string();
+    text.strip_prefix(&format!("{address} refused the connection: ")).expect(&text).to_owned()
 }
 
 /// What the proxy sends instead of the client's n-th message. Message 0 is the proof, 1 the record

@@ -34,11 +34,13 @@ pub(crate) const CURSORS: usize = 2;
 // The sender's region.
 pub(crate) const TAIL: usize = 0;
 pub(crate) const REFUSAL_HEAD: usize = 1;
+pub(crate) const PROVED_TAIL: usize = 2;
 pub(crate) const SENDER_PARKED: usize = 1;
 pub(crate) const PAGE_TABLE: usize = 3;
 pub(crate) const SLOTS: usize = 4;
 
 // The receiver's region.
+pub(crate) const HEADER_WANTS_PROOF: usize = 7;
 pub(crate) const CONSUMED: usize = 0;
 pub(crate) const SETTLED: usize = 1;
 pub(crate) const REFUSAL_TAIL: usize = 2;

@@ -39,6 +39,7 @@
 //! | 1 | 0 | `parked`: odd while the sender sleeps, and never the same odd number twice |
 //! | 2 | 0 | `tail` |
 //! | 2 | 1 | number of refusals that the sender has read |
+//! | 2 | 2 | if wanted, in place of `tail`: its low bits, and a checksum of all slots |
 //! | 3 | 0-7 | the table of pages |
 //! | 4.. | 0-7 | slots; without a table, slot `n` is in line `4 + n % capacity` |
 //!
@@ -47,6 +48,7 @@
 //! | line | word | content |
 //! |---|---|---|
 //! | 0 | 0-6 | as above, with magic `zeptCRED` |
+//! | 0 | 7 | 1 if a device writes the slots, and this end wants their checksum |
 //! | 2 | 0 | `consumed` |
 //! | 2 | 1 | `settled` |
 //! | 2 | 2 | number of refusals made |
@@ -101,6 +103,7 @@ mod link;
 mod loom_tests;
 mod pages;
 mod parking;
+mod proof;
 mod receiver;
 mod sender;
 
@@ -175,6 +178,12 @@ pub enum LaneError {
     /// The memory could not be shared. Nothing was created; the source says whether to retry.
     #[error(transparent)]
     Transport(#[from] TransportError),
+    /// The tail has overtaken its slots, or they were changed on their way.
+    #[error("the slots below {tail} have not arrived whole; the card may place puts out of order")]
+    NotWhole {
+        /// The tail.
+        tail: u64,
+    },
     /// The peer's region does not belong to a lane.
     #[error("not a lane: magic {found:#018x}")]
     Magic {

@@ -6,6 +6,7 @@
 use super::layout::{self, CURSORS, RECEIVER_PARKED, REFUSALS, SENDER_PARKED};
 use super::pages::Pages;
 use super::parking::Parking;
+use super::proof::Proof;
 use super::{Full, LaneError, LaneSpec, RefusedRange, refusal_to_words};
 use crate::sync::{Ordering, fence};
 use crate::transport::{Line, Region, Remote, Transport};
@@ -26,6 +27,8 @@ pub struct Receiver<T: Transport> {
     refusals_read: u64,
     /// The newest refusal: counted, but not stored yet, because it may still grow.
     newest: Option<RefusedRange>,
+    /// The checksum of the slots below `tail`, if this end has asked the sender for it.
+    proof: Option<Proof>,
     parking: Parking,
     is_open: bool,
     spec: LaneSpec,
@@ -54,6 +57,10 @@ impl<T: Transport> Receiver<T> {
         spec.check()?;
         let slots = transport.connect(slots, layout::slot_lines(&spec))?;
         let (mut region, address) = transport.register(layout::CREDIT_LINES)?;
+        let proof = slots.needs_proof().then(Proof::default);
+        if proof.is_some() {
+            region.store(layout::HEADER, layout::HEADER_WANTS_PROOF, 1);
+        }
         layout::write_header(&mut region, layout::MAGIC_CREDIT, &spec);
         let receiver = Self {
             slots,
@@ -66,6 +73,7 @@ impl<T: Transport> Receiver<T> {
             refusals: 0,
             refusals_read: 0,
             newest: None,
+            proof,
             parking: Parking::default(),
             is_open: false,
             spec,
@@ -100,6 +108,7 @@ impl<T: Transport> Receiver<T> {
             refusals: self.refusals,
             refusals_read: self.refusals_read,
             newest: self.newest,
+            proof: self.proof,
             parking: self.parking,
             is_open: self.is_open,
             spec: self.spec,
@@ -318,6 +327,18 @@ impl<T: Transport> Receiver<T> {
         self.spec
     }
 
+    /// Checks the new slots below a tail against the word that has published them.
+    #[inline(never)]
+    fn prove(&mut self, tail: u64, word: u64) -> Result<(), LaneError> {
+        let slots = (self.tail..tail).map(|index| self.slots.get(self.pages.line(index)));
+        let proof = slots.fold(self.proof.unwrap_or_default(), Proof::add);
+        if proof.word(tail) != word {
+            return Err(LaneError::NotWhole { tail });
+        }
+        self.proof = Some(proof);
+        Ok(())
+    }
+
     fn store_newest(&mut self) {
         if let Some(newest) = self.newest.take() {
             let (line, word) = layout::refusal(self.refusals - 1);
@@ -335,7 +356,12 @@ impl<T: Transport> Receiver<T> {
         if !self.open()? {
             return Ok(());
         }
-        let tail = self.slots.load(CURSORS, layout::TAIL);
+        // The sender of an earlier release gives no proof.
+        let proved = self.proof.map_or(0, |_| self.slots.load(CURSORS, layout::PROVED_TAIL));
+        let tail = match proved {
+            0 => self.slots.load(CURSORS, layout::TAIL),
+            word => Proof::tail_in(word, self.tail),
+        };
         let settled = self.published.settled;
         // `self.tail >= settled`, so the subtraction cannot overflow once `tail >= self.tail`.
         if tail < self.tail || tail - settled > self.capacity() {
@@ -347,8 +373,11 @@ impl<T: Transport> Receiver<T> {
             let seen = self.refusals_read;
             return Err(LaneError::RefusalCursor { found, seen });
         }
-        self.tail = tail;
         self.pages.follow(tail, &self.slots);
+        if proved != 0 {
+            self.prove(tail, proved)?;
+        }
+        self.tail = tail;
         self.refusals_read = refusals_read;
         Ok(())
     }

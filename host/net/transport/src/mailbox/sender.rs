@@ -8,6 +8,7 @@ use zepto_core::limits::PUBLISH_EVERY;
 
 use super::layout::{self, CURSORS, RECEIVER_PARKED, REFUSALS, SENDER_PARKED};
 use super::parking::Parking;
+use super::proof::Proof;
 use super::{Cursors, Full, LaneError, LaneSpec, RefusedRange, refusal_from_words};
 use crate::sync::{Ordering, fence};
 use crate::transport::{Line, Region, Remote, Transport};
@@ -25,6 +26,8 @@ pub struct Sender<T: Transport> {
     tail: u64,
     /// Slots below this are published, and a full fence has ordered them before a read of `parked`.
     announced: u64,
+    /// The checksum of the slots below `tail`, if the receiver wants it.
+    proof: Option<Proof>,
     parking: Parking,
     seen: Cursors,
     refusals_seen: u64,
@@ -57,6 +60,7 @@ impl<T: Transport> Offer<T> {
             limit: slots,
             tail: 0,
             announced: 0,
+            proof: None,
             parking: Parking::default(),
             seen: Cursors::default(),
             refusals_seen: 0,
@@ -110,6 +114,7 @@ impl<T: Transport> Sender<T> {
             limit: self.limit,
             tail: self.tail,
             announced: self.announced,
+            proof: self.proof,
             parking: self.parking,
             seen: self.seen,
             refusals_seen: self.refusals_seen,
@@ -293,6 +298,11 @@ impl<T: Transport> Sender<T> {
         self.region.advance();
         if !self.is_open {
             self.is_open = layout::check_header(&self.credit, layout::MAGIC_CREDIT, &self.spec)?;
+            let proves = self.is_open
+                && self.tail == 0
+                && self.region.needs_proof()
+                && self.credit.load(layout::HEADER, layout::HEADER_WANTS_PROOF) == 1;
+            self.proof = proves.then(Proof::default);
         }
         Ok(self.is_open)
     }
@@ -350,11 +360,18 @@ impl<T: Transport> Sender<T> {
         while self.tail < self.head {
             let first = self.line(self.tail);
             let end = self.pages.run_end(self.tail).min(self.head);
-            self.region.put(first..first + (end - self.tail) as usize);
+            let lines = first..first + (end - self.tail) as usize;
+            if let Some(proof) = &mut self.proof {
+                *proof = lines.clone().map(|line| self.region.read(line)).fold(*proof, Proof::add);
+            }
+            self.region.put(lines);
             self.tail = end;
         }
         self.region.fence();
-        self.region.store(CURSORS, layout::TAIL, self.head);
+        match self.proof {
+            None => self.region.store(CURSORS, layout::TAIL, self.head),
+            Some(proof) => self.region.store(CURSORS, layout::PROVED_TAIL, proof.word(self.head)),
+        }
         self.pages.assign(self.released(), self.head + PUBLISH_EVERY, &mut self.region);
     }
 

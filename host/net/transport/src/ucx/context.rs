@@ -30,6 +30,12 @@ const REQUIRED: [(&CStr, &CStr); 6] = [
     (c"KEEPALIVE_INTERVAL", c"inf"),
 ];
 
+/// UCX would open a connection on each path of an NDR card or a bonded port, and puts on several
+/// connections have no order. Its drivers know this setting, and warn about it if none is in use.
+const ONE_PATH: (&CStr, &CStr) = (c"IB_NUM_PATHS", c"1");
+/// Has an entry `uverbsN` for each RDMA device.
+const RDMA_DEVICES: &str = "/dev/infiniband";
+
 /// libucp with its context. It lives as long as the process, because addresses that other processes
 /// have received cannot be revoked.
 pub struct Context {
@@ -188,6 +194,7 @@ fn configure(ucp: &Ucp, options: &UcxOptions) -> Result<sys::Config, UcxError> {
     let known = printed::text(|to| unsafe { print(config, to, c"".as_ptr(), sys::PRINT_SETTINGS) });
     let is_known = |name: &CStr| known.contains(&format!("UCX_{}=", name.to_string_lossy()));
     let required = REQUIRED.into_iter().filter(|(name, _)| is_known(name));
+    let required = required.chain(may_use_rdma(devices.as_deref()).then_some(ONE_PATH));
     for (name, value) in required.chain(devices.as_deref().map(|it| (c"NET_DEVICES", it))) {
         // SAFETY: as above, and both strings end with a zero.
         let status =
@@ -199,6 +206,12 @@ fn configure(ucp: &Ucp, options: &UcxOptions) -> Result<sys::Config, UcxError> {
         }
     }
     Ok(config)
+}
+
+/// Whether the machine has an RDMA device, and zepto does not confine UCX to other devices.
+fn may_use_rdma(devices: Option<&CStr>) -> bool {
+    let mut entries = std::fs::read_dir(RDMA_DEVICES).into_iter().flatten().flatten();
+    devices.is_none() && entries.any(|it| it.file_name().as_encoded_bytes().starts_with(b"uverbs"))
 }
 
 /// The place of this process; `NOWHERE` if it cannot be determined.

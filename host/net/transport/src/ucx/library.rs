@@ -88,6 +88,8 @@ pub struct Ucp {
     pub functions: Functions,
     /// Version of the library.
     pub version: String,
+    /// Its major and minor number.
+    pub release: (u32, u32),
     /// First bytes of `mmap` before the library was loaded.
     mmap: [u8; START_BYTES],
 }
@@ -116,7 +118,7 @@ impl Ucp {
         }
         // SAFETY: this version has all functions with these types, and the library is never closed.
         match unsafe { Functions::load(&library) } {
-            Ok(functions) => Ok(Self { functions, version, mmap }),
+            Ok(functions) => Ok(Self { functions, version, release: (major, minor), mmap }),
             Err(function) => {
                 Err(UcxError::Function { library: name.to_owned(), found: version, function })
             }

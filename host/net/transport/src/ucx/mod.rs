@@ -144,6 +144,11 @@ impl Ucx {
         Locked::reserve(each * u64::from(workers)).map(drop)
     }
 
+    /// Whether UCX notices the failure of a peer. With shared memory alone, it does not.
+    pub fn notices_failures(&self) -> bool {
+        self.worker.notices_failures
+    }
+
     /// As [`Transport::progress`], for a thread other than the one that sleeps on the worker.
     pub fn help(&self) {
         self.worker.help();

@@ -322,7 +322,7 @@ fn create(
     }
     let info = describe(context, endpoint);
     // With `ErrorMode::None`, a put with a revoked key ends the process.
-    let has_puts = mode == ErrorMode::Peer && printed::has_ordered_puts(&info);
+    let has_puts = mode == ErrorMode::Peer && printed::has_ordered_puts(&info, context.ucp.release);
     Ok(Peer {
         worker,
         endpoint,

@@ -3,6 +3,10 @@
 use core::ptr::null_mut;
 use std::collections::BTreeSet;
 
+/// The first UCX whose weak fence orders the puts of `*_mlx5`. These transports let a card place
+/// puts out of order, and earlier versions set no flag against that.
+const FENCES_MLX5: (u32, u32) = (1, 22);
+
 /// Returns what a function prints to a stream; nothing if there is no memory for it.
 pub fn text(print: impl FnOnce(*mut libc::FILE)) -> String {
     let mut start = null_mut();
@@ -63,8 +67,9 @@ pub fn is_connecting(endpoint: &str) -> bool {
 }
 
 /// Whether hardware does the puts of an endpoint, in order with each other and with its messages.
-/// That needs a single reliable connection for all of them.
-pub fn has_ordered_puts(endpoint: &str) -> bool {
+/// That needs a single reliable connection for all of them. `release` is UCX's major and minor
+/// version.
+pub fn has_ordered_puts(endpoint: &str, release: (u32, u32)) -> bool {
     let is_put = |usage: &&str| ["rma", "rma_bw"].contains(usage);
     let mut used =
         connections(endpoint).filter(|(_, uses)| uses.contains(&"am") || uses.iter().any(is_put));
@@ -72,7 +77,12 @@ pub fn has_ordered_puts(endpoint: &str) -> bool {
     if used.next().is_some() {
         return false;
     }
-    (transport.starts_with("rc_") || transport.starts_with("dc_")) && uses.iter().any(is_put)
+    let is_ordered = match transport {
+        "rc_verbs" => true,
+        "rc_mlx5" | "dc_mlx5" => release >= FENCES_MLX5,
+        _ => false,
+    };
+    is_ordered && uses.iter().any(is_put)
 }
 
 #[cfg(test)]
@@ -98,7 +108,7 @@ mod tests {
 
     #[test]
     fn puts_need_one_reliable_connection() {
-        let has = |lanes| has_ordered_puts(&endpoint(lanes));
+        let has = |lanes| has_ordered_puts(&endpoint(lanes), FENCES_MLX5);
         assert!(has(&[("rc_verbs", "rma#0 rma_bw#0 am am_bw#0"), ("ud_verbs", "wireup")]));
         assert!(!has(&[("rc_mlx5", "rma#0 am"), ("rc_mlx5", "rma_bw#0")]));
         assert!(!has(&[("rc_verbs", "rma#0"), ("ud_verbs", "am")]));
@@ -106,6 +116,16 @@ mod tests {
         assert!(!has(&[("tcp", "rma_bw#0 am")]));
         assert!(!has(&[]));
         let apart = "# lane[0]: 0:rc_verbs/a:1 rma_bw#0 am\n# lane[1]: 1:rc_verbs/b:1\n# put[1]: 0";
-        assert!(!has_ordered_puts(apart));
+        assert!(!has_ordered_puts(apart, FENCES_MLX5));
+    }
+
+    #[test]
+    fn cards_that_may_reorder_get_puts_only_with_a_fence_against_that() {
+        let has =
+            |transport, minor| has_ordered_puts(&endpoint(&[(transport, "rma#0 am")]), (1, minor));
+        for minor in 12..=23 {
+            assert!(has("rc_verbs", minor) && !has("rc_other", minor));
+            assert_eq!([has("rc_mlx5", minor), has("dc_mlx5", minor)], [minor >= 22; 2]);
+        }
     }
 }

@@ -184,6 +184,10 @@ impl Region for UcxRegion {
         is_left || self.is_gone.load(Ordering::Acquire)
     }
 
+    fn needs_proof(&self) -> bool {
+        self.channel().is_some_and(|channel| channel.way == Way::Puts)
+    }
+
     /// A store at each sleep would wake the peer, and the peer's next sleep this end.
     fn wakes(&self) -> bool {
         false

@@ -21,6 +21,7 @@ pub struct UcxRemote {
     /// Carries the reply, and keeps the endpoint open.
     back: ChannelHandle,
     has_replied: bool,
+    takes_puts: bool,
 }
 
 /// The memory of a region at its reader. Its key is valid, and messages reach it, until the drop.
@@ -66,12 +67,14 @@ impl UcxRemote {
         let number = worker.arrivals.expect_lines(&lines, &is_broken)?;
         let mirror = Arc::new(Mirror { worker: Arc::clone(worker), lines, number });
         mirror.status().store(REGION_NUMBER, number);
+        let takes_puts = key.is_some();
         let reader = worker.region_address(number, count, segment);
         match grants {
             Some(grants) => grants.issue(&Grant { region: writer.number, reader, key })?,
             None => back.push(Op::Reply(reader.encode()?)),
         }
-        Ok(Self { mirror, is_ready: false.into(), is_broken, back, has_replied: grants.is_none() })
+        let has_replied = grants.is_none();
+        Ok(Self { mirror, is_ready: false.into(), is_broken, back, has_replied, takes_puts })
     }
 
     /// The region's lines, which never move.
@@ -122,6 +125,10 @@ impl Remote for UcxRemote {
             self.is_ready.set(self.mirror.status().load(READY) != 0);
         }
         if self.is_ready.get() { line.load(word) } else { 0 }
+    }
+
+    fn needs_proof(&self) -> bool {
+        self.takes_puts
     }
 
     fn is_left(&self) -> bool {

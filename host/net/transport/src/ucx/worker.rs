@@ -46,6 +46,8 @@ pub struct Worker {
     pub arrivals: Arc<Arrivals>,
     /// Readable after [`Self::arm`], once there is work.
     pub descriptor: RawFd,
+    /// Whether its endpoints notice the failure of a peer.
+    pub notices_failures: bool,
     inner: Mutex<Inner>,
     _locked: Locked,
 }
@@ -99,6 +101,7 @@ impl Worker {
             address: Vec::new(),
             arrivals: Arc::default(),
             descriptor: -1,
+            notices_failures: false,
             inner,
             _locked: locked,
         };
@@ -109,6 +112,7 @@ impl Worker {
         worker.register_handler(handle)?;
         worker.address = worker.query_address(handle)?;
         let mode = ErrorMode::find(context, handle, &worker.address)?;
+        worker.notices_failures = mode == ErrorMode::Peer;
         worker.inner.get_mut().unwrap_or_else(PoisonError::into_inner).peers = Peers::new(mode);
         Ok(worker)
     }

@@ -24,9 +24,12 @@ use openraft::storage::RaftLogStorage;
 use openraft::vote::RaftLeaderId;
 use openraft::vote::leader_id_std::LeaderId;
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use zepto_cluster::recovery::RecoveryStep;
 use zepto_cluster::topology::Command;
+
+/// A peer forgets a silent leader within so many election timeouts.
+const REMEMBERED_ELECTIONS: u32 = 3;
 
 impl Raft {
     /// Makes this peer the only voter, because the peers with the names `lost` are gone for good.
@@ -41,7 +44,7 @@ impl Raft {
     ) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let end = end_of(deadline);
-            let index = match self.take_over(lost).await {
+            let index = match self.take_over(lost, end).await {
                 Ok(index) => index,
                 Err(why) => return Outcome::refused(why),
             };
@@ -55,11 +58,26 @@ impl Raft {
         })
     }
 
-    async fn take_over(&self, lost: &BTreeSet<String>) -> Result<u64, Reason> {
+    /// The leader, if there still is one. A peer remembers it for a while after a majority is lost,
+    /// so this waits until the leader proves its majority or is forgotten.
+    async fn proven_leader(&self, end: Instant) -> Option<Peer> {
+        let times = &self.wire.times;
+        let end = end.min(Instant::now() + REMEMBERED_ELECTIONS * times.election_max);
+        loop {
+            let leader = self.status().leader?;
+            let attempt_end = end.min(Instant::now() + times.election_max);
+            if left(end).is_zero() || self.barrier(attempt_end).await.is_ok() {
+                return Some(leader);
+            }
+            sleep(times.heartbeat).await;
+        }
+    }
+
+    async fn take_over(&self, lost: &BTreeSet<String>, end: Instant) -> Result<u64, Reason> {
         if let Some(reason) = self.failure() {
             return Err(reason);
         }
-        if let Some(leader) = self.status().leader {
+        if let Some(leader) = self.proven_leader(end).await {
             let text =
                 format!("node {} leads the control log, so there is a majority", leader.name);
             return Err(Reason::Invalid(text));

@@ -17,10 +17,10 @@ use zepto_core::lock::Lock;
 
 /// Why a node ends whose log has other entries than that of its cluster, and what helps.
 pub const CONTRADICTED: &str = "the cluster does not have the last decisions of this node, as \
-    after `recover --without` or when another node was put back from a backup; move only its \
-    control.redb away, and start it with the --seed of another node; it keeps all ticks of its \
-    journal, and `zepto-host status` names what is left to do; if most voters end like this, first \
-    let one that runs decide alone with `zepto-host recover --without`";
+    after `recover --without` or when another node was put back from a backup; start it again, \
+    and it joins without them, if the other voters can decide; it keeps all ticks of its journal, \
+    and `zepto-host status` names what is left to do; if most voters end like this, first let one \
+    that runs decide alone with `zepto-host recover --without`";
 
 /// Why a message has no answer. Nothing changed, unless the variant mentions it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -182,7 +182,7 @@ impl Raft {
         }
     }
 
-    fn barrier(&self, end: Instant) -> BoxFuture<'_, Result<u64, BarrierError>> {
+    pub(super) fn barrier(&self, end: Instant) -> BoxFuture<'_, Result<u64, BarrierError>> {
         Box::pin(async move {
             loop {
                 let tried = match self.remote_leader() {

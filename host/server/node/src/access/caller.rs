@@ -5,7 +5,7 @@ use super::error::LoginError;
 use super::logins::{Identity, Login};
 use super::{Access, Use};
 use serde_json::{Value, json};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use zepto_control::{ControlLog, State};
 use zepto_core::Refusal;
@@ -14,6 +14,9 @@ use zepto_protocol::message::{Restriction, Role, Whoami};
 use zepto_rpc::Rejection;
 use zepto_rpc::secure::{Chain, Key};
 use zepto_rpc::{Admission, Authentication, HelloRefusal, PeerInfo, Welcome};
+
+/// The name of the client with which a node answers the requests of its web page.
+pub(crate) const WEB_PAGE: &str = "web-page";
 
 /// The sender of a request, or the other end of a lane.
 #[derive(Clone)]
@@ -24,6 +27,8 @@ pub(crate) struct Caller {
     /// The refusal code for denials. Programs that know no roles get `Malformed`, which is final,
     /// too.
     denial: Refusal,
+    /// Whether it is a node or its web page, which read for others.
+    pub(super) is_relay: bool,
 }
 
 impl Access {
@@ -36,7 +41,10 @@ impl Access {
         let login = self
             .login(&peer.authentication)
             .map_err(|why| Rejection::new(Refusal::NotReady, why.to_string()))?;
-        Ok(Caller { access: Arc::clone(self), login, address: peer.address, denial })
+        let theirs = &peer.hello.identity;
+        let is_relay = login.identity.is_node()
+            && (theirs.role == zepto_rpc::Role::Node || theirs.name.as_deref() == Some(WEB_PAGE));
+        Ok(Caller { access: Arc::clone(self), login, address: peer.address, denial, is_relay })
     }
 
     /// Who a client of the admin server is, by the text of its key or else by its certificate.
@@ -54,7 +62,8 @@ impl Access {
             None => self.login(&chain.map_or(Authentication::Nothing, Authentication::Certificate)),
         };
         let login = login.inspect_err(|why| self.note_stranger(address, &why.to_string()))?;
-        let caller = Caller { access: Arc::clone(self), login, address, denial: Refusal::Denied };
+        let access = Arc::clone(self);
+        let caller = Caller { access, login, address, denial: Refusal::Denied, is_relay: false };
         caller.note_once("login");
         Ok(caller)
     }
@@ -72,6 +81,8 @@ impl Access {
         let theirs = &peer.hello.identity;
         match theirs.role {
             zepto_rpc::Role::Node => caller.need(Role::Node, || "join".into()).map_err(denied)?,
+            // The page has logged the login of its reader.
+            zepto_rpc::Role::Client if caller.is_relay => {}
             zepto_rpc::Role::Client => caller.note_once("login"),
         }
         let place = caller.take(Use::Connection).map_err(|why| (HelloRefusal::Full, why.text))?;
@@ -93,6 +104,10 @@ impl Access {
 impl Caller {
     pub(super) fn identity(&self) -> &Identity {
         &self.login.identity
+    }
+
+    pub(super) fn machine(&self) -> IpAddr {
+        self.address.ip()
     }
 
     pub fn role(&self) -> Role {
@@ -135,11 +150,7 @@ impl Caller {
     pub fn deny(&self, request: &str, right: &str) -> Rejection {
         let name = &self.identity().name;
         let why = format!("denied: the identity {name:?} lacks {right}");
-        self.access.audit.note_limited(
-            name,
-            "denied",
-            self.line(json!({ "request": request, "why": why })),
-        );
+        self.access.audit.note_denial(name, self.line(json!({ "request": request, "why": why })));
         Rejection::new(self.denial, why)
     }
 
@@ -147,7 +158,7 @@ impl Caller {
     pub(super) fn note_once(&self, event: &'static str) {
         let audit = &self.access.audit;
         let name = &self.identity().name;
-        if audit.is_new(Visit { event, identity: name.clone(), machine: self.address.ip() }) {
+        if audit.is_new(Visit { event, identity: name.clone(), machine: self.machine() }) {
             audit.note(event, self.line(json!({})));
         }
     }

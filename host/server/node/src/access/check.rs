@@ -43,6 +43,9 @@ impl Caller {
             self.claim(&mut request, deadline).await?;
             _turn = self.login.shares.turn(&request).await;
         }
+        if !self.is_relay {
+            self.note_read(&request);
+        }
         let hides = self.hides(&request);
         let begun = self.note_command(&request).await?;
         let answer = answer(request).await;

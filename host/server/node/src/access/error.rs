@@ -49,7 +49,7 @@ pub enum IdentityError {
     InvalidKey,
     #[error("a node needs a certificate, no key")]
     NodeWithKey,
-    #[error("a certificate is known by a DNS name in it")]
+    #[error("a certificate is known by a DNS name, an e-mail address, a UPN or a URI in it")]
     InvalidCertificate,
     #[error("write `expires` like \"2030-01-31T00:00:00Z\"")]
     InvalidExpiry,
@@ -83,7 +83,7 @@ pub(crate) enum LoginError {
     #[error(transparent)]
     InvalidCertificate(#[from] SecureError),
     #[error(
-        "no identity has the certificate, whose alternative DNS names are {0:?}; add one with \
+        "no identity has the certificate, whose alternative names are {0:?}; add one with \
          `zepto-host access add --certificate`"
     )]
     UnknownCertificate(Vec<String>),

@@ -47,7 +47,7 @@ pub struct Entry {
     /// The users whose producers get shared memory, beside that of the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unix_users: Vec<u32>,
-    /// A DNS name among the alternative names of its certificates.
+    /// One of the alternative names of its certificates.
     pub certificate: Option<String>,
     /// The hashes of its keys, the newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -111,7 +111,7 @@ impl AccessFile {
         let mut proofs = BTreeSet::new();
         for (name, entry) in &self.identities {
             let mut own = entry.keys.iter().chain(&entry.certificate);
-            let checked = if own.all(|proof| proofs.insert(proof.to_ascii_lowercase())) {
+            let checked = if own.all(|proof| proofs.insert(comparable(proof))) {
                 check_name(name).and_then(|()| entry.check())
             } else {
                 Err(IdentityError::SharedProof)
@@ -120,6 +120,12 @@ impl AccessFile {
         }
         Ok(())
     }
+}
+
+/// The form in which names of certificates and hashes of keys are compared. Only in a URI does case
+/// matter.
+pub(super) fn comparable(name: &str) -> String {
+    if name.contains(':') { name.into() } else { name.to_ascii_lowercase() }
 }
 
 /// A time in quotes or without. A date is the beginning of its day in UTC.
@@ -179,11 +185,12 @@ impl Entry {
         rule(self.keys.len() <= SECRET_KEYS_MAX, IdentityError::TooManyKeys)?;
         rule(self.valid_keys().count() == self.keys.len(), IdentityError::InvalidKey)?;
         rule(self.role < Role::Node || self.keys.is_empty(), IdentityError::NodeWithKey)?;
-        let is_dns = |name: &String| {
-            !name.is_empty()
-                && name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.*".contains(it))
+        let is_name = |name: &String| {
+            let is_dns = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.*".contains(it));
+            let is_word = !name.contains(|it: char| it.is_whitespace() || it.is_control());
+            !name.is_empty() && (is_dns || is_word && name.contains(['@', ':']))
         };
-        rule(self.certificate.iter().all(is_dns), IdentityError::InvalidCertificate)?;
+        rule(self.certificate.iter().all(is_name), IdentityError::InvalidCertificate)?;
         let is_time = self.expires.iter().all(|end| end.parse::<Timestamp>().is_ok());
         rule(is_time, IdentityError::InvalidExpiry)?;
         rule(

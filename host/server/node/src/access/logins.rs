@@ -3,7 +3,7 @@
 
 use super::Access;
 use super::error::{AccessFileError, LoginError};
-use super::file::{AccessFile, NODE};
+use super::file::{AccessFile, NODE, comparable};
 use super::lanes::Shares;
 use jiff::Timestamp;
 use serde_json::json;
@@ -35,8 +35,7 @@ impl Directory {
         let mut certificates = BTreeMap::new();
         for (name, entry) in &file.identities {
             keys.extend(entry.valid_keys().map(|key| (key.id(), (Arc::new(key), name.clone()))));
-            certificates
-                .extend(entry.certificate.iter().map(|it| (it.to_lowercase(), name.clone())));
+            certificates.extend(entry.certificate.iter().map(|it| (comparable(it), name.clone())));
         }
         let digest = Key::new(file.print()?.as_bytes()).id().to_string();
         Ok(Self { text: Some(text), file, digest, keys, certificates })
@@ -54,6 +53,12 @@ pub(super) struct Identity {
     pub role: Role,
     pub restriction: Restriction,
     pub unix_users: Vec<u32>,
+}
+
+impl Identity {
+    pub fn is_node(&self) -> bool {
+        self.role == Role::Node
+    }
 }
 
 /// An identity under one of its keys or certificates.
@@ -142,7 +147,7 @@ impl Access {
     ) -> Result<&'a String, LoginError> {
         let certificates = self.certificates.as_ref().ok_or(LoginError::NoCertificates)?;
         let names = certificates.names(chain)?;
-        let found = names.iter().find_map(|name| directory.certificates.get(&name.to_lowercase()));
+        let found = names.iter().find_map(|name| directory.certificates.get(&comparable(name)));
         found.ok_or(LoginError::UnknownCertificate(names))
     }
 }

@@ -11,6 +11,7 @@ mod audit;
 mod caller;
 mod check;
 mod claims;
+mod ends;
 mod error;
 mod file;
 mod hide;
@@ -18,7 +19,8 @@ mod lanes;
 mod logins;
 mod narrowing;
 
-pub(crate) use caller::Caller;
+pub(crate) use caller::{Caller, WEB_PAGE};
+pub(crate) use ends::End;
 pub use error::{AccessError, AccessFileError, IdentityError};
 pub use file::{AccessFile, Entry};
 pub(crate) use lanes::{Permit, Use, guard_receiver, guard_sender, is_crowding};
@@ -54,13 +56,15 @@ const READ_PAUSE: Duration = Duration::from_millis(100);
 
 /// The access control of a node: identities, logins and the audit log.
 pub(crate) struct Access {
+    /// The name of the node.
+    node: String,
     secret: ClusterSecret,
     pub certificates: Option<Certificates>,
     path: Option<PathBuf>,
     directory: ArcSwap<Directory>,
     /// When the last read of the files began. Locked during a read.
     read_at: tokio::sync::Mutex<Instant>,
-    /// Why the last read of "identities" or "certificates" failed.
+    /// Why the last read of a kind of file failed, or why the own certificate is of no use.
     problems: Mutex<BTreeMap<&'static str, String>>,
     logins: Logins,
     narrowings: Narrowings,
@@ -94,6 +98,7 @@ pub(crate) fn open(
         }
     }
     let access = Access {
+        node: config.node_id.clone(),
         secret: secret.clone(),
         certificates,
         path,
@@ -165,7 +170,7 @@ impl Access {
                 is_due = shards.filter(|port| !port.send(ShardCommand::RouseLanes)).count() > 0;
             }
         };
-        tokio::join!(reading, checking, self.audit.run());
+        tokio::join!(reading, checking, self.audit.run(&self.joined));
     }
 
     /// The key with an id. For an unknown one it reads the file, so a new key works at once.
@@ -190,7 +195,7 @@ impl Access {
     /// Writes a failed login to the audit log.
     pub fn note_stranger(&self, address: SocketAddr, why: &str) {
         let line = json!({ "identity": null, "address": address, "request": "login", "why": why });
-        self.audit.note_limited("", "denied", line);
+        self.audit.note_denial("", line);
     }
 
     async fn reload(self: &Arc<Self>) {
@@ -214,39 +219,44 @@ impl Access {
             self.note_changes(&known, &new);
             self.directory.store(Arc::new(new));
         }
-        if let Some(certificates) = &self.certificates
-            && self.unless_failed("certificates", certificates.reload()) == Some(true)
-        {
-            tracing::info!("the certificates have changed");
-            self.audit.note("certificates", json!({}));
+        if let Some(certificates) = &self.certificates {
+            self.read_certificates(certificates);
         }
     }
 
-    /// Reports the error of a file, once.
+    fn read_certificates(&self, certificates: &Certificates) {
+        if let Some(Some(count)) =
+            self.unless_failed("revocation lists", certificates.reload_lists())
+        {
+            tracing::info!(revoked = count, "the revocation lists have changed");
+            self.audit.note("revocation_lists", json!({ "revoked": count }));
+        }
+        if self.unless_failed("certificates", certificates.reload()) == Some(true) {
+            tracing::info!("the certificates have changed");
+            self.audit.note("certificates", audit::of_certificate(&certificates.own()));
+        }
+        self.report("own certificate", certificates.check_own().err().map(|why| why.to_string()));
+    }
+
+    /// Reports the error of a file.
     fn unless_failed<T>(&self, what: &'static str, read: Result<T, impl ToString>) -> Option<T> {
-        let Err(why) = &read else {
-            self.problems.locked().remove(what);
-            return read.ok();
-        };
-        let why = format!("{}; the earlier {what} stay in use", why.to_string());
+        let why = read.as_ref().err().map(ToString::to_string);
+        self.report(what, why.map(|why| format!("{why}; the earlier {what} stay in use")));
+        read.ok()
+    }
+
+    /// Sets or ends a problem, and logs it once.
+    fn report(&self, what: &'static str, why: Option<String>) {
+        let Some(why) = why else { return drop(self.problems.locked().remove(what)) };
         if self.problems.locked().insert(what, why.clone()).as_ref() != Some(&why) {
             tracing::error!("{why}");
             self.audit.note("bad_file", json!({ "why": why }));
         }
-        None
     }
 
-    fn note_changes(&self, old: &Directory, Directory { file, digest, .. }: &Directory) {
-        let old = &old.file.identities;
-        let new = &file.identities;
-        let added = Vec::from_iter(new.keys().filter(|name| !old.contains_key(*name)));
-        let (changed, removed): (Vec<_>, Vec<_>) = old
-            .keys()
-            .filter(|it| new.get(*it) != old.get(*it))
-            .partition(|it| new.contains_key(*it));
-        tracing::info!(identities = new.len(), digest, "the access file is read");
-        let line =
-            json!({ "digest": digest, "added": added, "changed": changed, "removed": removed });
-        self.audit.note("identities", line);
+    fn note_changes(&self, old: &Directory, new: &Directory) {
+        let identities = new.file.identities.len();
+        tracing::info!(identities, digest = new.digest, "the access file is read");
+        self.audit.note("identities", audit::of_changes(&old.file, &new.file, &new.digest));
     }
 }

@@ -1,5 +1,9 @@
 //! Keeps a native strategy that ends the process of its node from ending the next leader, too. The
 //! log has a note of each call ([`zepto_cluster::topology::strategy`]).
+//!
+//! The note lasts much longer than the call, because the log has to commit it and its removal. So a
+//! file marks the call itself, and a node that starts without that file removes its note: it has
+//! died of something else. The file is not synced, since no strategy cuts the power.
 
 use super::Balancer;
 use crate::log::{Log, propose_fixed, wait};
@@ -7,6 +11,9 @@ use crate::membership::upgrade::known_by;
 use crate::service::refusal::committed;
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use zepto_cluster::controllers::strategy::Access;
@@ -20,11 +27,39 @@ use zepto_rpc::HandlerError;
 const RETURN_WITHIN: Duration = Duration::from_secs(3);
 
 /// The calls of a native strategy at this node.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Calls {
+    /// The folder of the files that mark calls.
+    folder: PathBuf,
     /// Held from before a call is noted in the control log until the note is removed.
     running: Mutex<()>,
     have_ended: AtomicBool,
+}
+
+impl Calls {
+    pub fn new(data_dir: &Path) -> Self {
+        Self { folder: data_dir.into(), running: Mutex::default(), have_ended: false.into() }
+    }
+
+    /// Applies a function to the path of a call's mark, where it may block.
+    async fn with_mark<T: Send + 'static>(
+        &self,
+        call: &Call,
+        work: fn(PathBuf) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let mark = self.folder.join(format!("strategy-called-{}", call.sha256));
+        tokio::task::spawn_blocking(move || work(mark)).await?
+    }
+
+    /// Runs a call while its mark exists.
+    async fn marked<T>(&self, call: &Call, events: impl Future<Output = T>) -> io::Result<T> {
+        self.with_mark(call, |mark| fs::write(mark, "")).await?;
+        let result = events.await;
+        if let Err(error) = self.with_mark(call, fs::remove_file).await {
+            tracing::warn!(%error, "cannot remove the mark of a call of the strategy");
+        }
+        Ok(result)
+    }
 }
 
 /// Why the strategy is not called.
@@ -62,9 +97,9 @@ impl Balancer {
         }
         let noted = self.propose(Command::Strategy(Change::Call(call.clone()))).await;
         noted.map_err(|why| Withheld::Postponed(why.to_string()))?;
-        let result = events.await;
+        let result = self.calls.marked(&call, events).await;
         self.remove_note(call).await;
-        Ok(result)
+        result.map_err(|why| Withheld::Postponed(format!("the data directory fails: {why}")))
     }
 
     /// Checks that the version of the strategy at this node has not ended any node.
@@ -85,14 +120,19 @@ impl Balancer {
         self.check_not_suspended().err().map(|why| why.to_string())
     }
 
-    /// Removes a note of this node that has outlasted its call, because the log did not answer.
-    pub(super) async fn remove_old_note(&self) {
+    /// Removes the notes of this node that have outlasted their calls, because the log did not
+    /// answer or the node has died outside the call.
+    pub(super) async fn remove_old_notes(&self) {
         let Ok(_running) = self.calls.running.try_lock() else { return };
-        let is_own = |call: &&Call| (call.node, call.incarnation) == (self.node, self.incarnation);
-        let state = self.log.state();
-        let own = state.with_topology(|all| all.strategy.calls().iter().find(is_own).cloned());
-        if let Some(call) = own {
-            self.remove_note(call).await;
+        let own = self.log.state().with_topology(|all| {
+            Vec::from_iter(all.strategy.calls().iter().filter(|it| it.node == self.node).cloned())
+        });
+        for call in own {
+            let has_returned = call.incarnation == self.incarnation
+                || matches!(self.calls.with_mark(&call, fs::exists).await, Ok(false));
+            if has_returned {
+                self.remove_note(call).await;
+            }
         }
     }
 

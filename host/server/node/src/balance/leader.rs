@@ -32,7 +32,7 @@ pub(super) async fn run(balancer: Arc<Balancer>) {
     let mut leader = Leader::new(&balancer);
     loop {
         let index = state.index();
-        balancer.remove_old_note().await;
+        balancer.remove_old_notes().await;
         if !log.is_leader() || log.status().leader.is_none() {
             leader = Leader::new(&balancer);
         } else if leader.step().await {

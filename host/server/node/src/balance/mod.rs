@@ -23,6 +23,7 @@ use crate::journal::NodeJournal;
 use crate::log::Log;
 use crate::shards::ShardPort;
 use crate::tasks::Tasks;
+use std::path::Path;
 use std::sync::Arc;
 use strategy::Strategy;
 use zepto_core::env::Env;
@@ -50,6 +51,7 @@ impl Balancer {
     pub fn start(
         local: &Local,
         joined: &Joined,
+        data_dir: &Path,
         journal: Arc<NodeJournal>,
         tasks: &mut Tasks,
     ) -> Arc<Self> {
@@ -67,7 +69,7 @@ impl Balancer {
             peers: local.peers.clone(),
             env: Arc::clone(&local.env),
             strategy: local.plugins.get().and_then(|all| Strategy::among(all)),
-            calls: guard::Calls::default(),
+            calls: guard::Calls::new(data_dir),
             counted: loads::Counted::default(),
         });
         tasks.spawn(leader::run(Arc::clone(&balancer)));

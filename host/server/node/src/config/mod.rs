@@ -63,8 +63,12 @@ pub struct Config {
     pub secret_file: Option<PathBuf>,
     /// File with identities and their roles. Without it, only the cluster secret is known.
     pub access_file: Option<PathBuf>,
-    /// The audit log. Without it, `audit.log` in the data directory.
+    /// The audit log; `-` is standard output. Without it, `audit.log` in the data directory.
     pub audit_file: Option<PathBuf>,
+    /// The size from which the audit log continues in a new file.
+    pub audit_bytes: Size,
+    /// How many full files of the audit log stay. Without it, all do.
+    pub audit_keep: Option<u32>,
     /// Threads that append ticks: 1, 2, 4, 8 or 16. Without it, see [`Config::shard_count`].
     pub shards: Option<u16>,
     /// A core for each shard, on which it only spins. See [`crate::CoreSet`] for the other threads.
@@ -200,6 +204,8 @@ impl Default for Config {
             secret_file: None,
             access_file: None,
             audit_file: None,
+            audit_bytes: Size(64 << 20),
+            audit_keep: None,
             shards: None,
             cores: None,
             weight: None,

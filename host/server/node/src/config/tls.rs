@@ -16,6 +16,8 @@ pub struct TlsConfig {
     pub key: Option<PathBuf>,
     /// The authorities of clients and nodes. Without them, only the admin server has TLS.
     pub ca: Option<PathBuf>,
+    /// Lists of the certificates that the authorities have revoked.
+    pub crl: Option<PathBuf>,
     /// How far requests and lanes use TLS.
     pub mode: Option<TlsMode>,
 }
@@ -28,11 +30,11 @@ impl TlsConfig {
 
 impl Config {
     pub(crate) fn tls_files(&self) -> Option<TlsFiles> {
-        let TlsConfig { cert, key, ca, mode } = self.tls.clone();
+        let TlsConfig { cert, key, ca, crl, mode } = self.tls.clone();
         let address = if self.advertise.is_empty() { &self.listen } else { &self.advertise };
         let address = Some(address.clone());
         let connects = mode >= Some(TlsMode::Connect);
-        Some(TlsFiles { cert: cert?, key: key?, ca, address, connects })
+        Some(TlsFiles { cert: cert?, key: key?, ca, crl, address, connects })
     }
 
     pub(super) fn check_access(&self) -> Result<(), ConfigError> {
@@ -45,6 +47,7 @@ impl Config {
             ("tls.key", tls.key.is_some(), &tls.cert, "--tls-cert"),
             ("tls.ca", tls.ca.is_some(), &tls.cert, "--tls-cert"),
             ("tls.ca", tls.ca.is_some(), access_file, "--access-file"),
+            ("tls.crl", tls.crl.is_some(), &tls.ca, "--tls-ca"),
             ("tls.mode", tls.mode.is_some(), &tls.ca, "--tls-ca"),
         ];
         needs.into_iter().try_for_each(|(key, is_given, other, flag)| {

@@ -121,7 +121,7 @@ impl NodeJournal {
     }
 
     /// Saves the log's first `count` names in the journal when a fork keeps the node from joining.
-    /// The operator will have to move the log away, and ticks without names would get placeholders.
+    /// The log is put aside next, and ticks without names would get placeholders.
     pub async fn save_names(
         self: &Arc<Self>,
         log: &Log,

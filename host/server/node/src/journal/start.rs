@@ -329,8 +329,10 @@ pub(super) async fn propose(
                 Outcome::Unknown(why) => (why, false),
             };
         if is_final || until.is_some_and(|until| Instant::now() >= until) {
-            let text =
-                format!("the cluster has not noted what the journal has: {why}; start again");
+            let text = format!(
+                "the cluster has not noted what the journal has: {why}; check that the other \
+                 nodes reach this one, and start it again"
+            );
             return Err(StartError::Join(text));
         }
         sleep(OFFER_AGAIN_AFTER).await;

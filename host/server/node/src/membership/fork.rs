@@ -11,6 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::path::Path;
 use zepto_control::ControlLog;
+use zepto_control::datadir::DataDir;
 use zepto_control::raft::PeerRole;
 use zepto_core::limits::PROPOSE_MS;
 use zepto_protocol::ask;
@@ -54,24 +55,46 @@ async fn differs(log: &Log, local: &Local, voter: &str) -> Option<bool> {
     Some(state.hash_at(other.topology_index).map_or(lacks_join, |it| it != other.topology_hash))
 }
 
-/// Whether a start has failed because of a fork.
-pub(super) fn has_caused(error: &StartError, log: &Log) -> bool {
-    log.has_forked() || matches!(error, StartError::Forked | StartError::CatchUp(_))
+/// Whether a start may have failed because of a fork.
+pub(super) fn may_have_caused(error: &StartError, log: &Log) -> bool {
+    has_caused(error, log) || matches!(error, StartError::CatchUp(_))
+}
+
+fn has_caused(error: &StartError, log: &Log) -> bool {
+    log.has_forked() || matches!(error, StartError::Forked)
+}
+
+/// Handles a start that a fork may have ended. If the fork is certain, and the cluster proves that
+/// it decides without this node, the log is put aside, and the node can join without it.
+pub(super) async fn resolve(
+    error: StartError,
+    log: &Log,
+    local: &Local,
+    data_dir: &DataDir,
+) -> StartError {
+    if !report(log, local, data_dir.path()).await || !has_caused(&error, log) {
+        return error;
+    }
+    match data_dir.put_log_aside() {
+        Ok(path) => StartError::LogPutAside { path, voters: other_voters(log, local) },
+        Err(error) => error.into(),
+    }
 }
 
 /// Reports the fork to the other voters for their `status`: their answers may lack this node's
-/// ticks.
-pub(super) async fn report(log: &Log, local: &Local, data_dir: &Path) {
+/// ticks. Returns whether their log has taken the report.
+pub(crate) async fn report(log: &Log, local: &Local, data_dir: &Path) -> bool {
     let dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.into());
     let node = local.name.clone();
     let dir = dir.display().to_string();
     let request = Request::Operate(Operation::NoteFork { node, dir });
     for voter in other_voters(log, local) {
         match ask(&local.peers, &voter, &request, Duration::from_millis(PROPOSE_MS)).await {
-            Ok(_) => return,
+            Ok(answer) => return matches!(answer, Response::Operated { .. }),
             Err(error) => tracing::warn!(voter, %error, "has not noted why this node ends"),
         }
     }
+    false
 }
 
 /// The addresses of the voters other than this node.

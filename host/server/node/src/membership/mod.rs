@@ -9,10 +9,11 @@
 //! * [`leave`] hands over the partitions before the node stops.
 
 pub(crate) mod admit;
-mod fork;
+pub(crate) mod fork;
 pub(crate) mod gone;
 mod join;
 pub(crate) mod leave;
+pub(crate) mod links;
 pub(crate) mod settings;
 pub(crate) mod start;
 pub(crate) mod upgrade;

@@ -23,7 +23,7 @@ use zepto_cluster::topology::Member;
 use zepto_cluster::topology::journals::JournalStep;
 use zepto_control::datadir::DataDir;
 use zepto_control::raft::Raft;
-use zepto_control::state::WaitError;
+use zepto_control::state::{Position, WaitError};
 use zepto_control::{Command, ControlLog, LogError, Outcome, Reason};
 use zepto_core::limits::PROPOSE_MS;
 use zepto_core::{Incarnation, NodeId};
@@ -35,6 +35,8 @@ use zepto_rpc::Peers;
 const PROPOSE_WITHIN: Duration = Duration::from_millis(PROPOSE_MS);
 /// Time to apply the entries that the log already has.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(30);
+/// The part of that time after which the node says what it waits for.
+const WARN_AFTER: Duration = Duration::from_secs(5);
 /// Time for nodes with older programs to join a cluster that this node has founded.
 const OLDER_JOIN_WITHIN: Duration = Duration::from_secs(10);
 /// Poll interval while the founder waits for nodes with older programs to join.
@@ -83,7 +85,8 @@ pub(crate) async fn enter(
     let name = local.name.clone();
     let address = local.address.clone();
     let times = config.heartbeat.profile.times();
-    let events = log_events(Arc::clone(&observer.emptied));
+    let access = local.access.as_ref().map(Arc::downgrade).unwrap_or_default();
+    let events = log_events(Arc::clone(&observer.emptied), access);
     let link = ConsensusLink::new(consensus, Arc::clone(&joining.checked));
     let opened = tokio::task::spawn_blocking(move || {
         Raft::open(&path, &name, &address, link, times, events)
@@ -115,14 +118,18 @@ pub(crate) async fn enter(
     disk::watch(log.clone(), observer, data_dir, tasks)?;
     // Symbols that the log gains from now on may come from another history.
     let own_symbols = log.state().symbols_len();
-    let entered = enter_with(entrant, data_dir, log.clone(), fresh, &seeds, tasks).await;
-    if entered.as_ref().is_err_and(|error| fork::has_caused(error, &log)) {
-        if let Err(error) = journal.save_names(&log, own_symbols, &tasks.failure()).await {
-            tracing::warn!(%error, "the journal may lack the names of the newest symbols");
+    match enter_with(entrant, data_dir, log.clone(), fresh, &seeds, tasks).await {
+        Err(error) if fork::may_have_caused(&error, &log) => {
+            // Without its names, the journal needs the log.
+            if let Err(why) = journal.save_names(&log, own_symbols, &tasks.failure()).await {
+                tracing::warn!(%why, "the journal may lack the names of the newest symbols");
+                fork::report(&log, local, data_dir.path()).await;
+                return Err(error);
+            }
+            Err(fork::resolve(error, &log, local, data_dir).await)
         }
-        fork::report(&log, local, data_dir.path()).await;
+        entered => entered,
     }
-    entered
 }
 
 /// The steps after the log is open. A `fresh` log has never had an entry.
@@ -186,16 +193,35 @@ async fn enter_with(
     }
     let Membership { node, cluster, index } = joined;
     data_dir.set_cluster(cluster)?;
-    let caught_up = log.state().wait_for(index, CATCH_UP_WITHIN).await;
+    let caught_up = catch_up(&log, index, &local.address).await;
     fork::check(&log, local).await?;
     caught_up.map_err(|error| match error {
         WaitError::Ended { .. } if !fresh && log.disk_failure().is_none() => {
             StartError::CatchUp(error)
         }
-        _ => StartError::Log(error.to_string()),
+        WaitError::Deadline { .. } => {
+            StartError::Log(format!("{error}; {}, and start it again", way_in(&local.address)))
+        }
+        WaitError::Ended { .. } => StartError::Log(error.to_string()),
     })?;
     wait_for_members(&log, &older.unwrap_or_default()).await;
     Ok((Entered { node, cluster, log, is_new: founds }, settings, starting))
+}
+
+/// Waits until the leader has sent the entries up to the join of this node.
+async fn catch_up(log: &Log, index: u64, address: &str) -> Result<Position, WaitError> {
+    let waited = log.state().wait_for(index, WARN_AFTER).await;
+    let Err(WaitError::Deadline { .. }) = waited else { return waited };
+    tracing::warn!("this node waits for the control log; if that lasts, {}", way_in(address));
+    log.state().wait_for(index, CATCH_UP_WITHIN - WARN_AFTER).await
+}
+
+/// What helps a node that can send, but gets nothing.
+fn way_in(address: &str) -> String {
+    format!(
+        "check that the other nodes reach this one at {address}, through certificates, firewalls \
+         and proxies"
+    )
 }
 
 /// What helps a node whose control log is damaged. Its journal may have the only copy of ticks.

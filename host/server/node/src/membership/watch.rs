@@ -22,8 +22,12 @@ use zepto_rpc::Peers;
 
 /// Time for the log to decide a proposal about a member.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(2);
+/// Time for a member to answer a question.
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// Longest time between two checks of the node's own membership.
 const CHECK_EVERY: Duration = Duration::from_secs(60);
+/// Time between two rounds of questions of a node whose log has no leader.
+const ASK_EVERY: Duration = Duration::from_secs(5);
 /// Further time for a joining member that has timed out, while it answers that it is starting.
 const START_WITHIN: Duration = Duration::from_secs(120);
 
@@ -39,6 +43,7 @@ pub(crate) fn start(
     let log = joined.log.clone();
     let peers = local.peers.clone();
     tasks.spawn(watch_self(log.clone(), me, local.incarnation, tasks.failure()));
+    tasks.spawn(ask_about_self(joined.clone(), peers.clone(), local.incarnation, tasks.failure()));
     tasks.spawn(upgrade::run(me, log.clone(), peers.clone()));
     let opinions = joined.opinions.clone();
     let starting = BTreeMap::new();
@@ -60,13 +65,40 @@ async fn watch_self(log: Log, me: NodeId, incarnation: Incarnation, failure: Nod
                 || (member.incarnation == incarnation && member.state == MemberState::Dead)
         });
         if is_over {
-            return failure.end_node(format!(
-                "this incarnation ({incarnation}) was declared DEAD: other nodes did not hear it; \
-                 start the node again"
-            ));
+            return failure.end_node(declared_dead(incarnation));
         }
         wait::for_change(state, index, CHECK_EVERY).await;
     }
+}
+
+/// Asks the other members whether this node is dead, while its log has no leader. The entry cannot
+/// reach a node that can only send.
+async fn ask_about_self(joined: Joined, peers: Peers, own: Incarnation, failure: NodeFailure) {
+    let Joined { node: me, cluster, log, .. } = joined;
+    loop {
+        tokio::time::sleep(ASK_EVERY).await;
+        let view = log.state().view();
+        let others = view.placement().members.iter().filter(|it| it.id != me && it.is_active());
+        for other in others.take_while(|_| log.status().leader.is_none()) {
+            if let Ok(Response::Status(status)) =
+                ask(&peers, &other.address, &Request::Status, ANSWER_WITHIN).await
+                && status.cluster == format!("{cluster:032x}")
+                && status
+                    .members
+                    .iter()
+                    .any(|it| (it.node, it.incarnation, it.state) == (me, own, MemberState::Dead))
+            {
+                return failure.end_node(declared_dead(own));
+            }
+        }
+    }
+}
+
+fn declared_dead(incarnation: Incarnation) -> String {
+    format!(
+        "this incarnation ({incarnation}) was declared DEAD: other nodes did not hear or reach it; \
+         start the node again"
+    )
 }
 
 /// The membership task.
@@ -146,7 +178,7 @@ impl Membership {
         for effect in self.decide(decide) {
             match effect {
                 Effect::Activate(node, incarnation) => {
-                    self.propose(Command::Activate { node, incarnation }).await;
+                    propose(&self.log, Command::Activate { node, incarnation }).await;
                 }
                 Effect::Ask(node, incarnation, witnesses) => {
                     if self.is_starting(node, incarnation).await
@@ -157,7 +189,7 @@ impl Membership {
                     if self.decide(|inputs| inputs.is_over(node, incarnation)) {
                         let name = self.name(node);
                         tracing::error!(name, %node, %incarnation, "proposing DEAD");
-                        self.propose(Command::DeclareDead { node, incarnation }).await;
+                        propose(&self.log, Command::DeclareDead { node, incarnation }).await;
                     }
                 }
             }
@@ -167,7 +199,7 @@ impl Membership {
     fn decide<R>(&self, decide: impl FnOnce(&Inputs<'_>) -> R) -> R {
         let view = self.log.state().view();
         let opinions = self.opinions.0.load_full();
-        let leads = self.log.is_leader() && self.log.status().leader.is_some();
+        let leads = leads(&self.log);
         decide(&Inputs { me: self.me, placement: view.placement(), opinions: &opinions, leads })
     }
 
@@ -180,7 +212,7 @@ impl Membership {
         };
         self.starting.retain(|member, _| joining(*member).is_some());
         let Some(member) = joining((node, incarnation)) else { return false };
-        let answer = ask(&self.peers, &member.address, &Request::Ping, PROPOSE_WITHIN).await;
+        let answer = ask(&self.peers, &member.address, &Request::Ping, ANSWER_WITHIN).await;
         let (may_run, is_early) = match answer {
             // A node answers with the id 0 until it is about to send heartbeats.
             Ok(Response::Pong { node, incarnation: own }) => {
@@ -222,16 +254,22 @@ impl Membership {
         }
         false
     }
+}
 
-    async fn propose(&self, command: Command) {
-        match self.log.propose(command, PROPOSE_WITHIN).await {
-            Outcome::Committed { .. } => {}
-            // Another node has proposed the same change.
-            Outcome::Refused { why: Reason::InFlight(_) | Reason::Topology(_), .. } => {}
-            Outcome::Refused { why, .. } => {
-                tracing::warn!(%why, "a proposal about a member was refused")
-            }
-            Outcome::Unknown(why) => tracing::warn!(why, "no answer to a proposal about a member"),
+/// Whether this node leads the log, and has not lost its majority.
+pub(super) fn leads(log: &Log) -> bool {
+    log.is_leader() && log.status().leader.is_some()
+}
+
+/// Proposes a change of a member once. Its controller proposes it again while it is due.
+pub(super) async fn propose(log: &Log, command: Command) {
+    match log.propose(command, PROPOSE_WITHIN).await {
+        Outcome::Committed { .. } => {}
+        // Another node has proposed the same change.
+        Outcome::Refused { why: Reason::InFlight(_) | Reason::Topology(_), .. } => {}
+        Outcome::Refused { why, .. } => {
+            tracing::warn!(%why, "a proposal about a member was refused")
         }
+        Outcome::Unknown(why) => tracing::warn!(why, "no answer to a proposal about a member"),
     }
 }

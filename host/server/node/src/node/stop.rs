@@ -60,7 +60,8 @@ pub(super) async fn run(node: Node, interrupt: BoxFuture<'static, ()>) -> StopRe
     let Node { service, storage, admin, locks, server, tasks, stop_timeout, .. } = node;
     let failure = tasks.failure();
     // A part that has failed may never hand over its partitions, or answer.
-    let patience = if failure.is_broken() { BROKEN_WAIT } else { Duration::MAX };
+    let is_broken = failure.is_broken();
+    let patience = if is_broken { BROKEN_WAIT } else { Duration::MAX };
     // Load balancers must learn first that this node takes no more work.
     service.observer.condition.drain();
 
@@ -83,7 +84,13 @@ pub(super) async fn run(node: Node, interrupt: BoxFuture<'static, ()>) -> StopRe
         tracing::warn!("the node has stopped twice");
     }
     let drain = finish_requests(&service.local, server, patience).await;
+    if let Some((access, parts)) = service.local.access.as_ref().zip(service.parts.get()) {
+        access.audit.flush(parts.joined.log.state()).await;
+    }
     end_threads(tasks, &storage).await;
+    if let Some(deployer) = service.deployer.get().filter(|_| !is_broken) {
+        deployer.end_trials().await;
+    }
 
     if let Some(admin) = admin {
         admin.stop().await;

@@ -1,10 +1,11 @@
 //! Log lines about the members and partitions of the cluster.
 
+use crate::access::Access;
 use crate::log::{Log, wait};
 use crate::replication::emptied::EmptiedPartitions;
 use core::time::Duration;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use zepto_cluster::balance::{self, Guide};
 use zepto_cluster::topology::deploys::Stage;
 use zepto_cluster::topology::restores::RestoreEnd;
@@ -16,12 +17,16 @@ use zepto_core::Epoch;
 /// Longest time between two checks of the placement.
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 
-/// Writes the events of the topology to the program's log.
-pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
+/// Writes the events of the topology to the program's log, and the ends of jobs to the audit log.
+pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>, access: Weak<Access>) -> EventSink {
     // The members that are joining or leaving. Their end is no surprise.
     let mut inactive = BTreeSet::new();
     Box::new(move |index, events, view| {
         emptied.note(index, &events, view.placement());
+        // A node that has not joined yet reads entries again that it has logged before.
+        if let Some(access) = access.upgrade().filter(|access| access.joined.get().is_some()) {
+            access.audit.note_jobs(index, &events, view.placement());
+        }
         for event in events {
             let text = event.describe(view.placement());
             let is_orderly = match event {

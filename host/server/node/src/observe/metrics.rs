@@ -13,6 +13,7 @@ mod plugins;
 mod snapshots;
 
 use super::{Membership, Observer};
+use crate::access::End;
 use crate::transport;
 use core::fmt;
 use prometheus_client::collector::Collector;
@@ -392,10 +393,26 @@ impl Numbers {
         page.gauge("zepto_cluster_secret_key_info", help, keys)?;
         let problems = self.observer.local.access.as_ref().map_or(0, |it| it.problems().len());
         let help = "Access files, certificates and audit logs that the node cannot use";
-        page.gauge("zepto_access_problems", help, plain(problems as f64))
+        page.gauge("zepto_access_problems", help, plain(problems as f64))?;
+        let ends = Vec::from_iter(self.observer.local.access.iter().flat_map(|it| it.ends()));
+        let labels = |End { expiry, .. }: &End| {
+            vec![("kind", expiry.kind.name().to_owned()), ("name", expiry.name.clone())]
+        };
+        let help = "When the node's certificate expires, and the next identities and certificates \
+                    of clients, in seconds since the Unix epoch; by the labels kind and name";
+        let samples = ends.iter().map(|end| (labels(end), end.expiry.at_s as f64));
+        page.gauge("zepto_access_expiry_timestamp_seconds", help, samples)?;
+        let help = "1 in the last three weeks before a certificate or an identity expires; for a \
+                    certificate, at most in the last quarter of its time";
+        let samples = ends.iter().map(|end| (labels(end), f64::from(end.is_soon)));
+        page.gauge("zepto_access_expires_soon", help, samples)
     }
 
     fn peers(&self, page: &mut Page<'_>) -> fmt::Result {
+        let broken = self.observer.joined().map_or(0, |joined| joined.links.broken().len());
+        let help =
+            "Members whose heartbeats arrive, but which get no requests or ticks of this node";
+        page.gauge("zepto_links_broken", help, plain(broken as f64))?;
         let peers = self.observer.local.peers.counters();
         let label = |peer: &PeerCounters| vec![("peer", peer.address.clone())];
         page.all(PeerCounters::metrics(), peers.iter().map(|peer| (label(peer), peer)))?;

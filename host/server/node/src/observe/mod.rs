@@ -23,10 +23,12 @@ use condition::Condition;
 use core::time::Duration;
 use prometheus_client::metrics::histogram::Histogram;
 use second_cluster::Sighting;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use tokio::time::MissedTickBehavior;
 use zepto_control::ControlLog;
-use zepto_protocol::message::JournalStatus;
+use zepto_control::datadir::forked_logs;
+use zepto_protocol::message::{JournalStatus, Notices};
 use zepto_rpc::ServerTally;
 
 /// Time between two counts of the ticks of all partitions.
@@ -52,6 +54,7 @@ pub(crate) struct Observer {
     pub second_cluster: Arc<Sighting>,
     /// The commit that the program was built from, if it is known.
     pub commit: Option<String>,
+    data_dir: PathBuf,
     samples: Arc<activity::Samples>,
     /// Set once the node is a member.
     member: OnceLock<Membership>,
@@ -84,6 +87,7 @@ impl Observer {
             emptied: Arc::default(),
             second_cluster: Arc::default(),
             commit: config.commit.clone(),
+            data_dir: std::path::absolute(&config.data_dir).unwrap_or(config.data_dir.clone()),
             samples: Arc::default(),
             member: OnceLock::new(),
             balancer: OnceLock::new(),
@@ -112,6 +116,17 @@ impl Observer {
             view.iter().flat_map(|view| self.emptied.shortened(view.placement())).collect();
         let is_on = view.is_some_and(|view| view.placement().journals.is_on());
         JournalStatus { shortened, ..self.storage.journal.status(is_on) }
+    }
+
+    /// What the node has to tell its operator beside its status.
+    pub(crate) async fn notices(&self) -> Notices {
+        let ends = self.local.access.iter().flat_map(|access| access.ends());
+        let expiries = ends.filter(|end| end.is_soon).map(|end| end.expiry).collect();
+        let data_dir = self.data_dir.clone();
+        let logs = tokio::task::spawn_blocking(move || forked_logs(&data_dir)).await;
+        // A directory that cannot be read ends the node anyway.
+        let logs = logs.into_iter().flatten().flatten();
+        Notices { expiries, forked_logs: logs.map(|path| path.display().to_string()).collect() }
     }
 
     /// The snapshots that a plugin still needs.

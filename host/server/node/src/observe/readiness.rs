@@ -49,6 +49,9 @@ impl Observer {
         if let Some(why) = self.storage.journal.failure() {
             return Some(why);
         }
+        if let Some(why) = self.local.access.as_ref().and_then(|it| it.refused_by_peers()) {
+            return Some(why);
+        }
         if let Some(why) = self.not_alive() {
             return Some(format!("{why}; if this lasts, start the node again"));
         }

@@ -33,10 +33,8 @@ impl Observer {
         report.add_space(self.storage.space_status());
         report.add_disks(&joined.log.state().view().placement().reported_disks());
         report.add_second_cluster(self.second_cluster.get());
-        report.add_waiting_producers(&self.local.peers).await;
-        if self.local.secret.is_some() {
-            report.add_access(&self.local.peers).await;
-        }
+        let links = crate::membership::links::answer(joined);
+        report.add_members(&self.local.peers, self.local.secret.is_some(), links).await;
         Ok(report)
     }
 
@@ -148,8 +146,7 @@ impl Observer {
             Some(_) => return (PluginStatus::FAILING.into(), backlog),
             None if waiting > 0 => backlog,
             None if has_recovered => String::new(),
-            None if report.last_error.is_empty() => report.tally.error.clone(),
-            None => report.last_error.clone(),
+            None => report.dated_error(),
         };
         (report.state.to_string(), text)
     }

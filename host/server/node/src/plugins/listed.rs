@@ -1,13 +1,18 @@
-//! Removes a member that is DEAD if discovery lists neither its id nor its address. Discovery
-//! changes the membership in no other way, and an empty answer changes nothing.
+//! Removes a member that is DEAD if discovery lists neither its id nor its address, unless the
+//! others wait for its restart. Discovery changes the membership in no other way, and an empty
+//! answer changes nothing.
 
 use super::seeds::Listed;
-use crate::log::Log;
+use crate::log::{Log, wait};
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use tokio::net::lookup_host;
 use zepto_cluster::topology::{Member, MemberState};
 use zepto_control::ControlLog;
+use zepto_core::NodeId;
+use zepto_plugin::plugins::Plugins;
 use zepto_plugin::vet::Discovered;
 use zepto_protocol::message::Operation;
 
@@ -25,8 +30,7 @@ const CHECKS: u32 = 3;
 /// Removes dead members that discovery does not list, while this node leads the log.
 pub(crate) async fn forget_unlisted(log: Log, mut nodes: Listed) {
     let mut pending = Vec::new();
-    while pause(&mut nodes).await {
-        let named = nodes.borrow().clone();
+    while let Some(named) = listed_until_check(&mut nodes).await {
         if !log.is_leader() {
             pending.clear();
             continue;
@@ -35,15 +39,35 @@ pub(crate) async fn forget_unlisted(log: Log, mut nodes: Listed) {
     }
 }
 
-/// Waits until the next check is due; returns false once discovery has ended. A new answer does not
-/// trigger a check: several quick answers would remove a node whose pod is being recreated.
-async fn pause(nodes: &mut Listed) -> bool {
+/// Tells discovery how many other members are active, whenever that changes. Never returns.
+pub(crate) async fn tell_members(log: Log, me: NodeId, plugins: Arc<Plugins>) {
+    let mut told = None;
+    loop {
+        let index = log.state().index();
+        let view = log.state().view();
+        let members = view.placement().members.iter();
+        let others = members.filter(|member| member.id != me && member.is_active()).count();
+        if told.replace(others) != Some(others) {
+            plugins.tell_members(others).await;
+        }
+        wait::for_change(log.state(), index, Duration::from_mins(1)).await;
+    }
+}
+
+/// Waits until the next check is due, and returns all that discovery has listed meanwhile, however
+/// briefly; `None` once discovery has ended. A new answer does not trigger a check: several quick
+/// answers would remove a node whose pod is being recreated.
+async fn listed_until_check(nodes: &mut Listed) -> Option<Vec<Discovered>> {
     let time = tokio::time::sleep(CHECK_EVERY);
     tokio::pin!(time);
+    let mut all = BTreeMap::new();
     loop {
+        let answer = Arc::clone(&nodes.borrow_and_update());
+        all.extend(answer.iter().map(|entry| ((entry.id.clone(), entry.address()), entry.clone())));
         tokio::select! {
-            () = &mut time => return true,
-            changed = nodes.changed() => if changed.is_err() { return false },
+            biased;
+            () = &mut time => return Some(all.into_values().collect()),
+            changed = nodes.changed() => changed.ok()?,
         }
     }
 }
@@ -51,9 +75,12 @@ async fn pause(nodes: &mut Listed) -> bool {
 /// Removes members that were found dead and unlisted `CHECKS` times. Returns the others, with their
 /// number of checks.
 async fn check(log: &Log, listed: &[Discovered], before: &[(String, u32)]) -> Vec<(String, u32)> {
-    let members = log.state().view().placement().members.to_vec();
+    let view = log.state().view();
+    let members = view.placement().members.to_vec();
     let is_missing = |member: &&Member| {
-        member.state == MemberState::Dead && !listed.iter().any(|entry| entry.id == member.name)
+        member.state == MemberState::Dead
+            && !view.placement().is_restarting(member.id)
+            && !listed.iter().any(|entry| entry.id == member.name)
     };
     let missing: Vec<&str> = members.iter().filter(is_missing).map(|m| m.name.as_str()).collect();
     let Some(leader) = log.leader().filter(|_| !missing.is_empty()) else { return Vec::new() };
@@ -147,6 +174,33 @@ mod tests {
         let [members, entries] =
             [members, entries].map(|all| all.split_whitespace().map(place).collect::<Vec<_>>());
         unlisted(&members, &entries, "a").join(" ")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn node_counts_as_listed_if_any_answer_since_the_last_check_had_it() {
+        let answer = |id: &str| {
+            let host = "10.0.0.1".into();
+            Arc::new(vec![Discovered {
+                id: id.into(),
+                host,
+                port: 1,
+                incarnation: 0,
+                meta: "".into(),
+            }])
+        };
+        let (answers, mut nodes) = tokio::sync::watch::channel(answer("a"));
+        let discovery = async {
+            for id in ["b", "c"] {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                answers.send_replace(answer(id));
+            }
+        };
+        let (first, ()) = tokio::join!(listed_until_check(&mut nodes), discovery);
+        let second = listed_until_check(&mut nodes).await;
+        let ids = |all: Option<Vec<Discovered>>| {
+            String::from_iter(all.unwrap().into_iter().map(|it| it.id))
+        };
+        assert_eq!([ids(first), ids(second)], ["abc", "c"]);
     }
 
     #[test]

@@ -10,7 +10,7 @@ mod seeds;
 mod zone;
 
 pub(crate) use founding::may_found;
-pub(crate) use listed::forget_unlisted;
+pub(crate) use listed::{forget_unlisted, tell_members};
 pub(crate) use seeds::Seeds;
 pub(crate) use zone::FoundZone;
 

@@ -47,6 +47,10 @@ impl Owner {
                 let chunks = core::mem::take(&mut page.chunks);
                 ReadAnswer::Chunks(page, chunks)
             }
+            Ok(mut page) if !page.bars.is_empty() => {
+                let bars = core::mem::take(&mut page.bars);
+                ReadAnswer::Bars(page, bars)
+            }
             page => ReadAnswer::Step(page),
         });
         let encoded = response.encode();

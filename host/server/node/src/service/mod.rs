@@ -19,8 +19,8 @@ use crate::history::History;
 use crate::history::delete;
 use crate::journal::sync;
 use crate::log::Log;
-use crate::membership::admit;
 use crate::membership::start::Joining;
+use crate::membership::{admit, links};
 use crate::observe::Observer;
 use crate::plugins;
 use crate::plugins::deploy::Deployer;
@@ -247,6 +247,12 @@ impl Service {
                 let waiting = joined()?.shards.iter().map(|it| it.counters().waiting_producers);
                 Response::WaitingProducers(waiting.sum())
             }
+            // A node that stops lets its lanes wait.
+            Request::Links if self.observer.condition.is_draining() => {
+                return Err(refused(Refusal::Draining, "the node is stopping"));
+            }
+            Request::Links => Response::Links(links::answer(joined()?)),
+            Request::Notices => Response::Notices(self.observer.notices().await),
             Request::Balance => {
                 let placement = Box::new(log()?.state().view().placement().clone());
                 Response::Balance { balancing: log()?.state().balancing(), placement }

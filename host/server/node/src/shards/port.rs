@@ -2,14 +2,16 @@
 
 use super::Copier;
 use arc_swap::ArcSwap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{SyncSender, TrySendError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
+use zepto_cluster::links::WaitingLanes;
 use zepto_cluster::view::shard_of;
 use zepto_core::PartitionId;
 use zepto_core::copying::CopyProgress;
 use zepto_core::counters::ShardCounters;
+use zepto_core::lock::Lock;
 use zepto_shard::{AgentCommand, ShardRequests};
 use zepto_store::StoreReader;
 use zepto_transport::waiting::Poller;
@@ -30,6 +32,7 @@ pub struct ShardPort {
     pub(super) takes_ticks: Arc<AtomicBool>,
     pub(super) is_behind: Arc<AtomicBool>,
     pub(super) copies: Arc<ArcSwap<Vec<CopyProgress>>>,
+    pub(super) waiting_lanes: Arc<Mutex<WaitingLanes>>,
     pub(super) requests: watch::Receiver<Arc<ShardRequests>>,
 }
 
@@ -87,6 +90,11 @@ impl ShardPort {
     /// The copies that the shard sends to other nodes, at most 50 ms old.
     pub fn copies(&self) -> Arc<Vec<CopyProgress>> {
         self.copies.load_full()
+    }
+
+    /// Its lanes between owners and replicas that have unsettled slots, as of its last count.
+    pub fn waiting_lanes(&self) -> WaitingLanes {
+        self.waiting_lanes.locked().clone()
     }
 
     /// What the shard needs from the rest of the node.

@@ -87,6 +87,7 @@ impl Runner {
             takes_ticks: Arc::default(),
             is_behind: Arc::default(),
             copies: Arc::default(),
+            waiting_lanes: Arc::default(),
         };
         let runner = Self {
             agent,
@@ -143,6 +144,10 @@ impl Runner {
         let copies = agent.copies();
         if !copies.is_empty() || !port.copies.load().is_empty() {
             port.copies.store(Arc::new(copies));
+        }
+        // The shard waits for no lock. If a reader has this one, the next count makes up for it.
+        if let Ok(mut lanes) = port.waiting_lanes.try_lock() {
+            agent.list_waiting_lanes(&mut lanes);
         }
         self.counted = now;
         self.is_count_old = takes_ticks || is_behind;

@@ -146,7 +146,7 @@ impl Snapshots {
             .await?
         };
         let work = Work::new(JobId(0), base.clone(), name.clone(), folder.clone(), u64::MAX);
-        work.begin(held, ticks, WriteJob::new(self, sources, is_long, Pace::Full));
+        work.begin(held, ticks, WriteJob::new(self, sources, is_long, Pace::Full)).await;
         let written = tokio::select! {
             written = follow(&work) => written,
             () = interrupt => Err(Stop::Interrupted),

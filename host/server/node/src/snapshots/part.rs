@@ -15,9 +15,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::JoinHandle;
 use zepto_cluster::controllers::part::{PartReport, PartStage, to_prepare};
+use zepto_cluster::topology::Member;
 use zepto_cluster::topology::jobs::JobId;
 use zepto_cluster::topology::snapshots::{Cut, Stage};
 use zepto_cluster::view::shard_of;
@@ -80,9 +81,13 @@ pub(crate) struct Work {
     pub name: String,
     pub base: PathBuf,
     deadline_ms: u64,
+    /// The members that took part when this node prepared.
+    members: OnceLock<Vec<Member>>,
     is_stopped: AtomicBool,
     done: Mutex<Done>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    /// The writer. [`Self::begin`] and [`Self::seal`] hold this lock, and first check `is_stopped`.
+    /// So nothing is written after [`Self::stop`] has returned.
+    thread: tokio::sync::Mutex<Option<JoinHandle<()>>>,
 }
 
 /// What was done so far.
@@ -130,7 +135,19 @@ impl Work {
         let done = Done { part, files, ticks, leftovers: Arc::default(), before, writes: 0 };
         let is_stopped = AtomicBool::new(false);
         let done = Mutex::new(done);
-        Arc::new(Self { id, name, base, deadline_ms, is_stopped, done, thread: Mutex::default() })
+        let members = OnceLock::new();
+        let thread = tokio::sync::Mutex::default();
+        Arc::new(Self { id, name, base, deadline_ms, members, is_stopped, done, thread })
+    }
+
+    /// How many members have died or restarted since this node prepared.
+    fn dead_members(&self, state: &State) -> usize {
+        let view = state.view();
+        let runs = |then: &Member| {
+            let now = view.placement().member(then.id);
+            now.is_some_and(|now| now.incarnation == then.incarnation && now.takes_part())
+        };
+        self.members.get().into_iter().flatten().filter(|member| !runs(member)).count()
     }
 
     /// How far the work is.
@@ -172,28 +189,37 @@ impl Work {
             Ok(manifest) => {
                 let folder = self.done.locked().part.folder.clone();
                 let manifest = Manifest { folder, ..manifest };
-                let base = self.base.clone();
-                blocking(move || directory::seal(&base, &manifest))
-                    .await
-                    .map_err(|error| error.to_string())
+                let work = Arc::clone(self);
+                let seal = move || {
+                    let _writer = work.thread.blocking_lock();
+                    if work.is_stopped.load(Ordering::Acquire) {
+                        return Err(SnapshotError::Stopped(Stop::GivenUp.into()));
+                    }
+                    directory::seal(&work.base, &manifest)
+                };
+                blocking(seal).await.map_err(|error| error.to_string())
             }
             Err(error) => Err(error.to_string()),
         };
         self.done.locked().part.seal(round, sealed);
     }
 
-    /// Stops writing, and waits until that has ended.
+    /// Stops writing for good, and waits until that has ended.
     pub async fn stop(&self) {
         self.is_stopped.store(true, Ordering::Release);
-        let thread = self.thread.locked().take();
-        let Some(thread) = thread else { return };
+        let mut writer = self.thread.lock().await;
+        let Some(thread) = writer.take() else { return };
         if tokio::task::spawn_blocking(move || thread.join().is_err()).await.unwrap_or(true) {
             tracing::error!("the writer of a snapshot panicked");
         }
     }
 
-    /// Writes partitions on a thread of its own.
-    pub fn begin(self: &Arc<Self>, partitions: Partitions, of: u64, job: WriteJob) {
+    /// Writes partitions on a thread of its own, unless the work was stopped.
+    pub async fn begin(self: &Arc<Self>, partitions: Partitions, of: u64, job: WriteJob) {
+        let mut writer = self.thread.lock().await;
+        if self.is_stopped.load(Ordering::Acquire) {
+            return;
+        }
         let number = {
             let mut done = self.done.locked();
             // With history, the writer counts the ticks, and the leader sees that as progress.
@@ -221,9 +247,7 @@ impl Work {
             done.part.finish(digest.map_err(|error| error.to_string()));
         });
         match spawned {
-            Ok(thread) => {
-                *self.thread.locked() = Some(thread);
-            }
+            Ok(thread) => *writer = Some(thread),
             Err(error) => {
                 self.done.locked().part.stage = PartStage::Failed(format!("no thread: {error}"))
             }
@@ -294,7 +318,9 @@ impl Work {
         };
         let earlier = Earlier::find(&self.base, job.cluster)?;
         let now_ms = &|| env.wall_ms();
-        let history = History { held, name_of, earlier, reuse, leftovers: &leftovers, now_ms };
+        let dead_writers = &|| self.dead_members(&state);
+        let leftovers = &leftovers;
+        let history = History { held, name_of, earlier, reuse, leftovers, dead_writers, now_ms };
         history::write(target, history, &mut step, &give_way)
     }
 }
@@ -383,6 +409,9 @@ impl Snapshots {
         }
         let work = Work::new(id, base, name, folder, snapshot.deadline_ms);
         work.done.locked().part.stage = stage;
+        let view = state.view();
+        let members = view.placement().members.iter().filter(|member| member.takes_part());
+        work.members.get_or_init(|| members.cloned().collect());
         let report = work.report();
         *self.parts.current.locked() = Some(work);
         Some(report)
@@ -435,7 +464,7 @@ impl Snapshots {
         let (held, sources, of) = job.await.ok()?;
         let pace = Pace::background(self.bytes_per_s, self.env.wall_ms(), work.deadline_ms);
         let job = WriteJob::new(self, sources, cut.is_long, pace);
-        work.begin(held, of, job);
+        work.begin(held, of, job).await;
         Some(work.report())
     }
 }
@@ -509,4 +538,36 @@ fn sources(state: &State, held: Held) -> Result<Vec<Source>, SnapshotError> {
 /// The reader of the shard that has a partition.
 fn reader_of<'a>(shards: &'a [ShardPort]) -> impl Fn(PartitionId) -> &'a StoreReader {
     move |partition| port_of(shards, partition).reader()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zepto_protocol::real::Real;
+
+    fn job() -> WriteJob {
+        WriteJob {
+            held: Held::new(),
+            state: State::new(Box::new(|_, _, _| {})).0,
+            numbers: Numbers { is_long: false, has_nulls: true },
+            has_history: false,
+            cluster: 1,
+            node: 1,
+            incarnation: 1,
+            pace: Pace::Full,
+            shards: Vec::new(),
+            env: Arc::new(Real::new()),
+        }
+    }
+
+    /// The request to write was on its way when the snapshot was cancelled. Its writer would create
+    /// the directory again, and nobody would remove that.
+    #[tokio::test]
+    async fn stopped_work_begins_no_write() {
+        let base = PathBuf::from("/dev/null/snapshots");
+        let work = Work::new(JobId(1), base, "name".into(), "folder".into(), u64::MAX);
+        work.stop().await;
+        work.begin(Partitions::all(1), 0, job()).await;
+        assert_eq!(work.report().stage, PartStage::Ready);
+    }
 }

@@ -31,6 +31,10 @@ const CHECK_EVERY: Duration = Duration::from_millis(2);
 enum UcxFailure {
     #[error("the node has no UCX")]
     Absent,
+    /// There, an earlier release makes UCX choose other transports than this one does, and UCX 1.13
+    /// aborts the process when the two ends of a connection differ.
+    #[error("UCX has only shared memory, and the other node runs a release before 0.2.0")]
+    OnlyMemory,
     #[error("{0}")]
     Unanswered(String),
     #[error("the receiver does not answer")]
@@ -63,6 +67,30 @@ async fn complete(ucx: &Ucx, offer: Offer<Ucx>, to: UcxAddress) -> Result<Sender
     }
 }
 
+/// Offers a lane over UCX to a replica. After the inner error, a lane over RPC may still open.
+async fn offer_lane(
+    ucx: &Ucx,
+    local: &Local,
+    address: &str,
+    lane: &LaneRequest,
+) -> Result<Result<Sender<Ucx>, UcxFailure>, AskError> {
+    if !ucx.notices_failures() {
+        return Ok(Err(UcxFailure::OnlyMemory));
+    }
+    let spec = LaneSpec { nonce: random_128(), slots: lane.slots };
+    let offered = Sender::offer(ucx, spec);
+    let (offer, own) = offered.map_err(|error| AskError::Unknown(error.to_string()))?;
+    let request =
+        Request::OfferLane(LaneOffer { lane: lane.clone(), nonce: spec.nonce, address: own.0 });
+    Ok(match ask(&local.peers, address, &request, OPEN_WITHIN).await {
+        Ok(Response::OfferLane { address }) if address.is_empty() => Err(UcxFailure::Absent),
+        Ok(Response::OfferLane { address }) => complete(ucx, offer, UcxAddress(address)).await,
+        Ok(_) => return Err(AskError::Protocol("not an answer to the offer of a lane".into())),
+        Err(AskError::Unknown(late)) => Err(UcxFailure::Unanswered(late)),
+        Err(error) => return Err(error),
+    })
+}
+
 /// Opens a lane to a replica.
 pub async fn open_lane(
     ucx: &Ucx,
@@ -70,19 +98,7 @@ pub async fn open_lane(
     NodeAddress { name, address }: &NodeAddress,
     lane: LaneRequest,
 ) -> Result<Opened<AnyTransport>, AskError> {
-    let spec = LaneSpec { nonce: random_128(), slots: lane.slots };
-    let offered = Sender::offer(ucx, spec);
-    let (offer, own) = offered.map_err(|error| AskError::Unknown(error.to_string()))?;
-    let request =
-        Request::OfferLane(LaneOffer { lane: lane.clone(), nonce: spec.nonce, address: own.0 });
-    let asked = ask(&local.peers, address, &request, OPEN_WITHIN).await;
-    let opened = match asked {
-        Ok(Response::OfferLane { address }) if address.is_empty() => Err(UcxFailure::Absent),
-        Ok(Response::OfferLane { address }) => complete(ucx, offer, UcxAddress(address)).await,
-        Ok(_) => return Err(AskError::Protocol("not an answer to the offer of a lane".into())),
-        Err(AskError::Unknown(late)) => Err(UcxFailure::Unanswered(late)),
-        Err(error) => return Err(error),
-    };
+    let opened = offer_lane(ucx, local, address, &lane).await?;
     let listed = Box::new(local.lanes.add(Role::Replica(name.clone())));
     opened.iter().for_each(|_| listed.set(Way::Messages));
     match opened {
@@ -115,6 +131,10 @@ pub fn accept_offer(
         let text = "producers use shared memory or RPC";
         return Err(Rejection::new(Refusal::NotReady, text));
     };
+    if !ucx.notices_failures() {
+        tracing::warn!(owner = %node, error = %UcxFailure::OnlyMemory, "{FALLS_BACK}");
+        return Ok(Vec::new());
+    }
     let spec = LaneSpec { nonce, slots: lane.slots };
     let (receiver, own) = match Receiver::accept(ucx, UcxAddress(address), spec) {
         Ok(accepted) => accepted,

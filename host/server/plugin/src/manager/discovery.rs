@@ -8,14 +8,38 @@ use zepto_core::time::Nanos;
 
 /// Time before a full answer is requested.
 const RESYNC_AFTER_NS: u64 = 1_000_000_000;
+/// Time for the cluster to explain a held answer: more than it takes to declare a node dead.
+const EXPLAINED_WITHIN_NS: u64 = 20_000 * MS;
+const REMOVES_TOO_MANY: &str = "its answer removes too many nodes";
+const _: () = assert!(EXPLAINED_WITHIN_NS < PLUGIN_HOLD_MS * MS);
 
 impl Manager {
+    /// Notes how many other members are active.
+    pub(super) fn set_members(&mut self, active: usize) {
+        let now = self.env.now();
+        if let Some(change) = self.roster.as_mut().and_then(|it| it.set_active(active, now)) {
+            let plugin = &self.parts.setting.name;
+            tracing::info!(plugin, removed = ?change.removed, "the held answer is right");
+            self.resync_at = None;
+            self.publish();
+        }
+    }
+
+    /// Rolls back a new version whose held answer the cluster has not explained in time.
+    pub(super) async fn check_held(&mut self, now: Nanos) {
+        let held = self.roster.as_ref().and_then(|roster| roster.held());
+        if held.is_some_and(|held| now.0 >= held.since.0 + EXPLAINED_WITHIN_NS) {
+            self.roll_back(REMOVES_TOO_MANY).await;
+        }
+    }
+
     /// Applies and publishes an answer, or holds it back.
     pub(super) async fn offer(&mut self, answer: &Answer) {
         let name = self.parts.setting.name.clone();
         let now = self.env.now();
         let Some(roster) = &mut self.roster else { return };
         let before = roster.held().cloned();
+        let is_first = !roster.has_base();
         match roster.offer(answer, now) {
             Offer::Applied(change) => {
                 self.resync_at = None;
@@ -50,7 +74,11 @@ impl Manager {
                 let repeat = Nanos(now.0.max(held.since.0 + PLUGIN_HOLD_MS * MS) + MS);
                 self.resync_at = (!held.wants_operator).then_some(repeat);
                 self.publish();
-                self.roll_back("its answer removes too many nodes").await;
+                // The version before has just listed these nodes. A single one may be missing
+                // because its own plugin is being replaced.
+                if is_first && removes > 1 {
+                    self.roll_back(REMOVES_TOO_MANY).await;
+                }
             }
             Offer::NoBase => {
                 tracing::warn!(

@@ -14,7 +14,7 @@ impl Manager {
         tracing::error!(plugin = name, "{fault}");
         self.report.send_modify(|report| {
             *report.faults.entry(fault.kind).or_default() += 1;
-            report.last_error = fault.to_string();
+            report.set_error(fault.to_string(), &*self.env);
             report.end_tally();
         });
         self.end_questions(&NoReply::Ended(fault.to_string()));
@@ -75,7 +75,7 @@ impl Manager {
             }
             Err(error) => {
                 tracing::error!(plugin = self.parts.setting.name, %error, "restart failed");
-                self.report.send_modify(|report| report.last_error = error.to_string());
+                self.report.send_modify(|report| report.set_error(error.to_string(), &*self.env));
                 self.pause_or_fail(&error.to_string());
             }
         }

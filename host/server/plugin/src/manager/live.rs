@@ -102,6 +102,8 @@ pub(super) struct Live {
     pub generation: u32,
     /// The configuration that it has accepted last, JSON.
     pub config: String,
+    /// Whether an event has ended in a fault, after which it takes no other.
+    pub has_failed: bool,
     setting: Setting,
     jobs: mpsc::Sender<Job>,
     wake: Arc<Notify>,
@@ -151,6 +153,7 @@ impl Live {
             loaded: loaded.clone(),
             generation,
             config: opening.config.clone(),
+            has_failed: false,
             kv_path: kv_path(directory, &setting.name),
             jobs,
             wake,
@@ -199,8 +202,9 @@ impl Live {
     /// Delivers an event and carries out its effects.
     pub async fn deliver(&mut self, delivery: Delivery) -> Result<Outcome, Fault> {
         let within = delivery.within(&self.setting.limits);
-        let done = self.ask(within, |reply| Job::Deliver(delivery, reply)).await??;
-        Ok(self.carry_out(done).await)
+        let done = self.ask(within, |reply| Job::Deliver(delivery, reply)).await.flatten();
+        self.has_failed |= done.is_err();
+        Ok(self.carry_out(done?).await)
     }
 
     /// The counters of the instance.

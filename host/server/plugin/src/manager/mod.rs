@@ -37,7 +37,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
-use zepto_abi::plugin::{KIND_DISCOVERY, PluginStatus};
+use zepto_abi::plugin::{KIND_DISCOVERY, PluginStatus, STOP_NODE};
 use zepto_core::env::Env;
 use zepto_core::limits::PLUGIN_STOP_MS;
 use zepto_core::time::Nanos;
@@ -72,6 +72,8 @@ pub enum Command {
     GoBack(Box<PluginFile>, oneshot::Sender<Result<String, CommandError>>),
     /// Apply the list of nodes that is in quarantine, because an operator has confirmed it.
     Confirm(oneshot::Sender<Option<String>>),
+    /// So many other members of the cluster are active.
+    Members(usize),
     /// Use another configuration, JSON.
     Configure(String, oneshot::Sender<Result<(), CommandError>>),
     /// Ask a question.
@@ -239,6 +241,7 @@ impl Manager {
             Command::Reload(file, reply) => drop(reply.send(self.reload(*file).await)),
             Command::GoBack(file, reply) => drop(reply.send(self.go_back(*file).await)),
             Command::Confirm(reply) => drop(reply.send(self.confirm())),
+            Command::Members(active) => self.set_members(active),
             Command::Configure(json, reply) => drop(reply.send(self.configure(json).await)),
             Command::Ask(delivery, reply) => self.ask(delivery, reply).await,
             Command::Deliver(delivery) => self.deliver(delivery).await,
@@ -267,7 +270,8 @@ impl Manager {
                 report.event_ns_max = report.event_ns_max.max(outcome.took_ns);
                 if is_error {
                     report.errors += 1;
-                    report.last_error = refused(status, &outcome.error, Vec::new()).to_string();
+                    let why = refused(status, &outcome.error, Vec::new());
+                    report.set_error(why.to_string(), &*self.env);
                 }
             });
         }
@@ -316,6 +320,7 @@ impl Manager {
         if self.tally_at <= now {
             self.tally_at = Nanos(now.0 + TALLY_EVERY_NS);
             self.read_counters().await;
+            self.check_held(now).await;
         }
     }
 
@@ -328,6 +333,9 @@ impl Manager {
             tally.refusals.keys().find(|reason| !HARMLESS_REFUSALS.contains(reason)).copied();
         self.report.send_if_modified(|report| {
             report.dropped = dropped;
+            if report.last_error.is_empty() && tally.error != report.tally.error {
+                report.error_ms = self.env.wall_ms();
+            }
             report.tally = tally;
             false
         });
@@ -341,24 +349,25 @@ impl Manager {
             live.close().await;
         }
         if let Some(live) = self.live.take() {
-            self.stop_instance(live).await;
+            self.stop_instance(live, STOP_NODE).await;
         }
         self.report.send_modify(|report| report.state = State::Stopped);
     }
 
     /// Stops an instance and closes it.
-    async fn stop_instance(&mut self, mut live: Live) {
-        self.send_stop(&mut live).await;
+    async fn stop_instance(&mut self, mut live: Live, reason: i32) {
+        self.send_stop(&mut live, reason).await;
         live.close().await;
     }
 
     /// Sends STOP to an instance and waits a short time for the reply. Then ends its timers,
     /// requests and sockets.
-    async fn send_stop(&mut self, live: &mut Live) {
+    async fn send_stop(&mut self, live: &mut Live, reason: i32) {
         let until = Nanos(self.env.now().0 + PLUGIN_STOP_MS * MS);
         // Outcomes of other events no longer matter.
         let mut outcomes = Vec::new();
-        let stopped = ask_and_wait(live, &self.env, Delivery::stop(), until, &mut outcomes).await;
+        let stopped =
+            ask_and_wait(live, &self.env, Delivery::stop(reason), until, &mut outcomes).await;
         let plugin = &self.parts.setting.name;
         match stopped {
             Err(NoReply::Refused { status, why: fault, .. })
@@ -366,7 +375,7 @@ impl Manager {
             {
                 tracing::error!(plugin, "{AT_STOP}{fault}");
                 self.report.send_modify(|report| {
-                    report.last_error = format!("{AT_STOP}{fault}");
+                    report.set_error(format!("{AT_STOP}{fault}"), &*self.env);
                     report.has_faulted_at_stop = true;
                 });
             }

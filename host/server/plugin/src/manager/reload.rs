@@ -10,6 +10,7 @@ use crate::file::PluginFile;
 use crate::loader::Loaded;
 use crate::runner::Delivery;
 use std::sync::Arc;
+use zepto_abi::plugin::STOP_REPLACED;
 use zepto_core::limits::{
     PLUGIN_OPEN_MS, PLUGIN_PROBATION_MS, PLUGIN_REPLY_MS, PLUGIN_STATE_BYTES_MAX,
 };
@@ -49,7 +50,7 @@ impl Manager {
         self.parts.config.check_hash(sha256)?;
         if let Some(old) = self.previous.take_if(|old| old.live.loaded.sha256 == sha256) {
             if let Some(live) = self.live.take() {
-                self.stop_instance(live).await;
+                self.stop_instance(live, STOP_REPLACED).await;
             }
             self.reinstate(old.live).await;
         } else if self.loaded.sha256 != sha256 {
@@ -115,7 +116,7 @@ impl Manager {
     /// Logs a warning, and reports it as the plugin's last error.
     pub(crate) fn warn(&self, text: String) {
         tracing::warn!(plugin = self.parts.setting.name, "{text}");
-        self.report.send_modify(|report| report.last_error = text);
+        self.report.send_modify(|report| report.set_error(text, &*self.env));
     }
 
     fn begin_probation(&mut self, old: Live) {
@@ -200,7 +201,7 @@ impl Manager {
             previous.live.close().await;
         }
         if let Some(mut old) = old {
-            self.send_stop(&mut old).await;
+            self.send_stop(&mut old, STOP_REPLACED).await;
             self.begin_probation(old);
         }
         let plugin = &self.parts.setting.name;
@@ -231,7 +232,7 @@ impl Manager {
         if let Some(live) = self.live.take() {
             live.close().await;
         }
-        self.report.send_modify(|report| report.last_error = why.to_owned());
+        self.report.send_modify(|report| report.set_error(why.to_owned(), &*self.env));
         self.reinstate(old.live).await;
     }
 
@@ -239,7 +240,7 @@ impl Manager {
     async fn reinstate(&mut self, old: Live) {
         self.abandon();
         self.loaded = old.loaded.clone();
-        self.live = Some(self.with_configuration(old).await);
+        self.live = Some(self.fit_for_service(old).await);
         self.begin_roster();
         let loaded = &self.loaded;
         self.report.send_modify(|report| {
@@ -251,11 +252,12 @@ impl Manager {
         Box::pin(self.begin()).await;
     }
 
-    /// An instance of the previous version that has the configuration in force. If the
-    /// configuration has changed, a new instance is opened: a `CONFIG` event could only follow the
-    /// start, and not every plugin handles it.
-    async fn with_configuration(&mut self, old: Live) -> Live {
-        if old.config == self.parts.opening.config {
+    /// A working instance of the previous version that has the configuration in force. A new one is
+    /// opened if the old one has failed as it was replaced, or if the configuration has changed: a
+    /// `CONFIG` event could only follow the start, and not every plugin handles it.
+    async fn fit_for_service(&mut self, old: Live) -> Live {
+        let has_config = old.config == self.parts.opening.config;
+        if has_config && !old.has_failed {
             return old;
         }
         let error = match self.open_again().await {
@@ -263,6 +265,8 @@ impl Manager {
                 old.close().await;
                 return new;
             }
+            // Its start fails, and it is restarted as after any fault.
+            Err(_) if has_config => return old,
             Err(error) => error,
         };
         let text = format!(
@@ -272,7 +276,7 @@ impl Manager {
         tracing::error!(plugin = self.parts.setting.name, "{text}");
         self.report.send_modify(|report| {
             let cause = report.last_error.lines().next().map(|cause| format!("{cause}; "));
-            report.last_error = cause.unwrap_or_default() + &text;
+            report.set_error(cause.unwrap_or_default() + &text, &*self.env);
         });
         // Put the earlier configuration back in force: this version must be able to restart after a
         // fault, and the next SIGHUP must see the new configuration as a change.

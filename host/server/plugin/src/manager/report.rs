@@ -7,6 +7,7 @@ use crate::runner::Tally;
 use crate::verdict::kind_names;
 use core::fmt;
 use std::collections::BTreeMap;
+use zepto_core::env::Env;
 use zepto_core::time::Nanos;
 
 /// The state of a plugin.
@@ -91,6 +92,8 @@ pub struct Report {
     pub refusals_before: BTreeMap<&'static str, u64>,
     /// Its last error.
     pub last_error: String,
+    /// When that happened, or else the error in `tally`: milliseconds since 1970, UTC.
+    pub error_ms: u64,
     /// Whether that error is a fault in the handler of `STOP`.
     pub has_faulted_at_stop: bool,
     /// Only for a discovery plugin.
@@ -129,6 +132,23 @@ impl Report {
         self.kinds = kind_names(loaded.info.kinds);
         self.flags = loaded.info.flags;
         self.minor = loaded.info.abi_minor;
+    }
+
+    pub(super) fn set_error(&mut self, text: String, env: &dyn Env) {
+        self.last_error = text;
+        self.error_ms = env.wall_ms();
+    }
+
+    /// The last error of the plugin or of its calls, with the time in its first line; or empty.
+    pub fn dated_error(&self) -> String {
+        let text = if self.last_error.is_empty() { &self.tally.error } else { &self.last_error };
+        match jiff::Timestamp::from_second((self.error_ms / 1000).cast_signed()) {
+            Ok(at) if !text.is_empty() => {
+                let (first, rest) = text.split_at(text.find('\n').unwrap_or(text.len()));
+                format!("{first} (at {at}){rest}")
+            }
+            _ => text.clone(),
+        }
     }
 
     /// Refused calls of all instances, for every reason.

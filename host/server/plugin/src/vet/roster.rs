@@ -3,6 +3,9 @@
 //! An answer that would remove more than 30 % of the known nodes is held until an operator confirms
 //! it, or until an answer after the hold removes no other nodes than the held one. An answer that
 //! would leave only this node always needs an operator. This node itself is never removed.
+//!
+//! Only removals count that the cluster cannot explain: an answer may shrink to as many nodes as
+//! are active.
 
 use super::nodes::{Answer, Discovered};
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,6 +60,8 @@ pub struct Roster {
     answered: Option<Nanos>,
     /// Whether the instance in service has given a full answer.
     has_base: bool,
+    /// How many other members are active; `None` until this node is a member.
+    active: Option<usize>,
 }
 
 impl Roster {
@@ -69,6 +74,7 @@ impl Roster {
             held: None,
             answered: None,
             has_base: false,
+            active: None,
         }
     }
 
@@ -129,7 +135,7 @@ impl Roster {
             gone.map(|node| node.id.clone()).collect()
         };
         let removes = removed(&next);
-        if removes.len() * 100 <= known * PLUGIN_REMOVE_PERCENT_MAX {
+        if self.is_harmless(removes.len()) {
             return Offer::Applied(self.apply(next, now));
         }
         let wants_operator = removes.len() == known && self.others_in(&next).next().is_none();
@@ -143,6 +149,25 @@ impl Roster {
         let held = Held { removes: (removes.len(), known), since, wants_operator };
         self.held = Some((held.clone(), next));
         Offer::Held(held)
+    }
+
+    /// Whether the instance in service has given a full answer.
+    pub fn has_base(&self) -> bool {
+        self.has_base
+    }
+
+    /// Notes how many other members are active. Applies the held answer if that explains it.
+    pub fn set_active(&mut self, active: usize, now: Nanos) -> Option<Change> {
+        self.active = Some(active);
+        let (removes, _) = self.held()?.removes;
+        if self.is_harmless(removes) { self.confirm(now) } else { None }
+    }
+
+    /// Whether so many of the known nodes may go at once.
+    fn is_harmless(&self, removes: usize) -> bool {
+        let known = self.others().count();
+        let explained = self.active.map_or(0, |active| known.saturating_sub(active));
+        removes.saturating_sub(explained) * 100 <= known * PLUGIN_REMOVE_PERCENT_MAX
     }
 
     /// Applies the held answer, which an operator has confirmed.
@@ -328,6 +353,17 @@ mod tests {
         assert!(matches!(case.full("a b c d", 7), Offer::Applied(_)));
         assert!(matches!(case.answer(Mode::Delta, "e", "", 8), Offer::Applied(_)));
         assert_eq!(case.known(), "a b c d e");
+    }
+
+    #[test]
+    fn removal_is_applied_as_far_as_the_cluster_explains_it() {
+        let mut case = Case::knowing("a b c d");
+        assert_eq!(case.roster.set_active(3, Nanos(1)), None);
+        assert!(matches!(case.full("a b", 2), Offer::Held(_)));
+        assert_eq!(case.roster.set_active(2, Nanos(3)), None, "one removal is not explained");
+        assert_eq!(case.roster.set_active(1, Nanos(4)).unwrap().removed, ["c", "d"]);
+        case.roster.set_active(0, Nanos(5));
+        assert!(matches!(case.full("a", 6), Offer::Applied(_)));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::instance::State;
 use super::printed::Stream;
 use core::time::Duration;
 use wasmtime::{Caller, Linker, Trap};
-use zepto_abi::plugin::{CAP_RANDOM, LOG_INFO};
+use zepto_abi::plugin::CAP_RANDOM;
 
 /// The module that the functions are imported from.
 pub(super) const MODULE: &str = "wasi_snapshot_preview1";
@@ -33,9 +33,9 @@ const EVENT_BYTES: usize = 32;
 const CHARACTER_DEVICE: u8 = 2;
 /// Random bytes between two looks at the deadline.
 const RANDOM_STEP: usize = 1024;
-/// What the first `random_get` of an instance gets without the grant. Runtimes seed their hash
-/// tables with it: Go takes all of it, and Rust half.
-const SEED: &[u8; 32] = b"zepto: no randomness is granted.";
+/// Bytes that the first `random_get` of an instance gets without the grant. Runtimes seed their
+/// hash tables with them: Go takes all, and Rust half.
+const SEED_BYTES: u32 = 32;
 
 /// The error numbers of WASI that are used here.
 #[derive(Clone, Copy)]
@@ -243,19 +243,14 @@ impl Call<'_> {
         Ok(if is_absolute { time.saturating_sub(now) } else { time })
     }
 
-    /// Without the grant, only a runtime that starts is served, and with no randomness.
+    /// Without the grant, only a runtime that starts is served.
     fn random_get(&mut self, buffer: u32, len: u32) -> Done {
         self.bytes(buffer, len)?;
         let is_first = !core::mem::replace(&mut self.state.is_seeded, true);
         let setting = self.state.context.setting();
-        if setting.grants.caps() & CAP_RANDOM == 0 {
+        if setting.grants.caps() & CAP_RANDOM == 0 && !(is_first && len <= SEED_BYTES) {
             let advice = format!("for random bytes, add --grant {}:random", setting.name);
-            let Some(seed) = SEED.get(..len as usize).filter(|_| is_first) else {
-                return Err(self.refuse("not_granted", &advice, Errno::NotCapable));
-            };
-            let text = format!("random_get returns a fixed seed, once; {advice}");
-            self.state.context.print(LOG_INFO, text.as_bytes());
-            return self.write(buffer, seed);
+            return Err(self.refuse("not_granted", &advice, Errno::NotCapable));
         }
         let bytes = self.memory.range(buffer.into(), len).unwrap_or_default();
         for step in bytes.chunks_mut(RANDOM_STEP) {

@@ -148,8 +148,8 @@ fn oversized_initial_memory_is_refused() {
 fn incompatible_abi_version_is_refused() {
     let text = without("zepto_host_v1", "zepto_host_v2");
     assert_contains(&text, "needs plugin ABI 2, this host speaks 1");
-    let minor = without(r"\01\00\00\00\00\00\20\00", r"\01\00\05\00\05\00\20\00");
-    let advice = format!("needs a host with plugin ABI 1.5 or newer, this one has 1.{ABI_MINOR}");
+    let minor = without(r"\01\00\00\00\00\00\20\00", r"\01\00\63\00\63\00\20\00");
+    let advice = format!("needs a host with plugin ABI 1.99 or newer, this one has 1.{ABI_MINOR}");
     assert_contains(&minor, &advice);
     let major = without(r"\01\00\00\00\00\00\20\00", r"\07\00\00\00\00\00\20\00");
     assert_contains(&major, "needs plugin ABI 7");

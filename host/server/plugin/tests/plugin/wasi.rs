@@ -153,15 +153,14 @@ fn clocks_are_those_of_the_events_and_environment_is_empty() {
 }
 
 #[test]
-fn random_bytes_need_the_grant_but_a_runtime_gets_a_fixed_seed() {
+fn random_bytes_need_the_grant_but_a_runtime_gets_its_seed() {
     let draw = |n| then_load(&call("random_get", &[512, n]), 520);
     // The test's random numbers are 0, 1, 2 and so on.
     assert_eq!(run(&draw(100_001), &["random"]), (1, Vec::new()));
 
     let mut runner = open(&reactor("", &draw(32)), &[], 10_000);
     let (seed, lines) = logged(|| deliver(&mut runner).unwrap());
-    assert_eq!(&seed.to_le_bytes(), b"o ra");
-    assert_contains(&lines[0], "a fixed seed, once; for random bytes, add --grant puppet:random");
+    assert_eq!((seed, lines), (1, Vec::new()));
     let (again, lines) = logged(|| deliver(&mut runner).unwrap());
     assert_eq!(again.wrapping_sub(seed), NOT_CAPABLE << 24);
     assert_contains(&lines[0], "WARN random_get was refused: for random bytes, add --grant");

@@ -286,7 +286,7 @@ impl CopyWriter<'_> {
             return Err(Refusal::Malformed);
         }
         if fill.kept == 0 && below <= fill.unsettled {
-            self.drop_expired(ticks);
+            self.drop_expired(ticks)?;
         } else if below > fill.kept {
             fill.expired.insert((table, symbol), below);
         }
@@ -294,12 +294,13 @@ impl CopyWriter<'_> {
     }
 
     /// Drops all that a new copy has of a series.
-    pub(super) fn drop_expired(&mut self, ticks: Expired) {
+    pub(super) fn drop_expired(&mut self, ticks: Expired) -> Result<(), Refusal> {
         if !Defect::CopyKeepsExpired.planted() {
-            self.ledger.store.drop_series(ticks);
+            self.ledger.store.drop_series(ticks).map_err(|error| refusal(&error))?;
         }
         self.ledger.store.note_expired(ticks);
         self.ledger.record(Record::Expired(ticks));
+        Ok(())
     }
 
     /// All rows have arrived. The waiting ticks are stored behind them.
@@ -334,8 +335,9 @@ impl CopyWriter<'_> {
     fn store_waiting(&mut self, fill: &mut IncomingCopy) -> Result<(), Refusal> {
         fill.drop_expired();
         for (&(table, symbol), &below) in &fill.expired {
-            self.ledger.store.drop_series(Expired { table, symbol, below });
-            self.ledger.record(Record::Expired(Expired { table, symbol, below }));
+            let ticks = Expired { table, symbol, below };
+            self.ledger.store.drop_series(ticks).map_err(|error| refusal(&error))?;
+            self.ledger.record(Record::Expired(ticks));
         }
         if fill.kept > 0 {
             // A copy that may be in sync takes all ticks or none: half of them cannot be removed

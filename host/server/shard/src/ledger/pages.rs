@@ -189,7 +189,7 @@ impl CopyWriter<'_> {
                 .store
                 .backfill_series(ticks.table, ticks.symbol)
                 .map_err(|error| refusal(&error))?;
-            self.drop_expired(ticks);
+            self.drop_expired(ticks)?;
         }
         Ok(())
     }

@@ -26,6 +26,8 @@ pub(crate) struct Retention {
     no_surplus: Nanos,
     /// Whether partitions are short of copies since a member has failed.
     replaces_lost_copies: bool,
+    /// Whether [`Self::expire`] runs in the next round.
+    is_due: bool,
 }
 
 impl Retention {
@@ -63,16 +65,27 @@ impl Retention {
         dropped.is_some_and(|ticks| ticks > 0)
     }
 
-    /// The periodic work: see [`Store::expire`](zepto_store::Store::expire). Returns whether ticks
-    /// were dropped.
-    pub fn expire(&mut self, ledger: &mut Ledger, wall_ns: u64) -> bool {
+    /// Makes the next round do the periodic work.
+    pub fn make_due(&mut self, ledger: &mut Ledger) {
         self.settle_copies(ledger);
+        self.is_due = true;
+    }
+
+    /// The periodic work: see [`Store::expire`](zepto_store::Store::expire). Returns whether ticks
+    /// were dropped. A call drops only some segments, so it is due again until one drops none:
+    /// otherwise a fast feed would outrun it.
+    #[inline]
+    pub fn expire(&mut self, ledger: &mut Ledger, wall_ns: u64) -> bool {
+        if !self.is_due {
+            return false;
+        }
         if self.replaces_lost_copies {
             ledger.store.make_room_for_copies();
         }
         let dropped = ledger.store.expire(wall_ns);
         record_dropped(ledger);
-        dropped > 0
+        self.is_due = dropped > 0;
+        self.is_due
     }
 
     /// Lets retention drop those ticks of some in-sync copies that came more than a lap ago. Each
@@ -103,5 +116,34 @@ impl Retention {
 fn record_dropped(ledger: &mut Ledger) {
     if let Some(journal) = &mut ledger.journal {
         journal.dropped(&ledger.store);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zepto_core::limits::{EXPIRE_SEGMENTS_MAX, SEGMENT_ROWS_MAX};
+    use zepto_core::{Epoch, Tick};
+    use zepto_store::StoreConfig;
+
+    #[test]
+    fn one_period_drops_the_surplus_of_any_burst() {
+        let retention =
+            zepto_store::Retention { rows_per_series_max: Some(10), ..Default::default() };
+        let config = StoreConfig { partition_bits: 1, bytes_max: 64 << 20, retention };
+        let (mut store, _reader) = zepto_store::open(config).unwrap();
+        for partition in [0, 1].map(PartitionId) {
+            store.open_partition(partition, Epoch(1), 1).unwrap();
+        }
+        let series = store.create_series(0, 0).unwrap();
+        for _ in 0..4 * EXPIRE_SEGMENTS_MAX * SEGMENT_ROWS_MAX {
+            store.append(series, &Tick::default()).unwrap();
+        }
+        store.publish();
+        let mut ledger = Ledger::new(store);
+        let mut retention = Retention::default();
+        retention.make_due(&mut ledger);
+        while retention.expire(&mut ledger, 0) {}
+        assert!(ledger.store.rows() <= 2 * SEGMENT_ROWS_MAX as u64, "{}", ledger.store.rows());
     }
 }

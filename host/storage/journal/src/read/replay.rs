@@ -279,7 +279,7 @@ impl<'a> Replay<'a> {
             }
             Record::Expired(ticks) => {
                 self.store.create_series(ticks.table, ticks.symbol)?;
-                self.store.drop_series(ticks);
+                self.store.drop_series(ticks)?;
                 self.store.note_expired(ticks);
             }
             Record::Settled { partition, end } => self.store.note_settled(partition, end),

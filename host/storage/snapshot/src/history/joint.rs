@@ -6,8 +6,8 @@
 //!
 //! 1. Each writer leaves a *ballot*: its partitions, and the sets of files in which they have
 //!    changed.
-//! 2. A writer that shares sets with others waits until all their partitions or all writers have
-//!    a ballot, but not forever: a node may have died.
+//! 2. A writer that shares sets with others waits until all their partitions or all living
+//!    writers have a ballot, but not forever: a node may hang.
 //! 3. It proposes a *verdict*: the sets for whose partitions it has ballots, and none against. The
 //!    first verdict holds for all writers, also for later ones.
 //!
@@ -42,13 +42,19 @@ struct Ballot {
     changed: BTreeSet<String>,
 }
 
-/// Votes on the `earlier` sets of each day, and returns the verdict. Without enough ballots, it
-/// waits until `is_late`.
+/// Tells when a writer stops waiting for ballots.
+#[derive(Clone, Copy)]
+pub(super) struct Patience<'a> {
+    pub is_late: &'a dyn Fn() -> bool,
+    pub dead_writers: &'a dyn Fn() -> usize,
+}
+
+/// Votes on the `earlier` sets of each day, and returns the verdict.
 pub(super) fn agree(
     earlier: &BTreeMap<u64, Vec<FileSet>>,
     days: &[Counted],
     rules: Rules<'_>,
-    is_late: &dyn Fn() -> bool,
+    Patience { is_late, dead_writers }: Patience<'_>,
     writer: &mut Writer<'_>,
 ) -> Result<Verdict, SnapshotError> {
     let directory = writer.target.directory.join(BALLOTS);
@@ -77,7 +83,7 @@ pub(super) fn agree(
         let voted: Partitions = ballots.values().flat_map(|it| it.partitions.iter()).collect();
         let voters = BTreeSet::from_iter(ballots.values().map(|ballot| &ballot.voter));
         if awaited.without(&voted).is_empty()
-            || voters.len() >= writers(writer.target.directory)?
+            || voters.len() + dead_writers() >= writers(writer.target.directory)?
             || is_late()
         {
             write_checked(&draft, &decide(earlier, &Vec::from_iter(ballots.values()), &voted))?;

@@ -20,7 +20,7 @@ use crate::error::StopCause;
 use crate::schema::Numbers;
 use crate::write::{Progress, Target, Writer, Written, times_of};
 use core::slice::from_ref;
-use joint::Verdict;
+use joint::{Patience, Verdict};
 use plan::{Plan, Rules};
 use std::collections::BTreeMap;
 use zepto_core::PartitionId;
@@ -44,6 +44,8 @@ pub struct History<'a> {
     pub reuse: Reuse,
     /// The leftovers of the earlier writes of this part.
     pub leftovers: &'a Leftovers,
+    /// Tells how many other writers have died since this one began. Nobody waits for their votes.
+    pub dead_writers: &'a dyn Fn() -> usize,
     /// Tells the milliseconds since 1970, UTC.
     pub now_ms: &'a dyn Fn() -> u64,
 }
@@ -77,7 +79,8 @@ pub fn write(
         let now_ms = (history.now_ms)();
         let late_ms = now_ms + now_ms.saturating_sub(begun_ms) + BALLOTS_WITHIN_MS;
         let is_late = &|| !(now_ms..late_ms).contains(&(history.now_ms)());
-        verdict = joint::agree(&sets, &days, rules, is_late, &mut writer)?;
+        let patience = Patience { is_late, dead_writers: history.dead_writers };
+        verdict = joint::agree(&sets, &days, rules, patience, &mut writer)?;
     }
     let mut plans = Vec::from_iter(days.into_iter().map(|counted| {
         let earlier = sets.remove(&counted.day.number).unwrap_or_default();

@@ -66,7 +66,7 @@ impl Store {
     }
 
     /// A series with the rows of another one from a sequence on.
-    fn series_from(&self, old: &Series, border: u64) -> Result<Replacement, StoreError> {
+    pub(crate) fn series_from(&self, old: &Series, border: u64) -> Result<Replacement, StoreError> {
         let before = &self.tails[old.index as usize];
         let view = old.view(u64::MAX);
         let (gone, staged) =

@@ -58,12 +58,17 @@ pub(crate) fn last(
     let mut last = Last { view, times: (range.from_ns, last_ns), filter, best: None };
     let wanted = |tick: &&Tick| range.contains(tick.event_time_ns) && last.counts(tick);
     last.best = view.staged().iter().filter(wanted).max_by_key(|tick| Position::of(tick)).copied();
-    for (visited, rows) in view.segments(range.from_ns, last_ns).rev().enumerate() {
+    // Finding out the kinds of groups would hold up the thread.
+    let kinds = if at_once { KindSet::ALL } else { filter.kinds };
+    for (visited, rows) in view.segments_with(range.from_ns, last_ns, kinds).rev().enumerate() {
         if at_once && visited == AT_ONCE_SEGMENTS {
             return Err(ReadError::Stopped);
         }
         let is_earlier = last.best.is_some_and(|best| rows.time_bounds().1 < best.event_time_ns);
-        if (is_earlier || last.search(rows)) && view.ordered {
+        // The newest segment usually has the result in its last rows, and may not be full.
+        let may_have =
+            || visited == 0 || rows.segment().is_none_or(|it| it.kinds().may_have(&filter.kinds));
+        if (is_earlier || may_have() && last.search(rows)) && view.ordered {
             break;
         }
     }

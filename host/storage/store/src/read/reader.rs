@@ -246,7 +246,7 @@ impl StoreReader {
         self.shared.partition(id).filter(|(partition, _)| partition.epoch() == epoch)
     }
 
-    fn view(&self, table: u16, symbol: u32) -> ReadView {
+    pub(crate) fn view(&self, table: u16, symbol: u32) -> ReadView {
         let id = partition_of(table, symbol, self.shared.partition_bits);
         // Load the watermark first: a series that is found afterwards has all rows below it.
         match self.shared.partition(id) {

@@ -14,6 +14,8 @@ use std::sync::{Arc, OnceLock};
 use zepto_core::limits::GROUP_SEGMENTS_MAX;
 
 use crate::cold::TimeBounds;
+use crate::query::KindSet;
+use crate::series::kinds::{KeptKinds, KindBits};
 use crate::series::segment::Segment;
 
 #[derive(Debug, Default)]
@@ -27,6 +29,8 @@ pub(crate) struct Group {
     places: Box<[OnceLock<Arc<Segment>>]>,
     /// Set by the first reader that needs them after a later group has begun.
     time_bounds: OnceLock<TimeBounds>,
+    /// As `time_bounds`.
+    kinds: KeptKinds,
 }
 
 /// Places in a series' first group. Each further group has twice as many, up to the limit.
@@ -112,10 +116,20 @@ impl Directory {
             groups = &groups[..groups.partition_point(begins)];
         }
         groups.iter().filter_map(move |group| {
-            let is_last = self.groups.last().is_some_and(|last| Arc::ptr_eq(last, group));
+            let is_last = self.is_last(group);
             let (min, max) = if ordered || is_last { (0, u64::MAX) } else { group.time_bounds() };
             (min <= last_ns && from_ns <= max).then_some((&**group, min))
         })
+    }
+
+    /// Whether one of its groups may have a row of these kinds.
+    pub(crate) fn may_have(&self, group: &Group, kinds: &KindSet) -> bool {
+        *kinds == KindSet::ALL || self.is_last(group) || group.kinds().may_have(kinds)
+    }
+
+    /// Only the last group gets more rows.
+    fn is_last(&self, group: &Group) -> bool {
+        self.groups.last().is_some_and(|last| core::ptr::eq(&**last, group))
     }
 }
 
@@ -123,7 +137,8 @@ impl Group {
     fn new(segments: impl IntoIterator<Item = Arc<Segment>>, places: usize) -> Self {
         let mut slots: Vec<_> = segments.into_iter().map(OnceLock::from).collect();
         slots.resize_with(places.max(slots.len()), OnceLock::new);
-        Self { places: slots.into_boxed_slice(), time_bounds: OnceLock::new() }
+        let places = slots.into_boxed_slice();
+        Self { places, time_bounds: OnceLock::new(), kinds: KeptKinds::default() }
     }
 
     /// The segments that may have event times from `from_ns` to `last_ns`, oldest first.
@@ -143,6 +158,13 @@ impl Group {
         *self.time_bounds.get_or_init(|| {
             let all = self.segments().map(|segment| segment.time_bounds());
             all.fold((u64::MAX, 0), |(min, max), (first, last)| (min.min(first), max.max(last)))
+        })
+    }
+
+    /// The kinds of a group whose segments get no more rows.
+    fn kinds(&self) -> KindBits {
+        self.kinds.get_or_find(|| {
+            self.segments().map(|it| it.kinds()).fold(KindBits::default(), KindBits::union)
         })
     }
 

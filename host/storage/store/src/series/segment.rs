@@ -27,6 +27,7 @@ use crate::cold::TimeBounds;
 use crate::memory::arena::Block;
 use crate::memory::budget::Budget;
 use crate::query::Summary;
+use crate::series::kinds::{KeptKinds, KindBits};
 use crate::series::row::{
     KIND_FLAGS, LONG_BITS, PRICE, RECEIVE_TIME, SEQUENCE, SIZE, TIME, USER, is_long,
 };
@@ -80,6 +81,8 @@ pub(crate) struct Segment {
     trade_without_size: AtomicBool,
     /// Some price or size [`is_long`]. Set before its row is below `len`.
     long_number: AtomicBool,
+    /// Set by the first reader that needs the kinds of the full segment.
+    kinds: KeptKinds,
     /// The memory at `start`. `None` only while the segment is dropped.
     block: Option<Block>,
     flags: OnceLock<Block>,
@@ -155,6 +158,7 @@ impl SegmentWriter {
             ordered: AtomicBool::new(true),
             trade_without_size: AtomicBool::new(false),
             long_number: AtomicBool::new(false),
+            kinds: KeptKinds::default(),
             block: Some(block),
             flags: OnceLock::new(),
             words: Default::default(),
@@ -438,6 +442,13 @@ impl Segment {
     pub(crate) fn summary(&self, rows: usize, make: impl FnOnce() -> Summary) -> Option<&Summary> {
         let is_kept = rows >= SUMMARY_ROWS_MIN && rows == self.rows_max as usize;
         is_kept.then(|| &**self.summary.get_or_init(|| Box::new(make())))
+    }
+
+    /// The kinds of the published rows. Those of a full segment are read only once.
+    pub(crate) fn kinds(&self) -> KindBits {
+        let kinds = self.filled(&KINDS);
+        let find = || KindBits::of(kinds);
+        if kinds.len() == self.rows_max as usize { self.kinds.get_or_find(find) } else { find() }
     }
 
     /// Number of published rows.

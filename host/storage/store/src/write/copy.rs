@@ -13,6 +13,8 @@ use zepto_core::hash::partition_of;
 use zepto_core::limits::{FIRST_SEQUENCE_MAX, STAGED_ROWS};
 use zepto_core::slot::Expired;
 
+use crate::cold::Cold;
+use crate::partition::Partition;
 use crate::read::since::first_from;
 use crate::series::Series;
 use crate::series::row::pack;
@@ -149,17 +151,48 @@ impl Store {
     }
 
     /// Drops all rows of a series, because the source of the copy has dropped later ones.
-    pub fn drop_series(&mut self, ticks @ Expired { table, symbol, .. }: Expired) {
+    ///
+    /// # Errors
+    /// With history, `Full` if the system has no memory. Nothing has changed.
+    pub fn drop_series(&mut self, ticks: Expired) -> Result<(), StoreError> {
+        let Expired { table, symbol, .. } = ticks;
         let id = partition_of(table, symbol, self.shared.partition_bits);
-        if let Some(partition) = self.partitions[id.0 as usize].shared.clone() {
-            let cold = partition.cold().map(|cold| cold.changed(|saved| saved.hide(&ticks.into())));
-            self.set_cold(&partition, cold);
-        }
+        let Some(partition) = self.partitions[id.0 as usize].shared.clone() else { return Ok(()) };
+        let cold = partition.cold().map(|cold| cold.changed(|saved| saved.hide(&ticks.into())));
         if let Some(series) = self.series(table, symbol) {
-            let rows = self.on_credit(|store| store.drop_all(series.0 as usize));
+            let index = series.0 as usize;
+            let empty =
+                |store: &mut Self| store.replace_with_empty(&partition, index, cold.clone());
+            let rows = self.on_credit(|store| match store.has_history() {
+                true => store.with_overdraft(empty),
+                false => Ok(store.drop_all(index)),
+            })?;
             self.shared.counters.appended.set(self.appended);
             self.shared.counters.closed.add(rows);
         }
+        self.set_cold(&partition, cold);
+        Ok(())
+    }
+
+    /// Like [`Self::drop_all`], but an image keeps the rows. It also keeps the cold ticks, so a
+    /// checkpoint without the rows would save a series with a gap. Readers get `cold` in this step.
+    fn replace_with_empty(
+        &mut self,
+        partition: &Partition,
+        index: usize,
+        cold: Option<Arc<Cold>>,
+    ) -> Result<u64, StoreError> {
+        let has_rows = self.tails[index].rows + u64::from(self.unmoved(index)) > 0;
+        let cursor = &self.cursors[index];
+        let Some(old) = cursor.series().filter(|_| has_rows) else { return Ok(0) };
+        let end = old.end(cursor.staged);
+        let empty = self.series_from(old, end)?;
+        let others = partition.all_series().into_iter().filter(|it| it.index != old.index);
+        partition.replace(others.chain([empty.series.clone()]).collect(), cold)?;
+        let rows = empty.removed;
+        self.replace(empty);
+        self.note_dropped(index, end);
+        Ok(rows)
     }
 
     /// Notes ticks that the source of the copy has dropped, so that further copies and
@@ -319,7 +352,7 @@ mod tests {
         let (mut target, copied) = store();
         while !copy.is_done() {
             if let Some(ticks) = copy.read(20, |tick| target.backfill(tick).unwrap()) {
-                target.drop_series(ticks);
+                target.drop_series(ticks).unwrap();
                 target.create_series(ticks.table, ticks.symbol).unwrap();
                 target.note_expired(ticks);
             }

@@ -64,6 +64,25 @@ fn survivor_decides_alone_until_others_return() {
     }
 }
 
+/// `status` advises it as soon as the others are silent, which is before their leader is forgotten.
+#[test]
+fn survivor_decides_alone_right_after_the_loss() {
+    for seed in 0..12 {
+        simulate(seed, async {
+            let (mut world, leader) = voters(3, seed).await;
+            let survivor = (leader + seed as usize) % 3;
+            let lost = [(survivor + 1) % 3, (survivor + 2) % 3];
+            for voter in lost {
+                world.crash(voter).await;
+            }
+            let survivor = world.raft(survivor);
+            committed(survivor.decide_alone(&names(lost), LONG).await);
+            committed(survivor.propose(intern("alone"), LONG).await);
+            world.check();
+        });
+    }
+}
+
 #[test]
 fn running_peers_prevent_lone_decisions() {
     simulate(1, async {
@@ -117,7 +136,7 @@ fn peer_with_lost_decisions_ends() {
         committed(survivor.propose(intern("alone"), LONG).await);
         world.start(next).await;
         let why = timeout(LONG, world.raft(next).ended()).await.expect("its log contradicts");
-        assert!(why.to_string().contains("move only its control.redb away"), "{why}");
+        assert!(why.to_string().contains("start it again"), "{why}");
         assert!(survivor.is_leader());
     });
 }

@@ -47,7 +47,7 @@ type Answer = Result<Response, Response>;
 
 pub(super) fn router(observer: Arc<Observer>) -> Router {
     let client = Client::direct(ClientOptions {
-        name: "web-page".into(),
+        name: crate::access::WEB_PAGE.into(),
         secret: observer.local.secret.clone(),
         ..ClientOptions::new([&observer.local.address])
     });

@@ -157,6 +157,9 @@ impl Node {
                 }
             }
         }
+        if follower.probation().is_none() {
+            self.deployer.end_trial(plugin).await;
+        }
         plugins.set_deployed(plugin, follower.runs().is_some());
         self.deployer.show(plugin, follower.runs(), follower.probation(), follower.problem());
         action
@@ -174,7 +177,13 @@ impl Node {
         plugins.set_deployed(plugin, true);
         let done = match *action {
             Action::Advance(module) => {
-                plugins.deploy(plugin, self.get(plugin, module).await?).await
+                let file = self.get(plugin, module).await?;
+                let name = plugin.to_owned();
+                let id = deploy.map(|deploy| deploy.id);
+                let noting =
+                    self.deployer.modules.with(move |it| it.begin_trial(&name, module, id));
+                noting.await.map_err(refusal)?;
+                plugins.deploy(plugin, file).await
             }
             Action::RollBack(Some(module)) => {
                 plugins.go_back(plugin, Some(self.get(plugin, module).await?)).await

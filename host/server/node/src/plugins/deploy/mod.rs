@@ -1,6 +1,7 @@
 //! Deploys of plugins ([`zepto_cluster::topology::deploys`]): the requests about them. [`follow`]
 //! runs what the log wants, and [`modules`] keeps it for the next start.
 
+mod ends;
 mod follow;
 mod modules;
 
@@ -94,6 +95,20 @@ impl Deployer {
     pub fn started(&self, plugins: &Plugins) {
         for plugin in self.names().iter().filter(|plugin| !plugins.is_deployed(plugin)) {
             self.show(plugin, None, None, None);
+        }
+    }
+
+    /// Notes that no module has ended this node: it stops in order, or cannot start.
+    pub async fn end_trials(&self) {
+        for plugin in self.names() {
+            self.end_trial(&plugin).await;
+        }
+    }
+
+    async fn end_trial(&self, plugin: &str) {
+        let name = plugin.to_owned();
+        if let Err(why) = self.modules.with(move |modules| modules.end_trial(&name)).await {
+            tracing::warn!(plugin, %why, "the next start may blame the module for the node's end");
         }
     }
 
@@ -202,6 +217,7 @@ fn last_run(
     config: &PluginConfig,
 ) -> Result<Option<(Deployed, Option<Probation>)>, ModuleError> {
     let plugin = config.called();
+    modules.count_end(&plugin)?;
     let Some(module) = modules.noted(&plugin)? else { return Ok(None) };
     let Some(file) = modules.open(module)? else { return Ok(None) };
     let mut probation = modules.probation(&plugin, module)?;
@@ -212,7 +228,15 @@ fn last_run(
         probation.before.take_if(|_| earlier.is_none());
         before = Some(earlier.map_or_else(|| config.file.clone(), |earlier| earlier.path));
     }
-    Ok(Some((Deployed { file, before }, probation)))
+    let refusal = match probation.map(|_| modules.begin_trial(&plugin, module, None)) {
+        Some(Err(barred @ ModuleError::Barred(_))) => Some(barred.to_string()),
+        Some(Err(error)) => {
+            tracing::warn!(plugin, %error, "a sudden end will not count against the module");
+            None
+        }
+        _ => None,
+    };
+    Ok(Some((Deployed { file, before, refusal }, probation)))
 }
 
 /// The report about the last deploy of a plugin, which includes the entry with this index.

@@ -7,6 +7,7 @@
 //!
 //! No module is believed before its hash is checked.
 
+use super::ends::{Barred, Ends};
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
@@ -25,6 +26,7 @@ const UPLOAD: &str = "upload";
 const KEPT: &str = "wasm";
 const RUNS: &str = "runs";
 const PROBATION: &str = "probation";
+const ENDS: &str = "ends";
 /// Uploads that may wait for their deploy. One more replaces the oldest.
 const UPLOADS_MAX: usize = 4;
 
@@ -59,6 +61,8 @@ pub(super) enum ModuleError {
     StockGrants { plugin: String, stock: &'static str, source: Box<LoadError> },
     #[error(transparent)]
     Load(#[from] LoadError),
+    #[error(transparent)]
+    Barred(#[from] Barred),
     #[error(transparent)]
     Panicked(#[from] tokio::task::JoinError),
 }
@@ -208,6 +212,38 @@ impl Modules {
         Ok(noted.filter(|noted| noted.module == module))
     }
 
+    /// The note on the sudden ends of this node under a plugin.
+    fn ends(&self, plugin: &str) -> Result<Option<Ends>> {
+        let path = self.path(plugin, ENDS);
+        let bytes = if_present(fs::read(&path)).map_err(about(&path))?;
+        // A damaged note costs only its count.
+        Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
+    }
+
+    fn note_ends(&self, plugin: &str, ends: Ends) -> Result<()> {
+        let path = self.path(plugin, ENDS);
+        kv::replace(&path, serde_json::json!(ends).to_string().as_bytes()).map_err(about(&path))
+    }
+
+    /// Counts the end of the last run, if a module was on trial then. Call it once at a start.
+    pub fn count_end(&self, plugin: &str) -> Result<()> {
+        let on_trial = self.ends(plugin)?.filter(|ends| ends.is_on_trial);
+        on_trial.map_or(Ok(()), |ends| self.note_ends(plugin, ends.after_start()))
+    }
+
+    /// Notes that a module is about to run on trial. Without a deploy, the last one goes on.
+    pub fn begin_trial(&self, plugin: &str, module: Module, deploy: Option<u64>) -> Result<()> {
+        let earlier = self.ends(plugin)?;
+        let deploy = deploy.or(earlier.map(|ends| ends.deploy)).unwrap_or_default();
+        self.note_ends(plugin, Ends::trial(earlier, module, deploy)?)
+    }
+
+    /// Notes that the node has outlived the trial, if there was one.
+    pub fn end_trial(&self, plugin: &str) -> Result<()> {
+        let on_trial = self.ends(plugin)?.filter(|ends| ends.is_on_trial);
+        on_trial.map_or(Ok(()), |ends| self.note_ends(plugin, Ends { is_on_trial: false, ..ends }))
+    }
+
     /// Notes the module of a plugin and its probation. A probation is written first and removed
     /// last, so that a crash leaves no new module without it.
     pub fn note(
@@ -254,6 +290,7 @@ impl Modules {
         let unused = [
             self.unused(RUNS, plugins)?,
             self.unused(PROBATION, plugins)?,
+            self.unused(ENDS, plugins)?,
             self.unused(KEPT, hashes)?,
         ];
         unused.iter().flatten().try_for_each(|path| remove(path))

@@ -57,7 +57,7 @@ fn node_answers_despite_silent_seed() {
     assert_eq!(alone.deliver(1300, &timer).1, ["answer 1", "timer 1"], "5 s after its start");
     assert_eq!(alone.deliver(0, &Delivery::resync()).1, ["answer 2"]);
     // It may start again after a stop. The revisions of its answers continue.
-    let (status, effects) = alone.deliver(0, &Delivery::stop());
+    let (status, effects) = alone.deliver(0, &Delivery::stop(zepto_abi::plugin::STOP_NODE));
     assert!(status == Some(0) && effects.len() == 1, "{effects:?}");
     let (_, effects) = alone.deliver(0, &Delivery::start());
     assert_eq!(effects, ["bind 0.0.0.0:7946", "to 10.0.0.2:7946", "timer 1"]);

@@ -14,6 +14,7 @@ use crate::run::{Run, RunBuffer};
 use crate::terms::{LaneEnd, LaneOrigin};
 use core::time::Duration;
 use std::collections::VecDeque;
+use zepto_cluster::links::WaitingLane;
 use zepto_cluster::topology::{Member, MemberState};
 use zepto_cluster::view::View;
 use zepto_core::defect::Defect;
@@ -132,6 +133,12 @@ impl<X: Transport> ReceiveLane<X> {
 
     pub fn number(&self) -> u32 {
         self.from.number
+    }
+
+    /// The lane, if slots have arrived that this shard has yet to settle.
+    pub fn waiting(&self, shard: u16) -> Option<WaitingLane> {
+        let settled = self.lane.settled();
+        (self.lane.tail() > settled).then_some(WaitingLane { peer: self.from.node, shard, settled })
     }
 
     pub fn debug_state(&self) -> String {

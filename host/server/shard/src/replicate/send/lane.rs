@@ -200,6 +200,11 @@ impl<T: Transport> SendLane<T> {
         self.sender.synced().min(self.acknowledged)
     }
 
+    /// Whether the replica has yet to acknowledge published slots.
+    pub fn is_waiting(&self) -> bool {
+        self.sender.tail() > self.acknowledged
+    }
+
     /// Index of the next slot.
     pub fn head(&self) -> u64 {
         self.sender.head()

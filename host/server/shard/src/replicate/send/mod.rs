@@ -34,6 +34,7 @@ use crate::run::{Run, Target};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_cluster::balance::is_optional;
+use zepto_cluster::links::{SentLane, WaitingLane};
 use zepto_cluster::topology::jobs::Obstacle;
 use zepto_cluster::topology::{AssignmentChange, ChangeKind};
 use zepto_cluster::view::{Destination, View};
@@ -491,6 +492,21 @@ impl<T: Transport> SendLanes<T> {
                 }
             }
         }
+    }
+
+    /// The lanes with slots that their replicas have yet to acknowledge.
+    pub fn waiting(&self) -> impl Iterator<Item = SentLane> + '_ {
+        self.lanes.iter().filter(|lane| lane.is_waiting()).map(|lane| {
+            let Destination { node: peer, shard } = lane.to;
+            let waits = WaitingLane { peer, shard, settled: lane.acknowledged() };
+            SentLane { shard: self.me.shard, number: lane.number, waits }
+        })
+    }
+
+    /// Gives up a lane as if it were lost.
+    pub fn close(&mut self, number: u32, ledger: &mut Ledger) {
+        self.remove_lane(number, ledger);
+        self.rebuild(ledger);
     }
 
     /// Removes a lost lane. Its replica keeps its role: another lane is opened, and ticks that the

@@ -1,0 +1,95 @@
+//! Queries about lists and prefixes of symbols: the answer of each in turn, all from one cut.
+
+use zepto_client::Client;
+use zepto_client::query::Series;
+use zepto_client::scan::{Selection, Symbols};
+use zepto_console::failure::Failure;
+use zepto_console::format;
+use zepto_export::Text;
+
+use super::subject::{SharedTable, Subject};
+use super::{QueryArgs, QueryName, csv, one_symbol, trades, usage};
+
+const QUERIES: &str = "ohlcv, quotes, trades and last";
+
+/// The symbols that the arguments name.
+pub(super) enum Asked {
+    All,
+    One(Series),
+    Many(Symbols),
+}
+
+fn takes_many(query: QueryName) -> bool {
+    matches!(query, QueryName::Ohlcv | QueryName::Quotes | QueryName::Trades | QueryName::Last)
+}
+
+/// Refuses symbols that the query does not take.
+pub(super) fn check(args: &QueryArgs) -> Result<(), Failure> {
+    let takes_many = takes_many(args.query);
+    let text = match args.symbols.len() {
+        0 if takes_many => "name one symbol or more, or a prefix such as 'spot:*'".into(),
+        0 if !matches!(args.query, QueryName::Summary | QueryName::Count) => {
+            "this query is about one symbol; add its name".into()
+        }
+        2.. if !takes_many => format!("this query takes one symbol; {QUERIES} take more"),
+        _ if args.star.star.is_some() && !takes_many => format!("--star is only for {QUERIES}"),
+        _ => return Ok(()),
+    };
+    Err(usage(&text))
+}
+
+impl Asked {
+    pub(super) async fn of(args: &QueryArgs, client: &Client) -> Result<Self, Failure> {
+        let table = args.selection.table();
+        let one = |symbol: &String| Series { table, symbol: symbol.clone(), kinds: args.kinds };
+        match &args.symbols[..] {
+            [] => return Ok(Self::All),
+            // A plain name needs no request, and works with nodes that have no scans.
+            [name] if !name.ends_with('*') || !takes_many(args.query) => {
+                return Ok(Self::One(one(name)));
+            }
+            _ => {}
+        }
+        let failed = |error| args.failure(&error);
+        let parts = args.star.resolve(client, table, &args.symbols).await.map_err(failed)?;
+        if let Some(only) = Series::only(table, &parts) {
+            return Ok(Self::One(one(&only.symbol)));
+        }
+        if args.partial {
+            return Err(usage("many symbols need all their owners; leave --partial out"));
+        }
+        client.join_symbols(parts).await.map(Self::Many).map_err(failed)
+    }
+}
+
+/// Prints the answer of each symbol that has a tick in the selected times.
+pub(super) async fn show(
+    args: &QueryArgs,
+    client: &Client,
+    symbols: &Symbols,
+) -> Result<(), Failure> {
+    let table = args.selection.table();
+    let selection = Selection { table, times: args.times()?, ..Selection::of(symbols.clone()) };
+    let many = client.many_symbols(selection).await.map_err(|error| args.failure(&error))?;
+    if many.series().is_empty() {
+        eprintln!(
+            "zepto-host: none of these symbols has a tick in this table and these times; \
+             `zepto-host query summary` shows what there is"
+        );
+    }
+    if args.csv {
+        format::print(&match args.query {
+            QueryName::Ohlcv => csv::BARS.into(),
+            QueryName::Quotes => csv::QUOTES.into(),
+            QueryName::Trades => trades::header(args),
+            _ => Text::Csv.header(),
+        })?;
+    }
+    let name_width = many.series().iter().map(|it| it.symbol.chars().count()).max().unwrap_or(0);
+    let shared = SharedTable { name_width, ..SharedTable::default() };
+    for series in many.series() {
+        let series = Series { kinds: args.kinds, ..series.clone() };
+        one_symbol(&Subject { args, client: many.client(), series, among: Some(&shared) }).await?;
+    }
+    Ok(())
+}
