@@ -14,9 +14,13 @@ use zepto_tests::harness::{LONG, data};
 
 /// A cluster with [`ROWS`] ticks that compress badly.
 fn noisy(nodes: usize, flags: &[&str]) -> Site {
+    with_rows(nodes, flags, noise)
+}
+
+fn with_rows(nodes: usize, flags: &[&str], row: fn(u64) -> (String, data::Trade)) -> Site {
     let site = found(nodes, "[journal]\ncheckpoint_bytes = \"128KiB\"\n", flags);
     let file = site.path().join("noise.csv");
-    data::write(&file, (0..ROWS).map(noise));
+    data::write(&file, (0..ROWS).map(row));
     site.feed(&file).wait(LONG).code(0);
     site
 }
@@ -177,6 +181,25 @@ fn dead_bytes_are_shown() {
     let dead = space(&site, 0)["dead_bytes"].as_u64().expect("a number");
     assert!(dead > 0 && dead < stored(&site, 0) / 2, "{dead} of {} bytes", stored(&site, 0));
     site.run(0, &["history", "status"]).code(0).stdout.find("DEAD").expect("a column");
+}
+
+/// With so many symbols, each partition is one page of 2 to 3 % of a disk.
+#[test]
+fn rebuilding_passes_the_limit_for_copies_by_one_page_at_most() {
+    let mut site = with_rows(3, &[], |row| (format!("S{}", row % 1_000), noise(row).1));
+    limit(&mut site, &[Some(88); 3]);
+    site.wait_calm();
+    site.end([2], Signal::KILL);
+    wait_problem(&mut site, "copies wait for room on the disk of a and b");
+    for node in [0, 1] {
+        let most = site.nodes[node].config.split_whitespace().last().expect("`max_bytes`");
+        let most: u64 = most.parse().expect("a number");
+        let dead = space(&site, node)["dead_bytes"].as_u64().expect("a number");
+        let journal = site.status(node).expect("a status")["journal"].take();
+        let live = journal["counters"]["checkpoint_bytes"].as_u64().expect("a number") - dead;
+        assert!(live < most * 95 / 100, "{live} of {most} bytes");
+    }
+    feed_at(&site, "1", [now_ns()].into_iter());
 }
 
 #[test]

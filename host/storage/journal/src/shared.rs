@@ -200,14 +200,15 @@ impl Log {
         self.has_history.store(manifest.history.is_some(), Relaxed);
         self.saved_ticks
             .store(manifest.files().fold(0, |sum, (_, it)| sum.saturating_add(it.rows)), Relaxed);
-        self.checkpoint.store(manifest.position, Relaxed);
+        // A reader that finds the log shorter also finds the bytes that it has become.
         self.checkpoint_bytes.store(manifest.bytes(), Relaxed);
+        self.checkpoint.store(manifest.position, Release);
         self.is_converted.store(manifest.format() == Format::Two, Relaxed);
     }
 
     /// Bytes since the last checkpoint.
     pub fn bytes(&self) -> u64 {
-        self.written.load(Relaxed).saturating_sub(self.checkpoint.load(Relaxed))
+        self.written.load(Relaxed).saturating_sub(self.checkpoint.load(Acquire))
     }
 
     /// Runs calls to the disk, so that [`Self::calls`] shows it if they hang.

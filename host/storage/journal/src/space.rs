@@ -177,12 +177,17 @@ impl Shared {
         DiskUse { live: bytes - dead, dead, capacity }
     }
 
-    /// Whether a shard may fetch more old ticks. Its log stands for those that are not saved yet.
-    pub fn room_for_copies(&self, log: &Log) -> RoomForCopies {
+    /// Whether a shard may take more old ticks. Its log, and the bytes that are `unwritten` to that,
+    /// stand for those that are not saved yet.
+    pub fn room_for_copies(&self, log: &Log, unwritten: u64) -> RoomForCopies {
         let short = SHORT_LOG_BYTES.min(self.interval / SHORT_LOG_PART);
-        match self.room.locked().disk.room_for_copies() / self.logs.len() as u64 {
+        let unsaved = log.bytes() + unwritten;
+        let disk = self.room.locked().disk;
+        // A checkpoint shortens the log before the next look counts its files.
+        let unseen = self.counters().checkpoint_bytes.saturating_sub(disk.live + disk.dead);
+        match disk.room_for_copies().saturating_sub(unseen) / self.logs.len() as u64 {
             0 => RoomForCopies::None,
-            room if log.bytes() > room.max(short) => RoomForCopies::AfterCheckpoint,
+            room if unsaved > room.max(short) => RoomForCopies::AfterCheckpoint,
             _ => RoomForCopies::Some,
         }
     }

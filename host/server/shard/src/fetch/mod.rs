@@ -276,6 +276,10 @@ impl Fetcher {
             if !self.may_store(partition, ledger) {
                 return Some(false);
             }
+            if self.drops_page(partition, ledger, placement) {
+                *transfer = Transfer::Paused(now.after(AGAIN_AFTER));
+                return Some(true);
+            }
             if self.store_step(partition, fetched, ledger) {
                 *transfer = Transfer::Ready;
             }
@@ -300,7 +304,31 @@ impl Fetcher {
         placement: &Placement,
     ) -> bool {
         ledger.copy_mut(partition).inherit_holes()
-            || placement.spares_room_for_new_ticks(partition, me) && !ledger.disk_takes_copies()
+            || Self::lacks_room(me, partition, ledger, placement)
+    }
+
+    /// Whether a page is given up before its first tick, to be fetched again later. Several pages
+    /// travel at once, and those before it may have taken the room that its request had found.
+    fn drops_page(
+        &self,
+        partition: PartitionId,
+        ledger: &mut Ledger,
+        placement: &Placement,
+    ) -> bool {
+        ledger.store().has_history()
+            && self.storing.is_none()
+            && !ledger.disk_refuses()
+            && Self::lacks_room(self.node, partition, ledger, placement)
+    }
+
+    /// Whether another page of a fill would take room that belongs to new ticks.
+    fn lacks_room(
+        me: NodeId,
+        partition: PartitionId,
+        ledger: &mut Ledger,
+        placement: &Placement,
+    ) -> bool {
+        placement.spares_room_for_new_ticks(partition, me) && !ledger.disk_takes_copies()
     }
 
     /// The steps that are stored in the open block of the journal.

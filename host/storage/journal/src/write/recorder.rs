@@ -52,6 +52,8 @@ pub struct Recorder {
     surplus: Vec<Surplus>,
     /// The other buffer, unless the writer has it.
     spare: Option<Vec<Slot>>,
+    /// The records in the last block that was handed over.
+    sent_records: usize,
     /// The numbers of the last blocks that were handed over, written, and synced.
     sent: u64,
     written: u64,
@@ -99,6 +101,7 @@ impl Recorder {
             records: Vec::new(),
             surplus: Vec::new(),
             spare: Some(Vec::new()),
+            sent_records: 0,
             sent: 0,
             written: 0,
             synced: 0,
@@ -357,7 +360,9 @@ impl Recorder {
 
     /// Whether the disk has room for more earlier ticks of new copies, beside that for new ticks.
     pub fn takes_copies(&mut self) -> bool {
-        let room = self.shared.room_for_copies(self.log());
+        let at_writer = if self.spare.is_none() { self.sent_records } else { 0 };
+        let unwritten = (self.records.len() + at_writer) * size_of::<Slot>();
+        let room = self.shared.room_for_copies(self.log(), unwritten as u64);
         self.wants_checkpoint |=
             room == RoomForCopies::AfterCheckpoint && self.log().takes_image.load(Acquire);
         room == RoomForCopies::Some
@@ -475,6 +480,7 @@ impl Recorder {
         }
         let records = core::mem::replace(&mut self.records, self.spare.take().unwrap_or_default());
         let surplus = core::mem::take(&mut self.surplus);
+        self.sent_records = records.len();
         self.sent += 1;
         // The queue is empty, since the writer has returned the other buffer.
         if self.blocks.try_send(Block { records, surplus, wants_sync, image }).is_err() {
