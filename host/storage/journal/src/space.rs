@@ -177,8 +177,8 @@ impl Shared {
         DiskUse { live: bytes - dead, dead, capacity }
     }
 
-    /// Whether a shard may take more old ticks. Its log, and the bytes that are `unwritten` to that,
-    /// stand for those that are not saved yet.
+    /// Whether a shard may take more old ticks. Its log and the `unwritten` bytes stand for those
+    /// that are not saved yet.
     pub fn room_for_copies(&self, log: &Log, unwritten: u64) -> RoomForCopies {
         let short = SHORT_LOG_BYTES.min(self.interval / SHORT_LOG_PART);
         let unsaved = log.bytes() + unwritten;
