@@ -191,15 +191,18 @@ impl<'a> Search<'a, '_> {
     /// replicas, so the longest one counts, if it is there in time.
     fn of_last_stop(&self) -> Option<Take<'a>> {
         let end = |saved: &Saved| saved.end(self.partition);
-        let stops = || self.usable().filter(|saved| self.is_last_stop(saved));
-        let finals = stops().filter(|saved| self.was_last(saved.offer.index, saved.writer));
-        let needed = finals.map(end).min()?;
+        let is_final = |saved: &&Saved| {
+            self.is_last_stop(saved) && self.was_last(saved.offer.index, saved.writer)
+        };
+        // A damaged file counts too: its manifest has its own checksum, and still tells the end.
+        let needed = self.files.iter().copied().filter(is_final).map(end).min()?;
         let may_do_without = !self.needs_all() && self.awaited.inherited.is_none();
         let rank = |saved: &&Saved| {
             let is_there = may_do_without && saved.absence.is_none();
             (is_there, end(saved), self.chosen.preference(saved))
         };
-        let saved = stops().filter(|saved| end(saved) >= needed).max_by_key(rank)?;
+        let stops = self.usable().filter(|saved| self.is_last_stop(saved));
+        let saved = stops.filter(|saved| end(saved) >= needed).max_by_key(rank)?;
         let Some(partial_from) = self.awaited.inherited else {
             return Some(Take { saved, is_whole: true, is_newest: true });
         };

@@ -8,7 +8,7 @@ use crate::topology::restores::RestoreEnd;
 use crate::topology::restores::RestoreStep;
 use crate::topology::snapshots::SnapshotStep;
 use crate::topology::{Applied, Command, Topology};
-use zepto_abi::Incarnation;
+use zepto_abi::{Epoch, Incarnation};
 use zepto_core::limits::LOSS_REPORTED_MS;
 use zepto_core::version::Version;
 
@@ -229,6 +229,23 @@ fn damaged_stop_stays_and_the_one_before_returns() {
     world.save("stop3", 8);
     world.morning();
     assert!(!world.deleted().contains(&"stop2"));
+}
+
+/// Nodes stop one after another, so the file of the last one may alone prove where the ticks end.
+#[test]
+fn copy_that_is_as_long_as_the_damaged_last_stop_has_all_ticks() {
+    for (last_ticks, is_whole) in [(8, true), (16, false)] {
+        let mut world = World::new(RestorePolicy::Stopped);
+        world.save("stop of a replica", 8);
+        let epoch = Epoch(world.placement().index + 1);
+        (0..4).for_each(|partition| world.topology.placement.note_served(epoch, partition, None));
+        world.save("stop of the owner", last_ticks);
+        world.start();
+        world.lead();
+        assert_eq!(world.placement().auto_restores.parts[0].source.snapshot, "stop of the owner");
+        world.report(Outcome::Failed(Partitions::all(4), "damaged".into()));
+        assert_eq!(world.finish(), from("stop of a replica", is_whole));
+    }
 }
 
 #[test]
