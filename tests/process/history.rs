@@ -533,13 +533,15 @@ fn waiting_subscriber_hears_of_each_discard_once_whichever_copy_is_first() {
     watch.wait_for("all stored ticks are shown", LONG);
     let losses = site.run(0, &["losses", "--json"]).code(0).json();
     let losses = losses["losses"].as_array().expect("losses").iter();
-    let lost = losses.filter_map(|it| it["partitions"].as_u64()).max();
+    // Each node may record a loss. A partition is listed only under its newest one.
+    let lost: u64 = losses.map(|it| it["partitions"].as_u64().expect("a number")).sum();
+    assert!(lost > 0, "the discard is on record");
     watch.signal(Signal::INT);
     // A line stands for one gap, or begins with their number.
     let count = |line: &str| line.split(' ').nth(2).and_then(|it| it.parse().ok()).unwrap_or(1);
     let told = watch.wait(LONG).stderr;
     let gaps = told.lines().filter(|line| line.contains("or they were damaged")).map(count);
-    assert_eq!(Some(gaps.sum::<u64>()), lost, "{told}");
+    assert_eq!(gaps.sum::<u64>(), lost, "{told}");
 }
 
 #[test]
