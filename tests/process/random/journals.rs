@@ -140,10 +140,30 @@ fn clean_up_job(o: &mut Operator) {
     o.may_log_errors = true;
     let harmed = if ending == ".ticks" { dispensable(o, &nodes) } else { &nodes };
     harmed.iter().for_each(|node| o.site.nodes[*node].disk().remove_files(ending));
-    o.finish(feed);
+    if ending == ".ticks" && o.site.has_history {
+        finish_during_repair(o, feed);
+    } else {
+        o.finish(feed);
+    }
     o.dawdle(3_000);
     o.stop(&nodes);
     o.start(&nodes);
+}
+
+/// Waits for a feed while evicted ticks are fetched from other copies. If the feed compares its
+/// rows with them, it waits only a few seconds. Then the repair must end, and a second feed pass.
+fn finish_during_repair(o: &mut Operator, Feed { file, process }: Feed) {
+    let ended = process.wait(LONG);
+    if ended.status.success() {
+        ended.acknowledged();
+        o.account.fed(file);
+        return;
+    }
+    ended.code(1).reports(&["cannot compare with the stored ticks", "are damaged; try again"]);
+    o.note("the repair has outlasted the feed");
+    o.site.run(0, &["journal", "verify"]).code(0);
+    let feed = o.feed(file);
+    o.finish(feed);
 }
 
 /// Bits flip in any files of all nodes, under a feed. They are verified, and then killed.
