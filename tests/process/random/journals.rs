@@ -155,8 +155,7 @@ fn clean_up_job(o: &mut Operator) {
 fn finish_during_repair(o: &mut Operator, Feed { file, process }: Feed) {
     let ended = process.wait(LONG);
     if ended.status.success() {
-        ended.acknowledged();
-        o.account.fed(file);
+        o.accept(file, ended);
         return;
     }
     ended.code(1).reports(&["cannot compare with the stored ticks", "are damaged; try again"]);

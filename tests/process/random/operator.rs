@@ -10,6 +10,7 @@ use serde_json::Value;
 use std::fmt::{Display, Write};
 use std::time::Instant;
 use zepto_sim::rng::Rng;
+use zepto_tests::harness::process::Ended;
 use zepto_tests::harness::site::Wait;
 use zepto_tests::harness::{LONG, Process, Site, now, pause, system};
 
@@ -243,9 +244,15 @@ impl<'a> Operator<'a> {
     /// Waits for a feed that must succeed. Returns what it has said.
     #[track_caller]
     pub fn finish(&mut self, feed: Feed) -> String {
-        let ended = feed.process.wait(LONG).code(0);
+        self.accept(feed.file, feed.process.wait(LONG))
+    }
+
+    /// Like [`Self::finish`], for the feed of a file that has already ended.
+    #[track_caller]
+    pub fn accept(&mut self, file: usize, ended: Ended) -> String {
+        let ended = ended.code(0);
         ended.acknowledged();
-        self.account.fed(feed.file);
+        self.account.fed(file);
         ended.stderr
     }
 
