@@ -782,6 +782,9 @@ typedef struct zepto_market_options {
   struct zepto_str zone;
   // They begin this much after the full interval, midnight or Monday, ns.
   uint64_t offset_ns;
+  // Only these hours of each day count for the intervals, such as "09:30-16:00"; empty is all.
+  // Since 1.17.
+  struct zepto_str session;
 } zepto_market_options;
 
 // A price of a book. Since 1.15.
@@ -1629,8 +1632,8 @@ zepto_status zepto_ohlcv(const struct zepto_client *client,
 
 // Like `zepto_ohlcv`, but by the clocks of a time zone, as `zepto-host query ohlcv` makes them.
 // `length` is a duration such as "500ms" or "5m", or "1d" for days of the calendar, or "1w" for
-// weeks from Monday. `zone` is a name such as "America/Chicago"; empty is UTC. Bars begin
-// `offset_ns` after the full interval, midnight or Monday. Since 1.5.
+// weeks from Monday; from 1.17 on also "1mo". `zone` is a name such as "America/Chicago"; empty is
+// UTC. Bars begin `offset_ns` after the full interval, midnight or Monday. Since 1.5.
 // [any thread] [not callback-safe]
 //
 // Requirements:
@@ -1965,6 +1968,22 @@ struct zepto_str zepto_names_at(const struct zepto_names *names,
 // Requirements:
 // `names` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API void zepto_names_free(struct zepto_names *names);
+
+// Takes a cut of the selected symbols that have a tick in the selected times. `names` receives
+// them in order. `at_cut` receives a client whose bars, books, quotes, trades, last ticks,
+// aggregates and scans of these names all read that cut; it refuses other names, and `zepto_range`.
+// Ask it in the order of the names and for the selected times: then one request brings the bars of
+// a hundred symbols. Free both, in any order. Since 1.17. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `selection` readable, `at_cut` and `names` writable, `error`
+// NULL or writable.
+ZEPTO_API
+zepto_status zepto_many_symbols(const struct zepto_client *client,
+                                const struct zepto_selection *selection,
+                                struct zepto_client **at_cut,
+                                struct zepto_names **names,
+                                struct zepto_error **error);
 
 // Returns a page of the ticks of a series: the page after `after`, or the first one if `after` is
 // NULL. If the query selects no kinds, all kinds are returned. [any thread] [not callback-safe]

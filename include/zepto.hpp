@@ -407,12 +407,13 @@ struct market_options {
   std::string zone{};    // of the intervals; empty is UTC
   nanoseconds offset{};  // they begin this much after the full interval, midnight or Monday
   uint32_t *flaws = nullptr;  // if set, the call writes the ZEPTO_FLAW_* bits of its books there
+  std::string session{};      // only these hours of each day count, such as "09:30-16:00"
 
   zepto_market_options raw() const && = delete;  // the result points into this object
   zepto_market_options raw() const & {
     if (offset.count() < 0) throw error(ZEPTO_E_INVALID, "the offset of intervals is negative");
     return {sizeof(zepto_market_options), book, price, fill, detail::str(length), detail::str(zone),
-            detail::ns(offset)};
+            detail::ns(offset), detail::str(session)};
   }
 };
 
@@ -1051,6 +1052,17 @@ class client {
     }
     return all;
   }
+  // A client whose bars, books, quotes and trades all read one cut, and the selected symbols that
+  // have a tick in the selected times, in order of their names.  Ask it in that order.
+  //   const auto [at_cut, symbols] = client.many_symbols(which);
+  [[nodiscard]] std::pair<client, std::vector<named_symbol>> many_symbols(
+      const selection &which) const {
+    zepto_client *handle = nullptr;
+    zepto_names *names = nullptr;
+    detail::select(zepto_many_symbols, raw(), which, &handle, &names);
+    client at_cut(handle);
+    return {std::move(at_cut), named(names)};
+  }
   // The symbols with a prefix, in order of their names.
   [[nodiscard]] std::vector<named_symbol> list_symbols(std::string_view prefix = {},
                                                        nanoseconds timeout = {}) const {
@@ -1309,6 +1321,9 @@ class client {
   std::vector<named_symbol> named(Function function, Arguments... arguments) const {
     zepto_names *handle = nullptr;
     detail::call(function, raw(), arguments..., &handle);
+    return named(handle);
+  }
+  static std::vector<named_symbol> named(zepto_names *handle) {
     const detail::owned<zepto_names, zepto_names_free> names(handle);
     std::vector<named_symbol> all(zepto_names_count(handle));
     for (size_t i = 0; i < all.size(); i++)

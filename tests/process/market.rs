@@ -1,7 +1,10 @@
 //! Books, quotes, their bars, the last ticks and replays, as an analyst asks for them.
 
+mod images;
+mod intervals;
 mod live;
 mod many;
+mod round_trips;
 mod sales;
 mod sources;
 mod vendors;
@@ -17,6 +20,7 @@ use std::fs;
 use std::io::Write;
 use tempfile::TempDir;
 use zepto_client::market::Speed;
+use zepto_client::query::Calendar;
 use zepto_client::scan::Selection;
 use zepto_client::subscriber::{Event, TickSource};
 use zepto_client::{ClientOptions, Kind, ProducerOptions, SubscriberOptions, Tick};
@@ -80,6 +84,11 @@ impl Desk {
         let short = |line: &str| line.replace("A,2024-08-09T10:", "").replace(".000000000Z", "");
         ended.stdout.lines().skip(1).map(short).collect()
     }
+}
+
+/// Intervals in UTC.
+fn calendar(length: &str) -> Calendar {
+    Calendar::new(length.parse().expect("a length"), Duration::ZERO, "UTC").expect("a calendar")
 }
 
 /// A file of the symbol A. Each row begins with its minute and second.

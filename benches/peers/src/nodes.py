@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -16,11 +17,24 @@ class Node:
     address: str
     pid: int
 
+    def processor_seconds(self) -> float:
+        """The processor time of all its threads, also of those that have ended."""
+        # The id of the clock that `clock_getcpuclockid` gives on Linux.
+        return time.clock_gettime(-8 * self.pid - 6)
+
+    def wait_for_rest(self) -> None:
+        """Waits until it uses less than a twentieth of a core."""
+        before = -1.0
+        while (now := self.processor_seconds()) - before > 0.025:
+            before = now
+            time.sleep(0.5)
+
 
 @contextmanager
 def node(folder: Path, *flags: str, program: str = "") -> Iterator[Node]:
-    """A node with 4 GiB of memory that runs in a folder. By default it is `ZEPTO_HOST`."""
-    usual = ["--listen=127.0.0.1:0", "--memory=4GiB", "--announce", "--exit-with-stdin"]
+    """A node that runs in a folder. By default it is `ZEPTO_HOST`, with 4 GiB of memory."""
+    usual = ["--listen=127.0.0.1:0", "--announce", "--exit-with-stdin"]
+    usual += [] if any(it.startswith("--memory") for it in flags) else ["--memory=4GiB"]
     command, pipe = [program or os.environ["ZEPTO_HOST"], "run", *usual, *flags], subprocess.PIPE
     with (
         open(folder / "log", "w") as log,

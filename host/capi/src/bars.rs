@@ -47,8 +47,8 @@ pub unsafe extern "C" fn zepto_ohlcv(
 
 /// Like `zepto_ohlcv`, but by the clocks of a time zone, as `zepto-host query ohlcv` makes them.
 /// `length` is a duration such as "500ms" or "5m", or "1d" for days of the calendar, or "1w" for
-/// weeks from Monday. `zone` is a name such as "America/Chicago"; empty is UTC. Bars begin
-/// `offset_ns` after the full interval, midnight or Monday. Since 1.5.
+/// weeks from Monday; from 1.17 on also "1mo". `zone` is a name such as "America/Chicago"; empty is
+/// UTC. Bars begin `offset_ns` after the full interval, midnight or Monday. Since 1.5.
 /// [any thread] [not callback-safe]
 ///
 /// # Safety
@@ -81,7 +81,7 @@ pub(crate) unsafe fn calendar_of(
     // SAFETY: guaranteed by the caller.
     let zone = unsafe { zone.read("zone") }?;
     let zone = if zone.is_empty() { "UTC" } else { zone };
-    Ok(Calendar::new(length, Duration::from_nanos(offset_ns), zone)?)
+    Ok(Calendar::of(length, Duration::from_nanos(offset_ns), zone)?)
 }
 
 impl From<CalendarError> for Failure {

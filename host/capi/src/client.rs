@@ -66,10 +66,20 @@ pub struct zepto_client {
 pub(crate) struct Shared {
     pub client: Client,
     pub handle: Handle,
-    runtime: Option<Runtime>,
+    _threads: Arc<Threads>,
 }
 
+/// The runtime of a client, and of the clients that were made from it.
+struct Threads(Option<Runtime>);
+
 impl Shared {
+    /// The handle of another client on the same threads.
+    pub fn with(&self, client: Client) -> zepto_client {
+        let _threads = Arc::clone(&self._threads);
+        let shared = Self { client, handle: self.handle.clone(), _threads };
+        zepto_client { state: HandleState::new(), shared: Arc::new(shared) }
+    }
+
     /// Blocks until a future is done. Fails in a callback.
     pub fn block_on<R>(&self, future: impl Future<Output = R>) -> Result<R, Failure> {
         not_in_callback()?;
@@ -82,9 +92,9 @@ impl Shared {
     }
 }
 
-impl Drop for Shared {
+impl Drop for Threads {
     fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
+        if let Some(runtime) = self.0.take() {
             runtime.shutdown_timeout(END_WITHIN);
         }
     }
@@ -188,7 +198,8 @@ impl Connect {
                 return Err(error.into());
             }
         };
-        let shared = Shared { client, handle: runtime.handle().clone(), runtime: Some(runtime) };
+        let handle = runtime.handle().clone();
+        let shared = Shared { client, handle, _threads: Arc::new(Threads(Some(runtime))) };
         Ok(zepto_client { state: HandleState::new(), shared: Arc::new(shared) })
     }
 }

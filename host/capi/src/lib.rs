@@ -22,6 +22,7 @@ pub mod journal;
 mod listener;
 pub mod live_book;
 pub mod log;
+pub mod many;
 pub mod market;
 pub mod members;
 pub mod named;

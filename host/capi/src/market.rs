@@ -56,8 +56,11 @@ pub struct zepto_market_options {
     pub zone: zepto_str,
     /// They begin this much after the full interval, midnight or Monday, ns.
     pub offset_ns: u64,
+    /// Only these hours of each day count for the intervals, such as "09:30-16:00"; empty is all.
+    /// Since 1.17.
+    pub session: zepto_str,
 }
-extensible!(zepto_market_options = 56);
+extensible!(zepto_market_options = 72, at first 56);
 
 /// A price of a book. Since 1.15.
 #[derive(Clone, Copy)]
@@ -201,6 +204,12 @@ unsafe fn parse(options: *const zepto_market_options) -> Result<Choices, Failure
     // SAFETY: guaranteed by the caller.
     let calendar = || unsafe { calendar_of(given.length, given.zone, given.offset_ns) };
     let calendar = (given.length.len > 0).then(calendar).transpose()?;
+    // SAFETY: guaranteed by the caller.
+    let calendar = match (calendar, unsafe { given.session.read("session") }?) {
+        (calendar, "") => calendar,
+        (Some(calendar), session) => Some(calendar.during(session.parse()?)),
+        (None, _) => return Err(Failure::invalid("a `session` needs a `length` in the options")),
+    };
     Ok(Choices { options, calendar })
 }
 

@@ -8,7 +8,7 @@ use crate::status::*;
 use crate::text::zepto_str;
 
 /// Symbol names with their ids. Free them with `zepto_names_free`.
-pub struct zepto_names(Vec<(u32, String)>);
+pub struct zepto_names(pub(crate) Vec<(u32, String)>);
 
 /// Returns all symbols whose names begin with `prefix`, which may be empty, in order of their
 /// names. A `timeout_ns` of 0 is 10 seconds. Since 1.8. [any thread] [not callback-safe]

@@ -31,6 +31,7 @@ const SOURCES: &[&str] = &[
     "problem",
     "selection",
     "symbols",
+    "many",
     "ticks",
     "subscription",
     "event",

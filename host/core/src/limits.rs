@@ -312,6 +312,10 @@ pub const BARS_MAX: usize = 1 << 16;
 pub const BLOCK_ROWS_MAX: usize = 1 << 16;
 /// Most symbols in one request or answer of a scan, and in one page of a list of symbols.
 pub const SCAN_SYMBOLS_MAX: usize = 1 << 14;
+/// Questions in one bundle of a small read.
+pub const BUNDLE_QUESTIONS_MAX: usize = 8;
+/// Ticks in each page of a bundle.
+pub const BUNDLE_ROWS_MAX: u32 = 1 << 13;
 /// Most subscribers of one shard.
 pub const SUBSCRIBERS_PER_SHARD_MAX: usize = 1024;
 /// Queries that run at the same time in one node. As many more may ask for the newest ticks.

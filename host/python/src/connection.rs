@@ -54,6 +54,11 @@ impl GapCheck {
 }
 
 impl Connection {
+    fn with(watchdog: Watchdog, timeout: Duration) -> Self {
+        let spare = ProcessLocal::new(SpareProducer::default());
+        Self { spare, watchdog: ProcessLocal::new(watchdog), timeout }
+    }
+
     pub(crate) fn client(&self) -> PyResult<&Client> {
         Ok(&self.watchdog()?.client)
     }
@@ -123,8 +128,7 @@ impl Connection {
         let is_silent = |error: &_| is_unavailable(error) && begun.elapsed() > SILENT_AFTER;
         let connect = || Client::connect(options.clone(), timeout);
         let client = call(py, retry(timeout, is_silent, connect))?;
-        let watchdog = ProcessLocal::new(Watchdog { client: client.within(timeout), limit });
-        Ok(Self { spare: ProcessLocal::new(SpareProducer::default()), watchdog, timeout })
+        Ok(Self::with(Watchdog { client: client.within(timeout), limit }, timeout))
     }
 
     /// The addresses of the members that run.
@@ -151,8 +155,21 @@ impl Connection {
     }
 
     fn check_gaps(&self, py: Python<'_>, filter: Filter) -> PyResult<GapCheck> {
-        let series = filter.series().ok().filter(|series| !series.symbol.ends_with('*'));
+        let series = filter.plain_series();
         Ok(GapCheck(ProcessLocal::new(self.ask(py, |client| client.check_gaps(series.as_ref()))?)))
+    }
+
+    /// This connection for one call about one name, after which `noted_gap` stands in for a check
+    /// of gaps. `None` for other filters.
+    fn noting_gaps(&self, filter: Filter) -> PyResult<Option<Self>> {
+        let Some(series) = filter.plain_series() else { return Ok(None) };
+        let Watchdog { client, limit } = self.watchdog()?;
+        let watchdog = Watchdog { client: client.noting_gaps(series), limit: *limit };
+        Ok(Some(Self::with(watchdog, self.timeout)))
+    }
+
+    fn noted_gap(&self, py: Python<'_>, has_answer: bool) -> PyResult<Option<String>> {
+        wait(py, self.client()?.noted_gap(has_answer))
     }
 
     fn symbols(&self, py: Python<'_>, pattern: &str) -> PyResult<Vec<String>> {
@@ -193,11 +210,14 @@ impl Connection {
         cut: Option<&Cut>,
     ) -> PyResult<(Vec<u8>, String)> {
         let (selection, is_joined) = filter.joined(py, self)?;
-        let scan = match cut {
-            Some(Cut(cut)) => self.ask(py, |client| client.scan_at(cut, selection.clone()))?,
-            None => self.ask(py, |client| client.scan(selection.clone()))?,
+        let (split, position) = match cut {
+            Some(Cut(cut)) => {
+                let scan = self.ask(py, |client| client.scan_at(cut, selection.clone()))?;
+                (scan.whole(), scan.position())
+            }
+            None => self.ask(py, |client| client.select(selection.clone()))?,
         };
-        Ok((encode(&scan.whole())?, text_of([scan.position()], is_joined)))
+        Ok((encode(&split)?, text_of([position], is_joined)))
     }
 
     fn summary(&self, py: Python<'_>, filter: Filter) -> PyResult<(Batch, Late)> {
@@ -218,10 +238,7 @@ impl Connection {
         let series = filter.series()?;
         let client = filter.counting(self.client()?);
         let client = if is_confirmed { client } else { client.unconfirmed() };
-        let last = match py.detach(|| client.try_last(series.clone(), filter.times())) {
-            Some(last) => last,
-            None => self.ask(py, |_| client.last(series.clone(), filter.times()))?,
-        };
+        let last = self.ask(py, |_| client.last(series.clone(), filter.times()))?;
         let Some(tick) = last else { return Ok(None) };
         let made = answers::ticks(&[tick], |_| series.symbol.clone(), ColumnSet::ALL);
         Ok(Some((batch(made)?, tick.event_time_ns)))

@@ -1,66 +1,28 @@
-//! Reads the bars, quotes or trades of one symbol or of many, and gathers them in large batches.
+//! Reads the bars, depths, quotes or trades of one symbol or of many, and gathers them in batches.
 
 use crate::connection::Connection;
 use crate::market::{Answer, of_book_in, warnings};
 use crate::position::text_of;
+use crate::readers::{Ending, Reader, Rows};
 use crate::values::{Filter, batch, late};
+use futures_util::{StreamExt, stream};
 use pyo3::prelude::*;
 use std::collections::BTreeMap;
 use zepto_arrow::answers::{SymbolRows, with_symbols};
 use zepto_arrow::{ArrowError, LateTimes, RecordBatch};
 use zepto_client::Client;
-use zepto_client::market::{Flaws, MarketError, Quote, TradePage};
-use zepto_client::query::{Bar, Series};
+use zepto_client::market::MarketError;
+use zepto_client::query::Series;
 use zepto_client::scan::Selection;
 use zepto_client::subscriber::Position;
 
-/// A batch ends with the symbol that takes it to so many rows.
-const BATCH_ROWS: usize = 1 << 15;
+/// A batch ends with the page that takes it to so many rows. They are still in the caches of the
+/// core when they are converted.
+const BATCH_ROWS: usize = 1 << 13;
+/// The symbols that are read at the same time, so that owners and the client all have work.
+const AT_ONCE: usize = 8;
 /// The most symbols that a warning names.
 const NAMED_MAX: usize = 3;
-
-/// The rows of an answer.
-pub(crate) trait Rows: Default + Send {
-    fn times_ns(&self) -> impl ExactSizeIterator<Item = u64>;
-    fn add(&mut self, more: Self);
-}
-
-impl Rows for Vec<Bar> {
-    fn times_ns(&self) -> impl ExactSizeIterator<Item = u64> {
-        self.iter().map(|bar| bar.start_ns)
-    }
-
-    fn add(&mut self, more: Self) {
-        self.extend(more);
-    }
-}
-
-impl Rows for Vec<Quote> {
-    fn times_ns(&self) -> impl ExactSizeIterator<Item = u64> {
-        self.iter().map(|quote| quote.time_ns)
-    }
-
-    fn add(&mut self, more: Self) {
-        self.extend(more);
-    }
-}
-
-impl Rows for TradePage {
-    fn times_ns(&self) -> impl ExactSizeIterator<Item = u64> {
-        self.trades.iter().map(|trade| trade.event_time_ns)
-    }
-
-    fn add(&mut self, more: Self) {
-        self.append(more);
-    }
-}
-
-/// What was read about one symbol.
-pub(crate) struct Read<R> {
-    pub rows: R,
-    pub flaws: Flaws,
-    pub position: Option<Position>,
-}
 
 /// The answer about all symbols, and the position of the read if it has one.
 pub(crate) struct Gathered {
@@ -77,10 +39,8 @@ enum Asked {
 impl Asked {
     fn of(py: Python<'_>, connection: &Connection, filter: &Filter) -> PyResult<Self> {
         // A plain name needs no request, and works with nodes that have no scans.
-        if let Some([symbol]) = filter.symbols.as_deref()
-            && !symbol.ends_with('*')
-        {
-            return filter.series().map(Self::One);
+        if let Some(series) = filter.plain_series() {
+            return Ok(Self::One(series));
         }
         let (selection, is_joined) = filter.joined(py, connection)?;
         let only = Series::only(filter.table, core::slice::from_ref(&selection.symbols));
@@ -91,21 +51,21 @@ impl Asked {
     }
 }
 
-/// Calls `read` for each symbol of a filter, in order of name. Many symbols are read at one cut.
+/// Calls `open` for each symbol of a filter, in order of name. Many symbols are read at one cut.
 /// `convert` makes a batch, and may leave its symbols empty.
-pub(crate) fn gather<R: Rows, F: Future<Output = Result<Read<R>, MarketError>> + Send>(
+pub(crate) fn gather<R: Reader, F: Future<Output = Result<R, MarketError>> + Send>(
     py: Python<'_>,
     connection: &Connection,
     filter: &Filter,
-    read: impl Fn(Client, Series) -> F + Sync,
-    convert: impl Fn(&R) -> Result<RecordBatch, ArrowError> + Sync,
+    open: impl Fn(Client, Series) -> F + Sync,
+    convert: impl Fn(&R::Rows) -> Result<RecordBatch, ArrowError> + Sync,
 ) -> PyResult<Gathered> {
     let asked = &Asked::of(py, connection, filter)?;
     let is_many = matches!(asked, Asked::Many { .. });
-    let (read, convert) = (&read, &convert);
+    let (open, convert) = (&open, &convert);
     let all = connection.ask(py, |client| async move {
         let client = filter.counting(client);
-        let mut all = Batches::default();
+        let mut all = Answers::default();
         let (client, each) = match asked {
             Asked::One(series) => (client, vec![series.clone()]),
             Asked::Many { selection, .. } => {
@@ -114,15 +74,23 @@ pub(crate) fn gather<R: Rows, F: Future<Output = Result<Read<R>, MarketError>> +
                 (many.client().clone(), many.series().to_vec())
             }
         };
-        for series in each {
+        let begin = move |series: Series| {
             let symbol = series.symbol.clone();
-            match read(client.clone(), Series { kinds: filter.kinds, ..series }).await {
+            let reader = open(client.clone(), Series { kinds: filter.kinds, ..series });
+            async move { (read(&symbol, reader, convert).await, symbol) }
+        };
+        let mut each = stream::iter(each).map(begin).buffered(AT_ONCE);
+        while let Some((one, symbol)) = each.next().await {
+            match one {
                 Ok(one) => all.add(symbol, one, convert),
                 Err(MarketError::Book(why)) => return Ok(Err((symbol, why))),
                 Err(MarketError::Client(error)) => return Err(error),
             }
         }
-        all.end(convert);
+        // Even an answer without rows has a batch, for its columns.
+        if !all.batches.symbols.is_empty() || all.batches.made.is_empty() {
+            all.batches.end(convert);
+        }
         Ok(Ok(all))
     })?;
     let all = all.map_err(|(symbol, why)| of_book_in(is_many.then_some(&symbol), &why))?;
@@ -130,10 +98,10 @@ pub(crate) fn gather<R: Rows, F: Future<Output = Result<Read<R>, MarketError>> +
         true => format!("{}: {text}", some_of(&symbols)),
         false => text,
     };
-    let batches = all.made.into_iter().map(batch).collect::<PyResult<_>>()?;
+    let batches = all.batches.made.into_iter().map(batch).collect::<PyResult<_>>()?;
     let is_joined = matches!(asked, Asked::Many { is_joined: true, .. });
     Ok(Gathered {
-        answer: (batches, late(all.late), all.warnings.into_iter().map(warning).collect()),
+        answer: (batches, late(all.batches.late), all.warnings.into_iter().map(warning).collect()),
         position: all.position.map(|position| text_of([position], is_joined)),
     })
 }
@@ -146,49 +114,84 @@ fn some_of(symbols: &[String]) -> String {
     }
 }
 
+/// The answer about one symbol.
+struct Read<R> {
+    batches: Batches<R>,
+    ending: Ending,
+}
+
+async fn read<R: Reader>(
+    symbol: &str,
+    opening: impl Future<Output = Result<R, MarketError>>,
+    convert: &impl Fn(&R::Rows) -> Result<RecordBatch, ArrowError>,
+) -> Result<Read<R::Rows>, MarketError> {
+    let mut reader = opening.await?;
+    let mut batches = Batches::default();
+    while let Some(rows) = reader.page().await? {
+        batches.add(symbol, rows, convert);
+    }
+    Ok(Read { batches, ending: reader.ending() })
+}
+
+/// The answers about the symbols so far.
 #[derive(Default)]
-struct Batches<R> {
-    made: Vec<Result<RecordBatch, ArrowError>>,
-    /// The rows of the next batch, and their symbols.
-    rows: R,
-    symbols: Vec<SymbolRows>,
-    late: LateTimes,
+struct Answers<R> {
+    batches: Batches<R>,
     /// The symbols of each warning.
     warnings: BTreeMap<String, Vec<String>>,
     position: Option<Position>,
 }
 
-impl<R: Rows> Batches<R> {
+impl<R: Rows> Answers<R> {
     fn add(
         &mut self,
         symbol: String,
-        Read { rows, flaws, position }: Read<R>,
-        convert: impl Fn(&R) -> Result<RecordBatch, ArrowError>,
+        Read { batches: more, ending: Ending { flaws, position } }: Read<R>,
+        convert: &impl Fn(&R) -> Result<RecordBatch, ArrowError>,
     ) {
         for text in warnings(flaws) {
             self.warnings.entry(text).or_default().push(symbol.clone());
         }
         self.position = self.position.take().or(position);
-        self.late += LateTimes::of_events(rows.times_ns());
-        let count @ 1.. = rows.times_ns().len() else { return };
-        self.symbols.push(SymbolRows { symbol, rows: count });
-        // The rows of a single symbol are not copied.
-        if self.symbols.len() == 1 {
-            self.rows = rows
-        } else {
-            self.rows.add(rows)
+        let batches = &mut self.batches;
+        if !more.made.is_empty() && !batches.symbols.is_empty() {
+            batches.end(convert);
         }
+        batches.made.extend(more.made);
+        batches.late += more.late;
+        batches.add(&symbol, more.rows, convert);
+    }
+}
+
+#[derive(Default)]
+struct Batches<R> {
+    made: Vec<Result<RecordBatch, ArrowError>>,
+    /// The late times among these.
+    late: LateTimes,
+    /// The rows of the next batch, and their symbols.
+    rows: R,
+    symbols: Vec<SymbolRows>,
+}
+
+impl<R: Rows> Batches<R> {
+    fn add(
+        &mut self,
+        symbol: &str,
+        rows: R,
+        convert: &impl Fn(&R) -> Result<RecordBatch, ArrowError>,
+    ) {
+        let count @ 1.. = rows.times_ns().len() else { return };
+        self.symbols.push(SymbolRows { symbol: symbol.to_owned(), rows: count });
+        self.rows.add(rows);
         if self.rows.times_ns().len() >= BATCH_ROWS {
             self.end(convert);
         }
     }
 
-    /// Ends the batch. Even an answer without rows has one, for its columns.
-    fn end(&mut self, convert: impl Fn(&R) -> Result<RecordBatch, ArrowError>) {
-        let rows = core::mem::take(&mut self.rows);
-        let symbols = core::mem::take(&mut self.symbols);
-        if !symbols.is_empty() || self.made.is_empty() {
-            self.made.push(convert(&rows).and_then(|made| with_symbols(&made, &symbols)));
-        }
+    fn end(&mut self, convert: &impl Fn(&R) -> Result<RecordBatch, ArrowError>) {
+        self.made.push(convert(&self.rows).and_then(|made| with_symbols(&made, &self.symbols)));
+        self.late += LateTimes::of_events(self.rows.times_ns());
+        self.rows.clear();
+        self.symbols.clear();
     }
 }

@@ -11,6 +11,7 @@ mod errors;
 mod frame;
 mod market;
 mod position;
+mod readers;
 mod runtime;
 mod scan;
 mod settings;
@@ -27,7 +28,7 @@ mod _native {
     #[pymodule_export]
     use crate::{
         connection::Connection,
-        market::{Replay, Stop, bars, book, last_n, no_quotes, quotes, trades},
+        market::{Replay, Stop, bars, book, depths, last_n, no_quotes, quotes, trades},
         runtime::end_waits,
         scan::Reader,
         stream::{forget_visits, has_visits, stream},

@@ -1,26 +1,38 @@
 //! Books, quotes, trades, bars, the last ticks and replays.
 
 use crate::connection::Connection;
-use crate::each_symbol::{Gathered, Read, gather};
+use crate::each_symbol::{Gathered, gather};
 use crate::errors::{InputError, invalid, of_argument, of_scan};
 use crate::position::{Positions, text_of};
 use crate::runtime::{ProcessLocal, wait};
 use crate::timeout::Watchdog;
 use crate::values::{Batch, Filter, Late, batch, late};
+use core::num::NonZeroUsize;
 use pyo3::prelude::*;
 use tokio::sync::{Mutex, Notify};
 use zepto_arrow::{LateTimes, answers};
 use zepto_client::Client;
 use zepto_client::market::{
-    self, BarOptions, BookError, BookKind, Fill, Flaws, JoinOptions, MarketError, QuoteOptions,
-    QuotePrice, Speed, TradeOptions, TradePage,
+    self, BarOptions, BookError, BookKind, DepthOptions, Fill, Flaws, JoinOptions, MarketError,
+    QuoteOptions, QuotePrice, Speed, TradeOptions, TradePage,
 };
-use zepto_client::query::{Calendar, CalendarError, Series};
-use zepto_client::scan::ColumnSet;
+use zepto_client::query::{Calendar, CalendarError, Series, Session};
+use zepto_client::scan::{ColumnSet, Selection};
+use zepto_client::subscriber::TickSource;
 use zepto_console::argument::{parse_wait, parse_zone, show_time};
 
-/// A length, an offset and a time zone.
-type Intervals = (String, Option<String>, String);
+/// The most ticks in a batch of a replay. Python pays for each batch, and Arrow for its names.
+const REPLAY_BATCH_TICKS: NonZeroUsize = NonZeroUsize::new(1 << 15).expect("it is not zero");
+
+/// Where intervals begin: `zepto_client._arguments.Intervals`.
+#[derive(FromPyObject)]
+pub(crate) struct Intervals {
+    length: String,
+    offset: Option<String>,
+    session: Option<String>,
+    zone: String,
+}
+
 /// From Python: the tolerance of a join, the times of later quotes, and the kind of book.
 type Join = (Option<String>, Vec<String>, Option<String>);
 /// For Python: the rows, the counts of times that Arrow cannot hold, and the warnings about the
@@ -32,13 +44,18 @@ pub(crate) fn warnings(flaws: Flaws) -> Vec<String> {
 }
 
 /// The calendar, and the name of its zone as Arrow needs it.
-fn calendar((interval, offset, zone): &Intervals) -> PyResult<(Calendar, String)> {
-    let length = interval.parse().map_err(invalid::<CalendarError>("interval"))?;
+fn calendar(
+    Intervals { length, offset, session, zone }: &Intervals,
+) -> PyResult<(Calendar, String)> {
+    let length = length.parse().map_err(invalid::<CalendarError>("interval"))?;
+    let session = session.as_deref().map(str::parse::<Session>).transpose();
+    let session = session.map_err(invalid("session"))?;
     let offset = offset.as_deref().map(parse_wait).transpose().map_err(invalid("offset"))?;
     let zone = parse_zone(zone).map_err(invalid("timezone"))?;
     let zone = zone.iana_name().unwrap_or("UTC");
-    let calendar = Calendar::new(length, offset.unwrap_or_default(), zone);
-    Ok((calendar.map_err(invalid("offset"))?, zone.to_owned()))
+    let calendar = Calendar::of(length, offset.unwrap_or_default(), zone);
+    let calendar = calendar.map_err(invalid("offset"))?;
+    Ok((session.into_iter().fold(calendar, Calendar::during), zone.to_owned()))
 }
 
 /// The value that an argument names.
@@ -131,16 +148,32 @@ pub(crate) fn quotes(
 ) -> PyResult<Answer> {
     let (every, zone) = intervals.as_ref().map(calendar).transpose()?.unzip();
     let book = book_kind(book)?;
-    let read = |client: Client, series: Series| {
+    let open = |client: Client, series: Series| {
         let options = QuoteOptions { book, every: every.clone(), limit: None };
         let times = filter.times();
-        async move {
-            let mut pages = client.quotes(series, times, options).await?;
-            Ok(Read { rows: pages.all().await?, flaws: pages.flaws(), position: None })
-        }
+        async move { client.quotes(series, times, options).await }
     };
     let zone = zone.as_deref().unwrap_or("UTC");
-    Ok(gather(py, connection, &filter, read, |rows| answers::quotes("", rows, zone))?.answer)
+    Ok(gather(py, connection, &filter, open, |rows| answers::quotes("", rows, zone))?.answer)
+}
+
+#[pyfunction]
+pub(crate) fn depths(
+    py: Python<'_>,
+    connection: &Connection,
+    filter: Filter,
+    intervals: Intervals,
+    levels: Option<usize>,
+    book: Option<&str>,
+) -> PyResult<Answer> {
+    let (every, zone) = calendar(&intervals)?;
+    let options = DepthOptions { book: book_kind(book)?, levels, limit: None };
+    let open = |client: Client, series: Series| {
+        let times = filter.times();
+        let every = every.clone();
+        async move { client.depths(series, times, every, options).await }
+    };
+    Ok(gather(py, connection, &filter, open, |rows| answers::depths("", rows, &zone))?.answer)
 }
 
 /// No quotes, for their columns.
@@ -168,14 +201,10 @@ pub(crate) fn trades(
         })
     };
     let quotes = join.map(options).transpose()?;
-    let read = |client: Client, series: Series| {
+    let open = |client: Client, series: Series| {
         let options = TradeOptions { quotes: quotes.clone(), limit: None };
         let times = filter.times();
-        async move {
-            let mut pages = client.trades(series, times, options).await?;
-            let rows = pages.all().await?;
-            Ok(Read { rows, flaws: pages.flaws(), position: Some(pages.position()) })
-        }
+        async move { client.trades(series, times, options).await }
     };
     let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
     // Without a symbol, the page has no lists of quotes, but the batch needs their columns.
@@ -184,7 +213,7 @@ pub(crate) fn trades(
         let page = if page.trades.is_empty() { &empty } else { page };
         answers::trades("", page, &endings, with_conditions)
     };
-    let Gathered { answer, position } = gather(py, connection, &filter, read, convert)?;
+    let Gathered { answer, position } = gather(py, connection, &filter, open, convert)?;
     Ok((answer, position.unwrap_or_default()))
 }
 
@@ -206,15 +235,12 @@ pub(crate) fn bars(
         limit: None,
     };
     let (calendar, zone) = calendar(&intervals)?;
-    let read = |client: Client, series: Series| {
+    let open = |client: Client, series: Series| {
         let times = filter.times();
         let calendar = calendar.clone();
-        async move {
-            let mut pages = client.bars_with(series, times, calendar, options).await?;
-            Ok(Read { rows: pages.all().await?, flaws: pages.flaws(), position: None })
-        }
+        async move { client.bars_with(series, times, calendar, options).await }
     };
-    Ok(gather(py, connection, &filter, read, |rows| answers::bars("", rows, &zone))?.answer)
+    Ok(gather(py, connection, &filter, open, |rows| answers::bars("", rows, &zone))?.answer)
 }
 
 #[pyfunction]
@@ -256,6 +282,7 @@ struct ReplayState {
     /// Notified by [`Replay::wake`].
     woken: Notify,
     is_joined: bool,
+    columns: ColumnSet,
 }
 
 #[pymethods]
@@ -267,10 +294,14 @@ impl Replay {
         filter: Filter,
         speed: Option<f64>,
         position: Option<&str>,
+        columns: Vec<String>,
     ) -> PyResult<Self> {
         let speed = speed_of(speed)?;
         let saved = position.map(Positions::parse).transpose()?.unwrap_or_default();
         let (selection, is_joined) = filter.joined(py, connection)?;
+        let columns = zepto_arrow::columns_named(&columns);
+        // A position needs the sequences.
+        let selection = Selection { columns: columns | ColumnSet::SEQUENCE, ..selection };
         let replay = match &saved.all[..] {
             [] => connection.ask(py, |client| client.replay(selection.clone()))?,
             [one] => connection.ask(py, |client| client.replay_from(selection.clone(), one))?,
@@ -278,10 +309,11 @@ impl Replay {
         };
         let replay = speed.into_iter().fold(replay, market::Replay::at_speed);
         Ok(Self(ProcessLocal::new(ReplayState {
-            replay: Mutex::new(replay),
+            replay: Mutex::new(replay.in_batches_of(REPLAY_BATCH_TICKS)),
             watchdog: connection.watchdog()?.clone(),
             woken: Notify::new(),
             is_joined,
+            columns,
         })))
     }
 
@@ -314,12 +346,12 @@ impl Replay {
 
     /// The ticks that are due, after a wait.
     fn take(&self, py: Python<'_>) -> PyResult<(Batch, Late)> {
-        let ReplayState { replay, .. } = self.0.get()?;
+        let ReplayState { replay, columns, .. } = self.0.get()?;
         let take = async {
             let mut replay = replay.lock().await;
-            let ticks = replay.next_ticks().await?.unwrap_or_default().to_vec();
-            let made = answers::ticks(&ticks, |id| replay.names()[&id].clone(), ColumnSet::ALL);
-            Ok((made, LateTimes::of_ticks(&ticks)))
+            replay.next_ticks().await?;
+            let made = answers::ticks(replay.ticks(), |id| replay.names()[&id].clone(), *columns);
+            Ok((made, LateTimes::of_ticks(replay.ticks())))
         };
         let (made, times) = wait(py, take)?.map_err(of_scan)?;
         Ok((batch(made)?, late(times)))

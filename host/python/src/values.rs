@@ -90,6 +90,11 @@ impl Filter {
         Ok(Series { table: self.table, symbol: symbol.clone(), kinds: self.kinds })
     }
 
+    /// The series, if there is exactly one name, which cannot be a prefix.
+    pub(crate) fn plain_series(&self) -> Option<Series> {
+        self.series().ok().filter(|series| !series.symbol.ends_with('*'))
+    }
+
     /// The selections of its names and prefixes. It warns of names that hide a prefix.
     pub(crate) fn parts(&self, py: Python<'_>, connection: &Connection) -> PyResult<Vec<Symbols>> {
         let words = self.symbols.as_deref().unwrap_or_default();

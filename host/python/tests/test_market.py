@@ -39,6 +39,39 @@ def test_quotes_and_their_bars_follow_the_book(levels):
     assert bars[["close", "ticks"]].values.tolist() == [[100.5, 1], [100.5, 0], [100, 1]]
 
 
+@pytest.mark.filterwarnings("ignore::zepto_client.GapWarning")
+def test_depth_has_the_book_of_each_interval(levels):
+    depth = levels.depth("*", "1m", depth=2, book="levels").to_pandas()
+    assert depth["time"].nunique() == 3 and set(depth["symbol"]) == {"A"}
+    for time, rows in depth.groupby("time"):
+        book = levels.book("A", time, depth=2, book="levels").to_arrow().to_pydict()
+        assert rows["price"].tolist() == book["price"] and rows["side"].tolist() == book["side"]
+
+
+def test_monthly_bars_of_a_session_equal_those_of_pandas(db):
+    times = pd.date_range("2024-02-20", "2024-11-10", freq="37min", tz="America/New_York")
+    ticks = pd.DataFrame({"time": times, "price": range(len(times)), "size": 1})
+    db.write(ticks, symbol="A")
+    counted = ticks.set_index("time").between_time("09:30", "16:00", inclusive="left")
+    bars = db.ohlcv("A", "1mo", session="09:30-16:00", timezone="America/New_York").to_pandas()
+    months = counted["price"].resample("MS")
+    assert bars["start"].tolist() == months.first().index.tolist()
+    expected = months.agg(["first", "last", "count"]).values.tolist()
+    assert bars[["open", "close", "ticks"]].values.tolist() == expected
+    with pytest.raises(InputError, match="09:30-16:00") as refused:
+        db.ohlcv("A", session="regular")
+    assert refused.value.argument == "session"
+
+
+def test_many_symbols_keep_their_rows_across_batches(db):
+    rows = {"A": 3, "B": 30_000, "C": 2, "D": 9_000, "E": 1}
+    symbols = [name for name, count in rows.items() for _ in range(count)]
+    places = range(len(symbols))
+    db.write({"symbol": symbols, "ts_ns": [START_NS + it for it in places], "price": [*places]})
+    trades = db.trades("*").to_pandas()
+    assert trades["symbol"].tolist() == symbols and trades["price"].tolist() == [*places]
+
+
 def test_venue_chooses_among_the_books_and_trades_of_a_symbol(db):
     times = {"time": [START_NS, START_NS + SECOND], "exchange": ["N", "7"]}
     sides = {"bid": [50, 51], "bid_size": [1, 1], "ask": [52, 50], "ask_size": [1, 1]}

@@ -164,12 +164,23 @@ def count_of(argument: str, count: int) -> int:
     return operator.index(count)
 
 
+class Intervals(NamedTuple):
+    """The texts that say where intervals begin, and which of their hours count."""
+
+    length: str
+    offset: str | None
+    session: str | None
+    zone: str
+
+
 def intervals_of(
-    length: Length, offset: "Length | None", zone: Zone
-) -> tuple[str, str | None, str]:
-    """The texts that say where intervals begin."""
+    length: Length, offset: "Length | None", session: str | None, zone: Zone
+) -> Intervals:
+    """Converts the arguments of a call with intervals."""
+    if not isinstance(session, str | None):
+        raise TypeError(f'session={session!r}: give a text such as "09:30-16:00"')
     shift = None if offset is None or offset == timedelta() else length_text(offset)
-    return length_text(length), shift, str(zone)
+    return Intervals(length_text(length), shift, session, str(zone))
 
 
 def length_text(length: Length) -> str:

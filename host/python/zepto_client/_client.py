@@ -28,6 +28,7 @@ from ._arguments import (
     length_text,
     names,
     table_of,
+    stored_columns,
     with_columns,
 )
 from ._live_books import LiveBooks
@@ -200,6 +201,7 @@ class Client:
         *,
         kinds: Kinds = "trade",
         offset: "Length | None" = None,
+        session: str | None = None,
         fill: Literal["previous", "empty"] | None = None,
         price: Literal["bid", "ask", "mid"] | None = None,
         book: Book | None = None,
@@ -214,12 +216,13 @@ class Client:
 
         `symbol` is a name, a prefix such as `"spot:*"`, or a list of these. Many symbols are read
         at one cut and sorted by name, and those without a tick from `start` to `end` are left out.
-        The same holds for `quotes` and `trades`.
+        The same holds for `depth`, `quotes` and `trades`.
 
-        `interval` is a length such as `"500ms"`, `"1m"`, `"1d"` or `"1w"`. Bars follow the clocks
-        of `timezone`, and begin `offset` later. An interval without a price has no bar, unless
-        `fill` gives it one with the previous price, or an empty one. With `price`, the bars are
-        those of `quotes`, and have no volume.
+        `interval` is a length such as `"500ms"`, `"1m"`, `"1d"`, `"1w"` or `"1mo"`. Bars follow the
+        clocks of `timezone`, and begin `offset` later. With a `session` such as `"09:30-16:00"`,
+        only these hours of each day count. An interval without a price has no bar, unless `fill`
+        gives it one with the previous price, or an empty one. With `price`, the bars are those of
+        `quotes`, and have no volume.
 
         A US trade counts for what its sale conditions allow. `extended_hours` lets those outside
         the regular hours set prices, and `all_trades` counts each for everything. Summaries, `vwap`
@@ -232,7 +235,7 @@ class Client:
         """
         selected = filter_of(symbol, start, end, kinds, timezone, table, star)
         selected = selected.counting(venue, all_trades, extended_hours)
-        intervals = intervals_of(interval, offset, timezone)
+        intervals = intervals_of(interval, offset, session, timezone)
         with self._session.reading(selected) as connection:
             return of_books(*_native.bars(connection, selected, intervals, fill, price, book))
 
@@ -263,6 +266,36 @@ class Client:
             answer, position = _native.book(connection, selected, levels, book)
             return StoredRows(of_books(*answer), position)
 
+    def depth(
+        self,
+        symbol: Names,
+        interval: Length = "1m",
+        start: Time = None,
+        end: Time = None,
+        *,
+        depth: int | None = 10,
+        offset: "Length | None" = None,
+        session: str | None = None,
+        book: Book | None = None,
+        venue: Venue = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+        star: Star = None,
+    ) -> Rows:
+        """The `book` at the start of each interval, with symbol and time. It reads the ticks once.
+
+        `depth` is the most levels on each side; None means all.
+
+        >>> db.depth("ES", "1m", book="top").to_pandas()[["time", "side", "price"]]
+                               time side   price
+        0 2024-07-01 13:31:00+00:00  bid  5500.0
+        """
+        selected = filter_of(symbol, start, end, None, timezone, table, star).counting(venue)
+        intervals = intervals_of(interval, offset, session, timezone)
+        levels = None if depth is None else count_of("depth", depth)
+        with self._session.reading(selected) as connection:
+            return of_books(*_native.depths(connection, selected, intervals, levels, book))
+
     def quotes(
         self,
         symbol: Names,
@@ -271,6 +304,7 @@ class Client:
         *,
         interval: "Length | None" = None,
         offset: "Length | None" = None,
+        session: str | None = None,
         book: Book | None = None,
         venue: Venue = None,
         timezone: Zone = "UTC",
@@ -286,9 +320,10 @@ class Client:
         0 2024-07-01 13:31:00+00:00  5500.0
         """
         selected = filter_of(symbol, start, end, None, timezone, table, star).counting(venue)
-        if interval is None and offset is not None:
-            raise InputError("offset needs an interval", argument="offset")
-        intervals = None if interval is None else intervals_of(interval, offset, timezone)
+        for name, value in {"offset": offset, "session": session}.items():
+            if interval is None and value is not None:
+                raise InputError(f"{name} needs an interval", argument=name)
+        intervals = None if interval is None else intervals_of(interval, offset, session, timezone)
         with self._session.reading(selected) as connection:
             return of_books(*_native.quotes(connection, selected, intervals, book))
 
@@ -502,7 +537,7 @@ class Client:
         (1 row)
         """
         require("duckdb", "sql")
-        with self._session.reading(Filter()):
+        with self._session.checking(Filter()):
             from ._sql import Statement
 
             tables = {name: _frames.to_arrow(frame) for name, frame in (frames or {}).items()}
@@ -539,7 +574,7 @@ class Client:
         )
         check_has_symbols(selected)
         connection = self._session.connection()
-        with nullcontext() if start is None else self._session.reading(selected):
+        with nullcontext() if start is None else self._session.checking(selected):
             subscriber = _native.subscribe(connection, selected, create, position, None)
         subscription = Subscription(connection, subscriber, chosen)
         self._subscriptions.add(subscription)
@@ -568,7 +603,7 @@ class Client:
         selected = filter_of(symbols, None, None, kinds, "UTC", table, star).counting(venue)
         chosen = columns_of(columns)
         check_has_symbols(selected)
-        with self._session.reading(selected) as connection:
+        with self._session.checking(selected) as connection:
             subscriber = _native.live_books(connection, selected, create, book)
         books = LiveBooks(connection, subscriber, chosen)
         self._subscriptions.add(books)
@@ -656,7 +691,7 @@ class Client:
             if end is not None:
                 raise InputError("a replay with follow=True has no end", argument="end")
         replay: Replay | Subscription
-        with self._session.reading(selected) as connection:
+        with self._session.checking(selected) as connection:
             if follow:
                 subscriber = (
                     _native.replay_and_follow(connection, selected, speed)
@@ -665,7 +700,9 @@ class Client:
                 )
                 replay = Subscription(connection, subscriber, chosen)
             else:
-                replay = Replay(_native.Replay(connection, selected, speed, position), chosen)
+                stored = stored_columns(chosen)
+                native = _native.Replay(connection, selected, speed, position, stored)
+                replay = Replay(native, chosen)
         self._subscriptions.add(replay)
         return replay
 

@@ -5,7 +5,7 @@ from typing import TypeAlias, final, type_check_only
 
 import pyarrow as pa
 
-from ._arguments import Filter
+from ._arguments import Filter, Intervals
 from ._live_books import BookState
 from ._writing import Settings
 
@@ -19,6 +19,7 @@ __all__ = [
     "addresses",
     "bars",
     "book",
+    "depths",
     "end_waits",
     "floats",
     "forget_visits",
@@ -37,7 +38,6 @@ __all__ = [
 _Late: TypeAlias = tuple[int, int]
 _Rows: TypeAlias = tuple[pa.RecordBatch, _Late]
 _Answer: TypeAlias = tuple[list[pa.RecordBatch], _Late, list[str]]
-_Intervals: TypeAlias = tuple[str, str | None, str]
 
 def end_waits(is_exiting: bool) -> None: ...
 def has_visits() -> bool: ...
@@ -56,7 +56,14 @@ def book(
 def quotes(
     connection: Connection,
     filter: Filter,
-    intervals: _Intervals | None,
+    intervals: Intervals | None,
+    book: str | None,
+) -> _Answer: ...
+def depths(
+    connection: Connection,
+    filter: Filter,
+    intervals: Intervals,
+    levels: int | None,
     book: str | None,
 ) -> _Answer: ...
 def no_quotes() -> pa.RecordBatch: ...
@@ -69,7 +76,7 @@ def trades(
 def bars(
     connection: Connection,
     filter: Filter,
-    intervals: _Intervals,
+    intervals: Intervals,
     fill: str | None,
     price: str | None,
     book: str | None,
@@ -110,6 +117,8 @@ class Connection:
     def producers(self) -> str: ...
     def forget_producer(self, name: str) -> bool: ...
     def check_gaps(self, filter: Filter) -> GapCheck: ...
+    def noting_gaps(self, filter: Filter) -> Connection | None: ...
+    def noted_gap(self, has_answer: bool) -> str | None: ...
     def symbols(self, pattern: str) -> list[str]: ...
     def ids(self, names: list[str]) -> list[int | None]: ...
     def names(self, ids: list[int], within_s: float) -> list[tuple[int, str]] | None: ...
@@ -138,7 +147,12 @@ class Stop:
 @final
 class Replay:
     def __new__(
-        cls, connection: Connection, filter: Filter, speed: float | None, position: str | None
+        cls,
+        connection: Connection,
+        filter: Filter,
+        speed: float | None,
+        position: str | None,
+        columns: list[str],
     ) -> Replay: ...
     def position(self) -> str: ...
     def wait(self, stop: Stop) -> bool: ...

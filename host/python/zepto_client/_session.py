@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from . import _exit, _native
 from ._arguments import Filter
 from ._messages import warn
-from .errors import ClosedError, GapWarning
+from .errors import ClosedError, Error, GapWarning
 
 
 @dataclass(eq=False)
@@ -35,6 +35,22 @@ class Session:
 
     @contextmanager
     def reading(self, selected: Filter) -> Iterator[_native.Connection]:
+        """As `checking`, for one call. A small read of one symbol brings its check along."""
+        with _exit.delayed():
+            noting = self.connection().noting_gaps(selected)
+            if noting is None:
+                with self.checking(selected) as connection:
+                    yield connection
+                return
+            try:
+                yield noting
+            except Error:
+                _warn_of(noting.noted_gap(False))
+                raise
+            _warn_of(noting.noted_gap(True))
+
+    @contextmanager
+    def checking(self, selected: Filter) -> Iterator[_native.Connection]:
         """The connection, for answers that get a warning if they may lack ticks."""
         with _exit.delayed():
             connection = self.connection()

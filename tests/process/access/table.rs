@@ -24,7 +24,7 @@ const TABLE: [&str; 6] = [
      Retention Journal History.Status Balance Jobs Outlook Plugins Loads Snapshot.List Whoami \
      Activity News WaitingProducers History.Space Links Notices",
     "Query Intern Deletions DeletionsAfter Gaps.OfSeries Read.Ends Read.PartialEnds Read.Step \
-     Read.Subscribe Read.Find Read.Names Read.List ReadAt Mixtures",
+     Read.Subscribe Read.Find Read.Names Read.List ReadAt Mixtures Bundle",
     "FeedPositions KeepFeedPosition Sync Writers Writer ProducerNames OpenLane.Producer \
      OpenLane.SyncedProducer NoteMixtures",
     "Delete DeleteBelow DecideAlone Verify MakePlan History.Keep History.Discard Deploy.Report \

@@ -1,11 +1,10 @@
 //! Bars, quotes, trades and last ticks of lists and prefixes of symbols.
 
-use super::Desk;
+use super::{Desk, calendar};
 use crate::lanes::connect;
-use core::time::Duration;
 use serde_json::Value;
 use zepto_client::market::{BarOptions, BookKind, Fill, JoinOptions, Quote, TradeOptions};
-use zepto_client::query::{Aggregate, Bar, Calendar, Series, Summary};
+use zepto_client::query::{Aggregate, Bar, Series, Summary};
 use zepto_client::scan::{Selection, Symbols};
 use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Tick};
 use zepto_core::hash::mix;
@@ -34,6 +33,8 @@ fn prefix_and_list_print_what_each_symbol_prints_alone() {
         "ohlcv --fill previous --from @00:00 --to @05:00",
         "ohlcv --interval 1d --timezone Asia/Kathmandu",
         "ohlcv --price mid",
+        "ohlcv --interval 1mo --session 10:01-11:00",
+        "depth --interval 30s",
         "quotes",
         "quotes --interval 30s",
         "trades --with-quotes --after 1m",
@@ -86,9 +87,6 @@ struct Answers {
 
 async fn answers(client: &Client, series: &Series) -> Answers {
     let one = || series.clone();
-    let calendar = |length: &str| {
-        Calendar::new(length.parse().expect("a length"), Duration::ZERO, "UTC").expect("a calendar")
-    };
     let fill = BarOptions { fill: Some(Fill::Previous), ..BarOptions::default() };
     let later = START_NS + 1_000 * UNIT..START_NS + 2_000 * UNIT;
     let join = JoinOptions { book: Some(BookKind::Top), ..JoinOptions::default() };
@@ -118,7 +116,7 @@ fn many_symbols_are_read_at_one_cut_through_a_failover() {
     let names = Vec::from_iter((0..SYMBOLS).map(|it| format!("S{it:03}")));
     let ids = producer.symbols(&names, SOON).expect("ids");
     let mut send = |seed: u64, kinds: &[u8]| {
-        for row in 0..60_000 {
+        for row in 0..100_000 {
             let random = mix(seed + row);
             let number = if row % 2 == 0 { row / 2 % SYMBOLS } else { random % 10 };
             let tick = Tick {
@@ -142,7 +140,7 @@ fn many_symbols_are_read_at_one_cut_through_a_failover() {
     assert!(cuts[0].series().iter().map(|it| &it.symbol).eq(&names));
     let alone = cuts[0].series().iter().map(|series| runtime.block_on(answers(&client, series)));
     let alone = Vec::from_iter(alone);
-    assert!(alone[0].bars.len() > 1024);
+    assert!(alone[0].bars.len() > 2048);
 
     send(1 << 32, &[Kind::TRADE, Kind::BID, Kind::CLEAR]);
     for (at, (series, expected)) in cuts[0].series().iter().zip(&alone).enumerate() {

@@ -2,6 +2,7 @@
 
 use super::account::Ticks;
 use crate::access::page;
+use std::collections::BTreeMap;
 use zepto_console::argument::{parse_time, parse_zone};
 use zepto_tests::harness::Site;
 
@@ -41,6 +42,23 @@ pub fn check_join(site: &Site, node: usize, exported: &Ticks) -> Result<(), Stri
     let times =
         answer["trades"].as_array().expect("trades").iter().map(|it| it["time_ns"].as_u64());
     assert!(times.eq(trades.iter().take(1000).map(|it| Some(it.0))), "the join is wrong: {answer}");
+    Ok(())
+}
+
+/// Checks that the bars of all symbols have the exported trades, or tells why they have failed.
+#[track_caller]
+pub fn check_bars(site: &Site, node: usize, exported: &Ticks) -> Result<(), String> {
+    let ended = site.run(node, &["query", "ohlcv", "*", "--interval", "1mo", "--csv"]);
+    if !ended.status.success() {
+        return Err(ended.stderr);
+    }
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for line in ended.stdout.lines().skip(1) {
+        let fields = Vec::from_iter(line.split(','));
+        *counts.entry(fields[0]).or_default() += fields[8].parse::<usize>().expect("a count");
+    }
+    let expected = exported.iter().map(|(symbol, trades)| (symbol.as_str(), trades.len()));
+    assert_eq!(counts, BTreeMap::from_iter(expected), "the bars are wrong");
     Ok(())
 }
 

@@ -351,6 +351,7 @@ impl<'a> Operator<'a> {
         // The summary was right, so there is nothing to wait for.
         assert_eq!(self.account.compare_ticks(&exported), Ok(()), "the export is wrong");
         export::check_join(&self.site, node, &exported).map_err(|why| format!("join: {why}"))?;
+        export::check_bars(&self.site, node, &exported).map_err(|why| format!("bars: {why}"))?;
         if self.settings.program.is_none() {
             export::check_page(&self.site, node, &exported)
                 .map_err(|why| format!("page: {why}"))?;

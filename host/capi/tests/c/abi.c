@@ -866,6 +866,52 @@ static void test_symbols_and_last_ticks(void) {
   GIVES(ZEPTO_E_UNSUPPORTED, zepto_last_ticks(client, &selection, &last, &error));
 }
 
+/* The client of many symbols reads its cut, also after the client that it came from is freed. */
+static void test_many_symbols(void) {
+  const zepto_str both[] = { str("cut:A"), str("cut:B") };
+  const zepto_selection selection = { .struct_size = sizeof selection, .prefix = str("cut:") };
+  zepto_market_options options = { .struct_size = sizeof options, .length = str("1mo") };
+  zepto_query query = { .struct_size = sizeof query };
+  zepto_aggregate bar = { .struct_size = sizeof bar };
+  zepto_producer *producer = producer_of(0);
+  zepto_client *first = NULL, *at_cut = NULL;
+  zepto_names *names = NULL;
+  zepto_bars *bars = NULL;
+  uint32_t ids[2], id = 0;
+  GIVES(ZEPTO_OK, zepto_symbols(producer, both, 2, 10 * SECOND, ids, &error));
+  for (uint64_t i = 0; i < 4; i++) {
+    const zepto_tick tick = tick_of(ids[i % 2], 2 * i);
+    if (i == 3) {
+      GIVES(ZEPTO_E_INVALID, zepto_many_symbols(client, &selection, NULL, &names, &error));
+      GIVES(ZEPTO_OK, zepto_many_symbols(client, &selection, &first, &names, &error));
+      zepto_names_free(names);
+      GIVES(ZEPTO_OK, zepto_many_symbols(first, &selection, &at_cut, &names, &error));
+      EXPECT(zepto_client_free(first) == ZEPTO_OK);
+    }
+    EXPECT(zepto_ingest_wait(producer, &tick, 10 * SECOND) == ZEPTO_OK);
+    EXPECT(zepto_flush(producer, 10 * SECOND, NULL) == ZEPTO_OK);
+  }
+  EXPECT(zepto_producer_free(producer) == ZEPTO_OK && zepto_names_count(names) == 2);
+  for (size_t i = 0; i < 2; i++) {
+    query.symbol = zepto_names_at(names, i, &id);
+    GIVES(ZEPTO_OK, zepto_ohlcv_with(at_cut, &query, &options, &bars, &error));
+    EXPECT(id == ids[i] && zepto_bars_at(bars, 0, &bar) == ZEPTO_OK && bar.count == 2 - i);
+    zepto_bars_free(bars);
+  }
+  options.session = str("09:30-16:00");
+  GIVES(ZEPTO_OK, zepto_ohlcv_with(at_cut, &query, &options, &bars, &error));
+  EXPECT(zepto_bars_count(bars) == 0);
+  zepto_bars_free(bars);
+  options.struct_size = offsetof(zepto_market_options, session);
+  GIVES(ZEPTO_OK, zepto_ohlcv_with(at_cut, &query, &options, &bars, &error));
+  EXPECT(zepto_bars_count(bars) == 1);
+  zepto_bars_free(bars);
+  query.symbol = str("many:A");
+  GIVES(ZEPTO_E_INVALID, zepto_ohlcv_with(at_cut, &query, &options, &bars, &error));
+  zepto_names_free(names);
+  EXPECT(zepto_client_free(at_cut) == ZEPTO_OK);
+}
+
 /* A stream has the selected rows and columns, and outlives its client. */
 static void test_scan(void) {
   zepto_selection selection = { .struct_size = sizeof selection,
@@ -1182,6 +1228,7 @@ int main(int argc, char **argv) {
     test_blocking_calls_in_callback();
     test_subscription();
     test_symbols_and_last_ticks();
+    test_many_symbols();
     test_scan();
     test_subscriber();
     test_forked_child();

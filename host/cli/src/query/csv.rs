@@ -3,7 +3,7 @@
 //! Symbols and ticks are written as in an export.
 
 use zepto_abi::Tick;
-use zepto_client::market::{Level, Quote};
+use zepto_client::market::{DepthRow, Level, Quote};
 use zepto_console::argument::show_time;
 use zepto_console::format;
 use zepto_demo::report::SymbolReport;
@@ -15,6 +15,7 @@ use zepto_store::query::{Aggregate, Bar};
 use super::show::size;
 
 pub(super) const BARS: &str = "symbol,start,open,high,low,close,volume,vwap,ticks\n";
+pub(super) const DEPTHS: &str = "symbol,time,side,level,price,size,orders\n";
 pub(super) const QUOTES: &str = "symbol,time,bid,bid_size,ask,ask_size\n";
 pub(super) const SUMMARIES: &str =
     "symbol,ticks,trades,bids,asks,volume,first,high,low,last,vwap,first_time,last_time\n";
@@ -87,12 +88,20 @@ pub(super) fn quotes(symbol: &str, quotes: &[Quote]) -> String {
 
 /// Each level comes with its side and its number there.
 pub(super) fn book<'a>(levels: impl Iterator<Item = (&'a str, u64, Level)>) -> String {
-    let line = |(side, at, level): (&str, u64, Level)| {
-        let price = prices([Some(level.price)]);
-        let orders = or_empty(level.orders);
-        format!("{side},{at},{price},{},{orders}\n", size(level.size))
+    let lines = levels.map(|(side, rank, level)| level_line(side, rank, level));
+    core::iter::once("side,level,price,size,orders\n".to_owned()).chain(lines).collect()
+}
+
+pub(super) fn depths(symbol: &str, rows: &[DepthRow]) -> String {
+    let line = |&DepthRow { time_ns, side, rank, level }: &DepthRow| {
+        format!("{},{},{}", field(symbol), show_time(time_ns), level_line(side, rank, level))
     };
-    core::iter::once("side,level,price,size,orders\n".to_owned()).chain(levels.map(line)).collect()
+    rows.iter().map(line).collect()
+}
+
+fn level_line(side: &str, rank: u64, level: Level) -> String {
+    let price = prices([Some(level.price)]);
+    format!("{side},{rank},{price},{},{}\n", size(level.size), or_empty(level.orders))
 }
 
 pub(super) fn ticks(symbol: &str, ticks: &[Tick]) -> String {

@@ -10,7 +10,7 @@ use zepto_export::Text;
 use super::subject::{SharedTable, Subject};
 use super::{QueryArgs, QueryName, csv, one_symbol, trades, usage};
 
-const QUERIES: &str = "ohlcv, quotes, trades and last";
+const QUERIES: &str = "ohlcv, depth, quotes, trades and last";
 
 /// The symbols that the arguments name.
 pub(super) enum Asked {
@@ -20,7 +20,8 @@ pub(super) enum Asked {
 }
 
 fn takes_many(query: QueryName) -> bool {
-    matches!(query, QueryName::Ohlcv | QueryName::Quotes | QueryName::Trades | QueryName::Last)
+    use QueryName::{Depth, Last, Ohlcv, Quotes, Trades};
+    matches!(query, Ohlcv | Depth | Quotes | Trades | Last)
 }
 
 /// Refuses symbols that the query does not take.
@@ -80,6 +81,7 @@ pub(super) async fn show(
     if args.csv {
         format::print(&match args.query {
             QueryName::Ohlcv => csv::BARS.into(),
+            QueryName::Depth => csv::DEPTHS.into(),
             QueryName::Quotes => csv::QUOTES.into(),
             QueryName::Trades => trades::header(args),
             _ => Text::Csv.header(),

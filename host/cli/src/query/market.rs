@@ -33,7 +33,7 @@ pub struct MarketArgs {
     /// Let US trades from before and after the regular hours set prices, too
     #[arg(long, conflicts_with = "all_trades")]
     pub extended_hours: bool,
-    /// Maximum number of levels on each side of a book [default: all]
+    /// Maximum number of levels on each side of a book [default: all for book, 10 for depth]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub depth: Option<u32>,
     /// Make bars of the best quotes instead of trades
@@ -119,16 +119,20 @@ impl MarketArgs {
 pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
     let MarketArgs { book, venue, depth, price, fill, count, .. } = args.market;
     let is = |query| args.query == query;
-    let has_book = is(QueryName::Book) || is(QueryName::Quotes) || price.is_some();
+    let has_levels = is(QueryName::Book) || is(QueryName::Depth);
+    let has_book = has_levels || is(QueryName::Quotes) || price.is_some();
     let has_book = has_book || args.join.with_quotes;
     let has_figures = [QueryName::Summary, QueryName::Vwap, QueryName::Ohlcv, QueryName::Last];
     let has_figures = has_figures.contains(&args.query) && price.is_none();
     let refusals = [
         (price.is_some() && !is(QueryName::Ohlcv), "--price is only for ohlcv"),
         (fill.is_some() && !is(QueryName::Ohlcv), "--fill is only for ohlcv"),
-        (depth.is_some() && !is(QueryName::Book), "--depth is only for book"),
+        (depth.is_some() && !has_levels, "--depth is only for book and depth"),
         (count.is_some() && !is(QueryName::Last), "--count is only for last"),
-        (book.is_some() && !has_book, "--book is only for book, quotes, --price and --with-quotes"),
+        (
+            book.is_some() && !has_book,
+            "--book is only for book, depth, quotes, --price and --with-quotes",
+        ),
         (venue.is_some() && is(QueryName::Range), "range has all venues; use trades or quotes"),
         (
             venue.is_some() && is(QueryName::Count) && args.symbols.is_empty(),
@@ -144,8 +148,10 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
             "a book has all ticks before its time; name that with --to",
         ),
         (
-            args.offset.is_some() && args.interval.is_none() && is(QueryName::Quotes),
-            "--offset needs --interval",
+            (args.offset.is_some() || args.session.is_some())
+                && args.interval.is_none()
+                && is(QueryName::Quotes),
+            "--offset and --session need --interval",
         ),
         (
             args.partial
@@ -303,6 +309,6 @@ pub(crate) fn book_table(book: &Book, depth: usize) -> String {
         .text()
 }
 
-fn level_json(level: Level) -> Value {
+pub(super) fn level_json(level: Level) -> Value {
     json!({"price_1e9": level.price, "size_1e9": number(level.size), "orders": level.orders})
 }

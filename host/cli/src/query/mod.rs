@@ -5,6 +5,7 @@
 //! printed page by page, so `--limit` bounds its length, not memory.
 
 mod csv;
+mod depth;
 mod many;
 pub(crate) mod market;
 pub(crate) mod show;
@@ -17,7 +18,7 @@ use core::time::Duration;
 
 use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
-use zepto_client::query::{BarLength, Calendar, CalendarError, KindSet};
+use zepto_client::query::{BarLength, Calendar, CalendarError, KindSet, Period, Session};
 use zepto_client::{Client, ClientError};
 use zepto_store::query::TimeRange;
 
@@ -44,8 +45,10 @@ Examples:
   zepto-host query ohlcv 'spot:*' ESU4 --at localhost:9000 --interval 1m --csv
   zepto-host query count --at localhost:9000
   zepto-host query book spot:BTCUSDT --book levels --to 2024-08-08T23:55 --depth 10
+  zepto-host query depth spot:BTCUSDT --book levels --interval 1s --depth 5 --csv
   zepto-host query quotes EURUSD --interval 1s --csv
   zepto-host query quotes IBM --venue N
+  zepto-host query ohlcv IBM --interval 1mo --session 09:30-16:00 --timezone America/New_York
   zepto-host query ohlcv IBM --extended-hours
   zepto-host query ohlcv EURUSD --price mid --fill previous
   zepto-host query trades ESU4 --with-quotes --tolerance 1s --after 1s,5s --csv
@@ -65,8 +68,8 @@ pub struct QueryArgs {
     /// The query
     #[arg(value_enum)]
     pub query: QueryName,
-    /// Name of the symbol; without it, summary and count cover all symbols. ohlcv, quotes, trades
-    /// and last also take several names, and prefixes such as 'spot:*'
+    /// Name of the symbol; without it, summary and count cover all symbols. ohlcv, depth, quotes,
+    /// trades and last also take several names, and prefixes such as 'spot:*'
     #[arg(value_name = "SYMBOL")]
     pub symbols: Vec<String>,
     /// What a star means
@@ -75,15 +78,18 @@ pub struct QueryArgs {
     /// The table and the event times
     #[command(flatten)]
     pub selection: SelectionArgs,
-    /// Length of a bar, or time between quotes: 500ms, 1s, 1m, 1h, 1d, 1w (from Monday) [default:
-    /// 1m for ohlcv; for quotes, each change]
+    /// Length of a bar, or time between books or quotes: 500ms, 1s, 1m, 1h, 1d, 1w (from Monday),
+    /// 1mo [default: 1m; for quotes, each change]
     #[arg(long, value_name = "LENGTH")]
-    pub interval: Option<BarLength>,
+    pub interval: Option<Period>,
     /// Begin intervals this much later than at the full interval, midnight or Monday: 9h30m
     #[arg(long, value_name = "LENGTH", value_parser = parse_interval)]
     pub offset: Option<u64>,
-    /// Maximum number of bars (ohlcv), quotes, trades, or ticks (range) of each symbol [default:
-    /// 1000]
+    /// Only these hours of each day count for intervals, in --timezone: 09:30-16:00
+    #[arg(long, value_name = "HOURS")]
+    pub session: Option<Session>,
+    /// Maximum number of bars (ohlcv), books (depth), quotes, trades, or ticks (range) of each
+    /// symbol [default: 1000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
     /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254, or all
@@ -129,6 +135,8 @@ pub enum QueryName {
     Range,
     /// The order book from all ticks before --to
     Book,
+    /// The best levels of the order book at each --interval
+    Depth,
     /// The best bid and ask, at each change or at each --interval
     Quotes,
     /// The trades with their sides and ids, and --with-quotes
@@ -136,7 +144,7 @@ pub enum QueryName {
 }
 
 const LIMIT_DEFAULT: u64 = 1000;
-const INTERVAL_DEFAULT: BarLength = BarLength::Interval(60_000_000_000);
+const INTERVAL_DEFAULT: Period = Period::Length(BarLength::Interval(60_000_000_000));
 
 impl QueryArgs {
     fn zone(&self) -> TimeZone {
@@ -151,7 +159,9 @@ impl QueryArgs {
         let length = self.interval.unwrap_or(INTERVAL_DEFAULT);
         let offset = Duration::from_nanos(self.offset.unwrap_or(0));
         let zone = self.zone();
-        Calendar::new(length, offset, zone.iana_name().unwrap_or("UTC")).map_err(|why| match why {
+        let calendar = Calendar::of(length, offset, zone.iana_name().unwrap_or("UTC"));
+        let calendar = calendar.map(|it| self.session.into_iter().fold(it, Calendar::during));
+        calendar.map_err(|why| match why {
             CalendarError::Offset => usage(
                 "--offset must be shorter than --interval: write how long after the full interval, \
                  midnight or Monday a bar begins",
@@ -204,13 +214,16 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
             "--from, --to, --timezone and --kinds need a SYMBOL; without one, all ticks count",
         );
     }
-    let has_intervals = matches!(args.query, QueryName::Ohlcv | QueryName::Quotes);
-    if (args.interval.is_some() || args.offset.is_some()) && !has_intervals {
-        return refuse("--interval and --offset are only for ohlcv and quotes");
+    let has_intervals =
+        matches!(args.query, QueryName::Ohlcv | QueryName::Depth | QueryName::Quotes);
+    if (args.interval.is_some() || args.offset.is_some() || args.session.is_some())
+        && !has_intervals
+    {
+        return refuse("--interval, --offset and --session are only for ohlcv, depth and quotes");
     }
     let is_list = has_intervals || matches!(args.query, QueryName::Range | QueryName::Trades);
     if args.limit.is_some() && !is_list {
-        return refuse("--limit is only for ohlcv, quotes, trades and range");
+        return refuse("--limit is only for ohlcv, depth, quotes, trades and range");
     }
     market::check(args).and_then(|()| trades::check(args)).map_err(usage)?;
     if args.kinds.is_some() && args.query == QueryName::Summary {
@@ -286,6 +299,7 @@ async fn one_symbol(subject: &Subject<'_>) -> Result<(), Failure> {
             }
         },
         QueryName::Book => market::book(subject).await,
+        QueryName::Depth => depth::show(subject).await,
         QueryName::Quotes => market::quotes(subject).await,
         QueryName::Trades => trades::show(subject).await,
         QueryName::Ohlcv => bars(subject, range, limit).await,
@@ -298,7 +312,7 @@ async fn bars(subject: &Subject<'_>, range: Range<u64>, limit: u64) -> Result<()
     let Subject { args, client, ref series, .. } = *subject;
     let calendar = args.calendar()?;
     let zone = args.zone();
-    let length = calendar.length_ns();
+    let length = (calendar.period() != Period::Month).then(|| calendar.length_ns());
     let mut show = Pages::of_bars(subject, length);
     let bars = client.bars_with(series.clone(), range, calendar, args.market.bars(limit));
     let mut bars = bars.await.map_err(|error| subject.failure(&error))?;
@@ -321,7 +335,8 @@ async fn bars(subject: &Subject<'_>, range: Range<u64>, limit: u64) -> Result<()
     }
     let more = bars.next_start_ns().map(|next| show_time_in(next, &zone)).map(|next| {
         let hint = format!("continue with --from {next}, or raise --limit");
-        format!("more bars of {length} ns follow; {hint}")
+        let length = length.map_or_else(|| "a month".into(), |ns| format!("{ns} ns"));
+        format!("more bars of {length} follow; {hint}")
     });
     show.end("next_start_ns", bars.next_start_ns().into(), more, &missing)
 }
@@ -383,7 +398,12 @@ mod tests {
             ("book A --at h:1 --kinds bid", "--kinds"),
             ("book A --at h:1 --depth 0", "0"),
             ("quotes A --at h:1 --depth 5", "only for book"),
-            ("quotes A --at h:1 --offset 1s", "needs --interval"),
+            ("quotes A --at h:1 --offset 1s", "need --interval"),
+            ("quotes A --at h:1 --session 09:30-16:00", "need --interval"),
+            ("vwap A --at h:1 --session 09:30-16:00", "--session"),
+            ("ohlcv A --at h:1 --session 09:30", "two different times"),
+            ("ohlcv A --at h:1 --interval 3mo", "1mo"),
+            ("depth A --at h:1 --kinds bid", "--kinds"),
             ("quotes A --at h:1 --partial", "--partial"),
             ("ohlcv A --at h:1 --book top", "--price"),
             ("ohlcv A --at h:1 --price mid --kinds bid", "--kinds"),

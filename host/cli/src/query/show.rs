@@ -126,7 +126,9 @@ pub(super) struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    pub(super) fn of_bars(subject: &'a Subject<'a>, length_ns: u64) -> Self {
+    /// Months have no length.
+    pub(super) fn of_bars(subject: &'a Subject<'a>, length_ns: Option<u64>) -> Self {
+        let length_ns = json!(length_ns);
         Self::new(subject, &format!("\"interval_ns\":{length_ns},\"bars\""), csv::BARS)
     }
 

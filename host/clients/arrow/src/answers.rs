@@ -1,7 +1,7 @@
 //! Answers of queries as batches. Their columns have the names of `zepto-host query --csv`.
 //! Times after 2262 are null; [`LateTimes`](crate::LateTimes) counts them.
 
-use crate::columns::{PRICE, ZONE, batch, timestamps};
+use crate::columns::{PRICE, ZONE, batch, mixed_symbols, timestamps};
 use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int16Type, UInt8Type, UInt64Type};
@@ -9,9 +9,9 @@ use arrow_array::{ArrayRef, BooleanArray, Decimal128Array, Int64Array, RecordBat
 use arrow_schema::{ArrowError, DataType};
 use std::sync::Arc;
 use zepto_client::market::word::{conditions_of, id_of, side_of};
-use zepto_client::market::{Book, Quote, TradePage, Venue};
+use zepto_client::market::{Book, DepthRow, Level, Quote, TradePage, Venue};
 use zepto_client::query::{Aggregate, Bar, Eligibility, Summary, price_of};
-use zepto_client::scan::{ColumnSet, block_of};
+use zepto_client::scan::{ColumnSet, columns_of};
 use zepto_client::{Kind, Tick};
 
 /// The type of a sum of sizes.
@@ -26,7 +26,8 @@ pub fn ticks(
     name_of: impl Fn(u32) -> String,
     columns: ColumnSet,
 ) -> Result<RecordBatch, ArrowError> {
-    batch(block_of(ticks, name_of), columns)
+    let symbols = mixed_symbols(ticks.iter().map(|tick| tick.symbol), name_of)?;
+    with_first(&batch(columns_of(ticks, columns), columns)?, symbols)
 }
 
 /// The bids of a book and then its asks, each up to a depth.
@@ -36,16 +37,32 @@ pub fn ticks(
 pub fn book(book: &Book, depth: usize) -> Result<RecordBatch, ArrowError> {
     let bids = (1..).zip(book.bids()).take(depth).map(|(at, level)| ("bid", at, level));
     let asks = (1..).zip(book.asks()).take(depth).map(|(at, level)| ("ask", at, level));
-    let rows = Vec::from_iter(bids.chain(asks));
-    let levels = || rows.iter().map(|(.., level)| level);
-    let orders = levels().map(|level| level.orders.map(u64::cast_signed));
-    named([
-        ("side", Arc::new(StringArray::from_iter_values(rows.iter().map(|(side, ..)| side)))),
-        ("level", counts(rows.iter().map(|(_, at, _)| *at))),
-        ("price", prices(levels().map(|level| Some(level.price)))),
-        ("size", volumes(levels().map(|level| Some(level.size)))),
+    let row = |(side, rank, level): (_, _, Level)| DepthRow { time_ns: 0, side, rank, level };
+    named(levels(&Vec::from_iter(bids.chain(asks).map(row))))
+}
+
+/// The levels of a symbol's book at some times, which are shown in the time zone with this name.
+///
+/// # Errors
+/// Arrow refuses the columns.
+pub fn depths(symbol: &str, rows: &[DepthRow], zone: &str) -> Result<RecordBatch, ArrowError> {
+    let first: [(_, ArrayRef); _] = [
+        ("symbol", Arc::new(StringArray::from_iter_values(rows.iter().map(|_| symbol)))),
+        ("time", timestamps(rows.iter().map(|row| row.time_ns).collect(), None, zone)?),
+    ];
+    nullable(first.into_iter().chain(levels(rows)))
+}
+
+fn levels(rows: &[DepthRow]) -> [(&'static str, ArrayRef); 5] {
+    let all = || rows.iter();
+    let orders = all().map(|row| row.level.orders.map(u64::cast_signed));
+    [
+        ("side", Arc::new(StringArray::from_iter_values(all().map(|row| row.side)))),
+        ("level", counts(all().map(|row| row.rank))),
+        ("price", prices(all().map(|row| Some(row.level.price)))),
+        ("size", volumes(all().map(|row| Some(row.level.size)))),
         ("orders", Arc::new(Int64Array::from_iter(orders))),
-    ])
+    ]
 }
 
 /// The quotes of a symbol. Their times are shown in the time zone with this name.
@@ -189,7 +206,8 @@ pub struct SymbolRows {
     pub rows: usize,
 }
 
-/// A batch of [`bars`], [`quotes`] or [`trades`] whose rows are those of these symbols in turn.
+/// A batch of [`bars`], [`depths`], [`quotes`] or [`trades`] whose rows are those of these symbols
+/// in turn.
 ///
 /// # Errors
 /// The symbols have another number of rows than the batch.
@@ -197,8 +215,12 @@ pub fn with_symbols(batch: &RecordBatch, all: &[SymbolRows]) -> Result<RecordBat
     let bytes = all.iter().map(|it| it.symbol.len() * it.rows).sum();
     let mut names = StringBuilder::with_capacity(batch.num_rows(), bytes);
     all.iter().for_each(|it| names.append_value_n(&it.symbol, it.rows));
-    let names: ArrayRef = Arc::new(names.finish());
-    let columns = [names].into_iter().chain(batch.columns().iter().skip(1).cloned());
+    with_first(batch, Arc::new(names.finish()))
+}
+
+/// The batch with other values in its first column.
+fn with_first(batch: &RecordBatch, first: ArrayRef) -> Result<RecordBatch, ArrowError> {
+    let columns = [first].into_iter().chain(batch.columns().iter().skip(1).cloned());
     RecordBatch::try_new(batch.schema(), columns.collect())
 }
 

@@ -1,6 +1,7 @@
 //! Converts a block to Arrow arrays. A column is not copied if its Arrow type has the same width.
 
 use crate::late::is_late;
+use arrow_array::builder::StringBuilder;
 use arrow_array::types::{Int16Type, Int32Type};
 use arrow_array::{
     ArrayRef, Decimal128Array, DictionaryArray, Int32Array, RecordBatch, StringArray,
@@ -9,7 +10,8 @@ use arrow_array::{
 use arrow_buffer::{ArrowNativeType, BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
 use arrow_schema::{ArrowError, DataType, Field, Schema, SchemaRef, TimeUnit};
 use core::mem::take;
-use std::collections::BTreeMap;
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 use std::sync::{Arc, LazyLock};
 use zepto_client::query::{KIND_NAMES, price_of};
 use zepto_client::scan::{Block, ColumnSet};
@@ -113,20 +115,45 @@ fn symbols(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
         let name = Arc::new(StringArray::from_iter_values([&one.name]));
         return Ok(Arc::new(ONE_SYMBOL.slice(0, rows).with_values(name)));
     }
-    // A replay interleaves symbols, so a name may recur, but pandas refuses duplicates in a
-    // dictionary.
+    let mut names = Names::default();
     let mut keys = Vec::with_capacity(rows);
-    let mut names = Vec::new();
-    let mut known = BTreeMap::new();
     for series in &block.series {
-        let key = *known.entry(series.symbol).or_insert_with(|| {
-            names.push(&series.name);
-            names.len() as i32 - 1
-        });
+        let key = names.key(series.symbol, || &series.name);
         keys.resize(keys.len() + series.rows as usize, key);
     }
-    let names = Arc::new(StringArray::from_iter_values(names));
-    Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(keys.into(), names)?))
+    names.column(keys)
+}
+
+/// The column of symbols that take turns. It asks for each name once.
+pub(crate) fn mixed_symbols(
+    ids: impl Iterator<Item = u32>,
+    name_of: impl Fn(u32) -> String,
+) -> Result<ArrayRef, ArrowError> {
+    let mut names = Names::default();
+    let keys = ids.map(|id| names.key(id, || name_of(id))).collect();
+    names.column(keys)
+}
+
+/// The dictionary of a column of symbols. It has each name once, because pandas refuses duplicates.
+#[derive(Default)]
+struct Names {
+    keys: HashMap<u32, i32, FixedState>,
+    names: StringBuilder,
+}
+
+impl Names {
+    fn key<N: AsRef<str>>(&mut self, symbol: u32, name: impl FnOnce() -> N) -> i32 {
+        let next = self.keys.len() as i32;
+        *self.keys.entry(symbol).or_insert_with(|| {
+            self.names.append_value(name());
+            next
+        })
+    }
+
+    fn column(mut self, keys: Vec<i32>) -> Result<ArrayRef, ArrowError> {
+        let names = Arc::new(self.names.finish());
+        Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(keys.into(), names)?))
+    }
 }
 
 fn tables(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {

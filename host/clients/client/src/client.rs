@@ -9,10 +9,11 @@ use crate::producer::Producer;
 use crate::producer::connect::Connector;
 use crate::producer::tick_producer::{ProducerOptions, TickProducer};
 use crate::producer::unsynced::Unsynced;
-use crate::query::{DirectConnections, SymbolIds};
+use crate::query::{DirectConnections, GapNotes};
 use crate::real::{Real, random};
 use crate::scan::AtCut;
 use crate::subscriber::liveness::Liveness;
+use crate::symbols::SymbolIds;
 use crate::{ClientError, Durability};
 use arc_swap::ArcSwap;
 use core::fmt;
@@ -76,8 +77,10 @@ pub struct Client {
     pub(crate) is_unconfirmed: bool,
     /// Set by [`Client::at_venue`] and [`Client::with_trades`].
     pub(crate) counting: Counting,
-    /// Set by [`Client::many_symbols`].
+    /// Set by [`Client::many_symbols`], and for the reads of a book.
     pub(crate) at_cut: Option<Arc<AtCut>>,
+    /// Set by [`Client::noting_gaps`].
+    pub(crate) gap_notes: Option<Arc<GapNotes>>,
     /// Whether a request that may be repeated also waits for nodes that start.
     pub(crate) is_patient: bool,
     /// Set if producers and subscribers use UCX.
@@ -177,6 +180,7 @@ impl Client {
             is_unconfirmed: false,
             counting: Counting::default(),
             at_cut: None,
+            gap_notes: None,
             is_patient: false,
             ucx: None,
         }

@@ -5,6 +5,7 @@ use crate::flaws::History;
 use crate::levels::Level;
 use crate::venue_book::VenueBook;
 use crate::{Extras, Flaws, Venue};
+use serde::{Deserialize, Serialize};
 use zepto_abi::{Kind, Tick};
 use zepto_store::query::KindSet;
 
@@ -18,7 +19,7 @@ const HOUR_NS: u64 = 3_600_000_000_000;
 
 /// What a book is built from. A tick may [say that itself](crate::word). Otherwise the caller
 /// decides, who also chooses where a symbol has ticks of several kinds of book.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BookKind {
     /// Each bid or ask is the best price of its side, and replaces the one before. Its size may be
     /// 0. One without a price says that the side is empty.
@@ -30,6 +31,17 @@ pub enum BookKind {
 }
 
 impl BookKind {
+    /// The choices of a caller. In requests, the index is the code of each.
+    #[doc(hidden)]
+    pub const CHOICES: [Option<Self>; 4] =
+        [None, Some(Self::Top), Some(Self::Levels), Some(Self::Orders)];
+
+    /// The index of a choice in [`Self::CHOICES`].
+    #[doc(hidden)]
+    pub fn code(kind: Option<Self>) -> u8 {
+        kind.map_or(0, |kind| kind as u8 + 1)
+    }
+
     /// The kinds of the ticks that change such a book, or any book, apart from `clear`.
     pub fn changes(kind: Option<Self>) -> KindSet {
         let prices = KindSet::of(Kind::BID).union(KindSet::of(Kind::ASK));
@@ -233,6 +245,16 @@ impl Book {
     #[inline(always)]
     pub(crate) fn parts(&self) -> (&VenueBook, &[VenueBook]) {
         (&self.current, &self.others)
+    }
+
+    /// The reverse of [`Self::parts`] and [`Self::changed_ns`].
+    pub(crate) fn restore(
+        &mut self,
+        current: VenueBook,
+        others: Vec<VenueBook>,
+        changed_ns: Option<u64>,
+    ) {
+        *self = Self { current, others, changed_ns, ..*self };
     }
 
     #[inline]

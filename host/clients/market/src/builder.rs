@@ -3,7 +3,9 @@
 use crate::change::{effective_ns, is_of_snapshot};
 use crate::events::OpenEvents;
 use crate::holes::{Hole, Holes};
+use crate::image::{Image, InvalidImage};
 use crate::{Book, BookError, BookKind, Extras, Venue};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use zepto_abi::Tick;
 
@@ -44,7 +46,43 @@ impl Builder {
     /// Before the first tick: tells it of deletions, behind which a book lacks its beginning.
     #[must_use]
     pub fn with_holes(self, holes: Vec<Hole>) -> Self {
-        Self { holes: Holes::new(holes), ..self }
+        Self { holes: (!holes.is_empty()).then(|| Holes::new(holes)), ..self }
+    }
+
+    /// As [`Self::with_holes`], for a builder that makes [images](Self::image).
+    #[must_use]
+    pub fn for_images(self, holes: Vec<Hole>) -> Self {
+        Self { holes: Some(Holes::new(holes)), ..self }
+    }
+
+    /// Its state, between the ticks of two times. `None` while it holds back ticks, and unless it
+    /// was made [for images](Self::for_images).
+    pub fn image(&self) -> Option<Vec<u8>> {
+        if !self.early.is_empty() || self.events.holds_ticks() {
+            return None;
+        }
+        let (current, others) = self.book.parts();
+        let image = Image {
+            current: Cow::Borrowed(current),
+            others: Cow::Borrowed(others),
+            changed_ns: self.book.changed_ns(),
+            has_ends: self.events.has_ends,
+            place: self.holes.as_ref()?.place,
+        };
+        image.encode()
+    }
+
+    /// Before the first tick, and after all other options: continues after the ticks of an image.
+    /// Its builder must have had the same kind and venue, and the same holes up to its end.
+    ///
+    /// # Errors
+    /// The bytes are no image.
+    pub fn after_image(mut self, bytes: &[u8]) -> Result<Self, InvalidImage> {
+        let Image { current, others, changed_ns, has_ends, place } = Image::decode(bytes)?;
+        self.book.restore(current.into_owned(), others.into_owned(), changed_ns);
+        self.events.has_ends = has_ends;
+        self.holes.iter_mut().for_each(|holes| holes.skip_to(place));
+        Ok(self)
     }
 
     /// Tells it from when on a feed has found the book mixed, if at all.
@@ -95,9 +133,25 @@ impl Builder {
         self.events.include(trade) && self.book.changed_ns() == Some(trade.event_time_ns)
     }
 
+    /// The book of all ticks before a time. These must have come, and no later one.
+    ///
+    /// # Errors
+    /// The ticks give no book.
+    #[inline(always)]
+    pub fn book_before(&mut self, time_ns: u64) -> Result<&Book, BookError> {
+        self.release_before(time_ns, &mut |_| ())?;
+        self.pass_holes(time_ns.saturating_sub(1));
+        Ok(&self.book)
+    }
+
+    /// When the next snapshot takes effect that it holds back.
+    pub fn next_snapshot_ns(&self) -> Option<u64> {
+        self.early.first_key_value().map(|((time_ns, _), _)| *time_ns)
+    }
+
     /// Applies the snapshots before a time.
     #[inline]
-    pub(crate) fn release_before(
+    fn release_before(
         &mut self,
         time_ns: u64,
         changed: &mut impl FnMut(&Book),

@@ -3,6 +3,7 @@
 use crate::word::{self, mark, side};
 use crate::{BookKind, Venue};
 use core::hint::select_unpredictable;
+use serde::{Deserialize, Serialize};
 use zepto_abi::{Kind, Tick};
 use zepto_core::extras::numbers_between;
 
@@ -14,7 +15,7 @@ const SNAPSHOT: u8 = 32;
 pub const LAST: u8 = 128;
 
 /// A side of a book, and its index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Side {
     Bid,
     Ask,

@@ -20,7 +20,7 @@ pub(crate) struct OpenEvents {
     /// Their changes, of all venues.
     held: Vec<Tick>,
     /// Whether the source is known to flag the ends of its events.
-    has_ends: bool,
+    pub has_ends: bool,
 }
 
 #[inline(always)]
@@ -30,6 +30,11 @@ fn is_by_receipt(tick: &Tick) -> bool {
 }
 
 impl OpenEvents {
+    /// Whether changes wait for the end of their event.
+    pub fn holds_ticks(&self) -> bool {
+        !self.held.is_empty()
+    }
+
     /// Whether a tick has to go through [`Self::take`].
     #[inline(always)]
     pub fn concern(&self, tick: &Tick) -> bool {

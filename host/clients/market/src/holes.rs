@@ -7,6 +7,7 @@
 use crate::BookKind;
 use crate::change::{effective_ns, is_of_snapshot};
 use core::cmp::Reverse;
+use serde::{Deserialize, Serialize};
 use zepto_abi::{Kind, Tick};
 use zepto_store::query::KindSet;
 
@@ -14,7 +15,7 @@ use zepto_store::query::KindSet;
 const NO_TICK: u64 = u64::MAX;
 
 /// What a deletion has taken from one symbol.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hole {
     /// The first event time.
     pub first_ns: u64,
@@ -42,6 +43,17 @@ impl Hole {
     }
 }
 
+/// How far a book is, which does not depend on its holes.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Place {
+    /// The time and the sequence of the last tick.
+    last_ns: u64,
+    last_sequence: u64,
+    /// The earliest time that an order of the last snapshot may have: that of its clear, or zero
+    /// once an older order was seen.
+    snapshot_from_ns: u64,
+}
+
 /// Follows the ticks of a book through its holes.
 #[derive(Debug)]
 pub(crate) struct Holes {
@@ -53,46 +65,45 @@ pub(crate) struct Holes {
     open_sequence: u64,
     /// Those that are continued, and whose end is still to come; the latest end first.
     continued: Vec<Hole>,
-    /// The time and the sequence of the last tick.
-    last_ns: u64,
-    last_sequence: u64,
-    /// The earliest time that an order of the last snapshot may have: that of its clear, or zero
-    /// once an older order was seen.
-    snapshot_from_ns: u64,
+    pub place: Place,
 }
 
 impl Holes {
-    /// `None` if there are none.
-    pub fn new(mut all: Vec<Hole>) -> Option<Self> {
+    /// Before the first tick.
+    pub fn new(mut all: Vec<Hole>) -> Self {
         all.sort_unstable_by_key(|hole| Reverse(hole.first_ns));
         let ahead = all.len();
         let mut continued = Vec::from_iter(all.iter().copied().filter(|hole| hole.is_continued));
         continued.sort_unstable_by_key(|hole| Reverse(hole.last_ns));
-        (ahead > 0).then_some(Self {
-            all,
-            ahead,
-            open: Vec::new(),
-            continued,
-            open_sequence: 0,
-            last_ns: 0,
-            last_sequence: NO_TICK,
-            snapshot_from_ns: 0,
-        })
+        let place = Place { last_ns: 0, last_sequence: NO_TICK, snapshot_from_ns: 0 };
+        Self { all, ahead, open: Vec::new(), continued, open_sequence: 0, place }
+    }
+
+    /// Goes to the place of an image, past the holes that its builder has entered.
+    pub fn skip_to(&mut self, place: Place) {
+        self.place = place;
+        while place.last_sequence != NO_TICK && self.enter_next(place.last_ns).is_some() {}
+    }
+
+    /// Opens the next hole, if it has begun by a time.
+    fn enter_next(&mut self, time_ns: u64) -> Option<Hole> {
+        let hole = *self.all[..self.ahead].last().filter(|it| it.first_ns <= time_ns)?;
+        self.ahead -= 1;
+        self.open.push(hole);
+        self.open_sequence = self.open_sequence.max(hole.sequence);
+        Some(hole)
     }
 
     /// Takes the next tick. Returns whether ticks between it and the one before may be deleted.
     pub fn precede(&mut self, time_ns: u64, tick: &Tick, book: Option<BookKind>) -> bool {
-        let before_ns = core::mem::replace(&mut self.last_ns, time_ns);
-        let before = core::mem::replace(&mut self.last_sequence, tick.sequence);
+        let before_ns = core::mem::replace(&mut self.place.last_ns, time_ns);
+        let before = core::mem::replace(&mut self.place.last_sequence, tick.sequence);
         let mut is_broken = false;
-        while let Some(&hole) = self.all[..self.ahead].last().filter(|it| it.first_ns <= time_ns) {
+        while let Some(hole) = self.enter_next(time_ns) {
             // New ticks around times that are still empty may be a copy of the old ones.
             let is_passed = before != NO_TICK && time_ns > hole.last_ns;
             is_broken |=
                 (before < hole.sequence || is_passed) && !hole.is_empty && hole.concerns(book);
-            self.ahead -= 1;
-            self.open.push(hole);
-            self.open_sequence = self.open_sequence.max(hole.sequence);
         }
         if tick.sequence < self.open_sequence {
             self.open.retain(|hole| before_ns <= hole.last_ns);
@@ -107,17 +118,17 @@ impl Holes {
     /// Whether the book loses its beginning between its last tick and a time, because a
     /// [continued](Hole::is_continued) hole ends there.
     pub fn end_before(&mut self, time_ns: u64) -> bool {
-        let Self { last_ns, last_sequence, .. } = *self;
+        let Place { last_ns, last_sequence, .. } = self.place;
         let ended = core::iter::from_fn(|| self.continued.pop_if(|hole| hole.last_ns < time_ns));
         ended.filter(|hole| last_ns <= hole.last_ns && hole.breaks_after(last_sequence)).count() > 0
     }
 
     /// Whether a tick shows that its snapshot may have lost orders, which keep their old times.
     pub fn cut_snapshot(&mut self, tick: &Tick) -> bool {
-        self.snapshot_from_ns = match tick.kind {
+        self.place.snapshot_from_ns = match tick.kind {
             _ if !is_of_snapshot(tick) => return false,
             Kind::CLEAR => tick.event_time_ns,
-            _ if tick.event_time_ns < self.snapshot_from_ns => 0,
+            _ if tick.event_time_ns < self.place.snapshot_from_ns => 0,
             _ => return false,
         };
         self.all.iter().any(|hole| {
@@ -125,7 +136,7 @@ impl Holes {
                 && !hole.is_empty
                 && hole.kinds.contains(Kind::OTHER)
                 && hole.first_ns <= effective_ns(tick)
-                && self.snapshot_from_ns <= hole.last_ns
+                && self.place.snapshot_from_ns <= hole.last_ns
         })
     }
 }

@@ -7,7 +7,7 @@
 
 use crate::tops::Tops;
 use crate::word::{self, mark};
-use crate::{BookError, BookKind, Builder, Flaws, Hole, Quote, Venue};
+use crate::{BookError, BookKind, Builder, Flaws, Quote};
 use core::time::Duration;
 use zepto_abi::{Kind, Tick};
 use zepto_store::query::TimeRange;
@@ -137,10 +137,13 @@ impl Join {
         })
     }
 
-    /// As [`Builder::with_holes`].
+    /// Before the first tick: continues the book of a builder, which has no tick from the start of
+    /// the range on. Its venue is also that of the trades.
     #[must_use]
-    pub fn with_holes(self, holes: Vec<Hole>) -> Self {
-        Self { builder: self.builder.with_holes(holes), ..self }
+    pub fn after(self, builder: Builder) -> Self {
+        let mut before = Tops::default();
+        before.read(builder.book());
+        Self { builder, before, ..self }
     }
 
     /// Whether the book of each quote so far [had its beginning](crate::Book::has_beginning).
@@ -153,12 +156,6 @@ impl Join {
         self.flaws
     }
 
-    /// As [`Builder::at_venue`], also for the trades.
-    #[must_use]
-    pub fn at_venue(self, venue: Option<Venue>) -> Self {
-        Self { builder: self.builder.at_venue(venue), ..self }
-    }
-
     /// Takes the next tick, of any kind.
     ///
     /// # Errors
@@ -167,8 +164,7 @@ impl Join {
     pub fn add(&mut self, tick: &Tick) -> Result<(), BookError> {
         if tick.event_time_ns != self.now_ns {
             self.advance(tick.event_time_ns)?;
-            self.reach(tick.event_time_ns)?;
-            self.before.read(self.builder.book());
+            self.before.read(self.builder.book_before(tick.event_time_ns)?);
             self.now_ns = tick.event_time_ns;
         }
         let is_kept = match tick.kind {
@@ -223,10 +219,10 @@ impl Join {
             self.quote_present();
         }
         while let Some(Markout { due_ns, index }) = self.due.filter(|it| it.due_ns <= time_ns) {
-            self.reach(due_ns)?;
-            let book = self.builder.book();
+            let book = self.builder.book_before(due_ns)?;
+            let quote = book.quote();
             self.flaws.merge(book.flaws());
-            let quote = self.unless_stale(book.quote(), due_ns);
+            let quote = self.unless_stale(quote, due_ns);
             self.waiting.quotes[1 + index].push(quote);
             self.find_due();
         }
@@ -260,14 +256,6 @@ impl Join {
             Some(Markout { due_ns: next.event_time_ns.saturating_add(*after_ns), index })
         };
         self.due = self.after_ns.iter().enumerate().filter_map(due).min();
-    }
-
-    /// Makes the book that of all ticks before a time.
-    #[inline(always)]
-    fn reach(&mut self, time_ns: u64) -> Result<(), BookError> {
-        self.builder.release_before(time_ns, &mut |_| ())?;
-        self.builder.pass_holes(time_ns.saturating_sub(1));
-        Ok(())
     }
 
     #[inline]

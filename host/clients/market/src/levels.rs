@@ -5,6 +5,8 @@ use crate::prices::Prices;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
+use serde::ser::SerializeSeq as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A price, and what is offered there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +34,7 @@ impl Level {
 }
 
 /// What is offered at a price. Without orders, it was given as a whole.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct Offered {
     size: u128,
     orders: u64,
@@ -44,6 +46,25 @@ struct Offered {
 pub(crate) struct Levels {
     offered: HashMap<i64, Offered, FixedState>,
     prices: Prices,
+}
+
+/// In an image, the levels are in order, so that reading them moves no price.
+impl Serialize for Levels {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let mut all = to.serialize_seq(Some(self.len()))?;
+        self.prices.iter().try_for_each(|it| all.serialize_element(&(it, self.offered[it])))?;
+        all.end()
+    }
+}
+
+impl<'de> Deserialize<'de> for Levels {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let all = Vec::<(i64, Offered)>::deserialize(from)?;
+        let mut levels = Self::default();
+        levels.offered.reserve(all.len());
+        all.into_iter().for_each(|(price, offered)| *levels.at(price) = offered);
+        Ok(levels)
+    }
 }
 
 impl Levels {

@@ -2,6 +2,7 @@
 //!
 //! * [`word`] has the fields in which a tick says what it is, and [`Extras`] has its venue.
 //! * A [`Builder`] takes ticks in the order of a scan, and keeps their [`Book`].
+//! * [`Builder::image`] saves a builder, so that another one can continue from there.
 //! * A [`Join`] does the same, and gives each trade its quotes.
 //! * A [`Follower`] continues a book with ticks as they arrive.
 //! * An [`Overlay`] tells whether the ticks of two sources fit together.
@@ -17,6 +18,7 @@ mod events;
 mod flaws;
 mod follower;
 mod holes;
+mod image;
 mod join;
 mod levels;
 mod overlay;
@@ -32,6 +34,7 @@ pub use conditions::{Digits, sale_of_text};
 pub use flaws::Flaws;
 pub use follower::{Arrival, Follower};
 pub use holes::Hole;
+pub use image::{IMAGE_FORMAT, InvalidImage};
 pub use join::{Join, JoinOptions, TradePage};
 pub use levels::Level;
 pub use overlay::{Overlay, Source};

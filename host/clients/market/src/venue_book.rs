@@ -8,11 +8,12 @@ use crate::{BookError, BookKind, Extras, Quote, Venue};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zepto_abi::Tick;
 use zepto_store::query::price_of;
 
 /// An order in the book. One without a price waits for an auction.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Order {
     side: Side,
     has_price: bool,
@@ -20,8 +21,19 @@ struct Order {
     size: u64,
 }
 
-/// The bids and asks of one venue at one time.
-#[derive(Clone, Debug)]
+/// Orders by their ids.
+type Orders = HashMap<u64, Order, FixedState>;
+
+fn write_orders<S: Serializer>(orders: &Orders, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(orders)
+}
+
+fn read_orders<'de, D: Deserializer<'de>>(from: D) -> Result<Orders, D::Error> {
+    Vec::<(u64, Order)>::deserialize(from).map(Orders::from_iter)
+}
+
+/// The bids and asks of one venue at one time. Its fields are those of an [image](crate::image).
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct VenueBook {
     pub venue: Option<Venue>,
     /// The kind that the caller has chosen.
@@ -31,7 +43,8 @@ pub(crate) struct VenueBook {
     /// By side: the best price, in a book of best prices. Other books use `sides`.
     best: [Option<(i64, u128)>; 2],
     sides: [Levels; 2],
-    orders: HashMap<u64, Order, FixedState>,
+    #[serde(serialize_with = "write_orders", deserialize_with = "read_orders")]
+    orders: Orders,
     /// Whether it has taken bids or asks, and whether it has taken orders, since it was cleared.
     has_prices: bool,
     has_orders: bool,

@@ -25,10 +25,10 @@ pub struct Mixture {
 pub struct Mixtures(VecDeque<(u64, Mixture)>);
 
 impl Mixtures {
-    /// Those of one series.
-    pub fn of(&self, table: u16, symbol: u32) -> impl Iterator<Item = Mixture> {
+    /// Those of one symbol of a table, or of all.
+    pub fn of(&self, table: u16, symbol: Option<u32>) -> impl Iterator<Item = Mixture> {
         let all = self.0.iter().map(|(_, mixture)| *mixture);
-        all.filter(move |it| (it.table, it.symbol) == (table, symbol))
+        all.filter(move |it| it.table == table && symbol.is_none_or(|id| id == it.symbol))
     }
 
     pub(super) fn note(&mut self, epoch: Epoch, new: &[Mixture]) -> Result<(), Refused> {
@@ -76,7 +76,7 @@ mod tests {
             let mut all = Mixtures::default();
             all.note(Epoch(5), &[MIXTURE]).unwrap();
             all.follow(&Deletion { selector, cut: Vec::new(), seen, ticks: 1 });
-            all.of(1, 2).map(|it| it.first_ns..=it.last_ns).next()
+            all.of(1, Some(2)).map(|it| it.first_ns..=it.last_ns).next()
         };
         let of = |times| Selector::new(1, None, times);
         assert_eq!(left(of(0..=u64::MAX), 5), None);
@@ -93,7 +93,7 @@ mod tests {
         let mut all = Mixtures::default();
         all.note(Epoch(1), &[MIXTURE]).unwrap();
         all.note(Epoch(2), &vec![Mixture { symbol: 3, ..MIXTURE }; MIXTURES_MAX]).unwrap();
-        assert_eq!([all.of(1, 2).count(), all.of(1, 3).count()], [0, MIXTURES_MAX]);
+        assert_eq!([all.of(1, Some(2)).count(), all.of(1, Some(3)).count()], [0, MIXTURES_MAX]);
         assert!(all.note(Epoch(3), &[Mixture { first_ns: 21, ..MIXTURE }]).is_err());
     }
 }

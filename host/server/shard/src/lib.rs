@@ -226,6 +226,7 @@ impl<T: Transport> Shard<T> {
             &self.send_lanes,
             &self.discards,
             &mut self.fetcher.errands,
+            work > 0,
         );
         work += self.barriers.advance(&mut self.ledger, &mut self.send_lanes, now);
         work += self.fetcher.advance(&mut self.ledger, now);

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use zepto_abi::{Epoch, PartitionId};
 use zepto_core::counting::Counting;
 use zepto_core::defect::Defect;
+use zepto_core::extras::Venue;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::{BARS_MAX, BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 
@@ -64,6 +65,16 @@ pub enum Wanted {
         limit: u32,
         /// The venue, and the rule for trades.
         counting: Counting,
+    },
+    /// The latest image of the book that begins with the times, and ends within them. A step names
+    /// one series. The node makes images from other pages; the store has none.
+    BookImage {
+        /// The format of images that the reader knows.
+        format: u8,
+        /// The code of the kind of book.
+        kind: u8,
+        /// The only venue of the book.
+        venue: Option<Venue>,
     },
 }
 
@@ -174,6 +185,16 @@ pub struct SeriesBars {
     pub bars: Bars,
 }
 
+/// A book as bytes, from which a reader continues.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BookImage {
+    /// It has the ticks before this time.
+    pub to_ns: u64,
+    /// The state of its builder.
+    #[serde(with = "crate::read::block::column")]
+    pub bytes: Vec<u8>,
+}
+
 /// The answer to a [`Step`]. It may be empty, but it always advances. The store leaves the names of
 /// symbols empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -186,6 +207,9 @@ pub struct Page {
     /// To [`Wanted::Bars`].
     #[serde(skip)]
     pub bars: Vec<SeriesBars>,
+    /// To [`Wanted::BookImage`], in the last page.
+    #[serde(skip)]
+    pub image: Option<BookImage>,
     /// To [`Wanted::Summaries`]: table, symbol, its name, and the summary.
     pub summaries: Vec<(u16, u32, String, Summary)>,
     /// To [`Wanted::Count`], by table.
@@ -487,6 +511,7 @@ impl Reading {
                 }
                 ticks
             }
+            Wanted::BookImage { .. } => 0,
         };
         self.looks_left = self.looks_left.saturating_sub((counted / READ_TO_COUNT_COST) as usize);
         Ok(None)

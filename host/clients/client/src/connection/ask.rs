@@ -85,7 +85,7 @@ fn is_down(error: &ClientError) -> bool {
     )
 }
 
-fn has_time_for_another(until: Instant) -> bool {
+pub(crate) fn has_time_for_another(until: Instant) -> bool {
     until.saturating_duration_since(Instant::now()) > TIME_FOR_ANOTHER
 }
 
@@ -255,7 +255,7 @@ impl Client {
 
 impl Inner {
     /// Asks one address. With `may_skip`, it gives up a silent member early.
-    async fn ask_one(
+    pub(crate) async fn ask_one(
         &self,
         address: &str,
         request: &Request,
@@ -291,7 +291,11 @@ impl Inner {
 
     /// The owner of a partition, if a connection to it is open. Otherwise one is opened for later
     /// queries, so an owner that this client cannot reach delays none.
-    fn connected_owner<'a>(&self, view: &'a View, partition: PartitionId) -> Option<&'a Member> {
+    pub(crate) fn connected_owner<'a>(
+        &self,
+        view: &'a View,
+        partition: PartitionId,
+    ) -> Option<&'a Member> {
         let owner = view.owner(partition).filter(|owner| owner.takes_part())?;
         let connection = self.peers.get(&owner.address, Duration::ZERO).now_or_never()?;
         connection.is_ok().then_some(owner)

@@ -2,9 +2,9 @@
 
 use super::quotes::Changes;
 use super::{BookKind, Flaws, Limit, MarketError, PAGE_ROWS, Quote};
-use crate::Client;
-use crate::query::{Aggregate, Bar, Bars, Calendar, Edge, Series, time_range};
+use crate::query::{Aggregate, Bar, Bars, Calendar, Edge, Series, SessionFilter, time_range};
 use crate::scan::TimeRange;
+use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use std::collections::VecDeque;
 
@@ -94,10 +94,11 @@ impl Client {
                 changes,
                 price,
                 intervals: Intervals { calendar, open: None },
+                session: SessionFilter::default(),
             }))
         } else {
             if let Some(gaps) = gaps.as_mut().filter(|it| it.repeats && times.from_ns > 0) {
-                gaps.previous = self.aggregate(series.clone(), ..times.from_ns).await?.last;
+                gaps.previous = self.last_price_before(&series, times.from_ns, &calendar).await?;
             }
             let bars = self.bars(series, times.from_ns..times.to_ns, calendar);
             let bars = if fill.is_some() { bars.with_unpriced() } else { bars };
@@ -105,6 +106,23 @@ impl Client {
             Source::Owner(Box::new(bars.limit(limit.left.saturating_add(1))))
         };
         Ok(BarReader { source, gaps, limit })
+    }
+
+    /// The last price before a time that counts in a calendar.
+    async fn last_price_before(
+        &self,
+        series: &Series,
+        mut to_ns: u64,
+        calendar: &Calendar,
+    ) -> Result<Option<Edge>, ClientError> {
+        while let Some(last) = self.aggregate(series.clone(), ..to_ns).await?.last {
+            if SessionFilter::default().passes(calendar, last.time_ns) {
+                return Ok(Some(last));
+            }
+            let Some(closed_ns) = calendar.last_close(last.time_ns) else { break };
+            to_ns = closed_ns;
+        }
+        Ok(None)
     }
 }
 
@@ -180,10 +198,10 @@ impl Source {
         }
     }
 
-    /// The price of the last quote before the range.
+    /// The price of the last quote before the range, if that is known to count.
     fn before(&self) -> Option<Edge> {
         let Self::Quotes(bars) = self else { return None };
-        bars.price.of(&bars.changes.before?)
+        bars.price.of(&bars.changes.before?).filter(|_| !bars.intervals.calendar.has_session())
     }
 }
 
@@ -228,16 +246,21 @@ struct QuoteBars {
     changes: Changes,
     price: QuotePrice,
     intervals: Intervals,
+    session: SessionFilter,
 }
 
 impl QuoteBars {
-    /// Reads all earlier quotes. That is needed only if the last of them lacks a side.
+    /// Reads all earlier quotes. That is needed only if the last of them lacks a side, or may lie
+    /// outside the session.
     async fn last_price_before(&self, time_ns: u64) -> Result<Option<Edge>, MarketError> {
         let mut earlier =
             Changes::begin(&self.client, &self.series, time_range(..time_ns), self.book).await?;
+        let calendar = &self.intervals.calendar;
         let mut last = None;
+        let mut session = SessionFilter::default();
         while let Some(quotes) = earlier.next_page().await? {
-            last = quotes.iter().rev().find_map(|quote| self.price.of(quote)).or(last);
+            let counted = quotes.iter().filter(|it| session.passes(calendar, it.time_ns));
+            last = counted.filter_map(|quote| self.price.of(quote)).last().or(last);
         }
         Ok(last)
     }
@@ -248,7 +271,9 @@ impl QuoteBars {
         };
         let mut page = Vec::new();
         for edge in quotes.iter().filter_map(|quote| self.price.of(quote)) {
-            self.intervals.at(edge.time_ns, &mut page).merge(&flat(edge, 1));
+            if self.session.passes(&self.intervals.calendar, edge.time_ns) {
+                self.intervals.at(edge.time_ns, &mut page).merge(&flat(edge, 1));
+            }
         }
         Ok(Some(page))
     }
@@ -266,7 +291,8 @@ struct Gaps {
     /// Whether the first bar has to repeat a price that is not known yet.
     seeks_previous: bool,
     has_begun: bool,
-    /// The start of the next bar; `None` while it is unknown, and after the end of time.
+    /// The first moment of the next bar that counts; `None` while it is unknown, and after the
+    /// end of time.
     next_ns: Option<u64>,
 }
 
@@ -274,7 +300,7 @@ impl Gaps {
     fn new(fill: Fill, calendar: Calendar, times: TimeRange) -> Self {
         Self {
             repeats: fill == Fill::Previous,
-            next_ns: (times.from_ns > 0).then(|| calendar.start_of(times.from_ns)),
+            next_ns: calendar.first_counted(times.from_ns).filter(|_| times.from_ns > 0),
             calendar,
             times,
             bars: VecDeque::new(),
@@ -292,8 +318,9 @@ impl Gaps {
         if !self.has_begun && (self.has_all || !self.bars.is_empty()) {
             self.has_begun = true;
             self.previous = self.previous.or(before);
-            self.next_ns = self.next_ns.or(self.bars.front().map(|bar| bar.start_ns));
-            let begins_with_gap = self.bars.front().map(|bar| bar.start_ns) != self.next_ns;
+            let first_ns = self.bars.front().map(|bar| bar.start_ns);
+            self.next_ns = self.next_ns.or_else(|| self.calendar.first_counted(first_ns?));
+            let begins_with_gap = first_ns != self.next_ns.map(|it| self.calendar.start_of(it));
             self.seeks_previous = self.repeats && begins_with_gap && self.previous.is_none();
         }
     }
@@ -303,9 +330,10 @@ impl Gaps {
         let to_ns = self.times.to_ns;
         let fills_end = self.has_all && to_ns != TimeRange::NO_END;
         while page.len() < PAGE_ROWS
-            && let Some(start_ns) = self.next_ns
-            && (!self.bars.is_empty() || fills_end && start_ns < to_ns)
+            && let Some(next_ns) = self.next_ns
+            && (!self.bars.is_empty() || fills_end && next_ns < to_ns)
         {
+            let start_ns = self.calendar.start_of(next_ns);
             let stored = self.bars.pop_front_if(|bar| bar.start_ns <= start_ns);
             let mut bar = stored.unwrap_or(Bar { start_ns, aggregate: Aggregate::default() });
             if let Some(edge) = self.previous.filter(|_| self.repeats)
@@ -314,7 +342,7 @@ impl Gaps {
                 bar.aggregate.merge(&flat(edge, 0));
             }
             self.previous = bar.aggregate.last;
-            self.next_ns = self.calendar.next_start(start_ns);
+            self.next_ns = self.calendar.next_opening(next_ns);
             page.push(bar);
         }
         Some(page).filter(|page| !page.is_empty() || !self.has_all)

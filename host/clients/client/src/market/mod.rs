@@ -1,6 +1,6 @@
 //! The questions of a trading desk: books, quotes, their bars, trades with their quotes, the last
-//! ticks before a time, and replays. The client answers them from scans, so they cost a node no
-//! more than a scan does.
+//! ticks before a time, and replays. The client answers them from scans, and from the images of
+//! books that their owners keep.
 //!
 //! ```no_run
 //! use zepto_client::market::{BookKind, MarketError};
@@ -14,8 +14,9 @@
 //! ```
 
 mod bars;
-pub(crate) mod book;
+mod book;
 pub(crate) mod bookmark;
+mod depths;
 mod last;
 pub(crate) mod live;
 mod pace;
@@ -23,14 +24,17 @@ mod quotes;
 mod replay;
 mod search;
 mod sorted;
+mod source;
 mod trades;
 mod windows;
 
 pub use bars::{BarOptions, BarReader, Fill, QuotePrice};
+pub use depths::{Depth, DepthOptions, DepthRow, Depths};
 pub use live::{BookState, LiveBook};
 pub use pace::Speed;
 pub use quotes::{QuoteOptions, Quotes};
 pub use replay::Replay;
+pub use source::{book_kinds, holes_of};
 pub use trades::{TradeOptions, Trades};
 pub use zepto_core::sale::{Conditions, Sale};
 pub use zepto_market::{

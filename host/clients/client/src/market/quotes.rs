@@ -1,5 +1,6 @@
 //! The best bid and ask of a symbol: at each change, or at each interval.
 
+use super::source::OpenBook;
 use super::{Book, BookKind, Flaws, Limit, MarketError, PAGE_ROWS, Quote};
 use crate::Client;
 use crate::query::{Calendar, KindSet, Series, time_range};
@@ -15,6 +16,7 @@ pub struct QuoteOptions {
     pub book: Option<BookKind>,
     /// With it, there is a quote at the start of each interval, from the ticks before that time.
     /// They run from the first tick to the end of the range, or else to just after the last change.
+    /// With a session, an interval starts at its first moment in that.
     pub every: Option<Calendar>,
     /// The most quotes.
     pub limit: Option<u64>,
@@ -103,7 +105,7 @@ pub(super) struct Changes {
     /// `Ok(None)` after the last tick.
     builder: Result<Option<Builder>, MarketError>,
     last: Quote,
-    /// The last change before the range. Final only after a non-empty page or the last page.
+    /// The quote just before the range. Final only after a non-empty page or the last page.
     pub before: Option<Quote>,
     pub flaws: Flaws,
 }
@@ -113,11 +115,11 @@ impl Changes {
         client: &Client,
         series: &Series,
         times: TimeRange,
-        mut kind: Option<BookKind>,
+        kind: Option<BookKind>,
     ) -> Result<Self, MarketError> {
-        let (scan, holes) = client.scan_book(series, KindSet::NONE, times, &mut kind).await?;
-        let mixed_ns = client.mixed_ns(series, &scan).await?;
-        let builder = Ok(Some(client.builder(kind, holes).mixed_from(mixed_ns)));
+        let OpenBook { builder, scan, mixed_ns, .. } =
+            client.open_book(series, KindSet::NONE, times, kind).await?;
+        let builder = Ok(Some(builder.mixed_from(mixed_ns)));
         Ok(Self {
             scan,
             times,
@@ -143,7 +145,12 @@ impl Changes {
             }
             if (quote.bid, quote.ask) != (last.bid, last.ask) {
                 *last = quote;
-                if is_early { *before = Some(quote) } else { page.push(quote) }
+                if is_early {
+                    // An image does not tell when the quote has last changed.
+                    *before = Some(Quote { time_ns: times.from_ns - 1, ..quote });
+                } else {
+                    page.push(quote);
+                }
             }
         };
         let added = match &block {
@@ -187,7 +194,7 @@ impl Samples {
             self.standing = before.or_else(|| self.changes.pop_front());
             let after_ns = |first: Quote| first.time_ns.max(self.times.from_ns.saturating_sub(1));
             self.next_ns =
-                self.standing.and_then(|first| self.calendar.next_start(after_ns(first)));
+                self.standing.and_then(|first| self.calendar.next_opening(after_ns(first)));
         }
     }
 
@@ -206,7 +213,7 @@ impl Samples {
             }
             page.extend(self.standing.map(|standing| Quote { time_ns, ..standing }));
             let is_last = self.changes.is_empty() && self.times.to_ns == TimeRange::NO_END;
-            self.next_ns = self.calendar.next_start(time_ns).filter(|_| !is_last);
+            self.next_ns = self.calendar.next_opening(time_ns).filter(|_| !is_last);
         }
         Some(page).filter(|page| !page.is_empty() || !self.has_all)
     }

@@ -11,6 +11,7 @@ use crate::subscriber::origin::kinds_digest;
 use crate::subscriber::{Event, Position, SubscriberOptions, TickSource};
 use crate::task::{Task, spawn};
 use crate::{Client, ClientError, Tick};
+use core::num::NonZeroUsize;
 use core::pin::pin;
 use core::task::{Context, Poll, Waker};
 use core::time::Duration;
@@ -24,6 +25,9 @@ use tokio::task::coop::unconstrained;
 use zepto_core::symbols::for_programs;
 use zepto_transport::waiting::Poller;
 
+/// The usual most ticks of a batch. They fit the first caches of a core.
+const BATCH_TICKS: usize = 2048;
+
 /// The ticks of one cut, by event time. Equal times are in the order of the symbols' names, and
 /// then of the sequences, so each replay of the same ticks is the same.
 ///
@@ -36,6 +40,7 @@ pub struct Replay {
     _task: Task,
     window: Sorted,
     ticks: Vec<Tick>,
+    /// The most ticks of a batch.
     ticks_max: usize,
     pace: Option<Pace>,
     end: Option<Result<(), ClientError>>,
@@ -169,7 +174,7 @@ impl Replay {
             _task: Task(spawn(&runtime, windows::read(extent, ranges, sender))),
             window: Sorted::default(),
             ticks: Vec::new(),
-            ticks_max: usize::MAX,
+            ticks_max: BATCH_TICKS,
             pace: None,
             end: None,
             bookmark: Bookmark { ticks: left, kinds, ..from },
@@ -185,7 +190,7 @@ impl Replay {
     /// Makes the replay part of a subscriber, which sleeps on `poller`.
     pub(crate) fn serve(&mut self, poller: &Arc<Poller>, ticks_max: usize) {
         self.waker = Arc::new(WakesPoller(Arc::clone(poller))).into();
-        self.ticks_max = ticks_max;
+        self.ticks_max = ticks_max.min(BATCH_TICKS);
     }
 
     /// The position after all ticks so far, for [`Client::replay_from`] or
@@ -266,6 +271,13 @@ impl Replay {
     pub fn at_speed(mut self, speed: Speed) -> Self {
         self.set_speed(speed);
         self
+    }
+
+    /// Gives up to so many ticks at a time, for a reader that pays for each batch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_batches_of(self, ticks: NonZeroUsize) -> Self {
+        Self { ticks_max: ticks.get(), ..self }
     }
 
     /// The names of the symbols, by their ids.

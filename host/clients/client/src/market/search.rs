@@ -1,22 +1,37 @@
 //! The search for the first tick that a book needs.
 
-use super::book::book_kinds;
+use super::source::book_kinds;
 use super::{BookKind, Venue};
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Selection, TimeRange};
 use crate::{Client, ClientError, Kind, Tick};
 use std::collections::BTreeMap;
+use zepto_core::counting::Counting;
 use zepto_market::{
     Builder, Extras, Hole, SIDE_REPEATS_AFTER_NS, SnapshotCount, VENUE_LAPSES_AFTER_NS,
     effective_ns, is_of_snapshot,
 };
+use zepto_store::reading::{Question, Wanted};
 
 /// A venue whose last clear is this much older than another one's has most likely gone, and must
 /// not make every later query read from there on. If it has not, its book lacks its beginning.
 const CLEARS_APART_NS_MAX: u64 = 31 * 86_400_000_000_000;
 
+/// A book that begins where its venues lapse begins at a multiple of this. So its images stay
+/// useful for a while.
+const VENUES_BEGIN_EVERY_NS: u64 = 3_600_000_000_000;
+/// Best prices whose last changes are so close together have few ticks between them.
+const SIDES_NEAR_NS: u64 = 60_000_000_000;
+
+/// Where the ticks of a book begin.
+pub(super) struct Beginning {
+    pub first_ns: u64,
+    /// Whether the ticks from there on are known to be too few for an image.
+    pub is_near: bool,
+}
+
 /// Finds the time from which ticks must be read to build a book. Starting too early gives the same
-/// book, so ticks that arrive during the search do no harm.
+/// book.
 pub(super) struct Search<'a> {
     pub client: &'a Client,
     pub series: &'a Series,
@@ -32,9 +47,22 @@ impl Search<'_> {
             return Ok(None);
         }
         // The ticks of other venues decide when the chosen one lapses.
-        let client = self.client.at_venue(None);
-        let mut found = client.last_ticks(self.selection(kinds, time_range(..to_ns))).await?;
-        Ok(found.pop().map(|(_, tick)| tick))
+        let series = Series { kinds: Some(kinds), ..self.series.clone() };
+        self.client.at_venue(None).last(series, ..to_ns).await
+    }
+
+    /// The questions that [`Self::last`] usually gets for the book at a time.
+    pub fn likely_questions(&self, to_ns: u64, kind: Option<BookKind>) -> Vec<Question> {
+        let wanted = Wanted::last(Counting { venue: None, ..self.client.counting });
+        let last = |kinds, to_ns| self.selection(kinds, time_range(..to_ns)).question(wanted);
+        let earlier: &[u8] = match kind {
+            _ if to_ns == 0 => &[],
+            None => &[Kind::CLEAR, Kind::OTHER, Kind::BID, Kind::ASK],
+            Some(BookKind::Top) => &[Kind::BID, Kind::ASK],
+            Some(_) => &[Kind::CLEAR],
+        };
+        let any = kind.map(|_| last(BookKind::changes(kind), TimeRange::NO_END));
+        earlier.iter().map(|kind| last(KindSet::of(*kind), to_ns)).chain(any).collect()
     }
 
     /// The last tick of a kind that changes its book, or an earlier one. That may be a restated
@@ -72,25 +100,18 @@ impl Search<'_> {
         Ok(!is_of_snapshot(&first) && !book.is_ok_and(|it| it.has_beginning()))
     }
 
-    /// The time of the first tick that the book at a time needs.
-    pub async fn first_ns(&self, to_ns: u64, kind: Option<BookKind>) -> Result<u64, ClientError> {
+    /// The beginning of the book at a time.
+    pub async fn beginning(
+        &self,
+        to_ns: u64,
+        kind: Option<BookKind>,
+    ) -> Result<Beginning, ClientError> {
         if kind != Some(BookKind::Top)
             && let Some(clear) = self.last_change(Kind::CLEAR, to_ns).await?
         {
-            return match (kind, BookKind::of(&clear)) {
-                _ if Extras::of(&clear).is_restated => Ok(0),
-                (Some(kind), Some(said)) if kind != said => Ok(0),
-                (_, Some(said)) if self.has_venues(&[clear]) => {
-                    let cleared_ns = self.first_of_clears_ns(to_ns, said).await?;
-                    Ok(cleared_ns.min(self.first_of_venues_ns(to_ns, kind).await?))
-                }
-                (_, Some(BookKind::Orders)) => {
-                    self.first_of_clears_ns(to_ns, BookKind::Orders).await
-                }
-                _ => Ok(clear.event_time_ns),
-            };
+            let first_ns = self.first_after_clear_ns(clear, to_ns, kind).await?;
+            return Ok(Beginning { first_ns, is_near: false });
         }
-        let last = async |kind| self.last_change(kind, to_ns).await;
         let may_be_top = match kind {
             None => {
                 let other = self.last(KindSet::of(Kind::OTHER), to_ns).await?;
@@ -98,14 +119,38 @@ impl Search<'_> {
             }
             Some(kind) => kind == BookKind::Top,
         };
-        let both = Vec::from_iter(last(Kind::BID).await?.into_iter().chain(last(Kind::ASK).await?));
-        let is_top = |tick: &Tick| BookKind::of(tick).or(kind) == Some(BookKind::Top);
-        let older_ns = both.iter().map(|tick| tick.event_time_ns).min();
-        let older_ns = older_ns.filter(|_| may_be_top && both.iter().all(is_top)).unwrap_or(0);
-        if self.has_venues(&both) {
-            return Ok(older_ns.min(self.first_of_venues_ns(to_ns, kind).await?));
+        if !may_be_top {
+            return Ok(Beginning { first_ns: 0, is_near: false });
         }
-        Ok(older_ns)
+        let last = async |kind| self.last_change(kind, to_ns).await;
+        let both = Vec::from_iter(last(Kind::BID).await?.into_iter().chain(last(Kind::ASK).await?));
+        let is_top = both.iter().all(|tick| BookKind::of(tick).or(kind) == Some(BookKind::Top));
+        let times = || both.iter().map(|tick| tick.event_time_ns);
+        let mut first_ns = times().min().filter(|_| is_top).unwrap_or(0);
+        if self.has_venues(&both) {
+            first_ns = first_ns.min(self.first_of_venues_ns(to_ns, kind).await?);
+        }
+        let is_near = times().all(|time_ns| time_ns - first_ns <= SIDES_NEAR_NS);
+        Ok(Beginning { first_ns, is_near })
+    }
+
+    /// The time of the first tick that a book needs whose last clear is this one.
+    async fn first_after_clear_ns(
+        &self,
+        clear: Tick,
+        to_ns: u64,
+        kind: Option<BookKind>,
+    ) -> Result<u64, ClientError> {
+        match (kind, BookKind::of(&clear)) {
+            _ if Extras::of(&clear).is_restated => Ok(0),
+            (Some(kind), Some(said)) if kind != said => Ok(0),
+            (_, Some(said)) if self.has_venues(&[clear]) => {
+                let cleared_ns = self.first_of_clears_ns(to_ns, said).await?;
+                Ok(cleared_ns.min(self.first_of_venues_ns(to_ns, kind).await?))
+            }
+            (_, Some(BookKind::Orders)) => self.first_of_clears_ns(to_ns, BookKind::Orders).await,
+            _ => Ok(clear.event_time_ns),
+        }
     }
 
     /// Whether other venues than those of these ticks may count.
@@ -121,7 +166,8 @@ impl Search<'_> {
     ) -> Result<u64, ClientError> {
         let last = self.last(book_kinds(kind), to_ns).await?;
         let last_ns = last.map_or(0, |tick| tick.event_time_ns);
-        Ok(last_ns.saturating_sub(VENUE_LAPSES_AFTER_NS + SIDE_REPEATS_AFTER_NS))
+        let first_ns = last_ns.saturating_sub(VENUE_LAPSES_AFTER_NS + SIDE_REPEATS_AFTER_NS);
+        Ok(first_ns - first_ns % VENUES_BEGIN_EVERY_NS)
     }
 
     /// The earliest among the last clears of all venues. Snapshots of orders take effect in another

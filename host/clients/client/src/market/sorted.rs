@@ -7,8 +7,6 @@ use crate::Tick;
 use crate::scan::Block;
 use core::ops::Range;
 
-/// Most ticks that a call gives.
-const BATCH_TICKS: usize = 2048;
 /// The ticks that a slice is meant to have. They fit the second-level cache.
 const SLICE_TICKS: usize = 8192;
 /// The minimum slice size per run. Building a slice visits every run, and this amortises that cost.
@@ -75,14 +73,17 @@ impl Sorted {
 
     /// Appends the next ticks up to an event time, and at `most` so many.
     pub fn take(&mut self, last_ns: u64, most: usize, out: &mut Vec<Tick>) {
-        let tick = |key: &Key| self.slice[key.index as usize];
-        let keys =
-            &self.order[self.taken..self.order.len().min(self.taken + most.min(BATCH_TICKS))];
-        let due = keys.partition_point(|key| tick(key).event_time_ns <= last_ns);
-        out.extend(keys[..due].iter().map(tick));
-        self.taken += due;
-        if self.taken == self.order.len() {
-            self.next_slice();
+        let full = out.len().saturating_add(most);
+        while out.len() < full && self.first().is_some_and(|it| it.event_time_ns <= last_ns) {
+            let tick = |key: &Key| self.slice[key.index as usize];
+            let keys = &self.order[self.taken..];
+            let keys = &keys[..keys.len().min(full - out.len())];
+            let due = keys.partition_point(|key| tick(key).event_time_ns <= last_ns);
+            out.extend(keys[..due].iter().map(tick));
+            self.taken += due;
+            if self.taken == self.order.len() {
+                self.next_slice();
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! The trades of a symbol, with the quotes before and after them.
 
 use super::bookmark::Bookmark;
+use super::source::OpenBook;
 use super::{Flaws, Limit, MarketError, Venue};
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Scan, Selection, TimeRange};
@@ -60,18 +61,15 @@ impl Client {
         let series = series.into();
         let times = time_range(range);
         let kinds = KindSet::TRADES;
-        let (scan, join) = if let Some(mut options) = quotes {
+        let (scan, join, mixed_ns) = if let Some(options) = quotes {
             let needed = TimeRange { to_ns: options.end_ns(times.to_ns), ..times };
-            let (scan, holes) = self.scan_book(&series, kinds, needed, &mut options.book).await?;
-            (
-                scan,
-                Some(Join::new(times, &options)?.with_holes(holes).at_venue(self.counting.venue)),
-            )
+            let OpenBook { builder, scan, mixed_ns, .. } =
+                self.open_book(&series, kinds, needed, options.book).await?;
+            (scan, Some(Join::new(times, &options)?.after(builder)), mixed_ns)
         } else {
             let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };
-            (self.uncounted_scan(None, Selection { times, kinds, ..all }).await?, None)
+            (self.prompt_scan(Selection { times, kinds, ..all }).await?, None, None)
         };
-        let mixed_ns = if join.is_some() { self.mixed_ns(&series, &scan).await? } else { None };
         Ok(Trades {
             mixed_ns,
             scan,

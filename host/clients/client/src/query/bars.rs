@@ -3,7 +3,7 @@
 //! An owner knows only bars that begin at multiples of their length in UTC. So the client asks for
 //! shorter ones that add up to those of the [`Calendar`], and merges them page by page.
 
-use super::{Bar, Calendar, Selection, Series, mismatch};
+use super::{Bar, Calendar, Selection, Series, SessionFilter, mismatch};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use zepto_core::limits::BARS_MAX;
@@ -81,7 +81,8 @@ impl Bars {
         if next_ns.is_some_and(|next_ns| next_ns <= from_ns) {
             return Err(mismatch());
         }
-        let page = merge.add(bars, next_ns);
+        let next_ns = next_ns.and_then(|next_ns| merge.calendar.first_counted(next_ns));
+        let page = merge.add(bars, next_ns.filter(|next_ns| of.range.contains(*next_ns)));
         self.then = page.then;
         Ok(Some(page.bars))
     }
@@ -136,15 +137,17 @@ impl Merge {
     }
 
     /// Adds a page of the owner, after which more bars begin at `next_ns`.
-    fn add(&mut self, bars: Vec<Bar>, next_ns: Option<u64>) -> Page {
-        let mut merged: Vec<Bar> = self.open.take().into_iter().collect();
-        for bar in bars {
-            let start_ns = self.calendar.start_of(bar.start_ns);
-            match merged.last_mut() {
-                Some(last) if last.start_ns == start_ns => last.aggregate.merge(&bar.aggregate),
-                _ => merged.push(Bar { start_ns, ..bar }),
-            }
-        }
+    fn add(&mut self, mut merged: Vec<Bar>, next_ns: Option<u64>) -> Page {
+        let mut session = SessionFilter::default();
+        merged.retain_mut(|bar| {
+            let counts = session.passes(&self.calendar, bar.start_ns);
+            bar.start_ns = self.calendar.start_of(bar.start_ns);
+            counts
+        });
+        merged.splice(..0, self.open.take());
+        merged.dedup_by(|part, bar| {
+            (part.start_ns == bar.start_ns).then(|| bar.aggregate.merge(&part.aggregate)).is_some()
+        });
         let next_start_ns = next_ns.map(|next_ns| self.calendar.start_of(next_ns));
         self.open = merged.pop_if(|last| Some(last.start_ns) == next_start_ns);
         merged.retain(|Bar { aggregate, .. }| {

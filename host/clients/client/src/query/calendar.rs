@@ -1,13 +1,15 @@
-//! Where bars begin: equal intervals, days and weeks, by the clock of a time zone.
+//! Where bars begin: equal intervals, days, weeks and months, by the clock of a time zone.
 
+use super::session::Session;
 use core::num::NonZeroU64;
+use core::ops::{Range, RangeInclusive};
 use core::str::FromStr;
 use core::time::Duration;
 use zepto_core::time::DAY_NS;
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Timestamp, ToSpan};
+use jiff::{SignedDuration, Span, Timestamp, ToSpan};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -16,7 +18,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 #[non_exhaustive]
 pub enum CalendarError {
     /// The length is zero, or its text is no duration.
-    #[error("a bar must be longer than zero, and needs a unit: 500ms, 1s, 1m, 1h, 1d, 1w")]
+    #[error("a bar must be longer than zero, and needs a unit: 500ms, 1s, 1m, 1h, 1d, 1w, 1mo")]
     Length,
     /// The length is another number of days or weeks than one.
     #[error("days and weeks must be 1d or 1w; write several days in hours: 48h")]
@@ -27,6 +29,12 @@ pub enum CalendarError {
     /// The time zone is unknown.
     #[error("{0:?} is not in the time zone database; write a name such as America/New_York")]
     Zone(String),
+    /// The length is another number of months than one.
+    #[error("months must be 1mo")]
+    Months,
+    /// The text is no [`Session`].
+    #[error("a session is two different times of the day, such as 09:30-16:00 or 17:00-16:00")]
+    Session,
 }
 
 /// The length of a bar. It parses from a duration such as `500ms` or `5m`, from `1d` and from `1w`.
@@ -67,10 +75,44 @@ impl FromStr for BarLength {
     }
 }
 
-/// Assigns times to bars. Each moment is in one bar.
+/// How long a bar lasts. It parses like a [`BarLength`], and from `1mo`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Period {
+    /// An interval, a day or a week.
+    Length(BarLength),
+    /// A month of the calendar.
+    Month,
+}
+
+impl Period {
+    /// The shortest and the longest bar in nanoseconds, while clocks do not change.
+    fn lengths_ns(self) -> RangeInclusive<u64> {
+        match self {
+            Self::Length(length) => length.nanoseconds()..=length.nanoseconds(),
+            Self::Month => 28 * DAY_NS..=31 * DAY_NS,
+        }
+    }
+}
+
+impl FromStr for Period {
+    type Err = CalendarError;
+
+    fn from_str(text: &str) -> Result<Self, CalendarError> {
+        match text.strip_suffix("mo").map(str::parse::<u64>) {
+            Some(Ok(1)) => Ok(Self::Month),
+            Some(Ok(_)) => Err(CalendarError::Months),
+            _ => text.parse().map(Self::Length),
+        }
+    }
+}
+
+/// Assigns times to bars. Each moment is in one bar. With a [session](Self::during), only the
+/// moments of its hours count.
 #[derive(Clone, Debug)]
 pub struct Calendar {
-    length: BarLength,
+    period: Period,
+    session: Option<Session>,
     shift: SignedDuration,
     zone: TimeZone,
     unit_ns: NonZeroU64,
@@ -80,36 +122,85 @@ impl Calendar {
     /// Bars that begin `offset` after the full interval, midnight or Monday on the clocks of a time
     /// zone, such as `UTC` or `America/New_York`.
     pub fn new(length: BarLength, offset: Duration, zone: &str) -> Result<Self, CalendarError> {
+        Self::of(Period::Length(length), offset, zone)
+    }
+
+    /// As [`Self::new`], also for months, which begin `offset` after their first midnight.
+    pub fn of(period: Period, offset: Duration, zone: &str) -> Result<Self, CalendarError> {
+        let shortest_ns = *period.lengths_ns().start();
         let zone = TimeZone::get(zone).map_err(|_| CalendarError::Zone(zone.to_owned()))?;
         let shift_ns = match u64::try_from(offset.as_nanos()) {
-            _ if length.nanoseconds() == 0 => return Err(CalendarError::Length),
-            Ok(shift_ns) if shift_ns < length.nanoseconds() => shift_ns,
+            _ if shortest_ns == 0 => return Err(CalendarError::Length),
+            Ok(shift_ns) if shift_ns < shortest_ns => shift_ns,
             _ => return Err(CalendarError::Offset),
         };
         let unit_ns =
-            NonZeroU64::new(unit_ns(length, shift_ns, &zone)).ok_or(CalendarError::Length)?;
+            NonZeroU64::new(unit_ns(period, shift_ns, &zone)).ok_or(CalendarError::Length)?;
         let shift = SignedDuration::from_nanos_i128(shift_ns.into());
-        Ok(Self { length, shift, zone, unit_ns })
+        Ok(Self { period, session: None, shift, zone, unit_ns })
     }
 
-    /// The length of a bar in nanoseconds while clocks do not change.
+    /// The same bars, of the ticks in the hours of a session only. An interval without any of these
+    /// hours has no bar, quote or book.
+    #[must_use]
+    pub fn during(self, session: Session) -> Self {
+        let bounds_ns = session.bounds_ns().into_iter().chain([DAY_NS]);
+        let unit_ns = bounds_ns.fold(self.unit_ns.get(), greatest_common_divisor);
+        let unit_ns = NonZeroU64::new(unit_ns).unwrap_or(NonZeroU64::MIN);
+        Self { session: Some(session), unit_ns, ..self }
+    }
+
+    /// How long a bar lasts.
+    pub fn period(&self) -> Period {
+        self.period
+    }
+
+    /// The length of a bar in nanoseconds while clocks do not change; for months, the longest one.
     pub fn length_ns(&self) -> u64 {
-        self.length.nanoseconds()
+        *self.period.lengths_ns().end()
+    }
+
+    pub(crate) fn has_session(&self) -> bool {
+        self.session.is_some()
+    }
+
+    /// The hours that count and include a time, or else the next ones.
+    pub(crate) fn hours(&self, time_ns: u64) -> Option<Range<u64>> {
+        let Some(session) = self.session else { return Some(0..u64::MAX) };
+        session.near(&self.zone, time_ns).find(|hours| time_ns < hours.end)
+    }
+
+    /// The end of the last hours that are over at a time.
+    pub(crate) fn last_close(&self, time_ns: u64) -> Option<u64> {
+        let ends = self.session?.near(&self.zone, time_ns).map(|hours| hours.end);
+        ends.take_while(|end_ns| *end_ns <= time_ns).last()
+    }
+
+    /// The first moment that counts, from a time on.
+    pub(crate) fn first_counted(&self, time_ns: u64) -> Option<u64> {
+        Some(self.hours(time_ns)?.start.max(time_ns))
+    }
+
+    /// The first *opening* after a time: the first moment that counts in its bar.
+    pub(crate) fn next_opening(&self, time_ns: u64) -> Option<u64> {
+        let own = self.session.and_then(|_| self.first_counted(self.start_of(time_ns)));
+        own.filter(|it| *it > time_ns).or_else(|| self.first_counted(self.next_start(time_ns)?))
     }
 
     /// The start of the bar that a time is in.
     pub fn start_of(&self, time_ns: u64) -> u64 {
         // No offset and no change of the clocks moves such bars, so the time zone does not matter.
-        if self.length == BarLength::Interval(self.unit_ns.get()) {
+        if self.period == Period::Length(BarLength::Interval(self.unit_ns.get())) {
             return time_ns - time_ns % self.unit_ns;
         }
         let Ok(time) = Timestamp::from_nanosecond(time_ns.into()) else { return 0 };
-        let start = match self.length {
-            BarLength::Interval(length_ns) => self.interval_start(time, length_ns),
-            BarLength::Day => self.date_start(time, 1, |today| today),
-            BarLength::Week => self.date_start(time, 7, |today| {
+        let start = match self.period {
+            Period::Length(BarLength::Interval(length_ns)) => self.interval_start(time, length_ns),
+            Period::Length(BarLength::Day) => self.date_start(time, 1.day(), |today| today),
+            Period::Length(BarLength::Week) => self.date_start(time, 7.days(), |today| {
                 today.saturating_sub(today.weekday().to_monday_zero_offset().days())
             }),
+            Period::Month => self.date_start(time, 1.month(), Date::first_of_month),
         };
         u64::try_from(start).unwrap_or(0)
     }
@@ -132,8 +223,8 @@ impl Calendar {
         Some(next_ns)
     }
 
-    /// The start of every bar is a multiple of this interval in UTC. So bars of this interval add
-    /// up to those of the calendar.
+    /// The start of every bar, and the bounds of the session, are multiples of this interval in
+    /// UTC. So bars of this interval add up to those of the calendar.
     pub(super) fn unit_ns(&self) -> NonZeroU64 {
         self.unit_ns
     }
@@ -163,8 +254,8 @@ impl Calendar {
         }
     }
 
-    /// The start of the last day or week that has begun.
-    fn date_start(&self, time: Timestamp, days: i64, first_day: impl Fn(Date) -> Date) -> i128 {
+    /// The start of the last day, week or month that has begun.
+    fn date_start(&self, time: Timestamp, span: Span, first_day: impl Fn(Date) -> Date) -> i128 {
         let clock = self.zone.to_datetime(time).saturating_sub(self.shift);
         let first = first_day(clock.date());
         let start = |date: Date| {
@@ -173,23 +264,23 @@ impl Calendar {
         };
         // Where clocks change at midnight, they may show a date again after the next one has begun,
         // or a date before it has begun.
-        let near = [first.saturating_add(days.days()), first, first.saturating_sub(days.days())];
+        let near = [first.saturating_add(span), first, first.saturating_sub(span)];
         near.into_iter().map(start).find(|start| *start <= time.as_nanosecond()).unwrap_or(0)
     }
 }
 
 /// The greatest interval that divides the length, the shift and the time zone's offsets from UTC.
-fn unit_ns(length: BarLength, shift_ns: u64, zone: &TimeZone) -> u64 {
+fn unit_ns(period: Period, shift_ns: u64, zone: &TimeZone) -> u64 {
+    let length_ns = match period {
+        Period::Length(BarLength::Interval(length_ns)) => length_ns,
+        // Owners align intervals to 1970-01-01, a Thursday, so weeks must be built from days.
+        Period::Length(BarLength::Day | BarLength::Week) | Period::Month => DAY_NS,
+    };
     let last = Timestamp::from_nanosecond(u64::MAX.into()).unwrap_or(Timestamp::MAX);
     let changes = zone.following(Timestamp::UNIX_EPOCH);
-    let offsets = changes.take_while(|change| change.timestamp() <= last).map(|it| it.offset());
+    let offsets = changes.take_while(|it| it.timestamp() <= last).map(|it| it.offset());
     let offsets = offsets.chain([zone.to_offset(Timestamp::UNIX_EPOCH)]);
     let offsets = offsets.map(|offset| u64::from(offset.seconds().unsigned_abs()) * SECOND_NS);
-    let length_ns = match length {
-        BarLength::Interval(length_ns) => length_ns,
-        // Owners align intervals to 1970-01-01, a Thursday, so weeks must be built from days.
-        BarLength::Day | BarLength::Week => DAY_NS,
-    };
     offsets.chain([shift_ns]).fold(length_ns, greatest_common_divisor)
 }
 
@@ -204,7 +295,7 @@ mod tests {
     const HOUR_NS: u64 = 3600 * SECOND_NS;
 
     fn calendar(length: &str, shift_ns: u64, zone: &str) -> Calendar {
-        Calendar::new(length.parse().unwrap(), Duration::from_nanos(shift_ns), zone).unwrap()
+        Calendar::of(length.parse().unwrap(), Duration::from_nanos(shift_ns), zone).unwrap()
     }
 
     #[test]
@@ -223,6 +314,35 @@ mod tests {
                 }
                 assert_eq!(calendar.next_start(u64::MAX), None);
             }
+        }
+    }
+
+    #[test]
+    fn each_month_follows_any_day_of_the_one_before() {
+        let months = calendar("1mo", 0, "Asia/Tokyo");
+        let ns = |date: Date| date.in_tz("Asia/Tokyo").unwrap().timestamp().as_nanosecond() as u64;
+        for day in jiff::civil::date(2023, 12, 1).series(1.day()).take(500) {
+            assert_eq!(months.next_start(ns(day)), Some(ns(day.first_of_month() + 1.month())));
+        }
+        assert_eq!("3mo".parse::<Period>(), Err(CalendarError::Months));
+    }
+
+    #[test]
+    fn intervals_open_with_their_session() {
+        let ns = |text: &str| text.parse::<Timestamp>().unwrap().as_nanosecond() as u64;
+        let cases = [
+            ("1h", "09:30-16:00", "2024-03-08T12:00Z", "2024-03-08T14:30Z"),
+            ("1h", "09:30-16:00", "2024-03-08T14:30Z", "2024-03-08T15:00Z"),
+            // The clocks change during this night.
+            ("1h", "09:30-16:00", "2024-03-09T20:00Z", "2024-03-10T13:30Z"),
+            ("1d", "09:30-16:00", "2024-03-08T14:30Z", "2024-03-09T14:30Z"),
+            ("1h", "18:00-17:00", "2024-03-08T21:00Z", "2024-03-08T23:00Z"),
+            ("1mo", "09:30-24:00", "2024-03-08T21:00Z", "2024-04-01T13:30Z"),
+        ];
+        for (length, session, time, next) in cases {
+            let calendar = calendar(length, 0, "America/New_York").during(session.parse().unwrap());
+            assert_eq!(calendar.next_opening(ns(time)), Some(ns(next)), "{length} after {time}");
+            assert_eq!(calendar.next_opening(u64::MAX), None);
         }
     }
 
@@ -253,6 +373,9 @@ mod tests {
                 "2024-03-10T21:59Z",
                 "2024-03-03T17:00:00-06:00",
             ),
+            ("1mo", 0, "UTC", "2024-02-29T23:59Z", "2024-02-01T00:00:00Z"),
+            ("1mo", 0, "America/New_York", "2024-04-01T03:59Z", "2024-03-01T00:00:00-05:00"),
+            ("1mo", 17 * HOUR_NS, "UTC", "2025-01-01T16:59Z", "2024-12-01T17:00:00Z"),
             // The day had no midnight.
             ("1d", 0, "America/Sao_Paulo", "2018-11-04T12:00Z", "2018-11-04T01:00:00-02:00"),
         ];

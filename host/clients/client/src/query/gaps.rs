@@ -7,6 +7,9 @@ use crate::connection::ask::{answer, if_supported};
 use crate::message::{Gaps, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;
+use std::sync::{Arc, Mutex};
+use zepto_core::lock::Lock;
+use zepto_protocol::message::GapsAround;
 
 /// Polling interval while an automatic restore runs.
 const ASK_EVERY: Duration = Duration::from_millis(100);
@@ -30,12 +33,96 @@ impl GapCheck {
             return None;
         }
         match self.client.known_gaps(self.series.as_ref()).await {
-            Ok(after) => {
-                let gap = self.client.explain_gaps(&after).await;
-                gap.or_else(|| Problem::between(&self.before, &after)).map(|gap| gap.text)
-            }
-            Err(error) => Some(format!("the check for lost ticks failed: {error}")),
+            Ok(after) => self.end_with(&after).await,
+            Err(error) => Some(failed_check(&error)),
         }
+    }
+
+    async fn end_with(&self, after: &Gaps) -> Option<String> {
+        let gap = self.client.explain_gaps(after).await;
+        gap.or_else(|| Problem::between(&self.before, after)).map(|gap| gap.text)
+    }
+}
+
+fn failed_check(error: &ClientError) -> String {
+    format!("the check for lost ticks failed: {error}")
+}
+
+/// The gaps around the reads of one series. Bundles bring them along, so that a small read and its
+/// check take one round trip.
+#[derive(Debug)]
+pub(crate) struct GapNotes {
+    series: Series,
+    seen: Mutex<Seen>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Seen {
+    /// Before the first query or cut.
+    before: Option<Gaps>,
+    /// After the last one. Later pages of a cut need no check: they fail if its ticks are gone.
+    after: Option<Gaps>,
+}
+
+impl GapNotes {
+    pub fn note(&self, GapsAround { before, after }: GapsAround) {
+        let mut seen = self.seen.locked();
+        seen.before.get_or_insert(before);
+        seen.after = Some(after);
+    }
+}
+
+impl Client {
+    /// The same client for one call about a series. Instead of a [`GapCheck`] around the call, ask
+    /// for [`Client::noted_gap`] after it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn noting_gaps(&self, series: Series) -> Self {
+        let notes = GapNotes { series, seen: Mutex::default() };
+        Self { gap_notes: Some(Arc::new(notes)), ..self.clone() }
+    }
+
+    /// What the answers of a client that [notes gaps](Client::noting_gaps) may lack. After a call
+    /// without an answer, it tells only what was known before that call.
+    #[doc(hidden)]
+    pub async fn noted_gap(&self, has_answer: bool) -> Option<String> {
+        let GapNotes { series, seen } = self.gap_notes.as_deref()?;
+        let Seen { before, after } = seen.locked().clone();
+        let check = match before {
+            Some(before) => self.check_from(Some(series), before).await,
+            None if !has_answer => return None,
+            None => match self.check_gaps(Some(series)).await {
+                Ok(check) => return check.known,
+                Err(error) => return Some(failed_check(&error)),
+            },
+        };
+        match after {
+            _ if check.known.is_some() || !has_answer => check.known,
+            Some(after) => check.end_with(&after).await,
+            None => check.end().await,
+        }
+    }
+
+    pub(crate) fn gap_notes_of(&self, table: u16, symbol: &str) -> Option<&GapNotes> {
+        self.gap_notes
+            .as_deref()
+            .filter(|it| it.series.table == table && it.series.symbol == symbol)
+    }
+
+    /// Precedes a query or a cut that is not in a bundle.
+    pub(crate) async fn note_lone_read(&self) -> Result<(), ClientError> {
+        let Some(GapNotes { series, seen }) = self.gap_notes.as_deref() else { return Ok(()) };
+        if seen.locked().before.is_none() {
+            let before = self.known_gaps(Some(series)).await?;
+            seen.locked().before.get_or_insert(before);
+        }
+        seen.locked().after = None;
+        Ok(())
+    }
+
+    async fn check_from(&self, series: Option<&Series>, before: Gaps) -> GapCheck {
+        let known = self.explain_gaps(&before).await.map(|gap| gap.text);
+        GapCheck { client: self.clone(), series: series.cloned(), before, known }
     }
 }
 
@@ -43,8 +130,7 @@ impl Client {
     /// Begins a check for answers about one series, or about any.
     pub async fn check_gaps(&self, series: Option<&Series>) -> Result<GapCheck, ClientError> {
         let before = self.known_gaps(series).await?;
-        let known = self.explain_gaps(&before).await.map(|gap| gap.text);
-        Ok(GapCheck { client: self.clone(), series: series.cloned(), before, known })
+        Ok(self.check_from(series, before).await)
     }
 
     /// The acknowledged ticks that answers about a symbol of a table may lack, or answers about all

@@ -10,13 +10,16 @@ mod direct;
 mod gaps;
 mod pages;
 mod route;
+mod session;
 
 pub use bars::Bars;
-pub use calendar::{BarLength, Calendar, CalendarError};
+pub use calendar::{BarLength, Calendar, CalendarError, Period};
 pub(crate) use direct::DirectConnections;
 pub use gaps::GapCheck;
+pub(crate) use gaps::GapNotes;
 pub use pages::{TickPage, Ticks};
-pub(crate) use route::SymbolIds;
+pub use session::Session;
+pub(crate) use session::SessionFilter;
 pub use zepto_core::counting::{Eligibility, TradeRule};
 pub use zepto_store::query::{
     Aggregate, Bar, Edge, KIND_NAMES, KindSet, Position, Summary, price_of,
@@ -104,7 +107,7 @@ impl Selection {
         let Some(at_cut) = &self.client.at_cut else { return Ok(None) };
         let table = Some(self.series.table);
         let question = Question { table, times: self.range, kinds: self.priced_kinds(), wanted };
-        at_cut.find(&self.client, &self.series.symbol, question).await.map(Some)
+        at_cut.find(&self.client, &self.series, question).await.map(Some)
     }
 
     /// The first bars that begin at multiples of an interval: `limit` or fewer.

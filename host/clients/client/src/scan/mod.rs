@@ -16,6 +16,8 @@
 //! nothing for it, so retention goes on: symbols that it has not reached may lose ticks, which
 //! [`Scan::missed`] counts. The crate `zepto-arrow` makes Arrow batches of the blocks.
 
+mod at_cut;
+mod bundle;
 mod cut;
 mod extent;
 mod many;
@@ -23,13 +25,14 @@ mod overview;
 mod owners;
 mod pages;
 mod progress;
+mod runs;
 mod split;
 
 pub use crate::symbols::Symbols;
+pub(crate) use at_cut::{AtCut, Found, NotedSeries};
 pub use cut::Cut;
 pub(crate) use extent::Extent;
 pub use many::ManySymbols;
-pub(crate) use many::{AtCut, Found};
 pub use overview::Totals;
 pub(crate) use owners::Owners;
 pub use progress::Progress;
@@ -39,12 +42,11 @@ pub use zepto_store::query::{KindSet, TimeRange};
 pub use zepto_store::reading::{Block, BlockSeries, ColumnSet, Count};
 
 use crate::query::{Summary, check_table, time_range};
-use crate::task::Task;
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use pages::Pages;
+use runs::Runs;
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
 use zepto_chunk::decode_page;
 use zepto_core::Tick;
 use zepto_core::text::counted;
@@ -82,15 +84,24 @@ impl Selection {
     pub fn during(self, range: impl RangeBounds<u64>) -> Self {
         Self { times: time_range(range), ..self }
     }
+
+    pub(crate) fn question(&self, wanted: Wanted) -> Question {
+        Question { table: Some(self.table), times: self.times, kinds: self.kinds, wanted }
+    }
+
+    /// What a reader of its ticks wants.
+    fn ticks(&self) -> Wanted {
+        Wanted::Chunks(self.columns)
+    }
 }
 
-/// A scan in progress. It reads a block ahead on the runtime of its client.
+/// A scan in progress. It reads a few blocks ahead from each owner, on the runtime of its client.
 #[derive(Debug)]
 pub struct Scan {
     selection: Selection,
     /// The scan at its beginning.
     start: Pages,
-    reading: Option<Reading>,
+    runs: Option<Runs>,
     is_over: bool,
     failure: Option<ClientError>,
     /// The ticks at the beginning, and those that were returned.
@@ -98,24 +109,19 @@ pub struct Scan {
     returned: u64,
 }
 
-/// The task that reads ahead. It sends `None` after the last page.
-#[derive(Debug)]
-struct Reading {
-    pages: mpsc::Receiver<Result<Option<Page>, ClientError>>,
-    _task: Task,
-}
-
 /// These calls fail with [`ClientError::Refused`] for an unknown name, and if an owner has failed;
 /// with [`ClientError::Unsupported`] while an owner runs a program without scans.
 impl Client {
     /// Takes a cut, and begins to read it.
     pub async fn scan(&self, selection: Selection) -> Result<Scan, ClientError> {
-        self.new_scan(None, selection).await
+        let ticks = selection.ticks();
+        let start = self.open(&selection, ticks, &[Wanted::Count, ticks]).await?;
+        Scan::new(selection, start, None).counted().await
     }
 
     /// Begins to read a cut that was taken before. Scans of the same cut agree with each other.
     pub async fn scan_at(&self, cut: &Cut, selection: Selection) -> Result<Scan, ClientError> {
-        self.new_scan(Some(cut), selection).await
+        self.uncounted_scan(Some(cut), selection).await?.counted().await
     }
 
     /// The last selected tick of each symbol that has one, sorted by name. As for
@@ -124,11 +130,11 @@ impl Client {
         &self,
         selection: Selection,
     ) -> Result<Vec<(String, Tick)>, ClientError> {
-        let mut pages = self.begin(None, &selection, Wanted::last(self.counting)).await?;
+        let last = Wanted::last(self.counting);
+        let mut pages = self.open(&selection, last, &[last]).await?;
         let mut all = Vec::new();
-        while let Some(page) = pages.next().await? {
-            all.extend(page.block.ticks().map(|(name, tick)| (name.to_owned(), tick)));
-        }
+        let owned = |(name, tick): (&str, Tick)| (name.to_owned(), tick);
+        pages.all(|page| all.extend(page.block.ticks().map(owned))).await?;
         all.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         Ok(all)
     }
@@ -138,15 +144,10 @@ impl Client {
         &self,
         selection: Selection,
     ) -> Result<Vec<(String, Summary)>, ClientError> {
-        let pages = self.begin(None, &selection, Wanted::Summaries).await?;
+        let wanted = Wanted::summaries(self.counting);
+        let pages = self.open(&selection, wanted, &[wanted]).await?;
         let rows = pages.summaries(self.counting).await?.rows;
         Ok(rows.into_iter().map(|(_, name, summary)| (name, summary)).collect())
-    }
-
-    /// Any owner may have retention, also one that takes over later. So every scan counts first.
-    async fn new_scan(&self, cut: Option<&Cut>, selection: Selection) -> Result<Scan, ClientError> {
-        let scan = self.uncounted_scan(cut, selection).await?;
-        Ok(Scan { counted: Some(scan.count().await?), ..scan })
     }
 
     /// A scan whose [`Scan::missed`] is always zero.
@@ -156,7 +157,7 @@ impl Client {
         cut: Option<&Cut>,
         selection: Selection,
     ) -> Result<Scan, ClientError> {
-        let start = self.begin(cut, &selection, Wanted::Chunks(selection.columns)).await?;
+        let start = self.begin(cut, &selection, selection.ticks()).await?;
         // Only the cut of a split may lack partitions.
         if cut.is_some_and(|cut| cut.ends.len() != start.owners.view.partitions()) {
             return Err(cut::foreign());
@@ -164,16 +165,42 @@ impl Client {
         Ok(Scan::new(selection, start, None))
     }
 
+    /// As [`Self::uncounted_scan`] at a new cut, for a caller that reads at once.
+    pub(crate) async fn prompt_scan(&self, selection: Selection) -> Result<Scan, ClientError> {
+        let start = self.open(&selection, selection.ticks(), &[selection.ticks()]).await?;
+        Ok(Scan::new(selection, start, None))
+    }
+
+    /// As [`Self::begin`] at a new cut. For one symbol, the answers to `ahead` come with the cut.
+    async fn open(
+        &self,
+        selection: &Selection,
+        wanted: Wanted,
+        ahead: &[Wanted],
+    ) -> Result<Pages, ClientError> {
+        check_table(selection.table)?;
+        let ahead = ahead.iter().map(|wanted| selection.question(*wanted)).collect();
+        match self.open_bundled(selection, selection.question(wanted), ahead, false).await? {
+            Some(opened) => Ok(opened.pages),
+            None => self.begin(None, selection, wanted).await,
+        }
+    }
+
+    /// Begins at a cut: the given one, that of the client, or a new one.
     async fn begin(
         &self,
         cut: Option<&Cut>,
-        &Selection { table, ref symbols, times, kinds, .. }: &Selection,
+        selection: &Selection,
         wanted: Wanted,
     ) -> Result<Pages, ClientError> {
+        let &Selection { table, ref symbols, .. } = selection;
         check_table(table)?;
-        let question = Question { table: Some(table), times, kinds, wanted };
+        let question = selection.question(wanted);
         if let (Some(at_cut), None) = (&self.at_cut, cut) {
             return at_cut.pages(self, question, &at_cut.ids_of(table, symbols)?).await;
+        }
+        if cut.is_none() {
+            self.note_lone_read().await?;
         }
         let mut unlisted_from = 0;
         let mut ids = match symbols {
@@ -202,15 +229,12 @@ impl Client {
 
 impl Scan {
     fn new(selection: Selection, start: Pages, counted: Option<u64>) -> Self {
-        Self {
-            selection,
-            start,
-            reading: None,
-            is_over: false,
-            failure: None,
-            counted,
-            returned: 0,
-        }
+        Self { selection, start, runs: None, is_over: false, failure: None, counted, returned: 0 }
+    }
+
+    /// Any owner may have retention, also one that takes over later. So every scan counts first.
+    async fn counted(self) -> Result<Self, ClientError> {
+        Ok(Self { counted: Some(self.count().await?), ..self })
     }
 
     /// The next block, which is not empty; `None` after the last one. The ticks of a symbol are
@@ -229,10 +253,9 @@ impl Scan {
         if self.is_over {
             return Ok(None);
         }
-        let reading = self.reading.get_or_insert_with(|| read_ahead(self.start.clone()));
-        let failed = || Err(ClientError::Failed("the scan has failed; read again".into()));
-        let page = reading.pages.recv().await.unwrap_or_else(failed);
-        // Decode here, not in the task, so that the task fetches the next page meanwhile.
+        let runs = || Runs::new(&self.start, self.counted.unwrap_or(0));
+        let page = self.runs.get_or_insert_with(runs).next().await;
+        // Decode here, not in the tasks, so that these fetch the next pages meanwhile.
         let decode = |page| decoded(page, self.selection.columns);
         let block = page.and_then(|page| page.map(decode).transpose());
         let block = block.inspect_err(|error| self.failure = Some(error.clone()))?;
@@ -273,43 +296,38 @@ impl Scan {
 
 /// Ticks of one table as a block with all columns. Unlike in a scan, symbols may take turns.
 pub fn block_of(ticks: &[Tick], name_of: impl Fn(u32) -> String) -> Block {
-    fn column<T>(ticks: &[Tick], value: impl Fn(&Tick) -> T) -> Vec<T> {
-        ticks.iter().map(value).collect()
-    }
     let series = |ticks: &[Tick]| {
         let symbol = ticks[0].symbol;
         BlockSeries { symbol, name: name_of(symbol), rows: ticks.len() as u32 }
     };
+    let series = ticks.chunk_by(|a, b| a.symbol == b.symbol).map(series).collect();
+    Block { series, ..columns_of(ticks, ColumnSet::ALL) }
+}
+
+/// Some columns of the ticks of one table, as the block of one nameless symbol.
+#[doc(hidden)]
+pub fn columns_of(ticks: &[Tick], columns: ColumnSet) -> Block {
+    fn column<T>(ticks: &[Tick], value: impl Fn(&Tick) -> T) -> Vec<T> {
+        ticks.iter().map(value).collect()
+    }
+    let of = |column| if columns.contains(column) { ticks } else { &[] };
+    // Sizes and flags say which ticks have no price.
+    let priced = |column| if columns.contains(ColumnSet::PRICE) { ticks } else { of(column) };
     Block {
-        series: ticks.chunk_by(|a, b| a.symbol == b.symbol).map(series).collect(),
+        series: vec![BlockSeries { symbol: 0, name: String::new(), rows: ticks.len() as u32 }],
         table: ticks.first().map_or(0, |tick| tick.table),
-        sequences: column(ticks, |tick| tick.sequence),
-        event_times_ns: column(ticks, |tick| tick.event_time_ns),
-        kinds: column(ticks, |tick| tick.kind),
-        prices: column(ticks, |tick| tick.price),
-        sizes: column(ticks, |tick| tick.size),
-        flags: column(ticks, |tick| tick.flags),
-        receive_times_ns: column(ticks, |tick| tick.receive_time_ns),
-        user: [0, 1].map(|word| column(ticks, |tick| tick.user[word])),
+        sequences: column(of(ColumnSet::SEQUENCE), |tick| tick.sequence),
+        event_times_ns: column(of(ColumnSet::TIME), |tick| tick.event_time_ns),
+        kinds: column(of(ColumnSet::KIND), |tick| tick.kind),
+        prices: column(of(ColumnSet::PRICE), |tick| tick.price),
+        sizes: column(priced(ColumnSet::SIZE), |tick| tick.size),
+        flags: column(priced(ColumnSet::FLAGS), |tick| tick.flags),
+        receive_times_ns: column(of(ColumnSet::RECEIVE_TIME), |tick| tick.receive_time_ns),
+        user: [0, 1].map(|word| column(of(ColumnSet::USER), |tick| tick.user[word])),
     }
 }
 
 fn decoded(mut page: Page, columns: ColumnSet) -> Result<Block, ClientError> {
     decode_page(&mut page, columns).map_err(|error| ClientError::Protocol(error.to_string()))?;
     Ok(page.block)
-}
-
-fn read_ahead(mut pages: Pages) -> Reading {
-    let (sender, receiver) = mpsc::channel(1);
-    let task = pages.runtime().spawn(async move {
-        loop {
-            let page = pages.next().await;
-            let is_last = !matches!(page, Ok(Some(_)));
-            let is_empty = matches!(&page, Ok(Some(page)) if page.block.is_empty());
-            if !is_empty && sender.send(page).await.is_err() || is_last {
-                return;
-            }
-        }
-    });
-    Reading { pages: receiver, _task: Task(task) }
 }

@@ -1,23 +1,38 @@
 //! Asks owners for the pages of a scan, and goes on with other owners after moves and failures.
 
+use super::bundle::Ready;
 use super::owners::{Failed, Owners, running_owner};
 use super::{Cut, Progress, Totals, cut};
 use crate::ClientError;
 use crate::connection::ask::impossible;
-use crate::message::{Missing, ReadAnswer, ReadRequest};
+use crate::message::{Missing, ReadRequest};
 use crate::query::{Summaries, mismatch};
+use core::ops::ControlFlow;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use zepto_core::counting::Counting;
 use zepto_core::partitions::Partitions;
-use zepto_core::symbols::for_programs;
+use zepto_core::symbols::{for_cluster, for_programs};
 use zepto_store::query::Summary;
 use zepto_store::reading::{Page, Question, Step, StepError, Wanted};
 
 /// A page may take this many timeouts of the client. With the defaults, a failover takes one.
 const TIMEOUTS: u32 = 3;
+/// With so many parts, even one owner gets two requests at a time. It then serves one while the
+/// client works on the page of the other.
+const PARTS_FOR_TWO_RUNS: usize = 8;
+
+/// A symbol that has ticks in a scan.
+pub(super) struct Present {
+    /// The id in the cluster.
+    pub id: u32,
+    pub name: String,
+    pub summary: Summary,
+}
 
 /// The pages of a scan that are left.
 #[derive(Clone, Debug)]
@@ -27,6 +42,8 @@ pub(super) struct Pages {
     /// The cluster's ids of the selected symbols; empty for all.
     pub ids: Arc<[u32]>,
     progress: Progress,
+    /// The pages that came with the cut.
+    pub ready: Arc<Ready>,
     /// The owners that a partial client has given up.
     pub missing: Vec<Missing>,
 }
@@ -56,6 +73,7 @@ impl Pages {
             cut: Arc::new(taken),
             ids: ids.unwrap_or_default().into(),
             progress,
+            ready: Arc::default(),
             missing,
         })
     }
@@ -67,6 +85,62 @@ impl Pages {
 
     pub fn runtime(&self) -> Handle {
         self.owners.client.inner.runtime.clone()
+    }
+
+    /// As [`Progress::divide`].
+    pub fn divide(&self, count: u64) -> Vec<Self> {
+        let run = |progress| Self {
+            owners: self.owners.clone(),
+            cut: Arc::clone(&self.cut),
+            ids: Arc::clone(&self.ids),
+            progress,
+            ready: Arc::clone(&self.ready),
+            missing: Vec::new(),
+        };
+        self.progress.divide(&self.owners.view, count).into_iter().map(run).collect()
+    }
+
+    /// Reads a scan that has not begun from all owners at once, until `take` breaks off. The pages
+    /// of each symbol come in order.
+    pub async fn each(
+        &mut self,
+        mut take: impl FnMut(Page) -> Result<ControlFlow<()>, ClientError>,
+    ) -> Result<(), ClientError> {
+        let read = |mut run: Self| async move { (run.next().await, run) };
+        let count = if self.progress.parts() >= PARTS_FOR_TWO_RUNS { 2 } else { 1 };
+        let mut runs = FuturesUnordered::from_iter(self.divide(count).into_iter().map(read));
+        while let Some((page, run)) = runs.next().await {
+            let Some(page) = page? else {
+                self.learn_from(run);
+                continue;
+            };
+            runs.push(read(run));
+            if take(page)?.is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// As [`Self::each`], for a reader that takes all pages.
+    pub async fn all(&mut self, mut take: impl FnMut(Page)) -> Result<(), ClientError> {
+        self.each(|page| {
+            take(page);
+            Ok(ControlFlow::Continue(()))
+        })
+        .await
+    }
+
+    /// Keeps what a run has found out about the owners.
+    fn learn_from(&mut self, run: Self) {
+        if run.owners.view.index() > self.owners.view.index() {
+            self.owners.view = run.owners.view;
+        }
+        for missing in run.missing {
+            if let Err(place) = self.missing.binary_search_by(|it| it.node.cmp(&missing.node)) {
+                self.missing.insert(place, missing);
+            }
+        }
     }
 
     /// The next page, with the ids that programs use; `None` after the last one.
@@ -102,21 +176,12 @@ impl Pages {
 
     /// The outer error ends the scan; the inner one is about the owner.
     async fn ask(&self, step: Step) -> Result<Result<Page, Failed>, ClientError> {
-        let owner = match running_owner(&self.owners.view, step.parts[0].end.partition) {
-            Ok(owner) => owner,
-            Err(failed) => return Ok(Err(failed)),
-        };
-        let mut page = match self.owners.ask(owner, ReadRequest::Step(step)).await {
-            Ok(ReadAnswer::Step(Ok(page))) => *page,
-            Ok(ReadAnswer::Chunks(page, chunks)) => Page { chunks, ..*page },
-            Ok(ReadAnswer::Bars(page, bars)) => Page { bars, ..*page },
-            Ok(ReadAnswer::Step(Err(moved @ StepError::Moved(_)))) => {
-                return Ok(Err(Failed::moving(owner, moved.to_string())));
-            }
-            Ok(ReadAnswer::Step(Err(StepError::WrongUnit(text)))) => return Err(impossible(text)),
-            Ok(ReadAnswer::Step(Err(gone))) => return Err(ClientError::Failed(gone.to_string())),
-            Ok(_) => return Err(mismatch()),
-            Err(failed) => return Ok(Err(failed)),
+        let mut page = match self.ready.page(&step) {
+            Some(page) => page,
+            None => match self.ask_owner(step).await? {
+                Ok(page) => page,
+                failed => return Ok(failed),
+            },
         };
         page.bars.iter_mut().for_each(|it| it.symbol = for_programs(it.symbol));
         let of_block = page.block.series.iter_mut().map(|it| (&mut it.symbol, &mut it.name));
@@ -135,36 +200,50 @@ impl Pages {
         Ok(Ok(page))
     }
 
-    /// Sums up what is left instead of reading it.
-    pub async fn summaries(self, counting: Counting) -> Result<Summaries, ClientError> {
-        self.sum_up(Wanted::summaries(counting)).await
-    }
-
-    /// The summaries of the symbols that have ticks in what is left, sorted by name.
-    pub async fn present_summaries(self) -> Result<Vec<(String, Summary)>, ClientError> {
-        let rows = self.sum_up(Wanted::PresentSummaries).await?.rows.into_iter();
-        Ok(rows.filter(|(.., it)| it.ticks > 0).map(|(_, name, it)| (name, it)).collect())
-    }
-
-    async fn sum_up(mut self, wanted: Wanted) -> Result<Summaries, ClientError> {
-        self.progress.question.wanted = wanted;
-        let mut rows = Vec::new();
-        while let Some(page) = self.next().await? {
-            rows.extend(page.summaries.into_iter().map(|(table, _, name, of)| (table, name, of)));
+    async fn ask_owner(&self, step: Step) -> Result<Result<Page, Failed>, ClientError> {
+        let owner = match running_owner(&self.owners.view, step.parts[0].end.partition) {
+            Ok(owner) => owner,
+            Err(failed) => return Ok(Err(failed)),
+        };
+        let answer = match self.owners.ask(owner, ReadRequest::Step(step)).await {
+            Ok(answer) => answer,
+            Err(failed) => return Ok(Err(failed)),
+        };
+        match answer.into_step().ok_or_else(mismatch)? {
+            Ok(page) => Ok(Ok(page)),
+            Err(moved @ StepError::Moved(_)) => Ok(Err(Failed::moving(owner, moved.to_string()))),
+            Err(StepError::WrongUnit(text)) => Err(impossible(text)),
+            Err(gone) => Err(ClientError::Failed(gone.to_string())),
         }
+    }
+
+    /// Sums up the ticks instead of reading them.
+    pub async fn summaries(mut self, counting: Counting) -> Result<Summaries, ClientError> {
+        self.progress.question.wanted = Wanted::summaries(counting);
+        let mut rows = Vec::new();
+        let row = |(table, _, name, summary)| (table, name, summary);
+        self.all(|page| rows.extend(page.summaries.into_iter().map(row))).await?;
         rows.sort_unstable_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
         Ok(Summaries { rows, missing: self.missing })
     }
 
-    /// Counts what is left instead of reading it.
+    /// The symbols that have ticks of any kind, sorted by name.
+    pub async fn present(mut self) -> Result<Vec<Present>, ClientError> {
+        self.progress.question.wanted = Wanted::PresentSummaries;
+        let mut all = Vec::new();
+        let present = |(_, id, name, summary)| Present { id: for_cluster(id), name, summary };
+        self.all(|page| all.extend(page.summaries.into_iter().map(present))).await?;
+        all.retain(|it| it.summary.ticks > 0);
+        all.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        Ok(all)
+    }
+
+    /// Counts the ticks instead of reading them.
     pub async fn counts(mut self) -> Result<Totals, ClientError> {
         self.progress.question.wanted = Wanted::Count;
         let mut totals = Totals::default();
-        while let Some(page) = self.next().await? {
-            for (table, count) in page.counts {
-                totals.tables.entry(table).or_default().add(count);
-            }
-        }
+        let mut add = |(table, count)| totals.tables.entry(table).or_default().add(count);
+        self.all(|page| page.counts.into_iter().for_each(&mut add)).await?;
         Ok(Totals { missing: self.missing, ..totals })
     }
 }

@@ -58,6 +58,33 @@ impl Progress {
         Self { question, rows_max, index, parts, cursor: None, sorted_in: None }
     }
 
+    /// The number of parts that are left.
+    pub(super) fn parts(&self) -> usize {
+        self.parts.len()
+    }
+
+    /// Divides a scan that has not begun into *runs*, which can be read at the same time: about
+    /// `count` of equal size, and at least one for each owner. The owners take turns in the result.
+    pub fn divide(&self, view: &View, count: u64) -> Vec<Self> {
+        debug_assert!(self.cursor.is_none(), "the scan has begun");
+        // The ticks that a partition has ever had stand for those that are selected.
+        let size = |part: &Part| u128::from(part.end.sequence);
+        let full = self.parts.iter().map(size).sum::<u128>().div_ceil(count.max(1).into());
+        let mut by_owner = BTreeMap::<_, Vec<&Part>>::new();
+        for part in &self.parts {
+            by_owner.entry(view.owner(part.end.partition).map(|it| it.id)).or_default().push(part);
+        }
+        let mut by_turn = BTreeMap::<_, VecDeque<Part>>::new();
+        for (owner, parts) in by_owner {
+            let mut before = 0;
+            for part in parts {
+                by_turn.entry((before / full.max(1), owner)).or_default().push_back(part.clone());
+                before += size(part);
+            }
+        }
+        by_turn.into_values().map(|parts| Self { parts, ..*self }).collect()
+    }
+
     /// The request for the next page, which goes to the owner of its first part. `None` at the end.
     pub fn step(&mut self, view: &View) -> Option<Step> {
         let owner = |part: &Part| view.owner(part.end.partition).map(|owner| owner.id);
@@ -95,6 +122,7 @@ impl Progress {
             | Wanted::CountedSummaries(_)
             | Wanted::PresentSummaries
             | Wanted::Bars { .. }
+            | Wanted::BookImage { .. }
             | Wanted::Count => page.block.is_empty(),
         };
         let fits = has_columns

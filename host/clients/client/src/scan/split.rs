@@ -1,9 +1,10 @@
 //! Parts of a scan that other processes can read.
 
 use super::owners::Owners;
-use super::pages::Pages;
+use super::pages::{Pages, Present};
 use super::{Cut, KindSet, Scan, Selection, Symbols, TimeRange};
 use crate::query::Summary;
+use crate::subscriber::Position;
 use crate::{Client, ClientError, Kind};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -34,13 +35,22 @@ impl Split {
 }
 
 impl Client {
+    /// Takes a cut and counts its selected ticks, as [`Client::scan`] does, for a caller that reads
+    /// them later. Also returns the [position](Scan::position) after them.
+    #[doc(hidden)]
+    pub async fn select(&self, selection: Selection) -> Result<(Split, Position), ClientError> {
+        let start = self.open(&selection, selection.ticks(), &[Wanted::Count]).await?;
+        let scan = Scan::new(selection, start, None).counted().await?;
+        Ok((scan.whole(), scan.position()))
+    }
+
     /// Begins to read a split. [`Scan::missed`] counts from the time when it was made.
     ///
     /// # Errors
     /// As for [`Client::scan`], and the split must be one of this cluster.
     pub async fn scan_split(&self, split: Split) -> Result<Scan, ClientError> {
         let Split { cut, selection, counted } = split;
-        let start = self.begin(Some(&cut), &selection, Wanted::Chunks(selection.columns)).await?;
+        let start = self.begin(Some(&cut), &selection, selection.ticks()).await?;
         Ok(Scan::new(selection, start, counted))
     }
 }
@@ -65,14 +75,12 @@ impl Scan {
     pub async fn splits(&self, ticks_max: u64) -> Result<Vec<Split>, ClientError> {
         let ticks_max = ticks_max.max(1);
         let times = self.selection.times;
-        let summaries = self.start.clone().present_summaries().await?;
-        let (names, summaries): (Vec<_>, Vec<_>) = summaries.into_iter().unzip();
         let client = &self.start.owners.client;
-        let ids = client.known_ids(&names).await?;
         let mut all = Vec::new();
         let mut shared = Vec::new();
         let mut ticks = 0;
-        for (symbol, summary) in ids.into_iter().zip(names).zip(summaries) {
+        for Present { id, name, summary } in self.start.clone().present().await? {
+            let symbol = (id, name);
             let more = selected(&summary, self.selection.kinds);
             if !shared.is_empty() && ticks + more > ticks_max {
                 all.push(self.part(&core::mem::take(&mut shared), times, ticks));

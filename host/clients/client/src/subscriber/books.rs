@@ -2,7 +2,7 @@
 
 use super::{Event, Gap, GapReason, Subscriber, SubscriberOptions};
 use crate::connection::ask::{TRY_PAUSES, impossible};
-use crate::market::book::book_kinds;
+use crate::market::book_kinds;
 use crate::market::live::StoredBook;
 use crate::market::{BookKind, LiveBook};
 use crate::query::Series;

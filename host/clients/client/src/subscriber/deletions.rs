@@ -3,7 +3,7 @@
 
 use super::Event;
 use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
-use crate::market::book::book_kinds;
+use crate::market::book_kinds;
 use crate::message::{Request, Response};
 use crate::query::KindSet;
 use crate::scan::Symbols;

@@ -1,6 +1,9 @@
 //! Names and ids of symbols, and sets of them. Nothing here issues an id.
 
+mod ids;
 pub(crate) mod patterns;
+
+pub(crate) use ids::SymbolIds;
 
 use crate::connection::ask::{LOG_TRY, answer};
 use crate::message::{ReadAnswer, ReadRequest, Request, Response};
@@ -94,7 +97,15 @@ impl Client {
         if let Some(ids) = self.at_cut.as_ref().and_then(|at_cut| at_cut.known_ids(names)) {
             return Ok(ids);
         }
+        if let [name] = names
+            && let Some(id) = self.cached_id(name)
+        {
+            return Ok(vec![id]);
+        }
         let ids = self.find_symbols(names).await?;
+        if let ([name], [Some(id)]) = (names, &ids[..]) {
+            self.cache_id(name, for_cluster(*id));
+        }
         let mut unknown = names.iter().zip(&ids).filter(|(_, id)| id.is_none());
         let Some((name, _)) = unknown.next() else {
             return Ok(ids.into_iter().flatten().map(for_cluster).collect());

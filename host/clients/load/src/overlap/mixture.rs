@@ -221,12 +221,7 @@ impl InputBook<'_> {
         }
         let from_ns = self.span.first_ns.min(self.span.shared_from_ns());
         let times = TimeRange { from_ns, to_ns: TimeRange::NO_END };
-        Ok(Some(
-            self.before
-                .client
-                .scan_book(&self.series, KindSet::NONE, times, &mut Some(self.kind))
-                .await?,
-        ))
+        Ok(Some(self.before.client.scan_book(&self.series, times, self.kind).await?))
     }
 
     /// Whether another source has ticks within the input's time range, or may continue after it

@@ -169,6 +169,7 @@ impl Request {
             | Self::DeletionsAfter { .. }
             | Self::Mixtures { .. }
             | Self::Query(_)
+            | Self::Bundle(_)
             | Self::Read(_)
             | Self::ReadAt(..)
             | Self::Gaps { .. }

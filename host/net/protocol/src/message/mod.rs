@@ -7,6 +7,7 @@
 //! and its receiver checks every limit again.
 
 mod access;
+mod bundle;
 mod encoding;
 mod history;
 mod jobs;
@@ -23,6 +24,9 @@ mod snapshots;
 mod status;
 
 pub use access::{Access, Restriction, Role, Whoami};
+pub use bundle::{
+    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, GapsAround, SeriesAtCut,
+};
 pub use encoding::{MessageError, VERSION, decode, encode};
 pub use history::{
     HistoryAnswer, HistoryRequest, HistoryStatus, Keep, OldTicks, Shortfall, SpaceStatus,
@@ -253,12 +257,12 @@ pub enum Request {
     WaitingProducers,
     /// Has the control log keep the books that a feed has mixed.
     NoteMixtures(Vec<Mixture>),
-    /// The times in which the book of a series is mixed.
+    /// The times in which books are mixed.
     Mixtures {
-        /// Its table.
+        /// Their table.
         table: u16,
-        /// The cluster's id of its symbol.
-        symbol: u32,
+        /// The cluster's id of a symbol; `None` for all.
+        symbol: Option<u32>,
         /// The node first applies the log up to this index.
         applied: u64,
     },
@@ -266,6 +270,8 @@ pub enum Request {
     Links,
     /// What the node has to tell its operator beside its status.
     Notices,
+    /// The requests of a small read.
+    Bundle(Box<Bundle>),
 }
 
 impl Request {
@@ -288,6 +294,7 @@ impl Request {
             | Self::Mixtures { .. }
             | Self::Links
             | Self::Notices
+            | Self::Bundle(_)
             | Self::WaitingProducers => Version::CHECKS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
@@ -526,4 +533,6 @@ pub enum Response {
     Links(Links),
     /// To [`Request::Notices`].
     Notices(Notices),
+    /// To [`Request::Bundle`].
+    Bundle(Box<BundleAnswer>),
 }

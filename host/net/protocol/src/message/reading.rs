@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 use zepto_core::partitions::Partitions;
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId};
-use zepto_store::reading::{End, Page, SeriesBars, Step, StepError, StoredChunk, Wanted};
+use zepto_store::reading::{
+    BookImage, End, Page, SeriesBars, Step, StepError, StoredChunk, Wanted,
+};
 use zepto_store::subscription::ShardRequest;
 
 /// A request of a reader. It changes nothing in the cluster.
@@ -42,7 +44,8 @@ impl ReadRequest {
                 Wanted::CountedLast(_)
                 | Wanted::CountedSummaries(_)
                 | Wanted::PresentSummaries
-                | Wanted::Bars { .. } => Version::CHECKS,
+                | Wanted::Bars { .. }
+                | Wanted::BookImage { .. } => Version::CHECKS,
                 Wanted::Chunks(_) => Version::HISTORY,
                 _ => Version::SCANS,
             },
@@ -84,6 +87,40 @@ pub enum ReadAnswer {
     Chunks(Box<Page>, Vec<StoredChunk>),
     /// To [`ReadRequest::Step`]: a page, and its [`Page::bars`].
     Bars(Box<Page>, Vec<SeriesBars>),
+    /// To [`ReadRequest::Step`]: a page, and its [`Page::image`].
+    Image(Box<Page>, BookImage),
+}
+
+impl ReadAnswer {
+    /// The answer to a step. It has room for the fields that a page does not encode.
+    pub fn of_step(page: Result<Page, StepError>) -> Self {
+        let mut page = match page {
+            Ok(page) => Box::new(page),
+            Err(error) => return Self::Step(Err(error)),
+        };
+        if !page.chunks.is_empty() {
+            let chunks = core::mem::take(&mut page.chunks);
+            Self::Chunks(page, chunks)
+        } else if !page.bars.is_empty() {
+            let bars = core::mem::take(&mut page.bars);
+            Self::Bars(page, bars)
+        } else if let Some(image) = page.image.take() {
+            Self::Image(page, image)
+        } else {
+            Self::Step(Ok(page))
+        }
+    }
+
+    /// The reverse of [`Self::of_step`]; `None` for the answer to another request.
+    pub fn into_step(self) -> Option<Result<Page, StepError>> {
+        match self {
+            Self::Step(page) => Some(page.map(|page| *page)),
+            Self::Chunks(page, chunks) => Some(Ok(Page { chunks, ..*page })),
+            Self::Bars(page, bars) => Some(Ok(Page { bars, ..*page })),
+            Self::Image(page, image) => Some(Ok(Page { image: Some(image), ..*page })),
+            _ => None,
+        }
+    }
 }
 
 /// A request for a lane from a shard to a subscriber.

@@ -99,6 +99,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             storage::of_space(),
             cluster::of_links(),
             ticks::of_many_bars(),
+            ticks::of_bundles(),
         ])
         .collect()
 }
@@ -140,10 +141,11 @@ fn requests_keep_their_access() {
     };
     assert_eq!(
         group(Access::Read),
-        "Activity Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps \
-         HashAt HistorySpace HistoryStatus Jobs Journal Leader Links Loads Mixtures News Notices \
-         Outlook Ping Placement PlacementNews Plugins ProducerNames Query Read ReadAt \
-         Recovery Retention SecondCluster SnapshotList Status Version WaitingProducers Whoami Writers"
+        "Activity Balance Bundle Commit Deletions DeletionsAfter DeployReport Emptied \
+         FeedPositions Gaps HashAt HistorySpace HistoryStatus Jobs Journal Leader Links Loads \
+         Mixtures News Notices Outlook Ping Placement PlacementNews Plugins ProducerNames Query \
+         Read ReadAt Recovery Retention SecondCluster SnapshotList Status Version \
+         WaitingProducers Whoami Writers"
     );
     assert_eq!(
         group(Access::Write),

@@ -113,7 +113,8 @@ fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> 
         | Request::Gaps { series: Some((of, name)) } => table(*of).or_else(|| symbol(name)),
         Request::Intern { names } => names.iter().find_map(symbol),
         Request::KeepFeedPosition(position) => table(position.table),
-        Request::Mixtures { table, symbol, .. } => series(*table, *symbol),
+        Request::Mixtures { table, symbol: Some(id), .. } => series(*table, *id),
+        Request::Mixtures { table: of, symbol: None, .. } => table(*of),
         Request::NoteMixtures(all) => all.iter().find_map(|it| series(it.table, it.symbol)),
         Request::Writer(_, WriterStep::Take { scope: Scope::Lease(Some(of)), .. }) => table(*of),
         Request::Read(read) | Request::ReadAt(_, read) => match read {

@@ -68,6 +68,7 @@ impl Caller {
             Response::Read(ReadAnswer::List { symbols, .. }) => {
                 symbols.retain(|(_, name)| own.has_symbol(name));
             }
+            Response::Mixtures(all) => all.retain(|it| has_id(&it.symbol)),
             Response::Notices(notices) => notices.expiries.clear(),
             Response::Deletions(known) => known.list.retain_mut(|(_, it)| concerns(it)),
             Response::DeletionsAfter(all) => all.retain_mut(|(_, it)| {

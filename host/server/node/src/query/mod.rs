@@ -9,6 +9,7 @@ mod admission;
 mod coordinator;
 mod direct;
 mod gather;
+mod images;
 mod owner;
 mod partial;
 mod scan;

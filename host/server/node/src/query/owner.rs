@@ -1,6 +1,7 @@
 //! The owner's part of a query: answers from the stores of its shards, if the coordinator knows the
 //! same epochs.
 
+use super::images::Images;
 use crate::context::Joined;
 use crate::service::refusal::unread;
 use crate::shards::{ShardPort, ask_shards, by_shard, confirm, is_replicated, port_of};
@@ -30,6 +31,8 @@ pub struct Owner {
     pub state: Arc<State>,
     /// This node's shards.
     pub shards: Vec<ShardPort>,
+    /// The books that readers have asked for.
+    pub images: Images,
 }
 
 /// The outcome of [`Scan::run_if_short`].
@@ -122,6 +125,7 @@ impl Owner {
             me: joined.node,
             state: Arc::clone(joined.log.state()),
             shards: joined.shards.clone(),
+            images: Images::default(),
         }
     }
 

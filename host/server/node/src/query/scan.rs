@@ -12,7 +12,7 @@ use zepto_core::partitions::Partitions;
 use zepto_protocol::message::{ReadAnswer, Response, Restriction};
 use zepto_rpc::HandlerError;
 use zepto_shard::cut;
-use zepto_store::reading::{Page, Step};
+use zepto_store::reading::{Page, Step, Wanted};
 
 impl Owner {
     /// The ends of the partitions that this node owns among those that are asked for.
@@ -38,21 +38,16 @@ impl Owner {
         let readers = Vec::from_iter(self.shards.iter().map(|port| until(port.reader(), deadline)));
         let reader_of = |id| &readers[usize::from(shard_of(id, readers.len() as u16))];
         let visible = |(table, symbol)| symbols::is_within(&self.state, own, table, symbol);
-        let mut page = cut::read(&view, self.me, step, &visible, reader_of).map_err(unread)?;
+        let read = |step: &Step| cut::read(&view, self.me, step, &visible, reader_of);
+        let page = match step.question.wanted {
+            Wanted::BookImage { .. } => self.images.page(&view, step, &read, deadline),
+            _ => read(step),
+        };
+        let mut page = page.map_err(unread)?;
         if let Ok(page) = &mut page {
             self.name(page);
         }
-        let response = Response::Read(match page.map(Box::new) {
-            Ok(mut page) if !page.chunks.is_empty() => {
-                let chunks = core::mem::take(&mut page.chunks);
-                ReadAnswer::Chunks(page, chunks)
-            }
-            Ok(mut page) if !page.bars.is_empty() => {
-                let bars = core::mem::take(&mut page.bars);
-                ReadAnswer::Bars(page, bars)
-            }
-            page => ReadAnswer::Step(page),
-        });
+        let response = Response::Read(ReadAnswer::of_step(page));
         let encoded = response.encode();
         if let Response::Read(ReadAnswer::Step(Ok(page)) | ReadAnswer::Chunks(page, _)) = response {
             page.block.recycle();

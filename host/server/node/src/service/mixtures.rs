@@ -23,11 +23,11 @@ pub(crate) async fn note(
     Ok(Response::Mixtures(Vec::new()))
 }
 
-/// Those of one series, once this node has applied the log up to `applied`.
+/// Those of one series or of a table, once this node has applied the log up to `applied`.
 pub(crate) async fn of(
     log: &Log,
     table: u16,
-    symbol: u32,
+    symbol: Option<u32>,
     applied: u64,
     within: Duration,
 ) -> Result<Response, HandlerError> {

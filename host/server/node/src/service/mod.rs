@@ -3,6 +3,7 @@
 //! The service starts before the node joins, so that others can see that the node is alive. Until
 //! then it refuses most requests.
 
+mod bundle;
 pub(crate) mod feeds;
 mod lost_position;
 mod mixtures;
@@ -43,7 +44,7 @@ use zepto_cluster::topology::writers::WriterStep;
 use zepto_control::ControlLog;
 use zepto_core::limits::CHANGES_MAX;
 use zepto_core::version::Version;
-use zepto_core::{NodeId, Refusal};
+use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_protocol::message::{
     self, JournalState, MessageError, PluginList, Request, Response, Role,
 };
@@ -214,6 +215,7 @@ impl Service {
                 return reading::forward(self.parts()?, peers, node, request, caller, deadline)
                     .await;
             }
+            Request::Bundle(_) => return Err(refused(Refusal::Malformed, "a bundle has a bundle")),
             Request::Whoami(_) => {
                 Response::Whoami(Box::new(caller.map_or_else(access::unchecked, Caller::whoami)))
             }
@@ -385,6 +387,28 @@ impl Service {
     }
 }
 
+/// A call of a peer, which may consist of several requests.
+struct Call<'a> {
+    service: &'a Service,
+    caller: Option<Caller>,
+    deadline: Instant,
+}
+
+impl bundle::Asked for Call<'_> {
+    async fn ask(&self, request: Request) -> Result<Vec<u8>, HandlerError> {
+        let Self { service, caller, deadline } = self;
+        let answer = |request| service.answer_unless_left(request, caller.as_ref(), *deadline);
+        match caller {
+            Some(caller) => caller.call(request, *deadline, answer).await,
+            None => answer(request).await,
+        }
+    }
+
+    fn partition(&self, table: u16, symbol: u32) -> Result<PartitionId, HandlerError> {
+        Ok(self.service.parts()?.joined.log.state().view().partition(table, symbol))
+    }
+}
+
 fn malformed(error: MessageError) -> Rejection {
     Rejection::new(Refusal::Malformed, error.to_string())
 }
@@ -446,11 +470,10 @@ impl Handler for Service {
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
         let request = message::decode(&request).map_err(malformed)?;
-        let caller = self.caller(&peer)?;
-        let answer = |request| self.answer_unless_left(request, caller.as_ref(), deadline);
-        match &caller {
-            Some(caller) => caller.call(request, deadline, answer).await,
-            None => answer(request).await,
+        let call = Call { service: self, caller: self.caller(&peer)?, deadline };
+        match request {
+            Request::Bundle(all) => Box::pin(bundle::answer(&call, *all)).await,
+            request => bundle::Asked::ask(&call, request).await,
         }
     }
 

@@ -81,6 +81,11 @@ impl Windows {
         self.answer.is_some() || self.pause.is_some()
     }
 
+    /// Whether [`Self::next_cursor`] may have one later.
+    pub fn is_awaited(&self) -> bool {
+        self.is_reading() || !self.waiting.is_empty() || !self.retries.is_empty()
+    }
+
     /// A cursor that has asked, and can go on now.
     pub fn next_cursor(&mut self) -> Option<u32> {
         let has_ended = |it: &mut ColdAnswer<_>| !matches!(it.try_recv(), Err(TryRecvError::Empty));

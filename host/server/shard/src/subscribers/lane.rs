@@ -17,6 +17,10 @@ use zepto_transport::mailbox::LaneSender;
 /// Stored ticks that a round reads: they take about as long as a batch of a producer.
 const PAST_ROWS: usize = 256;
 
+/// A lane with so many new ticks tells its subscriber at once, so that it does not fill up while it
+/// waits for a visit.
+const UNTOLD_MAX: u64 = 256;
+
 /// What a lane waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wait {
@@ -135,6 +139,9 @@ impl<X: Transport> SubscriberLane<X> {
             return self.fall_behind(at);
         }
         self.request.cursors[at].next = sequence + 1;
+        if self.sender.head() - self.told >= UNTOLD_MAX.min(self.sender.capacity() / 4) {
+            self.publish();
+        }
     }
 
     #[inline]
@@ -336,10 +343,21 @@ impl<X: Transport> SubscriberLane<X> {
         Continue(past.work)
     }
 
+    /// Whether a cursor is behind.
+    pub fn needs_store(&self) -> bool {
+        !self.behind.is_empty() || self.cold.is_awaited()
+    }
+
+    /// Whether it has slots that the subscriber was not told of.
+    #[inline]
+    pub fn has_news(&self) -> bool {
+        self.sender.head() != self.told
+    }
+
     /// Tells the subscriber of new slots.
     #[inline]
     pub fn publish(&mut self) {
-        if self.sender.head() != self.told {
+        if self.has_news() {
             self.told = self.sender.head();
             self.sender.publish();
         }

@@ -6,11 +6,15 @@
 //! subscriber is *behind* in this partition, and gets its ticks from the store, a few in each
 //! round, until it is *live* again. A subscriber that asks for the past, or whose lane was full,
 //! catches up in this way.
+//!
+//! A visit to a lane may cost a system call. So a busy shard visits only a few lanes in each round,
+//! and those that have to wait get their ticks in larger batches. An idle shard visits all.
 
 mod cold;
 pub(crate) mod discards;
 mod lane;
 pub(crate) mod recent;
+mod turns;
 
 use crate::fetch::{Errand, Errands};
 use crate::guard::Guard;
@@ -19,6 +23,7 @@ use crate::replicate::send::SendLanes;
 use discards::Discards;
 use lane::{SubscriberLane, Wait};
 use recent::Recent;
+use turns::Turns;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
 use zepto_core::limits::SUBSCRIBERS_PER_SHARD_MAX;
@@ -27,6 +32,9 @@ use zepto_store::subscription::ShardRequest;
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneSender;
 
+/// The lanes with news that a busy round visits, and as many that are behind.
+const VISITS_PER_ROUND: usize = 4;
+
 /// The subscribers of a shard.
 pub(super) struct Subscribers<X: Transport> {
     /// A lane keeps its index.
@@ -34,7 +42,11 @@ pub(super) struct Subscribers<X: Transport> {
     count: usize,
     /// By partition: the lanes that want it, each with the index of its cursor there.
     watchers: Vec<Vec<Watcher>>,
-    /// The lane that last got ticks from the store.
+    /// The lanes with ticks that their subscribers were not told of.
+    with_news: Turns,
+    /// The lanes that need the store.
+    behind: Turns,
+    /// The lane that a busy round visits in any case, to find those whose subscribers are gone.
     turn: usize,
     /// Partitions with readable ticks that are not final yet.
     held: Vec<PartitionId>,
@@ -78,6 +90,8 @@ impl<X: Transport> Subscribers<X> {
             lanes: Vec::new(),
             count: 0,
             watchers: Vec::new(),
+            with_news: Turns::default(),
+            behind: Turns::default(),
             turn: 0,
             held: Vec::new(),
             slots: Vec::new(),
@@ -110,11 +124,12 @@ impl<X: Transport> Subscribers<X> {
                 .push(Watcher { lane: index as u32, cursor: at });
         }
         self.lanes[index] = Some(SubscriberLane::new(sender, request, guard));
+        self.behind.add(index);
         self.count += 1;
     }
 
     fn remove(&mut self, index: usize, ledger: &mut Ledger) {
-        let Some(lane) = self.lanes[index].take() else { return };
+        let Some(lane) = self.lanes.get_mut(index).and_then(Option::take) else { return };
         for partition in lane.partitions() {
             self.watchers[partition.0 as usize].retain(|watcher| watcher.lane as usize != index);
         }
@@ -129,6 +144,7 @@ impl<X: Transport> Subscribers<X> {
     pub fn install(&mut self, ledger: &mut Ledger) {
         ledger.recent_mut().ticks.clear();
         self.lanes.iter_mut().flatten().for_each(SubscriberLane::fall_behind_everywhere);
+        (0..self.lanes.len()).for_each(|index| self.behind.add(index));
     }
 
     /// Shows the subscribers whose lanes are full whether the shard sleeps.
@@ -146,7 +162,8 @@ impl<X: Transport> Subscribers<X> {
         self.held.drain(..).for_each(|partition| ledger.recent_mut().note_change(partition));
     }
 
-    /// Sends what has settled, and some stored ticks to one subscriber that is behind.
+    /// Sends what has settled, and some stored ticks to one subscriber that is behind. After a
+    /// round that is not busy and has no work here, no lane waits for a visit that could help it.
     #[inline]
     pub fn deliver<T: Transport>(
         &mut self,
@@ -154,8 +171,12 @@ impl<X: Transport> Subscribers<X> {
         lanes: &SendLanes<T>,
         discards: &Discards,
         errands: &mut Option<Errands>,
+        is_busy: bool,
     ) -> usize {
-        if self.count == 0 { 0 } else { self.deliver_to_some(ledger, lanes, discards, errands) }
+        if self.count == 0 {
+            return 0;
+        }
+        self.deliver_to_some(ledger, lanes, discards, errands, is_busy)
     }
 
     fn deliver_to_some<T: Transport>(
@@ -164,6 +185,7 @@ impl<X: Transport> Subscribers<X> {
         send_lanes: &SendLanes<T>,
         discards: &Discards,
         errands: &mut Option<Errands>,
+        is_busy: bool,
     ) -> usize {
         let mut recent = core::mem::take(ledger.recent_mut());
         let ends = Ends { ledger, send_lanes, discards };
@@ -191,27 +213,59 @@ impl<X: Transport> Subscribers<X> {
                 self.each_watcher(partition, |lane, at| lane.note_watermark(at, watermark));
             }
         }
-        let len = self.lanes.len();
-        let mut has_read = false;
-        let mut ended = Vec::new();
-        for index in (self.turn + 1..=self.turn + len).map(|index| index % len) {
-            let Some(lane) = &mut self.lanes[index] else { continue };
-            let mut wait = lane.look();
-            if wait == Wait::Store && !has_read {
-                has_read = true;
-                self.turn = index;
-                wait = lane.send_past(&ends, &mut self.slots, &mut self.held, &mut recent);
-                if let (Some(read), Some(errands)) = (lane.cold.errand.take(), &mut *errands) {
-                    errands(Errand::Read(read));
-                }
-                work += 1;
-            }
-            lane.publish();
-            ended.extend((wait == Wait::Ended).then_some(index));
+        let is_busy = is_busy || work > 0;
+        let most = if is_busy { VISITS_PER_ROUND } else { usize::MAX };
+        for _ in 0..self.with_news.len().min(most) {
+            let lane = self.with_news.next().and_then(|index| self.lanes[index].as_mut());
+            lane.into_iter().for_each(SubscriberLane::publish);
         }
+        let mut ended = Vec::new();
+        for _ in 0..if is_busy { 1 } else { self.lanes.len() } {
+            self.turn = (self.turn + 1) % self.lanes.len();
+            match self.lanes[self.turn].as_mut().map(SubscriberLane::look) {
+                Some(Wait::Store) => self.behind.add(self.turn),
+                Some(Wait::Ended) => ended.push(self.turn),
+                Some(Wait::Others) | None => {}
+            }
+        }
+        work += usize::from(self.serve_one_behind(most, &ends, &mut recent, errands, &mut ended));
         *ledger.recent_mut() = recent;
         ended.iter().for_each(|index| self.remove(*index, ledger));
         work + ended.len()
+    }
+
+    /// Looks at up to `most` lanes that are behind, and sends stored ticks to the first that has
+    /// room. Returns whether there was one.
+    fn serve_one_behind<T: Transport>(
+        &mut self,
+        most: usize,
+        ends: &Ends<'_, T>,
+        recent: &mut Recent,
+        errands: &mut Option<Errands>,
+        ended: &mut Vec<usize>,
+    ) -> bool {
+        for _ in 0..self.behind.len().min(most) {
+            let Some(index) = self.behind.next() else { break };
+            let Some(lane) = &mut self.lanes[index] else { continue };
+            let mut wait = lane.look();
+            let is_served = wait == Wait::Store;
+            if is_served {
+                wait = lane.send_past(ends, &mut self.slots, &mut self.held, recent);
+                if let (Some(read), Some(errands)) = (lane.cold.errand.take(), &mut *errands) {
+                    errands(Errand::Read(read));
+                }
+                lane.publish();
+            }
+            if wait == Wait::Ended {
+                ended.push(index);
+            } else if lane.needs_store() {
+                self.behind.add(index);
+            }
+            if is_served {
+                return true;
+            }
+        }
+        false
     }
 
     /// Calls `act` for each subscriber of the partition. Returns whether any subscriber is live
@@ -223,10 +277,17 @@ impl<X: Transport> Subscribers<X> {
         mut act: impl FnMut(&mut SubscriberLane<X>, usize),
     ) -> bool {
         let mut is_anyone_live = false;
-        for Watcher { lane, cursor } in &self.watchers[partition.0 as usize] {
-            if let Some(lane) = &mut self.lanes[*lane as usize] {
+        for Watcher { lane: index, cursor } in &self.watchers[partition.0 as usize] {
+            if let Some(lane) = &mut self.lanes[*index as usize] {
                 act(lane, *cursor as usize);
-                is_anyone_live |= lane.is_live(*cursor as usize);
+                let is_live = lane.is_live(*cursor as usize);
+                is_anyone_live |= is_live;
+                if lane.has_news() {
+                    self.with_news.add(*index as usize);
+                }
+                if !is_live {
+                    self.behind.add(*index as usize);
+                }
             }
         }
         is_anyone_live

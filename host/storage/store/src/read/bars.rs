@@ -2,10 +2,9 @@
 //!
 //! Consecutive rows of one interval are summed by `scan`, which does not read the trades of a full
 //! segment again. A bar is complete when all segments that may have ticks of its interval were
-//! read. In a series that is not in order of time, these are all segments; only as many bars as the
-//! caller wants are kept meanwhile.
+//! read. In a series that is not in order of time, these are all segments; only twice as many bars as
+//! the caller wants are kept meanwhile.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
 use zepto_core::limits::BARS_MAX;
@@ -27,7 +26,8 @@ pub(crate) fn bars(
 ) -> Result<Bars, ReadError> {
     let Some(last_ns) = range.last_ns() else { return Ok(Bars::default()) };
     let limit = limit.clamp(1, BARS_MAX);
-    let mut first = FirstBars { bars: BTreeMap::new(), wanted: limit + 1 };
+    let mut first =
+        FirstBars { bars: Vec::new(), wanted: limit + 1, is_sorted: true, last_ns: None };
     if let Some(cold) = &view.cold {
         let mut walk = cold.walk((range.from_ns, last_ns), BY_TIME);
         while let Some(node) = walk.pop().filter(|node| !first.is_beyond(node.bounds().times.0)) {
@@ -72,16 +72,19 @@ fn start_of(time_ns: u64, interval_ns: NonZeroU64) -> u64 {
 
 /// Collects the first bars by their start.
 struct FirstBars {
-    bars: BTreeMap<u64, Aggregate>,
+    /// Unless they are sorted, a bar may be in several parts.
+    bars: Vec<Bar>,
+    is_sorted: bool,
     wanted: usize,
+    /// No wanted bar starts later than this.
+    last_ns: Option<u64>,
 }
 
 impl FirstBars {
     /// Whether there are enough bars, and none of them can get a tick from this time on.
     fn is_beyond(&self, time_ns: u64) -> bool {
         // The last bar only shows that more follow.
-        self.bars.len() == self.wanted
-            && self.bars.last_key_value().is_some_and(|(start, _)| *start <= time_ns)
+        self.last_ns.is_some_and(|last_ns| last_ns <= time_ns)
     }
 
     fn add_run(&mut self, run: Rows<'_>, interval_ns: NonZeroU64, filter: &Filter) {
@@ -104,25 +107,40 @@ impl FirstBars {
         }
     }
 
+    #[inline]
     fn add(&mut self, start_ns: u64, aggregate: &Aggregate) {
-        if self.bars.len() == self.wanted
-            && self.bars.last_key_value().is_some_and(|(last, _)| *last < start_ns)
-        {
+        if self.last_ns.is_some_and(|last_ns| last_ns < start_ns) {
             return;
         }
-        self.bars.entry(start_ns).or_default().merge(aggregate);
-        if self.bars.len() > self.wanted {
-            self.bars.pop_last();
+        match self.bars.last_mut() {
+            Some(last) if last.start_ns == start_ns => return last.aggregate.merge(aggregate),
+            Some(last) => self.is_sorted &= last.start_ns < start_ns,
+            None => {}
+        }
+        self.bars.push(Bar { start_ns, aggregate: aggregate.clone() });
+        if self.bars.len() == if self.is_sorted { self.wanted } else { 2 * self.wanted } {
+            self.sort();
         }
     }
 
-    fn into_bars(mut self, limit: usize) -> Bars {
-        let more = if self.bars.len() > limit { self.bars.pop_last() } else { None };
-        let bar = |(start_ns, aggregate)| Bar { start_ns, aggregate };
-        Bars {
-            bars: self.bars.into_iter().map(bar).collect(),
-            next_start_ns: more.map(|(start, _)| start),
+    /// Joins the parts of each bar, and drops the bars that are not wanted.
+    fn sort(&mut self) {
+        if !core::mem::replace(&mut self.is_sorted, true) {
+            self.bars.sort_unstable_by_key(|bar| bar.start_ns);
+            self.bars.dedup_by(|part, bar| {
+                (part.start_ns == bar.start_ns)
+                    .then(|| bar.aggregate.merge(&part.aggregate))
+                    .is_some()
+            });
+            self.bars.truncate(self.wanted);
         }
+        self.last_ns = self.bars.get(self.wanted - 1).map(|bar| bar.start_ns);
+    }
+
+    fn into_bars(mut self, limit: usize) -> Bars {
+        self.sort();
+        self.bars.truncate(limit);
+        Bars { bars: self.bars, next_start_ns: self.last_ns }
     }
 }
 

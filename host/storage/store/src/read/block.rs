@@ -353,7 +353,7 @@ impl Adding<'_> {
 }
 
 /// A column as its bytes.
-mod column {
+pub(crate) mod column {
     use bytemuck::Pod;
     use serde::de::Error as _;
     use serde::{Deserialize, Deserializer, Serializer};

@@ -19,6 +19,9 @@ use crate::read::vectors;
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 
+/// So few rows, as in most bars of a quiet symbol, are summed before a faster loop has begun.
+const FEW_ROWS: usize = 16;
+
 /// The aggregate of some of a view's ticks in a range of event time.
 pub(crate) fn aggregate(
     view: &ReadView,
@@ -256,6 +259,9 @@ fn aggregate_where<const ZEROS: bool>(
     kinds: &KindSet,
     keep: impl Fn(u8) -> bool + Copy,
 ) -> Aggregate {
+    if rows.len() <= FEW_ROWS {
+        return aggregate_exactly(rows, keep);
+    }
     let numbers = Numbers { kinds: rows.kinds, prices: rows.prices, sizes: rows.sizes };
     let sums = vectors::sums(numbers, kinds).or_else(|| Sums::of::<ZEROS>(numbers, keep));
     let Some(sums) = sums else { return aggregate_exactly(rows, keep) };
@@ -273,7 +279,6 @@ fn aggregate_where<const ZEROS: bool>(
     }
 }
 
-#[cold]
 fn aggregate_exactly(rows: Rows<'_>, keep: impl Fn(u8) -> bool) -> Aggregate {
     let mut whole = Aggregate::default();
     for row in (0..rows.len()).filter(|row| keep(rows.kinds[*row])) {

@@ -86,6 +86,7 @@ pub fn of_scans() -> (Vec<Request>, Vec<Response>) {
             cursor,
             chunks: Vec::new(),
             bars: Vec::new(),
+            image: None,
         }))),
         ReadAnswer::Ends { index: 300, ends: vec![end] },
         ReadAnswer::Subscribe,
@@ -204,10 +205,29 @@ pub fn of_many_bars() -> (Vec<Request>, Vec<Response>) {
     (vec![Request::Read(ReadRequest::Step(step))], vec![Response::Read(answer)])
 }
 
+pub fn of_bundles() -> (Vec<Request>, Vec<Response>) {
+    use zepto_protocol::message::{
+        BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Gaps, GapsAround,
+        SeriesAtCut,
+    };
+    use zepto_store::reading::BookImage;
+    let wanted = Wanted::BookImage { format: 1, kind: 2, venue: None };
+    let question = Question { table: Some(1), times: TimeRange::ALL, kinds: KindSet::ALL, wanted };
+    let reads = BundledReads::AtCut { questions: vec![question], with_notes: true };
+    let asked = Bundle { table: 1, symbol: "a".into(), with_gaps: true, reads };
+    let image = ReadAnswer::Image(Box::default(), BookImage { to_ns: 300, bytes: vec![1, 2] });
+    let end = End { partition: PARTITION, life: Epoch(3), sequence: 301 };
+    let notes = Some(BookNotes::default());
+    let series = SeriesAtCut { symbol: 5, index: 302, end, pages: vec![image], notes };
+    let gaps = Some(GapsAround { before: Gaps::default(), after: Gaps::default() });
+    let answer = BundleAnswer { gaps, reads: BundledAnswers::AtCut(Some(series)) };
+    (vec![Request::Bundle(Box::new(asked))], vec![Response::Bundle(Box::new(answer))])
+}
+
 pub fn of_mixtures() -> (Vec<Request>, Vec<Response>) {
     use zepto_cluster::topology::mixtures::Mixture;
     let all = vec![Mixture { table: 1, symbol: 2, first_ns: 3, last_ns: 300 }];
-    let asked = Request::Mixtures { table: 1, symbol: 2, applied: 300 };
+    let asked = Request::Mixtures { table: 1, symbol: Some(2), applied: 300 };
     (vec![Request::NoteMixtures(all.clone()), asked], vec![Response::Mixtures(all)])
 }
 

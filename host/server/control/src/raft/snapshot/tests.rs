@@ -172,7 +172,7 @@ fn mixtures_are_read_back() {
         zepto_cluster::topology::mixtures::Mixture { table: 1, symbol: 2, first_ns: 3, last_ns: 4 };
     let note = Command::NoteMixtures { mixtures: vec![mixture] };
     let noted = after(topology(), [Command::Upgrade { version: Version::CHECKS }, note]);
-    assert!(decode(&encode(&noted).unwrap()).unwrap().mixtures.of(1, 2).eq([mixture]));
+    assert!(decode(&encode(&noted).unwrap()).unwrap().mixtures.of(1, Some(2)).eq([mixture]));
 }
 
 #[test]

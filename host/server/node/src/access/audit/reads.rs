@@ -76,7 +76,10 @@ impl Caller {
         match request {
             Request::Read(ReadRequest::Step(step))
             | Request::ReadAt(_, ReadRequest::Step(step))
-                if matches!(step.question.wanted, Wanted::Ticks(_) | Wanted::Chunks(_)) =>
+                if matches!(
+                    step.question.wanted,
+                    Wanted::Ticks(_) | Wanted::Chunks(_) | Wanted::BookImage { .. }
+                ) =>
             {
                 let named = step.parts.iter().map(|part| part.symbols.as_deref());
                 let named = named.collect::<Option<Vec<_>>>();

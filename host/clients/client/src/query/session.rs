@@ -1,0 +1,88 @@
+//! The hours of each day in which a market trades.
+
+use super::{Calendar, CalendarError};
+use core::ops::Range;
+use core::str::FromStr;
+use jiff::civil::{Date, Time};
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp, ToSpan};
+
+/// The same hours of each day, by the clocks of a [`Calendar`]. It parses from `09:30-16:00`, which
+/// includes the first time and not the second. A session such as `17:00-16:00` passes midnight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Session {
+    open: Time,
+    close: Time,
+}
+
+impl FromStr for Session {
+    type Err = CalendarError;
+
+    fn from_str(text: &str) -> Result<Self, CalendarError> {
+        let time = |text: &str| {
+            let formats = ["%H:%M", "%H:%M:%S"].into_iter();
+            formats.filter_map(|format| Time::strptime(format, text.trim()).ok()).next()
+        };
+        let (open, close) = text.split_once('-').ok_or(CalendarError::Session)?;
+        let ends_day = matches!(close.trim(), "24:00" | "24:00:00");
+        match (time(open), if ends_day { Some(Time::midnight()) } else { time(close) }) {
+            (Some(open), Some(close)) if open != close || ends_day => Ok(Self { open, close }),
+            _ => Err(CalendarError::Session),
+        }
+    }
+}
+
+impl Session {
+    /// Both times since midnight.
+    pub(super) fn bounds_ns(self) -> [u64; 2] {
+        let since_midnight = |time: Time| time.duration_since(Time::midnight());
+        [self.open, self.close].map(since_midnight).map(|it: SignedDuration| it.as_nanos() as u64)
+    }
+
+    /// The hours of the days around a time, in order. A change of the clocks may leave a day none.
+    pub(super) fn near(self, zone: &TimeZone, time_ns: u64) -> impl Iterator<Item = Range<u64>> {
+        let time = Timestamp::from_nanosecond(time_ns.into()).unwrap_or(Timestamp::MAX);
+        let today = zone.to_datetime(time).date();
+        let moment = move |date: Date, time: Time| {
+            let moment = zone.to_timestamp(date.to_datetime(time)).unwrap_or(Timestamp::MAX);
+            u64::try_from(moment.as_nanosecond().max(0)).unwrap_or(u64::MAX)
+        };
+        let hours = move |days: i64| {
+            let date = today.saturating_add(days.days());
+            let last_date = date.saturating_add(i64::from(self.close <= self.open).days());
+            moment(date, self.open)..moment(last_date, self.close)
+        };
+        (-2..=2).map(hours).filter(|hours| !hours.is_empty())
+    }
+}
+
+/// Tells which of some ascending times count in a calendar.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SessionFilter {
+    /// The hours of the last time, or the next ones.
+    hours: Range<u64>,
+}
+
+impl SessionFilter {
+    pub fn passes(&mut self, calendar: &Calendar, time_ns: u64) -> bool {
+        if time_ns >= self.hours.end {
+            self.hours = calendar.hours(time_ns).unwrap_or(u64::MAX..u64::MAX);
+        }
+        time_ns >= self.hours.start
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn session_is_two_different_times_of_a_day() {
+        for text in ["09:30-16:00", "9:30 - 16:00:01", "17:00-16:00", "00:00-24:00"] {
+            assert!(text.parse::<Session>().is_ok(), "{text}");
+        }
+        for text in ["", "-", "09:30", "09:30-09:30", "24:00-09:00", "9-16", "09:30-16:00Z"] {
+            assert_eq!(text.parse::<Session>(), Err(CalendarError::Session), "{text}");
+        }
+    }
+}

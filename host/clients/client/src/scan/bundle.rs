@@ -1,0 +1,109 @@
+//! Takes the cut of one series and reads its first pages, in one round trip.
+//!
+//! A bundle is only a short cut. It gets one quick attempt, and after any failure the reader makes
+//! its requests one by one, which handle moves, failovers and older nodes.
+
+use super::owners::Owners;
+use super::pages::Pages;
+use super::{Cut, Selection, Symbols};
+use crate::connection::ask::answer;
+use crate::message::{ReadAnswer, Request, Response};
+use crate::{Client, ClientError};
+use core::time::Duration;
+use std::sync::Arc;
+use zepto_protocol::message::{
+    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, SeriesAtCut,
+};
+use zepto_store::reading::{Page, Part, Question, Step};
+
+/// The time for a bundle. A tenth of the client's timeout applies if that is shorter.
+const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+
+/// The whole answers to some questions about one series of a cut.
+#[derive(Debug, Default)]
+pub(super) struct Ready {
+    symbol: u32,
+    answers: Vec<(Question, Page)>,
+}
+
+impl Ready {
+    /// The page that answers a step of the same cut, if it is here.
+    pub fn page(&self, step: &Step) -> Option<Page> {
+        let [Part { symbols: Some(symbols), .. }] = &step.parts[..] else { return None };
+        let (_, page) = self.answers.iter().find(|(question, _)| *question == step.question)?;
+        (step.cursor.is_none() && symbols[..] == [self.symbol]).then(|| page.clone())
+    }
+}
+
+/// A scan at a new cut.
+pub(super) struct Opened {
+    pub pages: Pages,
+    /// Only from a bundle that has asked for them.
+    pub notes: Option<BookNotes>,
+}
+
+impl Client {
+    /// Takes a cut in a bundle, which also asks some questions about it. The scan is one of
+    /// `question`. `None` unless the selection has one name, and its owner has answered.
+    pub(super) async fn open_bundled(
+        &self,
+        &Selection { table, ref symbols, .. }: &Selection,
+        question: Question,
+        ahead: Vec<Question>,
+        with_notes: bool,
+    ) -> Result<Option<Opened>, ClientError> {
+        let (Symbols::Named(names), None, None) = (symbols, &self.given, &self.at_cut) else {
+            return Ok(None);
+        };
+        let [name] = &names[..] else { return Ok(None) };
+        let id = match self.known_ids(names).await {
+            Ok(ids) => ids[0],
+            // A gap may be the reason why a symbol is unknown.
+            Err(error @ ClientError::Refused { .. }) => {
+                return self.note_lone_read().await.and(Err(error));
+            }
+            Err(error) => return Err(error),
+        };
+        let owners = Owners::of(&Self { is_partial: false, ..self.clone() }).await?;
+        let partition = owners.view.partition(table, id);
+        let Some(owner) = self.inner.connected_owner(&owners.view, partition) else {
+            return Ok(None);
+        };
+        let gap_notes = self.gap_notes_of(table, name);
+        let request = Request::Bundle(Box::new(Bundle {
+            table,
+            symbol: name.clone(),
+            with_gaps: gap_notes.is_some(),
+            reads: BundledReads::AtCut { questions: ahead.clone(), with_notes },
+        }));
+        let within = ANSWER_WITHIN.min(self.timeout / 10);
+        let asked = self.inner.ask_one(&owner.address, &request, within, false).await;
+        let BundleAnswer { gaps, reads } =
+            match asked.and_then(|response| answer!(response, Response::Bundle(all) => *all)) {
+                Ok(all) => all,
+                Err(error @ ClientError::Denied(_)) => return Err(error),
+                Err(error) => {
+                    tracing::debug!(%error, "a read goes on without its bundle");
+                    return Ok(None);
+                }
+            };
+        let BundledAnswers::AtCut(Some(SeriesAtCut { symbol, index, end, pages, notes })) = reads
+        else {
+            return Ok(None);
+        };
+        if (symbol, end.partition) != (id, partition) {
+            return Ok(None);
+        }
+        if let Some((gap_notes, gaps)) = gap_notes.zip(gaps) {
+            gap_notes.note(gaps);
+        }
+        let whole = |(question, answer): (Question, ReadAnswer)| {
+            Some((question, answer.into_step()?.ok().filter(|page| page.done == 1)?))
+        };
+        let answers = ahead.into_iter().zip(pages).filter_map(whole).collect();
+        let cut = Cut { cluster: owners.view.placement().cluster, index, ends: vec![end] };
+        let mut pages = Pages::begin(owners, Some(&cut), question, Some(&[id])).await?;
+        pages.ready = Arc::new(Ready { symbol, answers });
+        Ok(Some(Opened { pages, notes }))
+    }
+}

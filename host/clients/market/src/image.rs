@@ -1,0 +1,43 @@
+//! Images: the state of a [`Builder`] as bytes, from which another builder continues.
+//!
+//! An image is derived from ticks, and is never stored. Nodes send images to clients, which may be
+//! of another release.
+
+use crate::holes::Place;
+use crate::venue_book::VenueBook;
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+
+/// A reader gets only images of its own format. Raise it with every change of their fields, and of
+/// what a tick does to a book.
+pub const IMAGE_FORMAT: u8 = 1;
+
+/// Bytes that are no image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the image of a book is malformed")]
+pub struct InvalidImage;
+
+/// A builder that holds back no tick.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Image<'a> {
+    /// The venue of the last tick, and the other ones.
+    pub current: Cow<'a, VenueBook>,
+    pub others: Cow<'a, [VenueBook]>,
+    pub changed_ns: Option<u64>,
+    /// Whether the source flags the ends of its events.
+    pub has_ends: bool,
+    pub place: Place,
+}
+
+impl Image<'_> {
+    pub fn encode(&self) -> Option<Vec<u8>> {
+        postcard::to_stdvec(self).ok()
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, InvalidImage> {
+        match postcard::take_from_bytes(bytes) {
+            Ok((image, [])) => Ok(image),
+            _ => Err(InvalidImage),
+        }
+    }
+}

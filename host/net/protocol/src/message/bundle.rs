@@ -1,0 +1,88 @@
+//! Bundles: the requests of a small read in one message, so that it takes one round trip.
+//!
+//! The node carries out each request as if the client had sent it alone, with the same checks of
+//! access. A client can always do without bundles.
+
+use super::{Answer, Gaps, Query, ReadAnswer};
+use serde::{Deserialize, Serialize};
+use zepto_cluster::topology::deletions::Deletion;
+use zepto_cluster::topology::mixtures::Mixture;
+use zepto_store::reading::{End, Question};
+
+/// Requests about one series.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Bundle {
+    /// The table.
+    pub table: u16,
+    /// The name of the symbol.
+    pub symbol: String,
+    /// Whether the reads come between two requests for the gaps of the series.
+    pub with_gaps: bool,
+    /// The reads.
+    pub reads: BundledReads,
+}
+
+/// The reads of a [`Bundle`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum BundledReads {
+    /// A query, which any member answers.
+    Query(Query),
+    /// A cut of the series, which only its owner can take, and the first pages of some scans.
+    AtCut {
+        /// At most `BUNDLE_QUESTIONS_MAX`.
+        questions: Vec<Question>,
+        /// Whether the answer has [`BookNotes`].
+        with_notes: bool,
+    },
+}
+
+/// The answer to a [`Bundle`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct BundleAnswer {
+    /// The gaps, if they were asked for.
+    pub gaps: Option<GapsAround>,
+    /// The answers of the reads.
+    pub reads: BundledAnswers,
+}
+
+/// The gaps of a series before and after some reads.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GapsAround {
+    /// Before the first read.
+    pub before: Gaps,
+    /// After the last one.
+    pub after: Gaps,
+}
+
+/// The answers to the [`BundledReads`] of the same name.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum BundledAnswers {
+    /// To [`BundledReads::Query`].
+    Query(Answer),
+    /// To [`BundledReads::AtCut`]; `None` if the symbol is unknown, or has another owner.
+    AtCut(Option<SeriesAtCut>),
+}
+
+/// A cut of one series, and what was read there.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SeriesAtCut {
+    /// The cluster's id of the symbol.
+    pub symbol: u32,
+    /// The index of the owner's view.
+    pub index: u64,
+    /// The end of the partition.
+    pub end: End,
+    /// The answer to the first step of each question.
+    pub pages: Vec<ReadAnswer>,
+    /// The notes, if they were asked for.
+    pub notes: Option<BookNotes>,
+}
+
+/// What the control log knows about the books of some series.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BookNotes {
+    /// Their deletions, the oldest first. There may be those of other series, too.
+    pub deletions: Vec<Deletion>,
+    /// The times in which they are mixed.
+    pub mixtures: Vec<Mixture>,
+}

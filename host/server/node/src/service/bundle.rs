@@ -1,0 +1,109 @@
+//! Answers a bundle by making the requests that its client would have made, one after another.
+
+use crate::service::refusal::refused;
+use zepto_core::PartitionId;
+use zepto_core::Refusal;
+use zepto_core::limits::{BUNDLE_QUESTIONS_MAX, BUNDLE_ROWS_MAX};
+use zepto_protocol::message::{
+    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Gaps, GapsAround, ReadAnswer,
+    ReadRequest, Request, Response, SeriesAtCut,
+};
+use zepto_rpc::HandlerError;
+use zepto_store::reading::{Part, Question, Step};
+
+/// The node, as the caller of a bundle may use it.
+pub(super) trait Asked: Sync {
+    /// Checks the caller's rights, and answers.
+    fn ask(&self, request: Request) -> impl Future<Output = Result<Vec<u8>, HandlerError>> + Send;
+
+    /// The partition of a series.
+    fn partition(&self, table: u16, symbol: u32) -> Result<PartitionId, HandlerError>;
+}
+
+/// The encoded answer. It fails like the first of its requests that fails.
+pub(super) async fn answer(node: &impl Asked, bundle: Bundle) -> Result<Vec<u8>, HandlerError> {
+    let Bundle { table, symbol, with_gaps, reads } = bundle;
+    let series = Series { node, table, symbol };
+    let before = if with_gaps { Some(series.gaps().await?) } else { None };
+    let reads = match reads {
+        BundledReads::Query(query) => match series.ask(Request::Query(query)).await? {
+            Response::Answer(answer) => BundledAnswers::Query(answer),
+            _ => return Err(mismatch()),
+        },
+        BundledReads::AtCut { questions, with_notes } => {
+            BundledAnswers::AtCut(series.at_cut(&questions, with_notes).await?)
+        }
+    };
+    let gaps = match before {
+        Some(before) => Some(GapsAround { before, after: series.gaps().await? }),
+        None => None,
+    };
+    Ok(Response::Bundle(Box::new(BundleAnswer { gaps, reads })).encode())
+}
+
+/// The series of a bundle.
+struct Series<'a, N> {
+    node: &'a N,
+    table: u16,
+    symbol: String,
+}
+
+impl<N: Asked> Series<'_, N> {
+    async fn ask(&self, request: Request) -> Result<Response, HandlerError> {
+        let answer = self.node.ask(request).await?;
+        Response::decode(&answer).map_err(|error| HandlerError::Unknown(error.to_string()))
+    }
+
+    async fn read(&self, request: ReadRequest) -> Result<ReadAnswer, HandlerError> {
+        let response = self.ask(Request::Read(request)).await?;
+        if let Response::Read(answer) = response { Ok(answer) } else { Err(mismatch()) }
+    }
+
+    async fn gaps(&self) -> Result<Gaps, HandlerError> {
+        let series = Some((self.table, self.symbol.clone()));
+        let response = self.ask(Request::Gaps { series }).await?;
+        if let Response::Gaps(gaps) = response { Ok(gaps) } else { Err(mismatch()) }
+    }
+
+    async fn at_cut(
+        &self,
+        questions: &[Question],
+        with_notes: bool,
+    ) -> Result<Option<SeriesAtCut>, HandlerError> {
+        let found = self.read(ReadRequest::Find(vec![self.symbol.clone()])).await?;
+        let ReadAnswer::Find(ids) = found else { return Err(mismatch()) };
+        let [Some(symbol)] = ids[..] else { return Ok(None) };
+        if questions.len() > BUNDLE_QUESTIONS_MAX {
+            let text = format!("a bundle has at most {BUNDLE_QUESTIONS_MAX} questions");
+            return Err(refused(Refusal::LimitReached, &text));
+        }
+        let partition = self.node.partition(self.table, symbol)?;
+        let cut = self.read(ReadRequest::Ends([partition].into_iter().collect())).await?;
+        let ReadAnswer::Ends { index, ends } = cut else { return Err(mismatch()) };
+        let [end] = ends[..] else { return Ok(None) };
+        let mut pages = Vec::new();
+        for &question in questions {
+            let parts = vec![Part { end, symbols: Some(vec![symbol]) }];
+            let step = Step { question, index, parts, cursor: None, rows_max: BUNDLE_ROWS_MAX };
+            pages.push(self.read(ReadRequest::Step(step)).await?);
+        }
+        let notes = if with_notes { Some(self.notes(symbol, index).await?) } else { None };
+        Ok(Some(SeriesAtCut { symbol, index, end, pages, notes }))
+    }
+
+    async fn notes(&self, symbol: u32, applied: u64) -> Result<BookNotes, HandlerError> {
+        let table = self.table;
+        let deleted = self.ask(Request::DeletionsAfter { after: 0, applied }).await?;
+        let mixed = self.ask(Request::Mixtures { table, symbol: Some(symbol), applied }).await?;
+        let (Response::DeletionsAfter(all), Response::Mixtures(mixtures)) = (deleted, mixed) else {
+            return Err(mismatch());
+        };
+        let all = all.into_iter().map(|(_, deletion)| deletion);
+        let deletions = all.filter(|it| it.selector.has_series(table, symbol)).collect();
+        Ok(BookNotes { deletions, mixtures })
+    }
+}
+
+fn mismatch() -> HandlerError {
+    HandlerError::Unknown("a request of a bundle has an answer of the wrong kind".into())
+}

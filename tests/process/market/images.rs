@@ -1,0 +1,161 @@
+//! Books that continue the images of their owners.
+
+use crate::lanes::connect;
+use core::ops::Range;
+use std::collections::BTreeMap;
+use tokio::runtime::Runtime;
+use zepto_client::admin::Symbols;
+use zepto_client::market::{Book, BookKind, JoinOptions, Level, QuoteOptions, TradeOptions};
+use zepto_client::scan::Selection;
+use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Tick};
+use zepto_core::hash::mix;
+use zepto_tests::harness::data::START_NS;
+use zepto_tests::harness::{Cluster, LONG, SOON};
+
+const LEVELS: Option<BookKind> = Some(BookKind::Levels);
+/// Enough for several images. The tick in a row has the time `START_NS + 2 * row`.
+const ROWS: u64 = 100_000;
+
+/// The symbol A, whose book has a few busy levels.
+struct Market {
+    runtime: Runtime,
+    client: Client,
+}
+
+impl Market {
+    fn of(cluster: &Cluster, rows: u64) -> Self {
+        let (runtime, client) = connect(ClientOptions::new([&cluster.get("a").address]));
+        let market = Self { runtime, client };
+        let clear = Tick { event_time_ns: START_NS, kind: Kind::CLEAR, ..Tick::default() };
+        market.send([clear].into_iter().chain((1..rows).map(busy)));
+        market
+    }
+
+    fn send(&self, ticks: impl IntoIterator<Item = Tick>) {
+        let mut producer = self.client.producer(ProducerOptions::default());
+        let symbol = producer.symbols(&["A".into()], SOON).expect("an id")[0];
+        for tick in ticks {
+            producer.ingest_wait(&Tick { symbol, ..tick }, LONG).expect("room");
+        }
+        let account = producer.flush(LONG);
+        assert_eq!(account.settled, account.accepted);
+    }
+
+    fn delete(&self, symbols: Symbols, times: Range<u64>) -> u64 {
+        self.runtime.block_on(self.client.delete(symbols, times)).expect("a deletion").ticks
+    }
+
+    fn book(&self, client: &Client, row: u64) -> Book {
+        self.runtime.block_on(client.book("A", ..START_NS + 2 * row, LEVELS)).expect("a book")
+    }
+
+    fn stored(&self, row: u64) -> Vec<Tick> {
+        self.runtime.block_on(async {
+            let selection = Selection::of("A").during(..START_NS + 2 * row);
+            let mut scan = self.client.scan(selection).await.expect("a scan");
+            let mut all = Vec::new();
+            while let Some(block) = scan.next_block().await.expect("a block") {
+                all.extend(block.ticks().map(|(_, tick)| tick));
+            }
+            all
+        })
+    }
+
+    /// Compares books, the latest first, and what else needs them, with a model of the stored ticks.
+    #[track_caller]
+    fn check(&self, has_beginning: bool) {
+        for row in [ROWS - 100, 70_001, 40_000] {
+            let expected = model(&self.stored(row));
+            let book = self.book(&self.client, row);
+            assert_eq!(
+                [Vec::from_iter(book.bids()), book.asks().collect()],
+                expected,
+                "before {row}"
+            );
+            assert_eq!(book.has_beginning(), has_beginning, "before {row}");
+            let best = expected.map(|side| side.first().map(|it| (it.price, it.size)));
+            let times = START_NS + 2 * row - 1..START_NS + 2 * row + 1;
+            self.runtime.block_on(async {
+                let every = super::calendar("2ns");
+                let options = QuoteOptions { book: LEVELS, every: Some(every), limit: None };
+                let mut quotes = self.client.quotes("A", times, options).await.expect("quotes");
+                let quotes = quotes.all().await.expect("quotes");
+                assert_eq!(Vec::from_iter(quotes.iter().map(|it| [it.bid, it.ask])), [best]);
+            });
+        }
+        let join = JoinOptions { book: LEVELS, ..JoinOptions::default() };
+        let late_ns = START_NS + 2 * (ROWS - 100);
+        let [all, late] = [0, late_ns].map(|from_ns| {
+            let options = TradeOptions { quotes: Some(join.clone()), limit: None };
+            let read = async { self.client.trades("A", from_ns.., options).await?.all().await };
+            self.runtime.block_on(read).expect("trades")
+        });
+        assert!(!late.trades.is_empty() && all.quotes[0].ends_with(&late.quotes[0]));
+    }
+}
+
+fn busy(row: u64) -> Tick {
+    let random = mix(row);
+    let kind = [Kind::TRADE, Kind::BID, Kind::ASK][(random % 3) as usize];
+    let price = (random >> 8) as i64 % 20 + if kind == Kind::ASK { 120 } else { 100 };
+    let event_time_ns = START_NS + 2 * row;
+    Tick { event_time_ns, kind, price, size: (random >> 32) % 4, ..Tick::default() }
+}
+
+/// A bid between two rows, which no other tick changes.
+fn lasting(row: u64, price: i64) -> Tick {
+    let event_time_ns = START_NS + 2 * row + 1;
+    Tick { event_time_ns, kind: Kind::BID, price, size: 1, ..Tick::default() }
+}
+
+fn model(ticks: &[Tick]) -> [Vec<Level>; 2] {
+    [(Kind::BID, -1), (Kind::ASK, 1)].map(|(kind, sign)| {
+        let own = ticks.iter().filter(|tick| tick.kind == kind);
+        let mut last = BTreeMap::new();
+        last.extend(own.map(|tick| (sign * tick.price, tick)));
+        let level = |tick: &Tick| Level { price: tick.price, size: tick.size.into(), orders: None };
+        last.into_values().filter(|tick| tick.size > 0).map(level).collect()
+    })
+}
+
+#[test]
+fn late_ticks_deletions_and_failovers_keep_books_right() {
+    let mut cluster = Cluster::fast();
+    let market = Market::of(&cluster, ROWS);
+    market.check(true);
+    let earlier = market.runtime.block_on(market.client.many_symbols(Selection::of("A")));
+    let earlier = earlier.expect("a cut");
+
+    market.send([lasting(10, 1), lasting(60_000, 2)]);
+    market.check(true);
+    let has_late = |book: Book| book.bids().any(|level| level.price < 100);
+    assert!(!has_late(market.book(earlier.client(), ROWS)), "an image has ticks after the cut");
+    assert!(has_late(market.book(&market.client, ROWS)), "an image lacks ticks of the cut");
+
+    // One tick goes and another one comes, so their number stays.
+    let gone = market.stored(11).pop().expect("a tick");
+    assert_eq!(gone.price, 1);
+    assert_eq!(market.delete(Symbols::from("A").at_sequence(gone.sequence), 0..u64::MAX), 1);
+    market.send([lasting(10, 3)]);
+    market.check(true);
+
+    assert!(market.delete("A".into(), START_NS + 10..START_NS + 100) > 40);
+    market.check(false);
+
+    let view = market.client.view();
+    let partition = view.partition(0, zepto_core::symbols::for_cluster(gone.symbol));
+    cluster.take(&view.owner(partition).expect("an owner").name).kill();
+    market.check(false);
+}
+
+#[test]
+fn late_book_takes_as_few_requests_as_an_early_one() {
+    let cluster = Cluster::of(&["a"], &[]);
+    let market = Market::of(&cluster, 10 * ROWS);
+    market.book(&market.client, 10 * ROWS);
+    let [early, late] = [ROWS, 10 * ROWS].map(|row| {
+        super::round_trips::requests(cluster.get("a"), || drop(market.book(&market.client, row)))
+    });
+    // The cut, the image, and up to two pages.
+    assert!(early <= 4 && late <= 4, "{early} and {late} requests");
+}
