@@ -80,8 +80,8 @@ def of_zepto(stack: ExitStack, folder: Path, ticks: Ticks, seconds: list[float])
     nodes: list[Node] = []
     for name in "abc":
         (folder / name).mkdir()
-        flags = [f"--node-id={name}", "--transport=tcp", *(f"--seed={it.address}" for it in nodes)]
-        nodes.append(stack.enter_context(node(folder / name, *flags)))
+        flags = [f"--node-id={name}", *(f"--seed={it.address}" for it in nodes)]
+        nodes.append(stack.enter_context(node(folder / name, *flags, user=60_000 + len(nodes))))
     at = nodes[0].address
     until(lambda: "0 short of copies, 0 moving" in host("status", "--at", at) or None)
     with spent(nodes, seconds):

@@ -31,11 +31,17 @@ class Node:
 
 
 @contextmanager
-def node(folder: Path, *flags: str, program: str = "") -> Iterator[Node]:
-    """A node that runs in a folder. By default it is `ZEPTO_HOST`, with 4 GiB of memory."""
-    usual = ["--listen=127.0.0.1:0", "--announce", "--exit-with-stdin"]
-    usual += [] if any(it.startswith("--memory") for it in flags) else ["--memory=4GiB"]
+def node(folder: Path, *flags: str, program: str = "", user: int | None = None) -> Iterator[Node]:
+    """A node that runs in a folder. By default it is `ZEPTO_HOST`, with 4 GiB of memory.
+
+    With a `user` id of its own, it shares memory with nobody, so all its lanes use TCP.
+    """
+    given = {flag.partition("=")[0] for flag in flags}
+    usual = ["--listen=127.0.0.1:0", "--memory=4GiB", "--announce", "--exit-with-stdin"]
+    usual = [flag for flag in usual if flag.partition("=")[0] not in given]
     command, pipe = [program or os.environ["ZEPTO_HOST"], "run", *usual, *flags], subprocess.PIPE
+    if user is not None:
+        command = ["unshare", f"--map-user={user}", *command]
     with (
         open(folder / "log", "w") as log,
         subprocess.Popen(command, cwd=folder, stdin=pipe, stdout=pipe, stderr=log) as process,

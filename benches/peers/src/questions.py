@@ -232,7 +232,9 @@ class Desk:
             "100 last prices",
             ["price"],
             lambda: {"price": [float(self.db.last(it, end=at).price) for it, at in picks]},
-            lambda: [trades.filter(pl.sql_expr(it)).select(pl.last("price")).collect() for it in pasts],
+            lambda: [
+                trades.filter(pl.sql_expr(it)).select(pl.last("price")).collect() for it in pasts
+            ],
             lambda: [self.sql(f"{last} {it}") for it in pasts],
         )
 
@@ -299,7 +301,12 @@ def evict(running: Node, db: Any) -> None:
     rows = pl.select(time=pl.int_range(1 << 22), price=1, size=1)
     written = 0
     while db.status()["history"]["memory_ticks"] > written:
-        store(db, rows.with_columns(pl.col("time") + MIDNIGHT + 20 * DAY + written), FILLER, symbol="F")
+        store(
+            db,
+            rows.with_columns(pl.col("time") + MIDNIGHT + 20 * DAY + written),
+            FILLER,
+            symbol="F",
+        )
         written += len(rows)
     running.wait_for_rest()
 

@@ -240,7 +240,7 @@ impl Connection {
         let client = if is_confirmed { client } else { client.unconfirmed() };
         let last = self.ask(py, |_| client.last(series.clone(), filter.times()))?;
         let Some(tick) = last else { return Ok(None) };
-        let made = answers::ticks(&[tick], |_| series.symbol.clone(), ColumnSet::ALL);
+        let made = answers::ticks(&[tick], |_| &series.symbol, ColumnSet::ALL);
         Ok(Some((batch(made)?, tick.event_time_ns)))
     }
 
@@ -250,7 +250,7 @@ impl Connection {
         let all = self.ask(py, |_| client.last_ticks(selection.clone()))?;
         let (names, ticks): (BTreeMap<_, _>, Vec<_>) =
             all.into_iter().map(|(name, tick)| ((tick.symbol, name), tick)).unzip();
-        let made = answers::ticks(&ticks, |id| names[&id].clone(), ColumnSet::ALL);
+        let made = answers::ticks(&ticks, |id| &names[&id], ColumnSet::ALL);
         Ok((batch(made)?, late(LateTimes::of_ticks(&ticks))))
     }
 

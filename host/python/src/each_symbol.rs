@@ -76,7 +76,7 @@ pub(crate) fn gather<R: Reader, F: Future<Output = Result<R, MarketError>> + Sen
         };
         let begin = move |series: Series| {
             let symbol = series.symbol.clone();
-            let reader = open(client.clone(), Series { kinds: filter.kinds, ..series });
+            let reader = Box::pin(open(client.clone(), Series { kinds: filter.kinds, ..series }));
             async move { (read(&symbol, reader, convert).await, symbol) }
         };
         let mut each = stream::iter(each).map(begin).buffered(AT_ONCE);

@@ -253,7 +253,7 @@ pub(crate) fn last_n(
     let series = filter.series()?;
     let client = filter.counting(connection.client()?);
     let ticks = connection.ask(py, |_| client.last_n(series.clone(), filter.times(), count))?;
-    let made = answers::ticks(&ticks, |_| series.symbol.clone(), ColumnSet::ALL);
+    let made = answers::ticks(&ticks, |_| &series.symbol, ColumnSet::ALL);
     Ok((batch(made)?, late(LateTimes::of_ticks(&ticks))))
 }
 
@@ -350,7 +350,7 @@ impl Replay {
         let take = async {
             let mut replay = replay.lock().await;
             replay.next_ticks().await?;
-            let made = answers::ticks(replay.ticks(), |id| replay.names()[&id].clone(), *columns);
+            let made = answers::ticks(replay.ticks(), |id| &replay.names()[&id], *columns);
             Ok((made, LateTimes::of_ticks(replay.ticks())))
         };
         let (made, times) = wait(py, take)?.map_err(of_scan)?;

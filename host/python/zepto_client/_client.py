@@ -27,8 +27,8 @@ from ._arguments import (
     intervals_of,
     length_text,
     names,
-    table_of,
     stored_columns,
+    table_of,
     with_columns,
 )
 from ._live_books import LiveBooks

@@ -21,9 +21,9 @@ const VOLUME: DataType = DataType::Decimal128(38, 9);
 ///
 /// # Errors
 /// As for [`batch`].
-pub fn ticks(
+pub fn ticks<N: AsRef<str>>(
     ticks: &[Tick],
-    name_of: impl Fn(u32) -> String,
+    name_of: impl Fn(u32) -> N,
     columns: ColumnSet,
 ) -> Result<RecordBatch, ArrowError> {
     let symbols = mixed_symbols(ticks.iter().map(|tick| tick.symbol), name_of)?;

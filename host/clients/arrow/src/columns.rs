@@ -125,9 +125,9 @@ fn symbols(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
 }
 
 /// The column of symbols that take turns. It asks for each name once.
-pub(crate) fn mixed_symbols(
+pub(crate) fn mixed_symbols<N: AsRef<str>>(
     ids: impl Iterator<Item = u32>,
-    name_of: impl Fn(u32) -> String,
+    name_of: impl Fn(u32) -> N,
 ) -> Result<ArrayRef, ArrowError> {
     let mut names = Names::default();
     let keys = ids.map(|id| names.key(id, || name_of(id))).collect();

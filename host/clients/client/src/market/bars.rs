@@ -86,7 +86,8 @@ impl Client {
         let limit = Limit::new(limit);
         let mut gaps = fill.map(|fill| Gaps::new(fill, calendar.clone(), times));
         let source = if let Some(price) = price {
-            let changes = Changes::begin(self, &series, times, book).await?;
+            // Boxed, or bars of trades would copy the large state of a book for each symbol.
+            let changes = Box::pin(Changes::begin(self, &series, times, book)).await?;
             Source::Quotes(Box::new(QuoteBars {
                 client: self.clone(),
                 series,
@@ -145,7 +146,7 @@ impl BarReader {
                 if gaps.seeks_previous
                     && let Source::Quotes(bars) = &self.source
                 {
-                    gaps.previous = bars.last_price_before(gaps.times.from_ns).await?;
+                    gaps.previous = Box::pin(bars.last_price_before(gaps.times.from_ns)).await?;
                     gaps.seeks_previous = false;
                 }
                 gaps.page()

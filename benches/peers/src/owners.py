@@ -1,0 +1,129 @@
+"""A scan of three owners beside that of one, over links with a round trip of 1 ms.
+
+benches/README.md has the method.
+"""
+
+import argparse
+import queue
+import socket
+import statistics
+import tempfile
+import threading
+import time
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import market
+import zepto_client
+from nodes import node
+
+ONE_WAY_SECONDS = 0.0005
+
+
+@dataclass
+class Packet:
+    """Bytes on a link. None are its end."""
+
+    due: float
+    data: bytes
+
+
+class Link:
+    """A port that passes connections on to a node, with a delay and a limit for their rate."""
+
+    def __init__(self, stack: ExitStack) -> None:
+        self.listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        self.bits_per_second = float("inf")
+
+    def serve(self, address: str) -> None:
+        """Begins to pass connections on."""
+
+        def accept() -> None:
+            with suppress(OSError):
+                while near := self.listener.accept()[0]:
+                    far = socket.create_connection(("127.0.0.1", int(address.split(":")[1])))
+                    self.relay(near, far)
+                    self.relay(far, near)
+
+        threading.Thread(target=accept, daemon=True).start()
+
+    def relay(self, source: socket.socket, target: socket.socket) -> None:
+        """Starts the threads of one direction."""
+        target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        packets: queue.SimpleQueue[Packet] = queue.SimpleQueue()
+
+        def take() -> None:
+            free = 0.0
+            with suppress(OSError):
+                while data := source.recv(1 << 20):
+                    free = max(free, time.monotonic()) + 8 * len(data) / self.bits_per_second
+                    packets.put(Packet(free + ONE_WAY_SECONDS, data))
+            packets.put(Packet(0, b""))
+
+        def give() -> None:
+            with suppress(OSError):
+                while (packet := packets.get()).data:
+                    time.sleep(max(0, packet.due - time.monotonic()))
+                    target.sendall(packet.data)
+                target.shutdown(socket.SHUT_WR)
+
+        for work in (take, give):
+            threading.Thread(target=work, daemon=True).start()
+
+
+def cluster(stack: ExitStack, owners: int, links: list[Link]) -> Any:
+    """The client of some nodes, which keep one copy of each tick and are known by their links."""
+    own: list[Link] = []
+    nodes = []
+    for number in range(owners):
+        link, folder = Link(stack), Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        flags = [f"--node-id=n{number}", f"--advertise={link.address}"]
+        flags += ["--copies=1", "--memory=1GiB", *(f"--seed={it.address}" for it in own)]
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            listen = f"127.0.0.1:{free.getsockname()[1]}"
+        link.serve(listen)
+        nodes.append(
+            stack.enter_context(node(folder, f"--listen={listen}", *flags, user=60_000 + number))
+        )
+        own.append(link)
+    links += own
+    db = zepto_client.connect(own[0].address, timeout=60, progress=False)
+    while min(it["partitions"] for it in db.status()["members"]) == 0:
+        time.sleep(0.2)
+    for running in nodes:
+        running.wait_for_rest()
+    return db
+
+
+def main() -> None:
+    """Prints a table in Markdown."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--ticks", type=int, default=5_000_000)
+    parser.add_argument("--rounds", type=int, default=5)
+    args = parser.parse_args()
+    ticks = market.generated(args.ticks).rename({"time": "ts_ns"})
+
+    def scan(db: Any) -> float:
+        begun = time.perf_counter()
+        assert sum(map(len, db.ticks().batches())) == args.ticks
+        return 1e3 * (time.perf_counter() - begun)
+
+    with ExitStack() as stack:
+        links: list[Link] = []
+        clients = [cluster(stack, owners, links) for owners in (1, 3)]
+        for db in clients:
+            db.write(ticks)
+        print("| each link | one owner, ms | three, ms | ratio |\n|---|---|---|---|")
+        for name, rate in {"1 Gbit/s": 1e9, "no limit": float("inf")}.items():
+            for link in links:
+                link.bits_per_second = rate
+            rounds = [[scan(db) for db in clients] for _ in range(args.rounds)]
+            one, three = map(statistics.median, zip(*rounds, strict=True))
+            print(f"| {name} | {one:,.0f} | {three:,.0f} | {one / three:.1f} |")
+
+
+if __name__ == "__main__":
+    main()
