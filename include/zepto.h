@@ -1971,9 +1971,10 @@ ZEPTO_API void zepto_names_free(struct zepto_names *names);
 
 // Takes a cut of the selected symbols that have a tick in the selected times. `names` receives
 // them in order. `at_cut` receives a client whose bars, books, quotes, trades, last ticks,
-// aggregates and scans of these names all read that cut; it refuses other names, and `zepto_range`.
-// Ask it in the order of the names and for the selected times: then one request brings the bars of
-// a hundred symbols. Free both, in any order. Since 1.17. [any thread] [not callback-safe]
+// aggregates and scans of these names all read that cut; it refuses other names, and
+// `zepto_range`. Ask it in the order of the names and for the selected times: then one request
+// brings the bars of a hundred symbols. Free both, in any order. Since 1.17.
+// [any thread] [not callback-safe]
 //
 // Requirements:
 // `client` must be a valid handle, `selection` readable, `at_cut` and `names` writable, `error`

@@ -28,13 +28,16 @@ use zepto_tests::harness::data::{self, START_NS};
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{Cluster, Ended, Host, LONG, Process, SOON, eventually, now};
 
+/// The flags of a node with metrics.
+const ADMIN: [&str; 2] = ["--admin", "127.0.0.1:0"];
+
 /// A node, and a directory for files.
 struct Desk(Host, TempDir);
 
 impl Desk {
     fn with(csv: &str) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
-        let desk = Self(Host::start("a", &directory.path().join("a"), &[], &[]), directory);
+        let desk = Self(Host::start("a", &directory.path().join("a"), &[], &ADMIN), directory);
         desk.0.wait_ready();
         fs::write(desk.1.path().join("ticks.csv"), csv).expect("a file");
         desk.feed(&desk.path("ticks.csv"), "--order forward");

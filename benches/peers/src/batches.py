@@ -10,8 +10,7 @@ import socket
 import statistics
 import subprocess
 import tempfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from io import BufferedRWPair
@@ -20,12 +19,11 @@ from pathlib import Path
 import market
 import numpy as np
 import polars as pl
-from nodes import Node, node
+from nodes import START_SECONDS, Node, node, until
 
 MESSAGE_TICKS, TICK_BYTES = 64, 64
 # The messages that a peer gets before the client waits for their acknowledgements.
 WINDOW = 256
-START_SECONDS = 30
 
 
 @dataclass
@@ -83,11 +81,11 @@ def of_zepto(stack: ExitStack, folder: Path, ticks: Ticks, seconds: list[float])
         flags = [f"--node-id={name}", *(f"--seed={it.address}" for it in nodes)]
         nodes.append(stack.enter_context(node(folder / name, *flags, user=60_000 + len(nodes))))
     at = nodes[0].address
-    until(lambda: "0 short of copies, 0 moving" in host("status", "--at", at) or None)
+    until(lambda: "0 short of copies, 0 moving" in host("status", "--at", at))
     with spent(nodes, seconds):
         for table in range(ticks.repeats):
             fed = host("feed", str(ticks.file), "--to", at, f"--table={table}", "--json")
-            assert json.loads(fed)["stored"] == ticks.count // ticks.repeats, fed
+            assert json.loads(fed)["acked"] == ticks.count // ticks.repeats, fed
         # A deletion ends with a checkpoint of every node, which encodes the last ticks.
         host("delete", "--all-symbols", "--table=255", "--yes", "--at", at)
 
@@ -97,15 +95,6 @@ def free_ports(count: int) -> list[int]:
     with ExitStack() as stack:
         held = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
         return [it.getsockname()[1] for it in held]
-
-
-def until(attempt: Callable[[], object]) -> None:
-    """Repeats an attempt until it gives something."""
-    deadline = time.monotonic() + START_SECONDS
-    while not attempt():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"a server was not ready within {START_SECONDS} s")
-        time.sleep(0.2)
 
 
 def serve(stack: ExitStack, folder: Path, port: int, command: str) -> Node:

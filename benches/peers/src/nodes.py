@@ -4,10 +4,12 @@ import json
 import os
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+
+START_SECONDS = 30
 
 
 @dataclass
@@ -28,6 +30,15 @@ class Node:
         while (now := self.processor_seconds()) - before > 0.025:
             before = now
             time.sleep(0.5)
+
+
+def until(attempt: Callable[[], object]) -> None:
+    """Repeats an attempt to reach a server until it gives something."""
+    deadline = time.monotonic() + START_SECONDS
+    while not attempt():
+        if time.monotonic() > deadline:
+            raise SystemExit(f"a server was not ready within {START_SECONDS} s")
+        time.sleep(0.2)
 
 
 @contextmanager

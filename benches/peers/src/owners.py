@@ -17,7 +17,7 @@ from typing import Any
 
 import market
 import zepto_client
-from nodes import node
+from nodes import node, until
 
 ONE_WAY_SECONDS = 0.0005
 
@@ -37,18 +37,26 @@ class Link:
         self.listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
         self.bits_per_second = float("inf")
+        self.heartbeats = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        self.heartbeats.bind(self.listener.getsockname())
 
-    def serve(self, address: str) -> None:
-        """Begins to pass connections on."""
+    def serve(self, node: tuple[str, int]) -> None:
+        """Begins to pass connections and heartbeats on."""
+
+        def beat() -> None:
+            with suppress(OSError):
+                while True:
+                    self.heartbeats.sendto(self.heartbeats.recv(1 << 16), node)
 
         def accept() -> None:
             with suppress(OSError):
                 while near := self.listener.accept()[0]:
-                    far = socket.create_connection(("127.0.0.1", int(address.split(":")[1])))
+                    far = socket.create_connection(node)
                     self.relay(near, far)
                     self.relay(far, near)
 
-        threading.Thread(target=accept, daemon=True).start()
+        for work in (beat, accept):
+            threading.Thread(target=work, daemon=True).start()
 
     def relay(self, source: socket.socket, target: socket.socket) -> None:
         """Starts the threads of one direction."""
@@ -83,16 +91,15 @@ def cluster(stack: ExitStack, owners: int, links: list[Link]) -> Any:
         flags = [f"--node-id=n{number}", f"--advertise={link.address}"]
         flags += ["--copies=1", "--memory=1GiB", *(f"--seed={it.address}" for it in own)]
         with socket.create_server(("127.0.0.1", 0)) as free:
+            link.serve(free.getsockname())
             listen = f"127.0.0.1:{free.getsockname()[1]}"
-        link.serve(listen)
         nodes.append(
             stack.enter_context(node(folder, f"--listen={listen}", *flags, user=60_000 + number))
         )
         own.append(link)
     links += own
     db = zepto_client.connect(own[0].address, timeout=60, progress=False)
-    while min(it["partitions"] for it in db.status()["members"]) == 0:
-        time.sleep(0.2)
+    until(lambda: sum(it["partitions"] > 0 for it in db.status()["members"]) == owners)
     for running in nodes:
         running.wait_for_rest()
     return db

@@ -61,7 +61,7 @@ impl Market {
         })
     }
 
-    /// Compares books, the latest first, and what else needs them, with a model of the stored ticks.
+    /// Compares books, the latest first, and what else needs them, with the stored ticks.
     #[track_caller]
     fn check(&self, has_beginning: bool) {
         for row in [ROWS - 100, 70_001, 40_000] {
@@ -150,7 +150,7 @@ fn late_ticks_deletions_and_failovers_keep_books_right() {
 
 #[test]
 fn late_book_takes_as_few_requests_as_an_early_one() {
-    let cluster = Cluster::of(&["a"], &[]);
+    let cluster = Cluster::of(&["a"], &super::ADMIN);
     let market = Market::of(&cluster, 10 * ROWS);
     market.book(&market.client, 10 * ROWS);
     let [early, late] = [ROWS, 10 * ROWS].map(|row| {

@@ -116,7 +116,7 @@ fn many_symbols_are_read_at_one_cut_through_a_failover() {
     let names = Vec::from_iter((0..SYMBOLS).map(|it| format!("S{it:03}")));
     let ids = producer.symbols(&names, SOON).expect("ids");
     let mut send = |seed: u64, kinds: &[u8]| {
-        for row in 0..100_000 {
+        for row in 0..120_000 {
             let random = mix(seed + row);
             let number = if row % 2 == 0 { row / 2 % SYMBOLS } else { random % 10 };
             let tick = Tick {

@@ -35,9 +35,13 @@ impl Image<'_> {
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, InvalidImage> {
-        match postcard::take_from_bytes(bytes) {
-            Ok((image, [])) => Ok(image),
+        match postcard::take_from_bytes::<Self>(bytes) {
+            Ok((image, [])) if image.is_possible() => Ok(image),
             _ => Err(InvalidImage),
         }
+    }
+
+    fn is_possible(&self) -> bool {
+        self.current.is_possible() && self.others.iter().all(VenueBook::is_possible)
     }
 }

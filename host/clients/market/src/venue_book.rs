@@ -76,6 +76,17 @@ impl VenueBook {
         }
     }
 
+    /// Whether ticks can have made it, as far as its readers rely on that: a side has a best price
+    /// or levels, and no sum is about to overflow.
+    pub fn is_possible(&self) -> bool {
+        let is_top = self.prices == Some(BookKind::Top) && self.has_prices;
+        let fits =
+            |(best, levels): (&Option<_>, &Levels)| best.is_none() || is_top && levels.len() == 0;
+        let is_small =
+            |level: Level| level.size >> 112 == 0 && level.orders.unwrap_or(0) >> 48 == 0;
+        self.best.iter().zip(&self.sides).all(fits) && self.bids().chain(self.asks()).all(is_small)
+    }
+
     /// The bids, the highest first.
     pub fn bids(&self) -> impl Iterator<Item = Level> + '_ {
         self.best_level(Side::Bid).chain(self.sides[Side::Bid as usize].iter().rev())

@@ -73,14 +73,14 @@ fn split(mut builder: Builder, ticks: &[Tick], to_ns: u64) -> Option<(Builder, V
 
 proptest! {
     #[test]
-    fn book_after_an_image_is_that_of_all_ticks(ticks in ticks(), holes in holes(), to_ns in 0..31u64) {
+    fn book_after_an_image_is_that_of_all_ticks(
+        ticks in ticks(), holes in holes(), to_ns in 0..31u64,
+    ) {
         for kind in BookKind::CHOICES {
             for venue in [None, Venue::numbered(1)] {
                 let new = || Builder::new(kind).at_venue(venue);
-                let Some((whole, image, rest)) = split(new().for_images(holes.clone()), &ticks, to_ns)
-                else {
-                    continue;
-                };
+                let made = split(new().for_images(holes.clone()), &ticks, to_ns);
+                let Some((whole, image, rest)) = made else { continue };
                 let continued = new().with_holes(holes.clone()).after_image(&image).unwrap();
                 prop_assert_eq!(finish(continued, rest), finish(whole, rest));
             }

@@ -65,9 +65,11 @@ impl Client {
         index: u64,
         end: u64,
     ) -> Result<Option<StoredBook>, ClientError> {
+        // The cut of many symbols would never reach the subscriber.
+        let client = Self { at_cut: None, ..self.clone() };
         let moment = TimeRange { from_ns: TimeRange::NO_END, to_ns: TimeRange::NO_END };
         let OpenBook { builder, mut scan, kind, .. } =
-            self.open_book(series, KindSet::NONE, moment, chosen).await?;
+            client.open_book(series, KindSet::NONE, moment, chosen).await?;
         let (cut, _) = scan.part_of(None)?;
         let reached = cut.ends.first().map_or(0, |end| end.sequence);
         let awaited = if kind == chosen { KindSet::NONE } else { BookKind::changes(chosen) };

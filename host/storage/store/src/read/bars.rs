@@ -2,8 +2,8 @@
 //!
 //! Consecutive rows of one interval are summed by `scan`, which does not read the trades of a full
 //! segment again. A bar is complete when all segments that may have ticks of its interval were
-//! read. In a series that is not in order of time, these are all segments; only twice as many bars as
-//! the caller wants are kept meanwhile.
+//! read. In a series that is not in order of time, these are all segments; at most twice as many
+//! bars as the caller wants are kept meanwhile.
 
 use std::num::NonZeroU64;
 
