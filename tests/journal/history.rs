@@ -330,6 +330,41 @@ fn summaries_spare_the_chunks_and_a_start_reads_none() {
     assert_eq!(last().unwrap().unwrap().sequence, 300_001);
 }
 
+/// As a replay does, which also counts the rest after each window. Together, the chunks are
+/// larger than the cache.
+#[test]
+fn reader_of_short_windows_reads_each_chunk_once() {
+    const SYMBOLS: u64 = 20;
+    const CHUNKS: u64 = 16 * SYMBOLS;
+    const TICKS: u64 = CHUNKS * 1_024;
+    const WINDOW_NS: u64 = 100 * SYMBOLS;
+    let (disk, mut node) = Node::first(Options { grain: Grain::default(), ..evicting() });
+    let all = Vec::from_iter(symbols().take(SYMBOLS as usize));
+    let of_each = trades(0..TICKS).into_iter().zip(all.iter().cycle());
+    node.append(P, &Vec::from_iter(of_each.map(|(tick, &symbol)| Tick { symbol, ..tick })));
+    node.checkpoint();
+    let reader = reader(&mut node);
+    let end = End { partition: P, life: Epoch(0), sequence: TICKS + 1 };
+    let part = Part { end, symbols: Some(all) };
+    let reads_of = |windows: &mut dyn Iterator<Item = TimeRange>| {
+        let before = disk.opened();
+        for times in windows {
+            let wanted = Wanted::Chunks(ColumnSet::TIME);
+            let ticks = Question { table: Some(0), times, kinds: KindSet::ALL, wanted };
+            let rest = TimeRange { from_ns: times.to_ns, to_ns: START + TICKS };
+            for question in [ticks, Question { times: rest, wanted: Wanted::Count, ..ticks }] {
+                scan(&reader, question, &part, 1 << 16).unwrap();
+            }
+        }
+        disk.opened() - before
+    };
+    let window = |from_ns| TimeRange { from_ns, to_ns: from_ns + WINDOW_NS };
+    let in_windows = reads_of(&mut (START..START + TICKS).step_by(WINDOW_NS as usize).map(window));
+    let at_once = reads_of(&mut [TimeRange { from_ns: START, to_ns: START + TICKS }].into_iter());
+    assert!(at_once >= CHUNKS, "{at_once}: finished chunks have left the cache");
+    assert!(in_windows <= at_once * 5 / 4, "{in_windows} reads, and {at_once} at once");
+}
+
 #[test]
 fn files_stay_while_a_reader_holds_them_and_no_longer() {
     let (disk, mut node) = Node::first(evicting());

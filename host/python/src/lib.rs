@@ -23,6 +23,11 @@ mod values;
 mod write_failure;
 mod writing;
 
+/// Answers are many large columns. With the allocator of glibc, each would take new pages from the
+/// kernel, one small page at a time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[pyo3::pymodule]
 mod _native {
     #[pymodule_export]

@@ -26,6 +26,7 @@ pub mod grant;
 pub mod header_json;
 pub mod heartbeat;
 pub mod hello;
+pub mod image;
 pub mod journal;
 pub mod json;
 pub mod lane;
@@ -67,7 +68,7 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 28] = [
+pub const TARGETS: [Target; 29] = [
     chunk::TARGET,
     access::TARGET,
     config::TARGET,
@@ -81,6 +82,7 @@ pub const TARGETS: [Target; 28] = [
     header_json::TARGET,
     heartbeat::TARGET,
     hello::TARGET,
+    image::TARGET,
     journal::TARGET,
     json::TARGET,
     lane::TARGET,

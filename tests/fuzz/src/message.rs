@@ -5,10 +5,11 @@
 use core::fmt::Debug;
 
 use zepto_client::message::{
-    Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, DeployRequest, Figure, JoinRequest,
-    JournalState, JournalStatus, LaneOffer, LanePurpose, LaneRequest, Missing, ModulePart,
-    Operation, PartialResult, PartitionCut, Query, QueryKind, ReadAnswer, ReadRequest, Request,
-    Response, SecondCluster, SeriesQuery, SubQuery, SubscribeRequest, decode, encode, partition_of,
+    Answer, AnswerBody, BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, CutRequest,
+    DeleteRequest, Deleted, DeployRequest, Figure, JoinRequest, JournalState, JournalStatus,
+    LaneOffer, LanePurpose, LaneRequest, Missing, ModulePart, Operation, PartialResult,
+    PartitionCut, Query, QueryKind, ReadAnswer, ReadRequest, Request, Response, SecondCluster,
+    SeriesAtCut, SeriesQuery, SubQuery, SubscribeRequest, decode, encode, partition_of,
 };
 use zepto_cluster::topology::Topology;
 use zepto_cluster::topology::deploys::Module;
@@ -18,7 +19,7 @@ use zepto_core::extras::Venue;
 use zepto_core::partitions::Partitions;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_store::query::{Aggregate, Edge, KindSet, Position, Summary, TimeRange};
-use zepto_store::reading::{End, StepError};
+use zepto_store::reading::{BookImage, End, Question, StepError, Wanted};
 
 use crate::Target;
 
@@ -187,8 +188,20 @@ fn requests() -> Vec<Request> {
         requests.push(Request::SubQuery(part));
     }
     requests.push(Request::ReadAt(node, ReadRequest::Ends(Partitions::all(16))));
+    let reads = BundledReads::AtCut { questions: vec![image_question()], with_notes: true };
+    requests.push(Request::Bundle(Box::new(Bundle {
+        table: 1,
+        symbol: "A".into(),
+        with_gaps: true,
+        reads,
+    })));
     requests.extend(read_requests().into_iter().map(Request::Read));
     requests
+}
+
+fn image_question() -> Question {
+    let wanted = Wanted::BookImage { format: 1, kind: 2, venue: Venue::numbered(1) };
+    Question { table: Some(1), times: TimeRange::ALL, kinds: KindSet::ALL, wanted }
 }
 
 fn read_requests() -> [ReadRequest; 5] {
@@ -210,12 +223,13 @@ fn read_requests() -> [ReadRequest; 5] {
     ]
 }
 
-fn read_answers() -> [ReadAnswer; 7] {
+fn read_answers() -> [ReadAnswer; 8] {
     let end = End { partition: PartitionId(3), life: Epoch(3), sequence: 1 << 40 };
     [
         ReadAnswer::Ends { index: 300, ends: vec![end; 2] },
         ReadAnswer::Step(Ok(Box::new(crate::reading::steps().remove(0).1))),
         ReadAnswer::Step(Err(StepError::Moved(end.partition))),
+        ReadAnswer::Image(Box::default(), BookImage { to_ns: 300, bytes: vec![1, 2] }),
         ReadAnswer::Subscribe,
         ReadAnswer::Find(vec![Some(300), None]),
         ReadAnswer::Names(vec![Some("A".into()), None]),
@@ -270,6 +284,11 @@ fn responses() -> Vec<Response> {
         answer(AnswerBody::Summaries(vec![(0, "A".into(), summary)])),
         answer(AnswerBody::Series(None)),
     ];
+    let end = End { partition: PartitionId(3), life: Epoch(3), sequence: 301 };
+    let (pages, notes) = (read_answers().into(), Some(BookNotes::default()));
+    let series = SeriesAtCut { symbol: 5, index: 302, end, pages, notes };
+    let reads = BundledAnswers::AtCut(Some(series));
+    responses.push(Response::Bundle(Box::new(BundleAnswer { gaps: None, reads })));
     responses.extend(read_answers().map(Response::Read));
     responses.extend(parts.clone().map(Response::PartialResult));
     responses.extend(parts.map(|part| answer(AnswerBody::Series(Some(part)))));

@@ -102,6 +102,7 @@ targets! {
     fn arbitrary_step_terms_or_page_break_no_rule() = "reading";
     fn arbitrary_slot_decodes_or_fails() = "slot";
     fn subscriber_survives_any_slots() = "subscriber";
+    fn arbitrary_image_continues_or_fails() = "image";
     fn arbitrary_ucx_message_breaks_no_rule() = "ucx_message";
     fn arbitrary_ucx_address_decodes_or_fails() = "ucx_address";
 }

@@ -1,7 +1,7 @@
 //! The ticks of one chunk, and its bytes: a checksum, its length, the number of ticks, and the
 //! columns.
 
-use crate::column::Codec;
+use crate::column::{Codec, skip};
 use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::Tick;
@@ -10,8 +10,15 @@ use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::CHUNK_TICKS_MAX;
 use zepto_store::SequencedColumns;
 use zepto_store::cold::Decoded;
+use zepto_store::reading::ColumnSet;
 
 const COLUMNS: usize = 10;
+/// What a reader asks for to get each column. Every reader gets those with `NONE`.
+const ASKED_AS: [ColumnSet; COLUMNS] = {
+    let none = ColumnSet::NONE;
+    let (received, flags, user) = (ColumnSet::RECEIVE_TIME, ColumnSet::FLAGS, ColumnSet::USER);
+    [none, none, none, received, none, flags, ColumnSet::PRICE, ColumnSet::SIZE, user, user]
+};
 /// The index of the size column, the only column that is not delta-encoded.
 const SIZES: usize = 7;
 const CHECKSUM_BYTES: usize = 8;
@@ -61,16 +68,30 @@ impl Chunk {
     /// # Errors
     /// The bytes begin with no intact chunk. There are no ticks then.
     pub fn decode(&mut self, bytes: &mut &[u8]) -> Result<(), ChunkError> {
+        self.decode_some(bytes, ColumnSet::ALL)
+    }
+
+    /// As [`Self::decode`], but only the series, sequences, times, kinds and `wanted`. The other
+    /// columns have zeros.
+    ///
+    /// # Errors
+    /// As for [`Self::decode`].
+    pub fn decode_some(&mut self, bytes: &mut &[u8], wanted: ColumnSet) -> Result<(), ChunkError> {
         let body = take_checked(bytes).ok_or(ChunkError::Checksum);
-        let decoded = body.and_then(|body| self.decode_body(body).ok_or(ChunkError::Malformed));
+        let decoded = body.and_then(|it| self.decode_body(it, wanted).ok_or(ChunkError::Malformed));
         decoded.inspect_err(|_| self.clear())
     }
 
-    fn decode_body(&mut self, body: &[u8]) -> Option<()> {
+    fn decode_body(&mut self, body: &[u8], wanted: ColumnSet) -> Option<()> {
         let (count, mut rest) = take_count(body)?;
-        for column in &mut self.columns {
+        for (column, asked_as) in self.columns.iter_mut().zip(ASKED_AS) {
             column.resize(count, 0);
-            self.codec.decode(&mut rest, column)?;
+            if wanted.contains(asked_as) {
+                self.codec.decode(&mut rest, column)?;
+            } else {
+                skip(&mut rest, count)?;
+                column.fill(0);
+            }
         }
         rest.is_empty().then_some(())
     }

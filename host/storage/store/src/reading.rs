@@ -584,6 +584,10 @@ impl Sink for SeriesSink<'_> {
         self.advance(position, looks)
     }
 
+    fn columns(&self) -> ColumnSet {
+        self.page.block.columns()
+    }
+
     fn wants_chunk(&self, chunk: &Outline) -> bool {
         let Question { wanted, kinds, .. } = self.page.question;
         matches!(wanted, Wanted::Chunks(_))

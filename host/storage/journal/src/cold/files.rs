@@ -18,7 +18,8 @@ use zepto_core::PartitionId;
 use zepto_core::kinds::KindSet;
 use zepto_core::lock::Lock;
 use zepto_store::ReadError;
-use zepto_store::cold::{Bounds, Entry, Opened, Outline, SliceBounds, Slices};
+use zepto_store::cold::{Bounds, Entry, Need, Opened, Outline, Reuse, SliceBounds, Slices};
+use zepto_store::reading::ColumnSet;
 
 /// The last slices of a copy that are not [`Earlier`] ones, because merges may still change them;
 /// and how many there may be before more are shared.
@@ -46,8 +47,9 @@ impl Weighter<[u64; 2], Opened> for ByBytes {
 /// The files with the saved ticks of one store.
 pub(crate) struct ColdFiles {
     disk: Arc<dyn Disk>,
-    /// Index pages, and chunks that contain several series. Other chunks are left to the kernel's
-    /// page cache.
+    /// Index pages, and with all their columns the chunks that contain several series, or that a
+    /// reader is [likely](Reuse::Likely) to continue. Other chunks are left to the kernel's page
+    /// cache.
     cache: Mutex<Cached>,
     /// The files that the store or a reader may hold, by stream and number.
     held: Mutex<BTreeMap<(Stream, u64), Weak<File>>>,
@@ -238,9 +240,16 @@ impl File {
         Ok(found.map(|(chunks, hole)| chunks.into_iter().chain(hole.map(entry_of_hole)).collect()))
     }
 
-    fn chunk(&self, slice: &Slice, part: Part) -> Result<Option<Opened>, ReadError> {
+    fn chunk(
+        &self,
+        slice: &Slice,
+        part: Part,
+        columns: ColumnSet,
+    ) -> Result<Option<Opened>, ReadError> {
         let decode = |bytes: Vec<u8>| {
-            CHUNK.with_borrow_mut(|it| it.decode(&mut &bytes[..]).and_then(|()| it.decoded()).ok())
+            CHUNK.with_borrow_mut(|it| {
+                it.decode_some(&mut &bytes[..], columns).and_then(|()| it.decoded()).ok()
+            })
         };
         Ok(self.read(slice, part)?.and_then(decode).map(|chunk| Opened::Chunk(chunk.into())))
     }
@@ -283,18 +292,24 @@ impl Slices for CopySlices {
         file.read(slice, Part::at(chunk.address)).ok()?
     }
 
-    fn open(&self, slice: usize, entry: Option<&Entry>) -> Result<Opened, ReadError> {
+    fn open(&self, slice: usize, entry: Option<&Entry>, need: Need) -> Result<Opened, ReadError> {
         let HeldSlice { file, slice } = self.at(slice);
         let (part, bounds) = entry
             .map_or((slice.index, slice.bounds), |it| (Part::at(it.address), it.outline.bounds));
         let is_chunk = entry.is_some_and(|entry| entry.is_chunk);
-        let cache =
-            Some(&file.all.cache).filter(|_| !is_chunk || bounds.series.0 < bounds.series.1);
-        if let Some(opened) = cache.and_then(|cache| cache.locked().get(&part.address()).cloned()) {
+        let is_shared = !is_chunk || bounds.series.0 < bounds.series.1;
+        let cache = &file.all.cache;
+        let cached = if need.reuse == Reuse::Over && !is_shared {
+            cache.locked().remove(&part.address()).map(|(_, opened)| opened)
+        } else {
+            cache.locked().get(&part.address()).cloned()
+        };
+        if let Some(opened) = cached {
             return Ok(opened);
         }
+        let is_kept = is_shared || need.reuse == Reuse::Likely;
         let opened = if is_chunk {
-            file.chunk(slice, part)
+            file.chunk(slice, part, if is_kept { ColumnSet::ALL } else { need.columns })
         } else {
             file.page(slice, part).map(|entries| Some(Opened::Page(entries?.into())))
         };
@@ -305,7 +320,7 @@ impl Slices for CopySlices {
         // A page with a hole is not cached: the repaired slice has the same addresses again.
         let has_hole =
             matches!(&opened, Opened::Page(entries) if entries.iter().any(|it| it.is_hole));
-        if let Some(cache) = cache.filter(|_| !has_hole) {
+        if is_kept && !has_hole {
             cache.locked().insert(part.address(), opened.clone());
         }
         Ok(opened)

@@ -24,6 +24,7 @@ pub use decoded::Decoded;
 pub use outline::{Bounds, MinMax, Outline, SeriesBounds, TimeBounds};
 pub use slice_bounds::SliceBounds;
 
+use crate::reading::ColumnSet;
 use crate::{Mask, ReadError};
 
 /// The slices of one copy. Their files stay while this value lives.
@@ -35,14 +36,40 @@ pub trait Slices: Debug + Send + Sync {
     fn bytes(&self) -> u64;
 
     /// Reads the index page or chunk that `entry` points to; without an entry, the root page of the
-    /// slice's index.
+    /// slice's index. `need` matters only for a chunk.
     ///
     /// # Errors
     /// The bytes are damaged, or cannot be read.
-    fn open(&self, slice: usize, entry: Option<&Entry>) -> Result<Opened, ReadError>;
+    fn open(&self, slice: usize, entry: Option<&Entry>, need: Need) -> Result<Opened, ReadError>;
 
     /// The bytes of a chunk, if they can be read and are intact.
     fn stored(&self, slice: usize, chunk: &Entry) -> Option<Vec<u8>>;
+}
+
+/// What a reader needs of a chunk.
+#[derive(Clone, Copy, Debug)]
+pub struct Need {
+    /// The columns beside sequences, times and kinds. Any other one may read as zeros.
+    pub columns: ColumnSet,
+    /// Whether the chunk will be opened again.
+    pub reuse: Reuse,
+}
+
+impl Need {
+    /// All columns, once.
+    pub const ALL: Self = Self { columns: ColumnSet::ALL, reuse: Reuse::Unknown };
+}
+
+/// Whether a chunk will be opened again soon. A replay reads one window of time after another, and
+/// a chunk of a quiet symbol reaches into many of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reuse {
+    /// Nothing suggests it.
+    Unknown,
+    /// The reader's times end within the chunk, so its next ones may begin there.
+    Likely,
+    /// The reader goes forward in time, and has come to the end of the chunk.
+    Over,
 }
 
 /// An entry in the index of a slice.

@@ -4,11 +4,12 @@
 use core::ops::{ControlFlow, Range};
 use std::collections::BTreeMap;
 
-use super::ColdRows;
 use super::walk::{BY_TIME, ColdView, Node, Walk};
+use super::{ColdRows, Need, Reuse};
 use crate::ReadError;
 use crate::query::{KindSet, Position};
 use crate::read::merge::{Piece, Sink, Window, give_due};
+use crate::reading::ColumnSet;
 
 /// Chunks with overlapping times that stay decoded. Further ones are decoded again each time that
 /// some of their rows are due.
@@ -31,8 +32,14 @@ pub(crate) struct InOrder<'a> {
 }
 
 impl<'a> InOrder<'a> {
-    pub(crate) fn new(view: &'a ColdView, window: Window, kinds: KindSet) -> Self {
-        let walk = view.walk((window.after.time_ns, window.last_ns), BY_TIME);
+    pub(crate) fn new(
+        view: &'a ColdView,
+        window: Window,
+        kinds: KindSet,
+        columns: ColumnSet,
+    ) -> Self {
+        let need = Need { columns, reuse: Reuse::Over };
+        let walk = view.walk_for((window.after.time_ns, window.last_ns), BY_TIME, need);
         Self { walk, window, kinds, begun: BTreeMap::new(), open: 0 }
     }
 

@@ -104,7 +104,8 @@ impl Saved {
     }
 
     fn touches(&self, slice: usize, page: Option<&Entry>, mask: &Mask) -> bool {
-        let Ok(Opened::Page(entries)) = self.slices.open(slice, page) else { return true };
+        let opened = self.slices.open(slice, page, super::Need::ALL);
+        let Ok(Opened::Page(entries)) = opened else { return true };
         entries.iter().any(|entry| {
             mask.touches(&entry.outline.bounds)
                 && mask.rows.kinds.intersects(entry.outline.kinds)

@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use zepto_core::defect::Defect;
 
-use super::{Bounds, Cold, ColdRows, Entry, MinMax, Opened, Outline, SeriesBounds, TimeBounds};
+use super::{
+    Bounds, Cold, ColdRows, Entry, MinMax, Need, Opened, Outline, Reuse, SeriesBounds, TimeBounds,
+};
 use crate::query::{KindSet, Summary};
 use crate::{Mask, ReadError};
 
@@ -131,6 +133,8 @@ pub(crate) struct Walk<'a> {
     view: &'a ColdView,
     times: TimeBounds,
     rank: Rank,
+    /// What it needs of the chunks that end within its times.
+    need: Need,
     queue: BinaryHeap<Queued<'a>>,
     queued: u64,
 }
@@ -158,7 +162,12 @@ impl ColdView {
 
     /// Begins a walk. Both times are included.
     pub(crate) fn walk(&self, times: TimeBounds, rank: Rank) -> Walk<'_> {
-        let mut walk = Walk { view: self, times, rank, queue: BinaryHeap::new(), queued: 0 };
+        self.walk_for(times, rank, Need::ALL)
+    }
+
+    /// As [`Self::walk`], for a reader that needs less than all.
+    pub(crate) fn walk_for(&self, times: TimeBounds, rank: Rank, need: Need) -> Walk<'_> {
+        let mut walk = Walk { view: self, times, rank, need, queue: BinaryHeap::new(), queued: 0 };
         if self.sequences.end > self.cold.border || overlap(times, self.cold.times) {
             let saved = &self.cold.saved;
             walk.push(saved.holes.iter().map(Node::Hole));
@@ -189,7 +198,7 @@ impl ColdView {
 
 impl<'a> Walk<'a> {
     fn push(&mut self, nodes: impl DoubleEndedIterator<Item = Node<'a>>) {
-        let Self { view, times, rank, queue, queued } = self;
+        let Self { view, times, rank, queue, queued, .. } = self;
         let is_wanted = |it: &Bounds| {
             overlap(it.times, *times)
                 && overlap(it.series, view.series)
@@ -242,7 +251,10 @@ impl<'a> Walk<'a> {
             _ if !view.patience.goes_on() => return Err(ReadError::Stopped),
             Node::Slice(slice, _) | Node::Entry { slice, .. } => *slice,
         };
-        let chunk = match view.cold.saved.slices.open(slice, node.entry())? {
+        let reuse =
+            if self.times.1 < node.bounds().times.1 { Reuse::Likely } else { self.need.reuse };
+        let need = Need { reuse, ..self.need };
+        let chunk = match view.cold.saved.slices.open(slice, node.entry(), need)? {
             Opened::Chunk(chunk) => chunk,
             Opened::Page(page) => {
                 self.push((0..page.len()).map(|place| Node::Entry {

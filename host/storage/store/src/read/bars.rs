@@ -12,7 +12,7 @@ use zepto_core::limits::BARS_MAX;
 use crate::ReadError;
 use crate::cold::walk::BY_TIME;
 use crate::query::{Aggregate, Bar, Bars, Filter, KindSet, TimeRange};
-use crate::read::scan::{each_run_of, run_aggregate};
+use crate::read::scan::{FOR_SUMS, each_run_of, run_aggregate};
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 
@@ -29,7 +29,7 @@ pub(crate) fn bars(
     let mut first =
         FirstBars { bars: Vec::new(), wanted: limit + 1, is_sorted: true, last_ns: None };
     if let Some(cold) = &view.cold {
-        let mut walk = cold.walk((range.from_ns, last_ns), BY_TIME);
+        let mut walk = cold.walk_for((range.from_ns, last_ns), BY_TIME, FOR_SUMS);
         while let Some(node) = walk.pop().filter(|node| !first.is_beyond(node.bounds().times.0)) {
             let start = start_of(node.bounds().times.0, interval_ns);
             let latest = node.bounds().times.1;
@@ -90,26 +90,29 @@ impl FirstBars {
     fn add_run(&mut self, run: Rows<'_>, interval_ns: NonZeroU64, filter: &Filter) {
         let mut from = 0;
         let (earliest, latest) = run.time_bounds();
-        while let Some(time) = run.times.get(from) {
-            let start = start_of(*time, interval_ns);
+        let first_start = start_of(earliest, interval_ns);
+        if latest.saturating_sub(first_start) < interval_ns.get() {
+            return self.add(first_start, &run_aggregate(run, filter));
+        }
+        // Most intervals of a quiet symbol have only quotes.
+        while let Some(others) = run.kinds[from..].iter().position(|it| filter.kinds.contains(*it))
+        {
+            from += others;
+            let start = start_of(run.times[from], interval_ns);
             // Compares lengths, because the end of the last interval does not fit 64 bits.
             let inside = |time: &u64| start <= *time && *time - start < interval_ns.get();
             let len = match run.ordered {
-                _ if inside(&earliest) && inside(&latest) => run.len() - from,
                 true => run_len(&run.times[from..], inside),
                 false => run.times[from..].iter().take_while(|time| inside(time)).count(),
             };
-            let aggregate = run_aggregate(run.slice(from, from + len), filter);
-            if aggregate.count > 0 {
-                self.add(start, &aggregate);
-            }
+            self.add(start, &run_aggregate(run.slice(from, from + len), filter));
             from += len;
         }
     }
 
     #[inline]
     fn add(&mut self, start_ns: u64, aggregate: &Aggregate) {
-        if self.last_ns.is_some_and(|last_ns| last_ns < start_ns) {
+        if aggregate.count == 0 || self.last_ns.is_some_and(|last_ns| last_ns < start_ns) {
             return;
         }
         match self.bars.last_mut() {

@@ -234,6 +234,10 @@ impl BlockBuilder {
         }
     }
 
+    pub(crate) fn columns(&self) -> ColumnSet {
+        self.columns
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.rows + self.chunk_rows
     }

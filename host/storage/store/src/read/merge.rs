@@ -16,6 +16,7 @@ use zepto_abi::Tick;
 use crate::ReadError;
 use crate::cold::order::InOrder;
 use crate::query::{KindSet, Position, TimeRange};
+use crate::reading::ColumnSet;
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 
@@ -30,6 +31,11 @@ pub(crate) enum Piece<'a> {
 /// Takes ticks in order, until it breaks.
 pub(crate) trait Sink {
     fn take(&mut self, piece: Piece<'_>) -> ControlFlow<()>;
+
+    /// The columns that it reads.
+    fn columns(&self) -> ColumnSet {
+        ColumnSet::ALL
+    }
 
     /// Whether it would take these cold ticks without their being decoded.
     fn wants_chunk(&self, _: &Outline) -> bool {
@@ -62,7 +68,7 @@ pub(crate) fn in_order(
     let Some(cold) = &view.cold else {
         return Ok(in_memory(view, window, |piece| sink.take(piece)));
     };
-    let mut cold = InOrder::new(cold, window, kinds);
+    let mut cold = InOrder::new(cold, window, kinds, sink.columns());
     let mut both = || {
         in_memory(view, window, |piece| cold.give_with(piece, sink))?;
         cold.give_until(None, sink)
@@ -141,7 +147,7 @@ fn merge<'a, B>(
     mut give: impl FnMut(Rows<'a>) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
     let mut groups: Vec<_> = view.groups(window.after.time_ns, window.last_ns).collect();
-    groups.sort_by_key(|(_, first_ns)| *first_ns);
+    groups.sort_by_key(|group| group.first_ns);
     let mut groups = groups.into_iter().peekable();
     let mut segments: Vec<(Rows<'a>, Option<Vec<Range<usize>>>)> = Vec::new();
     let mut heap = BinaryHeap::<Reverse<(Position, usize)>>::new();
@@ -149,8 +155,8 @@ fn merge<'a, B>(
     loop {
         let is_due =
             |first_ns: u64, top: Option<Position>| top.is_none_or(|it| first_ns <= it.time_ns);
-        while let Some((group, _)) = groups.next_if(|(_, first_ns)| is_due(*first_ns, top(&heap))) {
-            for rows in group {
+        while let Some(group) = groups.next_if(|group| is_due(group.first_ns, top(&heap))) {
+            for rows in group.segments() {
                 let time_ns = rows.time_bounds().0;
                 let sequence = rows.base;
                 heap.push(Reverse((Position { time_ns, sequence }, segments.len())));
@@ -161,7 +167,7 @@ fn merge<'a, B>(
         let (rows, sorted) = &mut segments[index];
         let stretches = sorted.get_or_insert_with(|| window.stretches(*rows));
         let next_group =
-            groups.peek().map(|(_, time_ns)| Position { time_ns: *time_ns, sequence: 0 });
+            groups.peek().map(|group| Position { time_ns: group.first_ns, sequence: 0 });
         let limit = top(&heap).into_iter().chain(next_group).min();
         match give_due(*rows, stretches, limit, &mut give)? {
             Some(next) => heap.push(Reverse((next, index))),

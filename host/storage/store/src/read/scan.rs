@@ -1,8 +1,9 @@
 //! Scans: exact aggregates and summaries over the rows of a series.
 //!
-//! A full segment keeps its summary, which has the aggregate of its trades. Other rows are summed
-//! by the fastest loop that is exact for their numbers: that of `vectors`, that of `sums`, or one
-//! that has room for any numbers. Rows whose venues or sale conditions matter go to `filter`.
+//! A full segment keeps its summary, which has the aggregate of its trades, and so does a full
+//! group of segments. Other rows are summed by the fastest loop that is exact for their numbers:
+//! that of `vectors`, that of `sums`, or one that has room for any numbers. Rows whose venues or
+//! sale conditions matter go to `filter`.
 //!
 //! A tick of size 0 counts, but has no price: see [`Aggregate`].
 
@@ -11,16 +12,21 @@ use zepto_core::counting::Counting;
 use zepto_core::time_unit::{Contradiction, nanoseconds};
 
 use crate::ReadError;
-use crate::cold::TimeBounds;
 use crate::cold::walk::AS_STORED;
+use crate::cold::{Need, TimeBounds};
 use crate::query::{Aggregate, Edge, Filter, KindSet, Summary, TimeRange};
 use crate::read::sums::{Numbers, Sums, count_where};
 use crate::read::vectors;
+use crate::reading::ColumnSet;
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 
 /// So few rows, as in most bars of a quiet symbol, are summed before a faster loop has begun.
 const FEW_ROWS: usize = 16;
+
+/// What sums need of a chunk. The words of the user have the venue and the sale conditions.
+pub(crate) const FOR_SUMS: Need =
+    Need { columns: ColumnSet(ColumnSet::ALL.0 & !ColumnSet::RECEIVE_TIME.0), ..Need::ALL };
 
 /// The aggregate of some of a view's ticks in a range of event time.
 pub(crate) fn aggregate(
@@ -29,11 +35,15 @@ pub(crate) fn aggregate(
     filter: &Filter,
 ) -> Result<Aggregate, ReadError> {
     let mut whole = Aggregate::default();
-    each_cold(view, range, filter, filter.kinds == KindSet::TRADES, |part| match part {
+    let takes_summaries = filter.kinds == KindSet::TRADES;
+    each_cold(view, range, filter, takes_summaries, |part| match part {
         Part::Summed(summary) => whole.merge(&summary.trades),
         Part::Rows(run) => whole.merge(&read_aggregate(run, filter)),
     })?;
-    each_run(view, range, |run| whole.merge(&run_aggregate(run, filter)));
+    each_hot(view, range, filter.counting, takes_summaries, |part| match part {
+        Part::Summed(summary) => whole.merge(&summary.trades),
+        Part::Rows(run) => whole.merge(&run_aggregate(run, filter)),
+    });
     for tick in view.staged() {
         if range.contains(tick.event_time_ns) && filter.has(tick) {
             filter.add(&mut whole, tick);
@@ -54,9 +64,9 @@ pub(crate) fn summary(
         Part::Summed(summary) => whole.merge(summary),
         Part::Rows(run) => whole.merge(&run_summary(run, counting)),
     })?;
-    each_run(view, range, |run| match kept_summary(run, &filter) {
-        Some(kept) => whole.merge(kept),
-        None => whole.merge(&run_summary(run, counting)),
+    each_hot(view, range, counting, true, |part| match part {
+        Part::Summed(summary) => whole.merge(summary),
+        Part::Rows(run) => add_run(&mut whole, run, counting),
     });
     for tick in view.staged() {
         if range.contains(tick.event_time_ns) {
@@ -66,7 +76,15 @@ pub(crate) fn summary(
     Ok(whole)
 }
 
-/// Some cold ticks.
+/// Adds rows in memory to a summary.
+fn add_run(whole: &mut Summary, run: Rows<'_>, counting: Counting) {
+    match kept_summary(run, &Filter { kinds: KindSet::ALL, counting }) {
+        Some(kept) => whole.merge(kept),
+        None => whole.merge(&run_summary(run, counting)),
+    }
+}
+
+/// Some ticks.
 enum Part<'a> {
     Summed(&'a Summary),
     Rows(Rows<'a>),
@@ -82,7 +100,7 @@ fn each_cold(
 ) -> Result<(), ReadError> {
     let Some(cold) = &view.cold else { return Ok(()) };
     let Some(last_ns) = range.last_ns() else { return Ok(()) };
-    let mut walk = cold.walk((range.from_ns, last_ns), AS_STORED);
+    let mut walk = cold.walk_for((range.from_ns, last_ns), AS_STORED, FOR_SUMS);
     while let Some(node) = walk.pop() {
         let takes_summary = takes_summaries && filter.agrees_with_outline(&node);
         if let Some(summary) = walk.summary(&node).filter(|_| takes_summary) {
@@ -142,15 +160,33 @@ pub(crate) fn reads_more_than(view: &ReadView, range: TimeRange, most: usize) ->
     })
 }
 
-/// Calls `run` for each run of consecutive rows in columns that are in the range.
-fn each_run(view: &ReadView, range: TimeRange, mut run: impl FnMut(Rows<'_>)) {
+/// Gives the rows in columns that are in a range.
+fn each_hot(
+    view: &ReadView,
+    range: TimeRange,
+    counting: Counting,
+    takes_summaries: bool,
+    mut give: impl FnMut(Part<'_>),
+) {
     let Some(last_ns) = range.last_ns() else { return };
-    for rows in view.segments(range.from_ns, last_ns) {
-        each_run_of(rows, range.from_ns, last_ns, &mut run);
+    let takes_summaries = takes_summaries && counting == Counting::default();
+    for group in view.groups(range.from_ns, last_ns) {
+        let sum_up = || {
+            let mut whole = Summary::default();
+            group.segments().for_each(|rows| add_run(&mut whole, rows, counting));
+            whole
+        };
+        if takes_summaries && let Some(summary) = group.summary(sum_up) {
+            give(Part::Summed(summary));
+            continue;
+        }
+        for rows in group.segments() {
+            each_run_of(rows, range.from_ns, last_ns, |run| give(Part::Rows(run)));
+        }
     }
 }
 
-/// Like `each_run`, for the rows of one segment. The range includes both ends.
+/// Calls `run` for each run of consecutive rows that are in a range. It includes both ends.
 pub(crate) fn each_run_of(
     rows: Rows<'_>,
     from_ns: u64,

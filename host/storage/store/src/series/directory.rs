@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use zepto_core::limits::GROUP_SEGMENTS_MAX;
 
 use crate::cold::TimeBounds;
-use crate::query::KindSet;
+use crate::query::{KindSet, Summary};
 use crate::series::kinds::{KeptKinds, KindBits};
 use crate::series::segment::Segment;
 
@@ -31,6 +31,8 @@ pub(crate) struct Group {
     time_bounds: OnceLock<TimeBounds>,
     /// As `time_bounds`.
     kinds: KeptKinds,
+    /// As `time_bounds`, but only in groups of the largest size. It follows the tapes.
+    summary: OnceLock<Box<Summary>>,
 }
 
 /// Places in a series' first group. Each further group has twice as many, up to the limit.
@@ -127,6 +129,24 @@ impl Directory {
         *kinds == KindSet::ALL || self.is_last(group) || group.kinds().may_have(kinds)
     }
 
+    /// The summary that one of its groups keeps, if all rows of the group are within `times` and
+    /// below a sequence.
+    pub(crate) fn summary<'a>(
+        &self,
+        group: &'a Group,
+        times: TimeBounds,
+        below: u64,
+        find: impl FnOnce() -> Summary,
+    ) -> Option<&'a Summary> {
+        if self.is_last(group) || group.places.len() < GROUP_SEGMENTS_MAX {
+            return None;
+        }
+        let (min, max) = group.time_bounds();
+        let end = group.segments().next_back()?.end_sequence();
+        let has_all = times.0 <= min && max <= times.1 && end <= below;
+        has_all.then(|| &**group.summary.get_or_init(|| Box::new(find())))
+    }
+
     /// Only the last group gets more rows.
     fn is_last(&self, group: &Group) -> bool {
         self.groups.last().is_some_and(|last| core::ptr::eq(&**last, group))
@@ -138,7 +158,12 @@ impl Group {
         let mut slots: Vec<_> = segments.into_iter().map(OnceLock::from).collect();
         slots.resize_with(places.max(slots.len()), OnceLock::new);
         let places = slots.into_boxed_slice();
-        Self { places, time_bounds: OnceLock::new(), kinds: KeptKinds::default() }
+        Self {
+            places,
+            time_bounds: OnceLock::new(),
+            kinds: KeptKinds::default(),
+            summary: OnceLock::new(),
+        }
     }
 
     /// The segments that may have event times from `from_ns` to `last_ns`, oldest first.

@@ -7,6 +7,7 @@
 #[expect(unsafe_code, reason = "it points to the staged rows of its series")]
 pub(crate) mod cursor;
 pub(crate) mod directory;
+mod groups;
 pub(crate) mod kinds;
 pub(crate) mod row;
 pub(crate) mod rows;
@@ -31,9 +32,9 @@ use crate::StoreError;
 use crate::cold::walk::ColdView;
 use crate::memory::budget::Budget;
 use crate::pause::pause;
-use crate::query::KindSet;
 use crate::read::since::first_from;
 use crate::series::directory::Directory;
+use crate::series::groups::GroupView;
 use crate::series::row::{SEQUENCE, pack, unpack};
 use crate::series::rows::Rows;
 use crate::series::segment::Segment;
@@ -258,37 +259,7 @@ impl ReadView {
         from_ns: u64,
         last_ns: u64,
     ) -> impl DoubleEndedIterator<Item = Rows<'_>> {
-        self.groups(from_ns, last_ns).flat_map(|(segments, _)| segments)
-    }
-
-    /// Like [`Self::segments`], but skips the groups that lack these kinds. The first call reads
-    /// the kinds of all rows in the groups that it reaches.
-    pub(crate) fn segments_with(
-        &self,
-        from_ns: u64,
-        last_ns: u64,
-        kinds: KindSet,
-    ) -> impl DoubleEndedIterator<Item = Rows<'_>> {
-        let groups = self.directory.iter().flat_map(move |all| {
-            let groups = all.overlapping(from_ns, last_ns, self.ordered);
-            groups.filter(move |(group, _)| all.may_have(group, &kinds))
-        });
-        let segments = groups.flat_map(move |(group, _)| group.overlapping(from_ns, last_ns));
-        segments.map(|segment| segment.rows(self.below, self.ordered))
-    }
-
-    /// Like [`Self::segments`], in groups, each with a time that none of its rows is before.
-    pub(crate) fn groups(
-        &self,
-        from_ns: u64,
-        last_ns: u64,
-    ) -> impl DoubleEndedIterator<Item = (impl DoubleEndedIterator<Item = Rows<'_>>, u64)> {
-        let all = self.directory.iter();
-        let groups = all.flat_map(move |all| all.overlapping(from_ns, last_ns, self.ordered));
-        groups.map(move |(group, first_ns)| {
-            let segments = group.overlapping(from_ns, last_ns);
-            (segments.map(|segment| segment.rows(self.below, self.ordered)), first_ns)
-        })
+        self.groups(from_ns, last_ns).flat_map(GroupView::segments)
     }
 
     /// The rows in columns from the first segment that has this sequence or a higher one.

@@ -95,25 +95,49 @@ fn check(reader: &StoreReader, ticks: &[Tick], random: &mut Random, end_ns: u64,
         bars,
         "{case}"
     );
-    assert_eq!(reader.at_once().last(0, 0, range, &kinds), Ok(last), "{case}");
+    assert_eq!(reader.last(0, 0, range, &kinds), Ok(last), "{case}");
+    if ticks.len() < 100_000 {
+        assert_eq!(reader.at_once().last(0, 0, range, &kinds), Ok(last), "{case}");
+    }
+    let summary = reader.symbol_summary(0, 0, range).expect("in memory");
+    let inside = ticks.iter().filter(|tick| range.contains(tick.event_time_ns));
+    assert_eq!(summary.ticks, inside.count() as u64, "{case}");
 }
 
 #[test]
 fn results_equal_sums_over_single_ticks() {
-    for seed in 0..48 {
+    compare(0..48, Length { bursts: 1, hidden_max: 1_500, kept: 9_000 });
+}
+
+/// A group has up to 65,536 rows.
+#[test]
+fn results_from_summaries_of_groups_equal_sums_over_single_ticks() {
+    compare(48..52, Length { bursts: 20, hidden_max: 100_000, kept: 200_000 });
+}
+
+/// How a series grows between its queries.
+struct Length {
+    bursts: usize,
+    hidden_max: u64,
+    /// The rows that retention keeps, for some seeds.
+    kept: u64,
+}
+
+fn compare(seeds: core::ops::Range<u64>, Length { bursts, hidden_max, kept }: Length) {
+    for seed in seeds {
         let mut random = Random(seed << 32);
-        let rows_per_series_max = (seed % 3 == 0).then_some(9_000);
+        let rows_per_series_max = (seed % 3 == 0).then_some(kept);
         let (mut store, reader) = store(Retention { rows_per_series_max, ..Retention::default() });
         let series = store.create_series(0, 0).unwrap();
         let mut ticks = Vec::new();
         let mut time_ns = 0;
         let mut visible = 0;
         for _ in 0..12 {
-            for tick in burst(&mut random, &mut time_ns, seed % 2 == 0) {
+            for tick in (0..bursts).flat_map(|_| burst(&mut random, &mut time_ns, seed % 2 == 0)) {
                 store.append(series, &tick).unwrap();
                 ticks.push(Tick { sequence: ticks.len() as u64 + 1, ..tick });
             }
-            visible = ticks.len().saturating_sub(random.below(1_500) as usize).max(visible);
+            visible = ticks.len().saturating_sub(random.below(hidden_max) as usize).max(visible);
             store.raise_watermark(PARTITION, visible as u64 + 1).unwrap();
             store.expire(0);
             let oldest = reader.since(0, 0, 0, 1).expect("in memory").unwrap().ticks.pop();
