@@ -22,7 +22,7 @@ use zepto_client::subscriber::TickSource;
 use zepto_console::argument::{parse_wait, parse_zone, show_time};
 
 /// The most ticks in a batch of a replay. Python pays for each batch, and Arrow for its names.
-const REPLAY_BATCH_TICKS: NonZeroUsize = NonZeroUsize::new(1 << 15).expect("it is not zero");
+const REPLAY_BATCH_TICKS: NonZeroUsize = NonZeroUsize::new(1 << 16).expect("it is not zero");
 
 /// Where intervals begin: `zepto_client._arguments.Intervals`.
 #[derive(FromPyObject)]

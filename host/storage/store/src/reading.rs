@@ -492,10 +492,7 @@ impl Reading {
                 ticks
             }
             Wanted::Count => {
-                let ticks = match kinds {
-                    KindSet::ALL => scan::summary(view, times, counting)?.ticks,
-                    _ => scan::aggregate(view, times, &filter)?.count,
-                };
+                let ticks = scan::count(view, times, kinds)?;
                 if ticks > 0 || times == TimeRange::ALL {
                     page.counts.entry(view.table).or_default().add(Count { symbols: 1, ticks });
                 }

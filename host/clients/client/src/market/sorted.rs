@@ -10,7 +10,7 @@ use core::ops::Range;
 /// The ticks that a slice is meant to have. They fit the second-level cache.
 const SLICE_TICKS: usize = 8192;
 /// The minimum slice size per run. Building a slice visits every run, and this amortises that cost.
-const TICKS_PER_RUN: usize = 2;
+const TICKS_PER_RUN: usize = 8;
 /// The sampling interval, in ticks, for choosing the boundaries of slices.
 const SAMPLE_EVERY: usize = 128;
 /// The bits of a time by which one pass of the radix sort orders.

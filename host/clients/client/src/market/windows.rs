@@ -97,7 +97,7 @@ impl Windows {
             if times.to_ns == rest.to_ns {
                 break;
             }
-            wanted = usual.clamp(USUAL_TICKS, 2 * USUAL_TICKS).min(2 * wanted);
+            wanted = usual.clamp(USUAL_TICKS, 2 * USUAL_TICKS).min(4 * wanted);
             let ticks = (before - self.left).max(wanted / GROWTH_MAX);
             length_ns = Some(scaled(times.to_ns - times.from_ns, wanted, ticks));
             rest.from_ns = times.to_ns;

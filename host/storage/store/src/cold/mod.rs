@@ -57,7 +57,12 @@ pub struct Need {
 
 impl Need {
     /// All columns, once.
-    pub const ALL: Self = Self { columns: ColumnSet::ALL, reuse: Reuse::Unknown };
+    pub const ALL: Self = Self::of(ColumnSet::ALL);
+
+    /// Some columns, once.
+    pub const fn of(columns: ColumnSet) -> Self {
+        Self { columns, reuse: Reuse::Unknown }
+    }
 }
 
 /// Whether a chunk will be opened again soon. A replay reads one window of time after another, and

@@ -10,9 +10,10 @@ use std::num::NonZeroU64;
 use zepto_core::limits::BARS_MAX;
 
 use crate::ReadError;
+use crate::cold::Need;
 use crate::cold::walk::BY_TIME;
 use crate::query::{Aggregate, Bar, Bars, Filter, KindSet, TimeRange};
-use crate::read::scan::{FOR_SUMS, each_run_of, run_aggregate};
+use crate::read::scan::{SUMMED, each_run_of, run_aggregate};
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 
@@ -29,7 +30,7 @@ pub(crate) fn bars(
     let mut first =
         FirstBars { bars: Vec::new(), wanted: limit + 1, is_sorted: true, last_ns: None };
     if let Some(cold) = &view.cold {
-        let mut walk = cold.walk_for((range.from_ns, last_ns), BY_TIME, FOR_SUMS);
+        let mut walk = cold.walk_for((range.from_ns, last_ns), BY_TIME, Need::of(SUMMED));
         while let Some(node) = walk.pop().filter(|node| !first.is_beyond(node.bounds().times.0)) {
             let start = start_of(node.bounds().times.0, interval_ns);
             let latest = node.bounds().times.1;

@@ -122,8 +122,15 @@ impl Window {
     }
 
     fn of_ordered(self, rows: Rows<'_>) -> Range<usize> {
-        rows.count_while(|position| position <= self.after)
-            ..rows.times.partition_point(|time_ns| *time_ns <= self.last_ns)
+        // Most rows of a long read are in segments that it takes whole, and needs no search for.
+        let from = match rows.times.first() {
+            Some(first_ns) if *first_ns > self.after.time_ns => 0,
+            _ => rows.count_while(|position| position <= self.after),
+        };
+        match rows.times.last() {
+            Some(last_ns) if *last_ns <= self.last_ns => from..rows.len(),
+            _ => from..rows.times.partition_point(|time_ns| *time_ns <= self.last_ns),
+        }
     }
 
     /// The rows of a segment in order, as stretches of neighbours. The first stretch is last.

@@ -24,9 +24,8 @@ use crate::series::rows::Rows;
 /// So few rows, as in most bars of a quiet symbol, are summed before a faster loop has begun.
 const FEW_ROWS: usize = 16;
 
-/// What sums need of a chunk. The words of the user have the venue and the sale conditions.
-pub(crate) const FOR_SUMS: Need =
-    Need { columns: ColumnSet(ColumnSet::ALL.0 & !ColumnSet::RECEIVE_TIME.0), ..Need::ALL };
+/// The columns that sums read. The words of the user have the venue and the sale conditions.
+pub(crate) const SUMMED: ColumnSet = ColumnSet(ColumnSet::ALL.0 & !ColumnSet::RECEIVE_TIME.0);
 
 /// The aggregate of some of a view's ticks in a range of event time.
 pub(crate) fn aggregate(
@@ -36,7 +35,7 @@ pub(crate) fn aggregate(
 ) -> Result<Aggregate, ReadError> {
     let mut whole = Aggregate::default();
     let takes_summaries = filter.kinds == KindSet::TRADES;
-    each_cold(view, range, filter, takes_summaries, |part| match part {
+    each_cold(view, range, filter, takes_summaries, SUMMED, |part| match part {
         Part::Summed(summary) => whole.merge(&summary.trades),
         Part::Rows(run) => whole.merge(&read_aggregate(run, filter)),
     })?;
@@ -60,7 +59,7 @@ pub(crate) fn summary(
 ) -> Result<Summary, ReadError> {
     let filter = Filter { kinds: KindSet::ALL, counting };
     let mut whole = Summary::default();
-    each_cold(view, range, &filter, true, |part| match part {
+    each_cold(view, range, &filter, true, SUMMED, |part| match part {
         Part::Summed(summary) => whole.merge(summary),
         Part::Rows(run) => whole.merge(&run_summary(run, counting)),
     })?;
@@ -74,6 +73,28 @@ pub(crate) fn summary(
         }
     }
     Ok(whole)
+}
+
+/// The number of a view's ticks of some kinds in a range of event time.
+pub(crate) fn count(view: &ReadView, range: TimeRange, kinds: KindSet) -> Result<u64, ReadError> {
+    let filter = Filter::from(&kinds);
+    let takes_summaries = kinds == KindSet::ALL || kinds == KindSet::TRADES;
+    let is_counted = |tick: &&Tick| range.contains(tick.event_time_ns) && filter.has(tick);
+    let mut ticks = view.staged().iter().filter(is_counted).count() as u64;
+    let mut add = |part: Part<'_>| {
+        ticks += match part {
+            Part::Summed(summary) if kinds == KindSet::ALL => summary.ticks,
+            Part::Summed(summary) => summary.trades.count,
+            Part::Rows(run) if kinds == KindSet::ALL => run.len() as u64,
+            Part::Rows(run) => match kinds.single() {
+                Some(single) => count_where(run.kinds, |kind| kind == single) as u64,
+                None => count_where(run.kinds, |kind| kinds.contains(kind)) as u64,
+            },
+        };
+    };
+    each_cold(view, range, &filter, takes_summaries, ColumnSet::NONE, &mut add)?;
+    each_hot(view, range, filter.counting, takes_summaries, add);
+    Ok(ticks)
 }
 
 /// Adds rows in memory to a summary.
@@ -96,11 +117,12 @@ fn each_cold(
     range: TimeRange,
     filter: &Filter,
     takes_summaries: bool,
+    columns: ColumnSet,
     mut give: impl FnMut(Part<'_>),
 ) -> Result<(), ReadError> {
     let Some(cold) = &view.cold else { return Ok(()) };
     let Some(last_ns) = range.last_ns() else { return Ok(()) };
-    let mut walk = cold.walk_for((range.from_ns, last_ns), AS_STORED, FOR_SUMS);
+    let mut walk = cold.walk_for((range.from_ns, last_ns), AS_STORED, Need::of(columns));
     while let Some(node) = walk.pop() {
         let takes_summary = takes_summaries && filter.agrees_with_outline(&node);
         if let Some(summary) = walk.summary(&node).filter(|_| takes_summary) {
@@ -119,6 +141,11 @@ pub(crate) fn wrong_unit(
     view: &ReadView,
     range: TimeRange,
 ) -> Result<Option<Contradiction>, ReadError> {
+    // One tick in nanoseconds clears a range in nanoseconds, and a staged one is at hand.
+    let clears = |ns| nanoseconds(ns).is_ok() && range.check_unit(|| Some((ns, ns))).is_ok();
+    if view.staged().first().is_some_and(|tick| clears(tick.event_time_ns)) {
+        return Ok(None);
+    }
     let Some(cold) = view.cold.as_ref().filter(|_| range != TimeRange::ALL) else {
         return Ok(range.check_unit(|| time_bounds(view)).err());
     };
