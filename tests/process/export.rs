@@ -155,6 +155,15 @@ fn every_field_is_exported_and_fed_back() {
 }
 
 #[test]
+fn remark_that_nobody_takes_changes_no_exit_code() {
+    let (directory, node) = node_with(100);
+    let shell = Shell(directory.path(), &node);
+    shell.run("zepto-host query ohlcv 'NONE*' >/dev/null").code(0).reports(&["none of these"]);
+    shell.run("zepto-host query ohlcv 'NONE*' 2>/dev/full").code(0);
+    shell.run("zepto-host query ohlcv NONE 2>/dev/full").code(1);
+}
+
+#[test]
 fn file_is_complete_or_unchanged_and_streams_are_written_directly() {
     let (directory, node) = node_with(20_000);
     let shell = Shell(directory.path(), &node);

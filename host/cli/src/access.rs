@@ -15,6 +15,7 @@ use zepto_client::message::{Restriction, Role, Whoami};
 use zepto_console::argument::{ArgumentError, parse_time};
 use zepto_console::failure::Failure;
 use zepto_console::format::print;
+use zepto_console::remark;
 use zepto_console::table::{Table, or_dash};
 use zepto_node::access::{AccessFile, Entry};
 
@@ -157,7 +158,7 @@ fn add(args: AddArgs) -> Result<(), Failure> {
         keys: Vec::new(),
     };
     if entry.has_expired(Timestamp::now()) {
-        eprintln!("zepto-host: warning: --expires is in the past, so no node takes the identity");
+        remark!("zepto-host: warning: --expires is in the past, so no node takes the identity");
     }
     args.identity.edit("is added", args.key_file.as_deref(), |old| match old {
         Some(_) => Err("is there already; remove it first, or use `zepto-host access rotate`"),
@@ -269,7 +270,7 @@ fn list(AccessFile { identities, .. }: &AccessFile, json: bool) -> Result<(), Fa
 pub async fn whoami(WhoamiArgs { cluster }: WhoamiArgs) -> Result<(), Failure> {
     let Whoami { name, role, restriction, expires, digest, problems } =
         cluster.explain("whoami", cluster.client()?.whoami().await)?;
-    problems.iter().for_each(|problem| eprintln!("zepto-host: warning: {problem}"));
+    problems.iter().for_each(|problem| remark!("zepto-host: warning: {problem}"));
     let Restriction { symbols, tables } = restriction;
     let mut text = format!("{name}: {role}");
     text.extend(symbols.as_deref().map(|it| format!(", symbols {}", listed(Some(it)))));

@@ -11,6 +11,7 @@ use zepto_client::{Client, ClientError, ClientOptions, Refusal};
 use zepto_console::argument::addresses;
 use zepto_console::failure::Failure;
 use zepto_console::format;
+use zepto_console::remark;
 use zepto_console::secret::SecretArgs;
 use zepto_console::signal::Signals;
 
@@ -61,7 +62,7 @@ pub async fn wait_for_automatic_restore(
     signals: &mut Signals,
 ) -> Result<(), Failure> {
     let waiting = client.wait_for_return(|gaps| {
-        Problem::of_gaps(gaps).iter().for_each(|why| eprintln!("zepto-host: waiting: {why}"));
+        Problem::of_gaps(gaps).iter().for_each(|why| remark!("zepto-host: waiting: {why}"));
     });
     signals.unless_interrupted(waiting).await?.map_err(|error| Failure::of_client(doing, &error))
 }

@@ -5,6 +5,7 @@ use clap::Args;
 use zepto_client::Client;
 use zepto_client::query::Series;
 use zepto_console::failure::Failure;
+use zepto_console::remark;
 
 /// The flag.
 #[derive(Args, Clone, Copy, Debug)]
@@ -58,5 +59,5 @@ fn incomplete(result: &str, why: &str) -> String {
 }
 
 fn warn(text: &str) {
-    eprintln!("zepto-host: warning: {text}");
+    remark!("zepto-host: warning: {text}");
 }

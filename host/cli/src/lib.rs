@@ -2,6 +2,7 @@
 //!
 //! Architecture invariant: parses, calls the client and formats; no node in its process.
 #![forbid(unsafe_code)]
+#![deny(clippy::print_stderr, reason = "`remark!` survives a closed pipe")]
 
 mod access;
 mod cluster;

@@ -10,6 +10,7 @@ use zepto_client::scan::{Selection, TimeRange};
 use zepto_client::{Client, Subscriber, SubscriberOptions};
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
+use zepto_console::remark;
 use zepto_console::signal::Signals;
 
 use crate::cluster::ClusterArgs;
@@ -90,7 +91,7 @@ async fn replay(args: &ReplayArgs, client: &Client, times: TimeRange) -> Result<
     let table = args.selection.table();
     let parts = cluster.explain("replay", args.star.resolve(client, table, &args.symbols).await)?;
     if args.follow && parts.len() > 1 {
-        eprintln!("zepto-host: warning: only a prefix that stands alone covers later symbols");
+        remark!("zepto-host: warning: only a prefix that stands alone covers later symbols");
     }
     let symbols = cluster.explain("replay", client.join_symbols(parts).await)?;
     let series = Series::only(table, core::slice::from_ref(&symbols));
@@ -117,7 +118,7 @@ async fn replay(args: &ReplayArgs, client: &Client, times: TimeRange) -> Result<
             count += ticks.len() as u64;
         }
         if count == 0 {
-            eprintln!("zepto-host: no tick is selected");
+            remark!("zepto-host: no tick is selected");
         }
         Ok(())
     };

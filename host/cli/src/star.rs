@@ -3,6 +3,7 @@
 use clap::Args;
 use zepto_client::scan::Symbols;
 use zepto_client::{Client, ClientError, Star};
+use zepto_console::remark;
 
 /// The flag.
 #[derive(Args, Clone, Copy, Debug)]
@@ -24,7 +25,7 @@ impl StarArgs {
     ) -> Result<Vec<Symbols>, ClientError> {
         let resolved = client.resolve_in_table(table, words, self.star.unwrap_or_default()).await?;
         for warning in resolved.warnings {
-            eprintln!("zepto-host: warning: {warning}; choose with --star prefix or --star name");
+            remark!("zepto-host: warning: {warning}; choose with --star prefix or --star name");
         }
         Ok(resolved.parts)
     }

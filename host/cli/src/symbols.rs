@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::json;
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
+use zepto_console::remark;
 
 use crate::cluster::ClusterArgs;
 
@@ -48,7 +49,7 @@ pub async fn run(args: SymbolsArgs) -> Result<(), Failure> {
         }
         writeln!(out, "]}}")?;
     } else if symbols.is_empty() {
-        eprintln!("zepto-host: no symbol matches {:?}", args.pattern);
+        remark!("zepto-host: no symbol matches {:?}", args.pattern);
     } else {
         symbols.iter().try_for_each(|(_, name)| writeln!(out, "{name}"))?;
     }

@@ -181,7 +181,21 @@ pub fn show_time_in(time_ns: u64, zone: &TimeZone) -> String {
 /// # Errors
 /// What to write instead.
 pub fn parse_interval(text: &str) -> Result<u64, ArgumentError> {
-    let length: SignedDuration = text.parse().map_err(|_| ArgumentError::MalformedDuration)?;
+    positive_ns(text.parse().map_err(|_| ArgumentError::MalformedDuration)?)
+}
+
+/// Parses the offset of intervals, like [`parse_interval`]. It counts on the clocks, so it may have
+/// days of 24 hours.
+///
+/// # Errors
+/// What to write instead.
+pub fn parse_offset(text: &str) -> Result<u64, ArgumentError> {
+    let with_days = |span: jiff::Span| span.to_duration(jiff::SpanRelativeTo::days_are_24_hours());
+    let length = text.parse::<SignedDuration>().or_else(|_| text.parse().and_then(with_days));
+    positive_ns(length.map_err(|_| ArgumentError::MalformedDuration)?)
+}
+
+fn positive_ns(length: SignedDuration) -> Result<u64, ArgumentError> {
     match u64::try_from(length.as_nanos()) {
         Ok(0) => Err(ArgumentError::ZeroDuration),
         Ok(nanos) => Ok(nanos),

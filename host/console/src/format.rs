@@ -60,6 +60,20 @@ pub fn print(text: &str) -> Result<(), Failure> {
     Ok(output.flush()?)
 }
 
+/// Writes a line to standard error, with the arguments of `format!`. Unlike `eprintln!`, it does
+/// not panic when the reader has gone, as after `2>&1 | head`.
+#[macro_export]
+macro_rules! remark {
+    ($($arguments:tt)+) => { $crate::format::write_remark(format!($($arguments)+)) };
+}
+
+/// The body of [`remark!`](crate::remark).
+#[doc(hidden)]
+pub fn write_remark(line: String) {
+    #[expect(clippy::let_underscore_must_use, reason = "there is no other place to report it")]
+    let _ = std::io::stderr().write_all((line + "\n").as_bytes());
+}
+
 /// The state of a member, or SUSPECT if the answering node suspects an active member.
 pub fn show_state(state: MemberState, is_suspect: bool) -> &'static str {
     match state {

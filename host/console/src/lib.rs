@@ -2,6 +2,7 @@
 //! them, the steps of a feed, errors with their exit codes, tables, signals, and nodes as child
 //! processes.
 #![forbid(unsafe_code)]
+#![deny(clippy::print_stderr, reason = "`remark!` survives a closed pipe")]
 
 pub mod argument;
 pub mod failure;

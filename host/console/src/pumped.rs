@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use crate::format;
+use crate::remark;
 use core::time::Duration;
 use zepto_client::producer::Account;
 use zepto_client::{Client, Refusal};
@@ -60,7 +61,7 @@ pub fn skipped(feed: &dyn Feed) -> impl Iterator<Item = String> {
 
 /// Prints what [`skipped`] says.
 pub fn report_skipped(feed: &dyn Feed) {
-    skipped(feed).for_each(|text| eprintln!("{text}"));
+    skipped(feed).for_each(|text| remark!("{text}"));
 }
 
 /// The rows that were not acknowledged, with the reasons. `None` if all were acknowledged.

@@ -8,6 +8,7 @@ use std::io::Read;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::failure::Failure;
+use crate::remark;
 
 /// SIGINT and SIGTERM. Once this exists, they no longer end the process, even after its drop.
 #[derive(Debug)]
@@ -104,6 +105,6 @@ pub async fn stdin_end(wanted: bool) {
         while input.read(&mut bytes).is_ok_and(|read| read > 0) {}
     });
     if let Err(error) = ended.await {
-        eprintln!("zepto-host: cannot watch the standard input: {error}");
+        remark!("zepto-host: cannot watch the standard input: {error}");
     }
 }

@@ -23,6 +23,7 @@ use super::args::DemoArgs;
 use super::node::Node;
 use zepto_console::failure::Failure;
 use zepto_console::launch::{Announcement, log_tail, node_command};
+use zepto_console::remark;
 use zepto_core::lock::Lock;
 
 /// Time for a node to compile its plugin and serve, on a slow and busy machine.
@@ -332,7 +333,7 @@ impl Cluster {
             }
         }
         if keep {
-            eprintln!("kept {}", dir.keep().display());
+            remark!("kept {}", dir.keep().display());
         } else if let Err(error) = dir.close() {
             failures.push(Failure::failed("cannot remove the temporary directory", error));
         }

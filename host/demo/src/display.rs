@@ -11,6 +11,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use zepto_client::Client;
 use zepto_client::message::{MemberStatus, Status};
+use zepto_console::remark;
 
 use super::cluster::Cluster;
 use zepto_console::format;
@@ -57,7 +58,7 @@ impl Display {
     pub(super) fn show_step(&self, what: &str) {
         match &self.bars {
             Some(bars) => bars.main.set_message(what.to_owned()),
-            None => eprintln!("demo: {what}"),
+            None => remark!("demo: {what}"),
         }
     }
 
@@ -66,10 +67,10 @@ impl Display {
         match &self.bars {
             Some(bars) => {
                 if let Err(error) = bars.all.println(format!("demo: {what}")) {
-                    eprintln!("demo: {what} (cannot write to the terminal: {error})");
+                    remark!("demo: {what} (cannot write to the terminal: {error})");
                 }
             }
-            None => eprintln!("demo: {what}"),
+            None => remark!("demo: {what}"),
         }
     }
 
@@ -81,7 +82,7 @@ impl Display {
                     line.set_message(format!("  {what}"));
                 }
             }
-            None => eprintln!("demo: {what}"),
+            None => remark!("demo: {what}"),
         }
     }
 
@@ -120,7 +121,7 @@ impl Display {
                 let settled = format::count(gauges.settled());
                 let states = states(client, &cluster.addresses()).await;
                 let speed = format::count(speed());
-                eprintln!("demo: {sent} sent, {settled} acknowledged, {speed} ticks/s; {states}");
+                remark!("demo: {sent} sent, {settled} acknowledged, {speed} ticks/s; {states}");
             },
         }
     }
@@ -130,7 +131,7 @@ impl Display {
         if let Some(bars) = &self.bars
             && let Err(error) = bars.all.clear()
         {
-            eprintln!("demo: cannot clear the screen: {error}");
+            remark!("demo: cannot clear the screen: {error}");
         }
     }
 }

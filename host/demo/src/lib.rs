@@ -7,6 +7,7 @@
 //! With `--serve`, it verifies nothing, and runs until it is interrupted.
 
 #![forbid(unsafe_code)]
+#![deny(clippy::print_stderr, reason = "`remark!` survives a closed pipe")]
 
 mod args;
 mod cluster;
@@ -30,6 +31,7 @@ use std::sync::Arc;
 pub use args::{DemoArgs, Kill};
 use tokio::time::{sleep, timeout};
 use zepto_client::{Client, ClientOptions, ProducerOptions};
+use zepto_console::remark;
 
 use crate::tally::Tally;
 use cluster::{Cluster, Member};
@@ -81,7 +83,7 @@ pub async fn run(args: DemoArgs) -> Result<(), Failure> {
     display.clear();
     if let Err(Failure::Interrupted) | Ok(_) = result {
         for failure in &failures {
-            eprintln!("{failure}");
+            remark!("{failure}");
         }
     }
     let verified = result?;

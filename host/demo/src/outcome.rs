@@ -10,6 +10,7 @@ use super::verify::Findings;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::pumped::unacknowledged;
+use zepto_console::remark;
 use zepto_load::pump::Pumped;
 
 /// The result, with the fields of `--json`.
@@ -59,12 +60,12 @@ pub(super) fn conclude(
     let mut text = text(outcome, failover.as_ref());
     text.extend(crash.as_ref().map(text_of_crash));
     if args.json {
-        eprint!("{text}");
+        remark!("{}", text.trim_end_matches('\n'));
     } else {
         format::print(&text)?;
     }
     for line in &findings.shown {
-        eprintln!("  {line}");
+        remark!("  {line}");
     }
     if args.json {
         let object =

@@ -17,6 +17,7 @@ use zepto_client::{Client, ProducerOptions, Tick, TickProducer};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::launch::log_tail;
+use zepto_console::remark;
 use zepto_core::env::Env;
 
 /// Time to see a node dead on the page.
@@ -140,7 +141,7 @@ async fn send_market(client: &Client, mut market: Vec<Instrument>) -> Result<Inf
         producer.publish();
         producer.poll();
         for reason in producer.account().refused.into_keys().filter(|it| told.insert(*it)) {
-            eprintln!("demo: the cluster refuses ticks: {reason}");
+            remark!("demo: the cluster refuses ticks: {reason}");
         }
         sleep(SEND_EVERY).await;
         round += 1;
@@ -171,14 +172,14 @@ async fn restart_killed(cluster: &Cluster) -> Result<Infallible, Failure> {
                 } else {
                     String::new()
                 };
-                eprintln!("demo: {name} has ended, and starts again in {RESTART_AFTER:?}{log}");
+                remark!("demo: {name} has ended, and starts again in {RESTART_AFTER:?}{log}");
                 Instant::now()
             });
             if since.elapsed() >= RESTART_AFTER {
                 ended.remove(&name);
                 cluster.restart_in_place(&name, address)?;
                 if let Some(ServingNode { pid, .. }) = describe(cluster, &name) {
-                    eprintln!("demo: {name} starts again as process {pid}");
+                    remark!("demo: {name} starts again as process {pid}");
                 }
             }
         }

@@ -129,6 +129,8 @@ async fn read<R: Reader>(
     let mut batches = Batches::default();
     while let Some(rows) = reader.page().await? {
         batches.add(symbol, rows, convert);
+        // Pages of filled intervals need no request, so nothing else would let Ctrl-C in.
+        tokio::task::yield_now().await;
     }
     Ok(Read { batches, ending: reader.ending() })
 }

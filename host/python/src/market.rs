@@ -8,6 +8,7 @@ use crate::runtime::{ProcessLocal, wait};
 use crate::timeout::Watchdog;
 use crate::values::{Batch, Filter, Late, batch, late};
 use core::num::NonZeroUsize;
+use core::time::Duration;
 use pyo3::prelude::*;
 use tokio::sync::{Mutex, Notify};
 use zepto_arrow::{LateTimes, answers};
@@ -19,7 +20,7 @@ use zepto_client::market::{
 use zepto_client::query::{Calendar, CalendarError, Series, Session};
 use zepto_client::scan::{ColumnSet, Selection};
 use zepto_client::subscriber::TickSource;
-use zepto_console::argument::{parse_wait, parse_zone, show_time};
+use zepto_console::argument::{parse_offset, parse_wait, parse_zone, show_time};
 
 /// The most ticks in a batch of a replay. Python pays for each batch, and Arrow for its names.
 const REPLAY_BATCH_TICKS: NonZeroUsize = NonZeroUsize::new(1 << 16).expect("it is not zero");
@@ -50,10 +51,10 @@ fn calendar(
     let length = length.parse().map_err(invalid::<CalendarError>("interval"))?;
     let session = session.as_deref().map(str::parse::<Session>).transpose();
     let session = session.map_err(invalid("session"))?;
-    let offset = offset.as_deref().map(parse_wait).transpose().map_err(invalid("offset"))?;
+    let offset = offset.as_deref().map(parse_offset).transpose().map_err(invalid("offset"))?;
     let zone = parse_zone(zone).map_err(invalid("timezone"))?;
     let zone = zone.iana_name().unwrap_or("UTC");
-    let calendar = Calendar::of(length, offset.unwrap_or_default(), zone);
+    let calendar = Calendar::of(length, Duration::from_nanos(offset.unwrap_or(0)), zone);
     let calendar = calendar.map_err(invalid("offset"))?;
     Ok((session.into_iter().fold(calendar, Calendar::during), zone.to_owned()))
 }
@@ -201,6 +202,8 @@ pub(crate) fn trades(
         })
     };
     let quotes = join.map(options).transpose()?;
+    // Even if no symbol is selected, they name the columns.
+    quotes.iter().try_for_each(JoinOptions::check).map_err(of_book)?;
     let open = |client: Client, series: Series| {
         let options = TradeOptions { quotes: quotes.clone(), limit: None };
         let times = filter.times();

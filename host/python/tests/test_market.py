@@ -123,6 +123,7 @@ def test_us_trades_count_for_what_their_conditions_allow(db):
         lambda db: db.last_n("A", -1),
         lambda db: db.trades("A", after="1s"),
         lambda db: db.trades("A", with_quotes=True, after=["1s", "1000ms"]),
+        lambda db: db.trades("NONE*", with_quotes=True, after=["1s", "1s"]),
         lambda db: db.trades("A", with_quotes=True, tolerance="soon"),
         lambda db: db.replay("A", speed=0),
     ],

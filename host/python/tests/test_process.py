@@ -43,6 +43,18 @@ def test_ctrl_c_ends_a_call_that_waits(db, node, ctrl_c, call):
     assert len(next(subscription)) == len(ticks.to_arrow()) == 1
 
 
+@pytest.mark.parametrize("call", ["depth", "ohlcv", "quotes"])
+def test_ctrl_c_ends_a_call_that_fills_intervals(db, ctrl_c, call):
+    times = ["2024-01-01T00:00Z", "2024-01-01T00:00Z", "2024-12-01T00:00Z", "2024-12-01T00:00Z"]
+    ticks = {"time": times, "kind": ["bid", "trade"] * 2, "price": [1, 1, 2, 2], "size": [1] * 4}
+    db.write(ticks, symbol="A")
+    more = {"fill": "previous"} if call == "ohlcv" else {"book": "top"}
+    with pytest.raises(KeyboardInterrupt):
+        threading.Timer(0.2, ctrl_c).start()
+        getattr(db, call)("A", interval="1ms", **more)
+    assert db.last("A").price == 2
+
+
 @pytest.mark.parametrize("after_ms", [1, 20, 500])
 def test_ctrl_c_ends_a_statement(db, ctrl_c, monkeypatch, after_ms):
     monkeypatch.setattr("zepto_client._sql.PROGRESS_EVERY_MS", after_ms)

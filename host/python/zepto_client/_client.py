@@ -496,6 +496,8 @@ class Client:
     ) -> Rows:
         """A row for each symbol, sorted by name: counts, the prices of its trades, and its times.
 
+        A symbol without ticks from `start` to `end` has a row, too.
+
         >>> db.summary().to_pandas()[["symbol", "ticks", "trades", "high"]]
           symbol  ticks  trades      high
         0     ES      3       2   5501.25

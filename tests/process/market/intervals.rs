@@ -29,6 +29,7 @@ fn months_follow_the_clocks_of_their_zone() {
     let closes = |more| column(&desk, &format!("ohlcv A --interval 1mo{more}"), 5);
     assert_eq!(closes(""), ["02-01T05:00 52", "03-01T05:00 54", "05-01T04:00 5"]);
     assert_eq!(closes(" --fill previous")[2], "04-01T04:00 54");
+    assert_eq!(closes(" --offset 9d12h")[..2], ["02-10T17:00 3", "03-10T16:00 54"]);
     let first = desk.run("query ohlcv A --interval 1mo --limit 1 --json").code(0).json();
     assert!(first["interval_ns"].is_null() && first["next_start_ns"].is_u64(), "{first}");
 }

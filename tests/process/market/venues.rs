@@ -40,6 +40,22 @@ fn queries_have_the_best_of_all_venues_or_one_of_them() {
 }
 
 #[test]
+fn book_of_a_quiet_venue_does_not_depend_on_the_start_of_a_query() {
+    let row = |hour| {
+        let venue = if hour == 0 { "Z" } else { "N" };
+        format!("A,2024-08-09T{hour:02}:00:00,{venue},10,1,{},1\n", 11 + hour)
+    };
+    let rows = String::from_iter((0..13).map(row));
+    let desk = Desk::with(&format!("symbol,time,exchange,bid,bid_size,ask,ask_size\n{rows}"));
+    assert_eq!(desk.rows("query book A --venue Z --to @30"), ["bid,1,10,1,", "ask,1,11,1,"]);
+    assert_eq!(desk.rows("query book A --to @30"), ["bid,1,10,1,", "ask,1,21,1,"]);
+    for from in ["2024-08-09", "@00"] {
+        let quotes = format!("query quotes A --venue Z --interval 1h --from {from} --to @30");
+        assert_eq!(desk.rows(&quotes).last().unwrap(), "00:00,10,1,11,1", "from {from}");
+    }
+}
+
+#[test]
 fn wrong_venue_is_named() {
     let desk = desk();
     for query in ["book", "quotes", "trades", "ohlcv", "last"] {

@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use zepto_console::argument::TableArgs;
 use zepto_console::failure::Failure;
 use zepto_console::format;
+use zepto_console::remark;
 use zepto_console::signal::Signals;
 use zepto_export::{ExportError, Format, Output, Writer};
 use zepto_node::{OfflineError, OfflineJournal, OfflineReport};
@@ -64,10 +65,10 @@ pub async fn run(args: JournalExportArgs) -> Result<(), Failure> {
     }
     for (table, ticks) in tables {
         let ticks = format::counted(ticks, "tick");
-        eprintln!("zepto-host: table {table} has {ticks}; export it with --table {table}");
+        remark!("zepto-host: table {table} has {ticks}; export it with --table {table}");
     }
     for other in other_generations.into_iter().filter(|_| args.generation.is_none()) {
-        eprintln!("zepto-host: some files are set aside; export them with --generation {other}");
+        remark!("zepto-host: some files are set aside; export them with --generation {other}");
     }
     faults.map_or(Ok(()), |why| Err(Failure::failed(DOING, format!("it may be incomplete: {why}"))))
 }
@@ -84,7 +85,7 @@ async fn export(args: &JournalExportArgs) -> Result<(OfflineReport, bool), Failu
     }
     if !journal.dir.starts_with(&args.dir) {
         let dir = journal.dir.display();
-        eprintln!("zepto-host: the ticks are from {dir}, where this node had its journal");
+        remark!("zepto-host: the ticks are from {dir}, where this node had its journal");
     }
     let mut output = args.file.open().await?;
     let format = args.file.format(&output, args.json)?;

@@ -15,6 +15,7 @@ use zepto_client::scan::{Cut, Selection, Symbols, block_of};
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
+use zepto_console::remark;
 use zepto_console::signal::Signals;
 use zepto_export::{ExportError, Format, Output, Writer};
 use zepto_store::query::TimeRange;
@@ -269,7 +270,7 @@ impl Scans<'_> {
     /// Warns if a prefix has matched no tick. `before` is the count of ticks before its scan.
     fn note_unmatched(&self, symbols: &Symbols, bar: &ProgressBar, before: u64) {
         if let (Symbols::Prefix(prefix), true) = (symbols, self.ticks.get() == before) {
-            bar.suspend(|| eprintln!("zepto-host: no selected tick matches '{prefix}*'"));
+            bar.suspend(|| remark!("zepto-host: no selected tick matches '{prefix}*'"));
         }
     }
 }

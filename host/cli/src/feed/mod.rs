@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use zepto_client::Durability;
 use zepto_client::blocking::Blocking;
+use zepto_console::remark;
 
 use crate::ucx::TransportArgs;
 use crate::{cluster, progress};
@@ -157,7 +158,7 @@ fn of_feed(failure: Failure) -> Failure {
 }
 
 fn say(message: String) {
-    eprintln!("zepto-host: {message}");
+    remark!("zepto-host: {message}");
 }
 
 /// Names the ignored columns of a file, unless an earlier file of the command had them, too.

@@ -7,6 +7,7 @@ use serde_json::json;
 use zepto_client::ClientError;
 use zepto_client::admin::{Deleted, Symbols};
 use zepto_cluster::topology::MemberState;
+use zepto_console::remark;
 
 use crate::cluster::ClusterArgs;
 use crate::selection::{KindArgs, SelectionArgs, with_help};
@@ -116,11 +117,11 @@ async fn warn_of_absent_nodes(cluster: &ClusterArgs) {
     let members = match cluster.status("delete").await {
         Ok(status) => status.members,
         Err(error) => {
-            return eprintln!("zepto-host: warning: cannot tell which nodes are down: {error}");
+            return remark!("zepto-host: warning: cannot tell which nodes are down: {error}");
         }
     };
     for member in members.iter().filter(|member| member.state == MemberState::Dead) {
-        eprintln!(
+        remark!(
             "zepto-host: warning: node {} is down, and deletes its copies when it rejoins; if \
              `recover --without` lets it go on alone before that, repeat this deletion",
             member.name

@@ -8,6 +8,7 @@ use tokio::time::timeout;
 use zepto_client::Client;
 use zepto_client::message::{MemberStatus, Operation, Status};
 use zepto_cluster::topology::MemberState;
+use zepto_console::remark;
 
 use super::{ClusterArgs, check_room};
 use crate::progress;
@@ -80,7 +81,7 @@ pub async fn drain(args: DrainArgs) -> Result<(), Failure> {
         return done;
     }
     if let Some(node) = leaving {
-        eprintln!("zepto-host: the drain of {node} continues; repeat the command to watch it");
+        remark!("zepto-host: the drain of {node} continues; repeat the command to watch it");
     }
     Err(Failure::Interrupted)
 }

@@ -19,6 +19,7 @@ use clap::Args;
 use jiff::Timestamp;
 use serde_json::json;
 use zepto_client::admin::{Operation, Shortage};
+use zepto_console::remark;
 use zepto_core::limits::WEIGHT_MAX;
 
 use crate::cluster::ClusterArgs;
@@ -54,7 +55,7 @@ async fn check_room(
             let text = format!("{text}; nothing was changed, and --force begins nevertheless");
             return Err(Failure::failed(&cluster.doing(what), text));
         }
-        Ok(Some(Shortage { text, .. })) => eprintln!("zepto-host: {text}"),
+        Ok(Some(Shortage { text, .. })) => remark!("zepto-host: {text}"),
         Ok(None) | Err(_) => {}
     }
     Ok(())

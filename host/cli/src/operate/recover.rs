@@ -13,6 +13,7 @@ use zepto_client::admin::{Operation, Problem};
 use zepto_client::message::{RecoveryReport, Status};
 use zepto_client::{Client, ClientError};
 use zepto_cluster::topology::MemberState;
+use zepto_console::remark;
 
 use super::losses::in_words;
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
@@ -128,17 +129,14 @@ async fn print_forecast(client: &Client, table: u16) -> Result<(), ClientError> 
     let both = [(&forecast.shortened, &*kept), (&forecast.emptied, "would begin empty")];
     for (partitions, what) in both.into_iter().filter(|(partitions, _)| !partitions.is_empty()) {
         let symbols = in_words(&client.symbols_in(table, (partitions, bits)).await?, table);
-        eprintln!(
-            "zepto-host: {} {what}; {symbols}",
-            counted(partitions.len() as u64, "partition")
-        );
+        remark!("zepto-host: {} {what}; {symbols}", counted(partitions.len() as u64, "partition"));
     }
     Ok(())
 }
 
 async fn decide_alone(lost: Vec<String>, cluster: &ClusterArgs) -> Result<(), Failure> {
     let names = lost.join(" and ");
-    eprintln!(
+    remark!(
         "zepto-host: warning: if the cluster went on while this node was away, it knows nothing of \
          that: later ticks may be missing, and later deletions are undone; if a disk of {names} \
          can still be read, save its ticks with `zepto-host journal export` before it is used again"
@@ -146,7 +144,7 @@ async fn decide_alone(lost: Vec<String>, cluster: &ClusterArgs) -> Result<(), Fa
     let client = cluster.client()?.within(DECIDE_WITHIN);
     let index = cluster.explain("recover", client.decide_alone(lost.clone()).await)?;
     if timeout(TAKE_OVER_WITHIN, wait_for_takeover(&lost, cluster)).await.is_err() {
-        eprintln!("zepto-host: warning: the node has not taken over from {names} yet");
+        remark!("zepto-host: warning: the node has not taken over from {names} yet");
     }
     let sentence = format!(
         "the node decides alone now, without {names}; `zepto-host status` shows what is still wrong"

@@ -9,6 +9,7 @@ use zepto_client::sending::Gauges;
 use zepto_console::failure::Failure;
 use zepto_console::format::{count, counted};
 use zepto_console::overlap::WITHOUT_ROOM;
+use zepto_console::remark;
 use zepto_console::signal::Signals;
 use zepto_load::merge::{Merge, Merged};
 use zepto_node::{OfflineJournal, RestoreScope};
@@ -71,13 +72,13 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
     let (Merged { sent, present, deleted, undecided, without_room, may_undelete }, report) =
         done.map_err(|why| repeatable(&doing, why))?;
     if may_undelete {
-        eprintln!(
+        remark!(
             "zepto-host: warning: the files may be older than the deletions that the cluster \
              remembers, so deleted ticks may be back"
         );
     }
     if undecided > 0 {
-        eprintln!(
+        remark!(
             "zepto-host: warning: {} stayed in the files: a deletion selects them, and the files do \
              not show whether they were loaded after it; add --with-deleted to bring them back, or \
              remove the files",
@@ -85,7 +86,7 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
         );
     }
     if without_room > 0 {
-        eprintln!("zepto-host: warning: {} {WITHOUT_ROOM}", counted(without_room, "tick"));
+        remark!("zepto-host: warning: {} {WITHOUT_ROOM}", counted(without_room, "tick"));
     }
     let sentence = format!(
         "{} brought back, {} already there, {} deleted since; when nothing is missing any more, run \

@@ -12,6 +12,7 @@ use zepto_cluster::topology::MemberState;
 use zepto_console::argument::show_time;
 use zepto_console::failure::Failure;
 use zepto_console::format::{bytes, counted};
+use zepto_console::remark;
 
 const WHAT: &str = "journal verify";
 
@@ -48,7 +49,7 @@ pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
     cluster.print(&json!({ "nodes": nodes }), &text.join("\n"))?;
     if unsound.is_empty() {
         if !cluster.explain(WHAT, client.recovery().await)?.losses.is_empty() {
-            eprintln!(
+            remark!(
                 "zepto-host: warning: the files are sound now, but ticks may have been lost \
                  earlier; `zepto-host losses` names their symbols"
             );

@@ -12,6 +12,7 @@ use zepto_cluster::topology::deploys::{Answer, Module, Stage};
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
+use zepto_console::remark;
 use zepto_plugin::file::PluginFile;
 use zepto_plugin::stock;
 
@@ -61,7 +62,7 @@ pub(super) async fn deploy(args: DeployArgs) -> Result<(), Failure> {
         for node in report.nodes.iter().filter(|node| node.has_turn || node.answer.is_some()) {
             let (_, text) = state(node);
             if shown.insert(node.name.clone(), text) != Some(text) && !cluster.json {
-                eprintln!("zepto-host: node {} {text}", node.name);
+                remark!("zepto-host: node {} {text}", node.name);
             }
         }
         last = Some(report.clone());

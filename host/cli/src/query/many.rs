@@ -5,6 +5,7 @@ use zepto_client::query::Series;
 use zepto_client::scan::{Selection, Symbols};
 use zepto_console::failure::Failure;
 use zepto_console::format;
+use zepto_console::remark;
 use zepto_export::Text;
 
 use super::subject::{SharedTable, Subject};
@@ -73,7 +74,7 @@ pub(super) async fn show(
     let selection = Selection { table, times: args.times()?, ..Selection::of(symbols.clone()) };
     let many = client.many_symbols(selection).await.map_err(|error| args.failure(&error))?;
     if many.series().is_empty() {
-        eprintln!(
+        remark!(
             "zepto-host: none of these symbols has a tick in this table and these times; \
              `zepto-host query summary` shows what there is"
         );

@@ -9,6 +9,7 @@ use zepto_client::query::{KindSet, TradeRule};
 use zepto_console::argument::show_time_in;
 use zepto_console::failure::Failure;
 use zepto_console::format;
+use zepto_console::remark;
 use zepto_console::table::{Table, or_dash};
 use zepto_store::query::TimeRange;
 
@@ -164,7 +165,7 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
 
 pub(super) fn warn_of(subject: &Subject<'_>, flaws: Flaws) {
     for text in flaws.warnings(|time_ns| show_time_in(time_ns, &subject.args.zone())) {
-        eprintln!("zepto-host: warning: {}", subject.about(&text));
+        remark!("zepto-host: warning: {}", subject.about(&text));
     }
 }
 
@@ -267,7 +268,7 @@ pub(super) async fn book(subject: &Subject<'_>) -> Result<(), Failure> {
     warn_of(subject, book.flaws());
     let is_empty = book.bids().chain(book.asks()).next().is_none();
     if is_empty && (book.changed_ns().is_some() || !note_venue(subject)) {
-        eprintln!("zepto-host: the book is empty; if it should not be, check --to and --book");
+        remark!("zepto-host: the book is empty; if it should not be, check --to and --book");
     }
     let depth = args.market.depth.map_or(usize::MAX, |depth| depth as usize);
     format::print(&if args.cluster.json {

@@ -20,6 +20,7 @@ use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
 use zepto_client::query::{BarLength, Calendar, CalendarError, KindSet, Period, Session};
 use zepto_client::{Client, ClientError};
+use zepto_console::remark;
 use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
@@ -30,7 +31,7 @@ use many::Asked;
 use market::MarketArgs;
 use show::{MissingNodes, Pages};
 use subject::Subject;
-use zepto_console::argument::{parse_interval, parse_kinds, parse_wait, show_time_in};
+use zepto_console::argument::{parse_kinds, parse_offset, parse_wait, show_time_in};
 use zepto_console::failure::Failure;
 
 /// Query a cluster through any of its nodes
@@ -83,7 +84,7 @@ pub struct QueryArgs {
     #[arg(long, value_name = "LENGTH")]
     pub interval: Option<Period>,
     /// Begin intervals this much later than at the full interval, midnight or Monday: 9h30m
-    #[arg(long, value_name = "LENGTH", value_parser = parse_interval)]
+    #[arg(long, value_name = "LENGTH", value_parser = parse_offset)]
     pub offset: Option<u64>,
     /// Only these hours of each day count for intervals, in --timezone: 09:30-16:00
     #[arg(long, value_name = "HOURS")]
@@ -244,7 +245,7 @@ async fn all_symbols(args: &QueryArgs, client: &Client) -> Result<(), Failure> {
     client.check_table(table).await.map_err(|error| args.failure(&error))?;
     let not_shown = |other: u16, symbols: u64| {
         if other != table && symbols > 0 {
-            eprintln!(
+            remark!(
                 "zepto-host: {symbols} symbols of table {other} are not shown; add --table {other}"
             );
         }
@@ -333,11 +334,10 @@ async fn bars(subject: &Subject<'_>, range: Range<u64>, limit: u64) -> Result<()
             Some(_) => drop(market::note_venue(subject)),
         }
     }
-    let more = bars.next_start_ns().map(|next| show_time_in(next, &zone)).map(|next| {
-        let hint = format!("continue with --from {next}, or raise --limit");
-        let length = length.map_or_else(|| "a month".into(), |ns| format!("{ns} ns"));
-        format!("more bars of {length} follow; {hint}")
-    });
+    let more = bars
+        .next_start_ns()
+        .map(|next| show_time_in(next, &zone))
+        .map(|next| format!("more bars follow; continue with --from {next}, or raise --limit"));
     show.end("next_start_ns", bars.next_start_ns().into(), more, &missing)
 }
 

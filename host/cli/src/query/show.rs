@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use zepto_abi::Tick;
 use zepto_client::market::Quote;
 use zepto_client::message::Missing;
+use zepto_console::remark;
 use zepto_store::query::{Aggregate, Bar, price_of};
 
 use super::subject::Subject;
@@ -28,7 +29,7 @@ impl MissingNodes {
     /// Prints the missing nodes to standard error.
     pub(super) fn warn(missing: Vec<Missing>) -> Self {
         for part in &missing {
-            eprintln!("zepto-host: warning: partial answer: {part}");
+            remark!("zepto-host: warning: partial answer: {part}");
         }
         Self(missing)
     }
@@ -208,7 +209,7 @@ impl<'a> Pages<'a> {
     ) -> Result<(), Failure> {
         let start = self.start;
         if !self.subject.args.cluster.json {
-            more.iter().for_each(|more| eprintln!("{}", self.subject.about(more)));
+            more.iter().for_each(|more| remark!("{}", self.subject.about(more)));
             return format::print(&start);
         }
         let mut fields = missing.fields();

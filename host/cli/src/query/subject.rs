@@ -6,6 +6,7 @@ use zepto_client::market::{BookError, MarketError};
 use zepto_client::query::Series;
 use zepto_client::{Client, ClientError};
 use zepto_console::failure::Failure;
+use zepto_console::remark;
 
 use super::QueryArgs;
 use super::show::MissingNodes;
@@ -39,7 +40,7 @@ impl Subject<'_> {
 
     /// Prints a remark to standard error.
     pub(super) fn note(&self, text: &str) {
-        eprintln!("zepto-host: {}", self.about(text));
+        remark!("zepto-host: {}", self.about(text));
     }
 
     /// The error, with the flag that helps.

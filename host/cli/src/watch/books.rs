@@ -10,6 +10,7 @@ use zepto_client::subscriber::Event;
 use zepto_client::{Client, ClientError, Subscriber, SubscriberOptions};
 use zepto_console::argument::show_time_in;
 use zepto_console::failure::Failure;
+use zepto_console::remark;
 
 use super::{WatchArgs, next_of_any, print_notice};
 use crate::printer::print;
@@ -37,12 +38,12 @@ pub(super) async fn watch(
         print(output.text(subscriber.books())?).await?;
         subscribers.push(subscriber);
     }
-    eprintln!("zepto-host: watching; Ctrl-C ends it");
+    remark!("zepto-host: watching; Ctrl-C ends it");
     while output.left > 0 {
         let (event, index) = next_of_any(&mut subscribers).await;
         match &event {
             Event::Gap(gap) if args.gaps.fail_on_loss => return Err(Failure::failed(&doing, gap)),
-            Event::Gap(gap) => eprintln!("zepto-host: warning: {gap}"),
+            Event::Gap(gap) => remark!("zepto-host: warning: {gap}"),
             Event::Denied(why) => {
                 return args.cluster.explain("watch", Err(ClientError::Denied(why.clone())));
             }

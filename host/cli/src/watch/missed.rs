@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep_until};
 use zepto_client::subscriber::Gap;
 use zepto_console::format;
+use zepto_console::remark;
 
 /// The time for which gaps are summed up, from the first gap on.
 const PERIOD: Duration = Duration::from_secs(2);
@@ -52,7 +53,7 @@ impl Missed {
 
 impl Drop for Missed {
     fn drop(&mut self) {
-        self.sums().for_each(|sum| eprintln!("zepto-host: warning: {sum}"));
+        self.sums().for_each(|sum| remark!("zepto-host: warning: {sum}"));
     }
 }
 

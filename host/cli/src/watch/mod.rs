@@ -18,6 +18,7 @@ use zepto_client::subscriber::Event;
 use zepto_client::{Client, ClientError, Refusal, Subscriber, SubscriberOptions};
 use zepto_console::argument::{TableArgs, WrittenTime, parse_time, parse_zone, show_time_in};
 use zepto_console::failure::Failure;
+use zepto_console::remark;
 use zepto_console::signal::Signals;
 
 use crate::cluster::ClusterArgs;
@@ -120,7 +121,7 @@ pub async fn run(args: WatchArgs) -> Result<(), Failure> {
             if file.is_some() {
                 stop.notify_one();
                 signals.unless_interrupted(sleep(END_WITHIN)).await?;
-                eprintln!("zepto-host: warning: ended before the last position was saved");
+                remark!("zepto-host: warning: ended before the last position was saved");
             }
             Ok(())
         };
@@ -224,7 +225,7 @@ pub(crate) async fn show(
         file.map_or(Ok(()), |file| file.save(all.iter().map(Subscriber::position), false))
     };
     save(&subscribers)?;
-    eprintln!("zepto-host: watching; Ctrl-C ends it");
+    remark!("zepto-host: watching; Ctrl-C ends it");
     let mut printer = TickPrinter::begin(args.csv, args.cluster.json, zone, has_header).await?;
     let mut left = args.limit.unwrap_or(u64::MAX);
     let mut behind = subscribers.len();
@@ -256,7 +257,7 @@ pub(crate) async fn show(
                     (left == 0).then_some(LastBatch { subscriber: index, printed: ticks.len() });
             }
             Event::CaughtUp if behind > 1 => behind -= 1,
-            Event::CaughtUp => eprintln!("zepto-host: all stored ticks are shown; new ones follow"),
+            Event::CaughtUp => remark!("zepto-host: all stored ticks are shown; new ones follow"),
             // No position is saved behind the gap, so the next run meets it again.
             Event::Gap(gap) if args.gaps.fail_on_loss => {
                 return Err(Failure::failed(
@@ -275,7 +276,7 @@ pub(crate) async fn show(
             Event::Gap(gap) if missed.shows(&gap) => {
                 // The warning is printed even if the name of the symbol cannot be found.
                 drop(printer.learn_names(client, gap.symbol.into_iter()).await);
-                eprintln!("zepto-host: warning: {}", gap.describe(&printer.names));
+                remark!("zepto-host: warning: {}", gap.describe(&printer.names));
             }
             event => print_notice(&event, &printer.zone),
         }
@@ -290,15 +291,15 @@ pub(crate) async fn show(
 /// Prints an event that needs no action to standard error.
 fn print_notice(event: &Event, zone: &TimeZone) {
     match event {
-        Event::Interrupted(why) => eprintln!("zepto-host: waiting: {why}"),
+        Event::Interrupted(why) => remark!("zepto-host: waiting: {why}"),
         Event::Deleted(deletion) => {
             let text = deletion.describe(|time_ns| show_time_in(time_ns, zone));
-            eprintln!("zepto-host: warning: {text}");
+            remark!("zepto-host: warning: {text}");
         }
         Event::UnknownDeletions => {
-            eprintln!("zepto-host: warning: {}", Event::UNKNOWN_DELETIONS)
+            remark!("zepto-host: warning: {}", Event::UNKNOWN_DELETIONS)
         }
-        Event::Resumed => eprintln!("zepto-host: ticks arrive again"),
+        Event::Resumed => remark!("zepto-host: ticks arrive again"),
         _ => {}
     }
 }

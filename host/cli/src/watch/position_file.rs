@@ -14,6 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use zepto_client::subscriber::Position;
 use zepto_console::failure::Failure;
 use zepto_console::format;
+use zepto_console::remark;
 use zepto_export::Output;
 
 /// The content, as JSON.
@@ -103,7 +104,7 @@ impl PositionFile {
         if kept < file.len() {
             output.set_len(kept)?;
             let bytes = format::counted(file.len() - kept, "byte");
-            eprintln!("zepto-host: removed {bytes} after the saved position from the output");
+            remark!("zepto-host: removed {bytes} after the saved position from the output");
         }
         Ok(kept > 0)
     }

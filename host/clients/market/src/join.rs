@@ -29,6 +29,19 @@ pub struct JoinOptions {
 }
 
 impl JoinOptions {
+    /// Checks the options without a join.
+    ///
+    /// # Errors
+    /// The times of `after` are too many, or one is zero or there twice.
+    pub fn check(&self) -> Result<(), BookError> {
+        let after = &self.after;
+        let is_wrong = |at: usize| after[at].is_zero() || after[..at].contains(&after[at]);
+        if after.len() > MARKOUTS_MAX || (0..after.len()).any(is_wrong) {
+            return Err(BookError::Markouts);
+        }
+        Ok(())
+    }
+
     /// What the names of each quote's columns end with: nothing, and then such as `_500ms`.
     pub fn endings(&self) -> Vec<String> {
         const UNITS: [(&str, u64); 5] = [
@@ -116,13 +129,10 @@ impl Join {
     /// A join for the trades in a range.
     ///
     /// # Errors
-    /// The times of `after` are too many, or one is zero or there twice.
+    /// Those of [`JoinOptions::check`].
     pub fn new(times: TimeRange, options: &JoinOptions) -> Result<Self, BookError> {
         let JoinOptions { book, tolerance, after } = options;
-        let is_wrong = |at: usize| after[at].is_zero() || after[..at].contains(&after[at]);
-        if after.len() > MARKOUTS_MAX || (0..after.len()).any(is_wrong) {
-            return Err(BookError::Markouts);
-        }
+        options.check()?;
         Ok(Self {
             builder: Builder::new(*book),
             times,

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 use zepto_cluster::controllers::stall::USUAL_MS;
+use zepto_console::remark;
 
 use indicatif::ProgressBar;
 use serde_json::json;
@@ -28,7 +29,7 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     bar.finish_and_clear();
     let goes_on = "zepto-host: the snapshot goes on; `zepto-host snapshot cancel` gives it up";
     let report =
-        cluster.explain("snapshot create", waited.inspect_err(|_| eprintln!("{goes_on}"))?)?;
+        cluster.explain("snapshot create", waited.inspect_err(|_| remark!("{goes_on}"))?)?;
     gaps::warn_afterwards(&client, "snapshot").await;
     let millis = report.begun_ms.zip(report.ended_ms).map(|(begun, end)| end.saturating_sub(begun));
     let seconds = Duration::from_millis(millis.unwrap_or_default());

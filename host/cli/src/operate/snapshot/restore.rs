@@ -13,6 +13,7 @@ use zepto_client::blocking::Blocking;
 use zepto_client::lease::Lease;
 use zepto_client::message::Role;
 use zepto_client::sending::{Gauges, SendError};
+use zepto_console::remark;
 use zepto_core::limits::TABLES_MAX;
 use zepto_load::overlap::{Counts, Overlap};
 use zepto_load::restore::{Begin, Import, ImportError, RestoreError, Restored};
@@ -92,7 +93,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let client = args.cluster.connect("restore", &doing, &mut signals).await?;
     args.cluster.explain("snapshot restore", client.check_role(Role::Operator).await)?;
     cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
-    let waits = || eprintln!("zepto-host: {}", overlap::WAITS_FOR_LEASE);
+    let waits = || remark!("zepto-host: {}", overlap::WAITS_FOR_LEASE);
     // The lease keeps other imports from comparing or replacing the same ticks meanwhile.
     let lease = if args.dry_run {
         Ok(None)
@@ -183,13 +184,13 @@ async fn restore_under_lease(
     let unless_stopped = |failure| if is_stopped { Failure::Interrupted } else { failure };
     let (restored, counts) = restored.map_err(|error| unless_stopped(failure(error)))?;
     if (asked, overlap) == (Some(Overlap::Append), Overlap::Skip) {
-        eprintln!(
+        remark!(
             "zepto-host: these ticks were restored before, and some may be gone since, so only \
              those that the cluster lacks were added; --again adds all"
         );
     }
     for warning in overlap::warnings("the snapshot", &counts, overlap) {
-        eprintln!("zepto-host: {warning}");
+        remark!("zepto-host: {warning}");
     }
     let reported =
         report(&args, &import.choice, &restored, &counts, bar.elapsed()).map_err(unless_stopped);
@@ -204,10 +205,10 @@ async fn restore_under_lease(
 fn warn(choice: &Choice) {
     super::verify::warn_of_loss(&choice.manifest);
     for error in &choice.damaged {
-        eprintln!("zepto-host: {error}; another copy is used");
+        remark!("zepto-host: {error}; another copy is used");
     }
     if let Some(missing) = describe_missing(choice) {
-        eprintln!("zepto-host: {missing}, so their ticks are not restored");
+        remark!("zepto-host: {missing}, so their ticks are not restored");
     }
 }
 
@@ -248,7 +249,7 @@ fn warn_of_absent(symbols: &[String], import: &Import) {
         "they may be in a missing partition"
     };
     for name in absent(symbols, import) {
-        eprintln!("zepto-host: warning: the snapshot has no such ticks of {name:?}; {advice}");
+        remark!("zepto-host: warning: the snapshot has no such ticks of {name:?}; {advice}");
     }
 }
 
@@ -264,7 +265,7 @@ async fn count_replaced(
 ) -> Result<Option<u64>, Failure> {
     let work = move |gauges: &Gauges| {
         let cluster = Blocking { client: &client, gauges };
-        let say = |text| eprintln!("zepto-host: {text}");
+        let say = |text| remark!("zepto-host: {text}");
         match import
             .replacement(cluster)
             .and_then(|it| Ok(overlap::count_replaced(cluster, &it, &say)?))

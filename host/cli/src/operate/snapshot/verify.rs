@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
+use zepto_console::remark;
 use zepto_snapshot::manifest::Manifest;
 use zepto_snapshot::verify::{Verified, verify as check};
 
@@ -29,7 +30,7 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
 /// Warns that a snapshot may lack ticks although its files are undamaged.
 pub(super) fn warn_of_loss(manifest: &Manifest) {
     if manifest.follows_loss {
-        eprintln!(
+        remark!(
             "zepto-host: warning: snapshot {} may be incomplete: its cluster had a loss on record; \
              add the missing ticks from an earlier snapshot or their files, with --overlap skip",
             manifest.name

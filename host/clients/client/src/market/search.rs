@@ -42,13 +42,22 @@ impl Search<'_> {
         Selection { table: self.series.table, kinds, times, ..Selection::of(&*self.series.symbol) }
     }
 
+    /// The last tick of any venue.
     pub async fn last(&self, kinds: KindSet, to_ns: u64) -> Result<Option<Tick>, ClientError> {
+        self.last_at(None, kinds, to_ns).await
+    }
+
+    async fn last_at(
+        &self,
+        venue: Option<Venue>,
+        kinds: KindSet,
+        to_ns: u64,
+    ) -> Result<Option<Tick>, ClientError> {
         if to_ns == 0 {
             return Ok(None);
         }
-        // The ticks of other venues decide when the chosen one lapses.
         let series = Series { kinds: Some(kinds), ..self.series.clone() };
-        self.client.at_venue(None).last(series, ..to_ns).await
+        self.client.at_venue(venue).last(series, ..to_ns).await
     }
 
     /// The questions that [`Self::last`] usually gets for the book at a time.
@@ -159,13 +168,14 @@ impl Search<'_> {
     }
 
     /// A time after which each venue that has not lapsed has a tick, and both of its best prices.
+    /// A chosen venue never lapses, because its book has no ticks of the others.
     async fn first_of_venues_ns(
         &self,
         to_ns: u64,
         kind: Option<BookKind>,
     ) -> Result<u64, ClientError> {
-        let last = self.last(book_kinds(kind), to_ns).await?;
-        let last_ns = last.map_or(0, |tick| tick.event_time_ns);
+        let last = self.last_at(self.client.counting.venue, book_kinds(kind), to_ns).await?;
+        let last_ns = last.map_or(to_ns, |tick| tick.event_time_ns);
         let first_ns = last_ns.saturating_sub(VENUE_LAPSES_AFTER_NS + SIDE_REPEATS_AFTER_NS);
         Ok(first_ns - first_ns % VENUES_BEGIN_EVERY_NS)
     }

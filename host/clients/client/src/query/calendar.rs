@@ -8,7 +8,7 @@ use core::time::Duration;
 use zepto_core::time::DAY_NS;
 
 use jiff::civil::{Date, DateTime, Time};
-use jiff::tz::TimeZone;
+use jiff::tz::{TimeZone, TimeZoneTransition};
 use jiff::{SignedDuration, Span, Timestamp, ToSpan};
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -144,7 +144,9 @@ impl Calendar {
     /// hours has no bar, quote or book.
     #[must_use]
     pub fn during(self, session: Session) -> Self {
-        let bounds_ns = session.bounds_ns().into_iter().chain([DAY_NS]);
+        // A session begins or ends with a change of the clocks that skips its time.
+        let changes_ns = changes(&self.zone).map(|it| it.timestamp().as_nanosecond() as u64);
+        let bounds_ns = session.bounds_ns().into_iter().chain([DAY_NS]).chain(changes_ns);
         let unit_ns = bounds_ns.fold(self.unit_ns.get(), greatest_common_divisor);
         let unit_ns = NonZeroU64::new(unit_ns).unwrap_or(NonZeroU64::MIN);
         Self { session: Some(session), unit_ns, ..self }
@@ -269,6 +271,12 @@ impl Calendar {
     }
 }
 
+/// The changes of a zone's clocks within the times of ticks.
+fn changes(zone: &TimeZone) -> impl Iterator<Item = TimeZoneTransition<'_>> {
+    let last = Timestamp::from_nanosecond(u64::MAX.into()).unwrap_or(Timestamp::MAX);
+    zone.following(Timestamp::UNIX_EPOCH).take_while(move |it| it.timestamp() <= last)
+}
+
 /// The greatest interval that divides the length, the shift and the time zone's offsets from UTC.
 fn unit_ns(period: Period, shift_ns: u64, zone: &TimeZone) -> u64 {
     let length_ns = match period {
@@ -276,9 +284,7 @@ fn unit_ns(period: Period, shift_ns: u64, zone: &TimeZone) -> u64 {
         // Owners align intervals to 1970-01-01, a Thursday, so weeks must be built from days.
         Period::Length(BarLength::Day | BarLength::Week) | Period::Month => DAY_NS,
     };
-    let last = Timestamp::from_nanosecond(u64::MAX.into()).unwrap_or(Timestamp::MAX);
-    let changes = zone.following(Timestamp::UNIX_EPOCH);
-    let offsets = changes.take_while(|it| it.timestamp() <= last).map(|it| it.offset());
+    let offsets = changes(zone).map(|it| it.offset());
     let offsets = offsets.chain([zone.to_offset(Timestamp::UNIX_EPOCH)]);
     let offsets = offsets.map(|offset| u64::from(offset.seconds().unsigned_abs()) * SECOND_NS);
     offsets.chain([shift_ns]).fold(length_ns, greatest_common_divisor)
@@ -343,6 +349,26 @@ mod tests {
             let calendar = calendar(length, 0, "America/New_York").during(session.parse().unwrap());
             assert_eq!(calendar.next_opening(ns(time)), Some(ns(next)), "{length} after {time}");
             assert_eq!(calendar.next_opening(u64::MAX), None);
+        }
+    }
+
+    #[test]
+    fn session_begins_and_ends_when_the_clocks_first_reach_its_times() {
+        let ns = |text: String| text.parse::<Timestamp>().unwrap().as_nanosecond() as u64;
+        let cases = [
+            // At 07:00Z, the clocks skip from 02:00 to 03:00.
+            ("America/New_York", "2024-03-10", "01:00-02:30", ["06:00", "07:00"]),
+            ("America/New_York", "2024-03-10", "02:30-03:15", ["07:00", "07:15"]),
+            // At 06:00Z, they go back to 01:00.
+            ("America/New_York", "2024-11-03", "01:15-01:45", ["05:15", "05:45"]),
+            ("America/St_Johns", "2010-03-14", "00:30-02:00", ["03:31", "04:30"]),
+        ];
+        for (zone, day, session, bounds) in cases {
+            let calendar = calendar("1d", 0, zone).during(session.parse().unwrap());
+            let [open_ns, close_ns] = bounds.map(|time| ns(format!("{day}T{time}Z")));
+            let hours = calendar.hours(ns(format!("{day}T00:00Z")));
+            assert_eq!(hours, Some(open_ns..close_ns), "{session} in {zone}");
+            assert_eq!([open_ns, close_ns].map(|it| it % calendar.unit_ns()), [0; 2]);
         }
     }
 

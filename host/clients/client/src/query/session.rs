@@ -3,8 +3,8 @@
 use super::{Calendar, CalendarError};
 use core::ops::Range;
 use core::str::FromStr;
-use jiff::civil::{Date, Time};
-use jiff::tz::TimeZone;
+use jiff::civil::{Date, DateTime, Time};
+use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp, ToSpan};
 
 /// The same hours of each day, by the clocks of a [`Calendar`]. It parses from `09:30-16:00`, which
@@ -44,7 +44,7 @@ impl Session {
         let time = Timestamp::from_nanosecond(time_ns.into()).unwrap_or(Timestamp::MAX);
         let today = zone.to_datetime(time).date();
         let moment = move |date: Date, time: Time| {
-            let moment = zone.to_timestamp(date.to_datetime(time)).unwrap_or(Timestamp::MAX);
+            let moment = first_reached(zone, date.to_datetime(time)).unwrap_or(Timestamp::MAX);
             u64::try_from(moment.as_nanosecond().max(0)).unwrap_or(u64::MAX)
         };
         let hours = move |days: i64| {
@@ -53,6 +53,16 @@ impl Session {
             moment(date, self.open)..moment(last_date, self.close)
         };
         (-2..=2).map(hours).filter(|hours| !hours.is_empty())
+    }
+}
+
+/// The first moment at which the clocks show a time, or skip it.
+fn first_reached(zone: &TimeZone, time: DateTime) -> Option<Timestamp> {
+    let moments = zone.to_ambiguous_timestamp(time);
+    let earlier = moments.earlier().ok()?;
+    match moments.offset() {
+        AmbiguousOffset::Gap { .. } => Some(zone.following(earlier).next()?.timestamp()),
+        _ => Some(earlier),
     }
 }
 
