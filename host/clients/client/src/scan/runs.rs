@@ -8,13 +8,13 @@ use crate::ClientError;
 use crate::task::Task;
 use std::collections::VecDeque;
 use tokio::sync::mpsc;
-use zepto_core::limits::BLOCK_ROWS_MAX;
 use zepto_store::reading::Page;
 
 /// The pages of a run that wait for the reader, beside one on its way.
-const WAITING_PAGES: usize = 2;
-/// The ticks that a run is meant to have, so that it can end before the reader comes to it.
-const RUN_TICKS: u64 = (WAITING_PAGES * BLOCK_ROWS_MAX) as u64;
+const WAITING_PAGES: usize = 5;
+/// The ticks that a run is meant to have, so that it can end before the reader comes to it. A page
+/// is limited in bytes, and has 13,000 ticks or more, depending on their columns.
+const RUN_TICKS: u64 = WAITING_PAGES as u64 * 13_000;
 /// The runs that are read at the same time: so many for each node, and so many at most.
 const OPEN_PER_NODE: usize = 2;
 const OPEN_MAX: usize = 12;
