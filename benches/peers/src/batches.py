@@ -5,13 +5,12 @@ benches/README.md has the method.
 
 import argparse
 import json
-import os
 import socket
 import statistics
 import subprocess
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from dataclasses import dataclass
 from io import BufferedRWPair
 from pathlib import Path
@@ -19,7 +18,7 @@ from pathlib import Path
 import market
 import numpy as np
 import polars as pl
-from nodes import START_SECONDS, Node, node, until
+from nodes import START_SECONDS, Node, host, node, spent, until
 
 MESSAGE_TICKS, TICK_BYTES = 64, 64
 # The messages that a peer gets before the client waits for their acknowledgements.
@@ -54,23 +53,6 @@ def read(file: Path, repeats: int) -> Ticks:
     firsts = range(0, len(rows), MESSAGE_TICKS)
     messages = [words[first : first + MESSAGE_TICKS].tobytes() for first in firsts]
     return Ticks(file, repeats, repeats * len(rows), messages)
-
-
-@contextmanager
-def spent(servers: list[Node], seconds: list[float]) -> Iterator[None]:
-    """Appends the processor time of some servers, with the work that they put off."""
-    for server in servers:
-        server.wait_for_rest()
-    before = sum(it.processor_seconds() for it in servers)
-    yield
-    for server in servers:
-        server.wait_for_rest()
-    seconds.append(sum(it.processor_seconds() for it in servers) - before)
-
-
-def host(*words: str) -> str:
-    """The output of a command of zepto."""
-    return subprocess.check_output([os.environ["ZEPTO_HOST"], *words], text=True)
 
 
 def of_zepto(stack: ExitStack, folder: Path, ticks: Ticks, seconds: list[float]) -> None:
@@ -181,7 +163,7 @@ def of_jetstream(stack: ExitStack, folder: Path, ticks: Ticks, seconds: list[flo
     link = subscribed(ports[0])
     # A request before the servers have a leader gets no answer.
     logs = [folder / str(port) / "log" for port in ports[:3]]
-    until(lambda: all("metadata leader" in log.read_text().lower() for log in logs))
+    until(lambda: any("metadata leader" in log.read_text().lower() for log in logs))
     stream = json.dumps({"name": "s", "subjects": ["s"], "num_replicas": 3}).encode()
     until(lambda: b'"leader"' in ask(link, b"$JS.API.STREAM.CREATE.s", [stream])[0])
     leader = json.loads(ask(link, b"$JS.API.STREAM.INFO.s", [b""])[0])["cluster"]["leader"]

@@ -18,6 +18,7 @@ from pathlib import Path
 
 import pyarrow.parquet
 from frames import repeated
+from nodes import host
 
 NODES, COPIES = 3, 2
 MEMORY = "--memory=4GiB"
@@ -48,10 +49,6 @@ class Node:
                 if line.startswith(("zepto_journal", "zepto_chunk")):
                     counts[line.split()[0].split("{")[0]] += int(float(line.split()[-1]))
         return counts
-
-
-def host(*words: str) -> str:
-    return subprocess.check_output([os.environ["ZEPTO_HOST"], *words], text=True)
 
 
 def start(stack: ExitStack, folder: str, name: str, more: list[str]) -> Node:

@@ -21,8 +21,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.csv
 import zepto_client
-from disk import Node, host, start
+from disk import Node, start
 from frames import STORES, Store, repeated, timed, zepto
+from nodes import host
 
 DAY_NS = 86_400 * 10**9
 DAYS, ROUNDS = 20, 3

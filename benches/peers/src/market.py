@@ -31,10 +31,10 @@ def stretched(ticks: pl.DataFrame, repeats: int, days: int) -> pl.DataFrame:
     return pl.concat(later)
 
 
-def generated(count: int) -> pl.DataFrame:
-    """One session, by time. A symbol's share of the ticks is the inverse of its rank."""
+def generated(count: int, is_even: bool = False) -> pl.DataFrame:
+    """One session, by time. A symbol's share of the ticks is the inverse of its rank, or even."""
     draw = np.random.default_rng(7)
-    shares = 1 / np.arange(1, len(SYMBOLS) + 1)
+    shares = np.ones(len(SYMBOLS)) if is_even else 1 / np.arange(1, len(SYMBOLS) + 1)
     ranks = draw.choice(len(SYMBOLS), count, p=shares / shares.sum())
     pauses = draw.integers(1, 2 * (CLOSE - OPEN) // count, count)
     ticks = pl.DataFrame(

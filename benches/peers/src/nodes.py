@@ -5,7 +5,7 @@ import os
 import subprocess
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -23,6 +23,16 @@ class Node:
         """The processor time of all its threads, also of those that have ended."""
         # The id of the clock that `clock_getcpuclockid` gives on Linux.
         return time.clock_gettime(-8 * self.pid - 6)
+
+    def thread_seconds(self, prefix: str) -> float:
+        """The processor time of the threads whose names begin so."""
+        seconds = 0.0
+        for task in Path(f"/proc/{self.pid}/task").iterdir():
+            # Other threads may end meanwhile.
+            with suppress(FileNotFoundError, ProcessLookupError):
+                if (task / "comm").read_text().startswith(prefix):
+                    seconds += int((task / "schedstat").read_text().split()[0]) / 1e9
+        return seconds
 
     def wait_for_rest(self) -> None:
         """Waits until it uses less than a twentieth of a core."""
@@ -60,3 +70,20 @@ def node(folder: Path, *flags: str, program: str = "", user: int | None = None) 
         assert process.stdout
         yield Node(json.loads(process.stdout.readline())["address"], process.pid)
         process.terminate()
+
+
+@contextmanager
+def spent(servers: list[Node], seconds: list[float]) -> Iterator[None]:
+    """Appends the processor time of some servers, with the work that they put off."""
+    for server in servers:
+        server.wait_for_rest()
+    before = sum(it.processor_seconds() for it in servers)
+    yield
+    for server in servers:
+        server.wait_for_rest()
+    seconds.append(sum(it.processor_seconds() for it in servers) - before)
+
+
+def host(*words: str) -> str:
+    """The output of a command of zepto."""
+    return subprocess.check_output([os.environ["ZEPTO_HOST"], *words], text=True)

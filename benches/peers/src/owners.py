@@ -10,12 +10,14 @@ import statistics
 import tempfile
 import threading
 import time
+from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import market
+import polars as pl
 import zepto_client
 from nodes import node, until
 
@@ -105,17 +107,12 @@ def cluster(stack: ExitStack, owners: int, links: list[Link]) -> Any:
     return db
 
 
-def main() -> None:
-    """Prints a table in Markdown."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--ticks", type=int, default=5_000_000)
-    parser.add_argument("--rounds", type=int, default=5)
-    args = parser.parse_args()
-    ticks = market.generated(args.ticks).rename({"time": "ts_ns"})
+def compare(ticks: pl.DataFrame, rounds: int) -> Iterator[str]:
+    """The rest of a row of the table, for each rate of the links."""
 
     def scan(db: Any) -> float:
         begun = time.perf_counter()
-        assert sum(map(len, db.ticks().batches())) == args.ticks
+        assert sum(map(len, db.ticks().batches())) == len(ticks)
         return 1e3 * (time.perf_counter() - begun)
 
     with ExitStack() as stack:
@@ -123,13 +120,25 @@ def main() -> None:
         clients = [cluster(stack, owners, links) for owners in (1, 3)]
         for db in clients:
             db.write(ticks)
-        print("| each link | one owner, ms | three, ms | ratio |\n|---|---|---|---|")
         for name, rate in {"1 Gbit/s": 1e9, "no limit": float("inf")}.items():
             for link in links:
                 link.bits_per_second = rate
-            rounds = [[scan(db) for db in clients] for _ in range(args.rounds)]
-            one, three = map(statistics.median, zip(*rounds, strict=True))
-            print(f"| {name} | {one:,.0f} | {three:,.0f} | {one / three:.1f} |")
+            times = [[scan(db) for db in clients] for _ in range(rounds)]
+            one, three = map(statistics.median, zip(*times, strict=True))
+            yield f"| {name} | {one:,.0f} | {three:,.0f} | {one / three:.1f} |"
+
+
+def main() -> None:
+    """Prints a table in Markdown."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--ticks", type=int, default=5_000_000)
+    parser.add_argument("--rounds", type=int, default=5)
+    args = parser.parse_args()
+    print("| symbols | each link | one owner, ms | three, ms | ratio |\n|---|---|---|---|---|")
+    for name, is_even in {"equally busy": True, "as in a market": False}.items():
+        ticks = market.generated(args.ticks, is_even).rename({"time": "ts_ns"})
+        for line in compare(ticks, args.rounds):
+            print("|", name, line)
 
 
 if __name__ == "__main__":

@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import Any
 
 import matplotlib.pyplot as plt
-from disk import at_rest, host, start
+from disk import at_rest, start
+from nodes import host
 
 TOP = Path(__file__).resolve().parents[3]
 PAGE = TOP / "docs/performance.md"

@@ -31,9 +31,8 @@ pub trait Publisher: Send {
     /// waiting. True if anything was sent or acknowledged.
     fn poll(&mut self, ledger: &mut Ledger) -> Result<bool>;
 
-    /// Sleeps until an acknowledgement arrives, at most for `within`. A system that cannot wait for
-    /// one sleeps briefly, depending on `rounds`, the number of polls in a row without progress.
-    fn sleep(&mut self, rounds: u32, within: Duration) -> Result<()>;
+    /// Sleeps until an acknowledgement arrives, at most for `within`.
+    fn sleep(&mut self, within: Duration) -> Result<()>;
 }
 
 /// What a producer at a fixed rate does while no tick is due and nothing is acknowledged.
@@ -164,7 +163,6 @@ fn send<P: Publisher>(publisher: &mut P, ticks: u64, within: Duration) -> Result
     let mut ledger = Ledger::default();
     let mut sent = 0;
     let mut until = ticks;
-    let mut rounds = 0;
     let mut stall = StallCheck::new();
     loop {
         let burst = until.min(sent + BURST);
@@ -180,9 +178,8 @@ fn send<P: Publisher>(publisher: &mut P, ticks: u64, within: Duration) -> Result
             return Ok(Run { ticks: sent, begun, ended: Instant::now() });
         }
         stall.check(&ledger)?;
-        rounds = if moved || sent > before { 0 } else { rounds + 1 };
-        if rounds > 0 {
-            publisher.sleep(rounds, SLEEP_MAX)?;
+        if !moved && sent == before {
+            publisher.sleep(SLEEP_MAX)?;
         }
     }
 }
@@ -227,7 +224,7 @@ fn send_on_time<P: Publisher>(publisher: &mut P, pace: Pace) -> Result<Vec<u64>>
                 let next = Some(pace.due(sent)).filter(|due| sent < total && *due > now);
                 let within = next.map_or(SLEEP_MAX, |due| due.saturating_sub(begun.elapsed()));
                 if !within.is_zero() {
-                    publisher.sleep(1, within)?;
+                    publisher.sleep(within)?;
                     // What woke the producer counts before the next ticks are sent.
                     publisher.poll(&mut ledger)?;
                 }
@@ -298,7 +295,7 @@ mod tests {
             Ok(moved)
         }
 
-        fn sleep(&mut self, _rounds: u32, within: Duration) -> Result<()> {
+        fn sleep(&mut self, within: Duration) -> Result<()> {
             thread::sleep(within.min(Duration::from_millis(1)));
             Ok(())
         }
@@ -329,8 +326,8 @@ mod tests {
             fn poll(&mut self, ledger: &mut Ledger) -> Result<bool> {
                 self.0.poll(ledger)
             }
-            fn sleep(&mut self, rounds: u32, within: Duration) -> Result<()> {
-                self.0.sleep(rounds, within)
+            fn sleep(&mut self, within: Duration) -> Result<()> {
+                self.0.sleep(within)
             }
         }
         for idle in [Idle::Blocks, Idle::Yields, Idle::Hogs] {

@@ -233,7 +233,7 @@ impl Publisher for Stream {
         Ok(moved)
     }
 
-    fn sleep(&mut self, _rounds: u32, within: Duration) -> Result<()> {
+    fn sleep(&mut self, within: Duration) -> Result<()> {
         self.connection.link().wait(within)
     }
 }

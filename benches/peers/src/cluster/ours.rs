@@ -13,9 +13,9 @@ use crate::server::wait_until;
 use rustix::event::PollFlags;
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+use zepto_abi::Tick;
 use zepto_client::producer::IngestError;
-use zepto_client::real::Real;
 use zepto_client::{Durability, ProducerOptions, TickProducer};
 use zepto_core::slot::tick_of;
 
@@ -97,13 +97,13 @@ struct Started {
     level: Durability,
     names: Vec<String>,
     /// The symbol ids of consecutive ticks.
-    stream: Arc<[u32]>,
+    stream: Vec<u32>,
     sent: u64,
 }
 
 impl Running for Started {
     fn flat_out(&mut self, producers: usize, load: Load) -> Result<Flow> {
-        let publishers = (0..producers).map(|_| self.publisher());
+        let publishers = (0..producers).map(|place| self.publisher(place, producers));
         let flow = flat_out(publishers.collect::<Result<_>>()?, load)?;
         self.check_stored(flow.ticks)?;
         Ok(flow)
@@ -111,7 +111,7 @@ impl Running for Started {
 
     fn paced(&mut self, pace: Pace) -> Result<Percentiles> {
         let mut observed =
-            Observed { counting: self.publisher()?, numbers: Arc::default(), descriptor: None };
+            Observed { counting: self.publisher(0, 1)?, numbers: Arc::default(), descriptor: None };
         if pace.idle == Idle::Sleeps {
             let descriptor = observed.counting.producer.descriptor();
             observed.descriptor =
@@ -145,11 +145,17 @@ impl Running for Started {
 }
 
 impl Started {
-    fn publisher(&self) -> Result<Counting> {
+    /// One of several producers. Each has its own symbols, as the handlers of a feed do.
+    fn publisher(&self, place: usize, producers: usize) -> Result<Counting> {
         let (client, runtime) = self.nodes.with_runtime()?;
         let producer = client.producer_for(self.level, ProducerOptions::default());
         let producer = runtime.block_on(producer).doing("a producer")?;
-        Ok(Counting { producer, stream: Arc::clone(&self.stream), settled: 0 })
+        let own = self.stream.iter().filter(|id| **id as usize % producers == place);
+        let stream = Vec::from_iter(own.copied().cycle().take(STREAM));
+        if stream.is_empty() {
+            return fail(format!("{SYMBOLS} symbols are too few for {producers} producers"));
+        }
+        Ok(Counting { producer, stream, settled: 0 })
     }
 
     /// Checks that the owners have appended exactly the acknowledged ticks.
@@ -172,7 +178,7 @@ impl Started {
 /// A producer that counts its acknowledged ticks.
 struct Counting {
     producer: TickProducer,
-    stream: Arc<[u32]>,
+    stream: Vec<u32>,
     settled: u64,
 }
 
@@ -190,7 +196,10 @@ impl Counting {
 impl Publisher for Counting {
     #[inline]
     fn offer(&mut self, number: u64) -> Result<bool> {
-        match self.producer.ingest(&tick(self.stream[number as usize % STREAM], number)) {
+        let now_ns = SystemTime::UNIX_EPOCH.elapsed().doing("the clock")?.as_nanos() as u64;
+        let numbered = tick(self.stream[number as usize % STREAM], number);
+        let tick = Tick { event_time_ns: now_ns, receive_time_ns: now_ns, ..numbered };
+        match self.producer.ingest(&tick) {
             Ok(()) => Ok(true),
             Err(IngestError::Busy) => Ok(false),
             Err(error) => fail(format!("a tick was not taken: {error}")),
@@ -203,8 +212,8 @@ impl Publisher for Counting {
         Ok(moved)
     }
 
-    fn sleep(&mut self, rounds: u32, _within: Duration) -> Result<()> {
-        Real::pause(rounds);
+    fn sleep(&mut self, within: Duration) -> Result<()> {
+        self.producer.wait(within);
         Ok(())
     }
 }
@@ -230,7 +239,7 @@ impl Publisher for Observed {
         Ok(self.counting.newly_settled()? > 0)
     }
 
-    fn sleep(&mut self, _rounds: u32, within: Duration) -> Result<()> {
+    fn sleep(&mut self, within: Duration) -> Result<()> {
         if let Some(descriptor) = &self.descriptor {
             return wait_for(descriptor, PollFlags::IN, within);
         }

@@ -226,7 +226,7 @@ impl Publisher for Stream {
         Ok(moved)
     }
 
-    fn sleep(&mut self, _rounds: u32, within: Duration) -> Result<()> {
+    fn sleep(&mut self, within: Duration) -> Result<()> {
         self.link.wait(within)
     }
 }
