@@ -10,7 +10,9 @@ use zepto_core::hash::partition_of;
 use zepto_core::limits::BARS_MAX;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::query::{KindSet, TimeRange};
-use zepto_store::reading::{self, ColumnSet, End, Page, Part, Question, Step, StepError, Wanted};
+use zepto_store::reading::{
+    self, ColumnSet, End, PackedBars, Page, Part, Question, Step, StepError, Wanted,
+};
 use zepto_store::subscription::{Cursor, Interest, ShardRequest};
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
 
@@ -53,7 +55,7 @@ pub(crate) fn store() -> (Store, StoreReader) {
     (store, reader)
 }
 
-/// Decodes any bytes as a step, as a request and as a page.
+/// Decodes any bytes as a step, as a request, as bars and as a page.
 pub fn run(input: &[u8]) {
     let input = [&[VERSION], input].concat();
     if let Ok(step) = decode::<Step>(&input)
@@ -61,7 +63,8 @@ pub fn run(input: &[u8]) {
     {
         // They travel beside the page.
         let bars = core::mem::take(&mut page.bars);
-        assert!(bars.iter().map(|it| it.bars.bars.len()).sum::<usize>() <= BARS_MAX);
+        let counts = bars.iter().map(|it| it.bars.unpack().expect("bars of the store").bars.len());
+        assert!(counts.sum::<usize>() <= BARS_MAX);
         assert!(page.block.len() <= step.rows_max.max(1) as usize);
         assert!(page.done as usize <= step.parts.len());
         assert_eq!(decode::<Page>(&encode(&page)), Ok(page));
@@ -69,6 +72,9 @@ pub fn run(input: &[u8]) {
     if let Some(request) = decode::<ShardRequest>(&input).ok().filter(|request| request.is_valid(2))
     {
         request.cursors.iter().for_each(|cursor| read_past(&request.interest, cursor));
+    }
+    if let Some(bars) = decode::<PackedBars>(&input).ok().and_then(|it| it.unpack()) {
+        assert_eq!(PackedBars::of(&bars).unpack(), Some(bars));
     }
     if let Ok(page) = decode::<Page>(&input)
         && progress(Wanted::Ticks(ColumnSet::ALL)).0.advance(&page)
@@ -150,7 +156,10 @@ pub(crate) fn requests() -> [ShardRequest; 2] {
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let steps = steps().into_iter().flat_map(|(step, page)| [encode(&step), encode(&page)]);
+    let steps = steps().into_iter().flat_map(|(step, page)| {
+        let bars = Vec::from_iter(page.bars.iter().map(|it| encode(&it.bars)));
+        [encode(&step), encode(&page)].into_iter().chain(bars)
+    });
     let all = steps.chain(requests().map(|request| encode(&request)));
     all.map(|message| message[1..].to_vec()).collect()
 }

@@ -285,6 +285,8 @@ fn first<T>(all: &mut Vec<T>, count: usize) -> Vec<T> {
     if count == 0 {
         return Vec::new();
     }
-    let rest = all.split_off(count);
+    // The next page is likely to be as long, and growing would copy it several times.
+    let mut rest = Vec::with_capacity(all.len());
+    rest.extend(all.drain(count..));
     core::mem::replace(all, rest)
 }

@@ -172,6 +172,7 @@ impl Aggregate {
 
     /// Adds 192-bit two's complement numbers. The two parts of a number are unique, so equal sums
     /// have equal fields in whatever order they were added.
+    #[inline]
     fn add_notional(&mut self, amount: i128, carry: i64) {
         let (sum, wrapped) = self.notional.overflowing_add(amount);
         self.notional = sum;
@@ -183,11 +184,13 @@ impl Aggregate {
         self.notional_carry = self.notional_carry.wrapping_add(carry).wrapping_add(wrap);
     }
 
+    #[inline]
     fn stretch(&mut self, first: Edge, last: Edge) {
         self.first = Some(self.first.map_or(first, |edge| edge.min(first)));
         self.last = Some(self.last.map_or(last, |edge| edge.max(last)));
     }
 
+    #[inline]
     fn widen(&mut self, high: i64, low: i64) {
         self.high = Some(self.high.map_or(high, |price| price.max(high)));
         self.low = Some(self.low.map_or(low, |price| price.min(low)));

@@ -18,11 +18,12 @@ use zepto_core::limits::{BARS_MAX, BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 
 use crate::cold::walk::{ALL_TIMES, Patience};
 use crate::partition::SeriesList;
-use crate::query::{Bars, Filter, KindSet, Position, Summary, TimeRange};
+use crate::query::{Filter, KindSet, Position, Summary, TimeRange};
 use crate::read::bars;
 use crate::read::block::BlockBuilder;
 pub use crate::read::block::{Block, BlockSeries, ColumnSet, StoredChunk};
 use crate::read::merge::{self, Piece, Sink};
+pub use crate::read::packed_bars::PackedBars;
 use crate::read::range;
 use crate::read::scan;
 use crate::series::ReadView;
@@ -33,8 +34,8 @@ use crate::{ReadError, StoreReader};
 const LOOKED_AT_PER_ROW: usize = 16;
 /// The cost ratio: reading one row takes as long as counting this many.
 const READ_TO_COUNT_COST: u64 = 16;
-/// A page with so many bars takes no further series. They are about half a megabyte.
-const PAGE_BARS: usize = 8192;
+/// A page with so many bars takes no further series. They are less than 750 kB.
+const PAGE_BARS: usize = 6144;
 
 /// What a scan returns of each series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -182,7 +183,7 @@ pub struct SeriesBars {
     /// The id of its symbol.
     pub symbol: u32,
     /// At least one bar.
-    pub bars: Bars,
+    pub bars: PackedBars,
 }
 
 /// A book as bytes, from which a reader continues.
@@ -504,7 +505,7 @@ impl Reading {
                 self.bars_left = self.bars_left.saturating_sub(bars.bars.len());
                 let ticks = bars.bars.iter().map(|bar| bar.aggregate.count).sum();
                 if !bars.bars.is_empty() {
-                    page.bars.push(SeriesBars { symbol: view.symbol, bars });
+                    page.bars.push(SeriesBars { symbol: view.symbol, bars: PackedBars::of(&bars) });
                 }
                 ticks
             }
@@ -563,12 +564,7 @@ impl Sink for SeriesSink<'_> {
             }
             Piece::Rows(rows) => {
                 let room = page.rows_max - page.block.len();
-                let picked = (kinds != KindSet::ALL).then(|| {
-                    let all = (0..).zip(rows.kinds).filter(|(_, kind)| kinds.contains(**kind));
-                    picked.clear();
-                    picked.extend(all.map(|(row, _)| row).take(room));
-                    picked.as_slice()
-                });
+                let picked = rows.pick(kinds, room, picked);
                 let taken = match picked {
                     Some(picked) if picked.len() == room => usize::from(picked[room - 1]) + 1,
                     Some(_) => rows.len(),

@@ -114,7 +114,7 @@ impl Selection {
     async fn bars(&self, interval_ns: NonZeroU64, limit: u32) -> Result<stored::Bars, ClientError> {
         let counting = self.client.counting;
         if let Some(found) = self.at_cut(Wanted::Bars { interval_ns, limit, counting }).await? {
-            return Ok(found.bars);
+            return found.bars.unpack().ok_or_else(mismatch);
         }
         let query = self.figure(Figure::Bars { interval_ns: interval_ns.get(), limit });
         let PartialResult::Bars { bars, next_ns } = self.ask(query).await? else {

@@ -19,12 +19,11 @@ use zepto_core::PartitionId;
 use zepto_core::lock::Lock;
 use zepto_core::symbols::for_cluster;
 use zepto_protocol::message::BookNotes;
-use zepto_store::query::Bars;
-use zepto_store::reading::{BookImage, Page, Question, Wanted};
+use zepto_store::reading::{BookImage, PackedBars, Page, Question, Wanted};
 
 /// The symbols that are asked about together.
 const BATCH_SYMBOLS: usize = 128;
-/// The most bars of each of them. Together, they take 40 MB at most.
+/// The most bars of each of them. Together, they take 32 MB at most.
 const BATCH_BARS: u32 = 2048;
 /// The questions that are remembered, to see which of them recur.
 const QUESTIONS_MAX: usize = 16;
@@ -62,7 +61,7 @@ type Batch = OnceCell<Mutex<BTreeMap<u32, Found>>>;
 pub(crate) struct Found {
     pub last: Option<Tick>,
     pub summary: Summary,
-    pub bars: Bars,
+    pub bars: PackedBars,
 }
 
 /// A series of a cut, and what the control log knows about its book.

@@ -76,6 +76,10 @@ impl Response {
                 ),
                 self,
             ),
+            Self::Read(ReadAnswer::Bars(_, all)) => {
+                let bytes = all.iter().map(|it| it.bars.bytes() + 8).sum::<usize>();
+                encode_into(Vec::with_capacity(bytes + 128), self)
+            }
             _ => encode(self),
         }
     }

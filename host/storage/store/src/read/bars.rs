@@ -13,9 +13,12 @@ use crate::ReadError;
 use crate::cold::Need;
 use crate::cold::walk::BY_TIME;
 use crate::query::{Aggregate, Bar, Bars, Filter, KindSet, TimeRange};
-use crate::read::scan::{SUMMED, each_run_of, run_aggregate};
+use crate::read::scan::{FEW_ROWS, SUMMED, each_run_of, run_aggregate};
 use crate::series::ReadView;
 use crate::series::rows::Rows;
+
+/// The bars that have memory from the start: more than the minutes of a session.
+const USUAL_BARS: usize = 512;
 
 /// The first `limit` bars (at least one, at most `BARS_MAX`) of a range.
 pub(crate) fn bars(
@@ -27,8 +30,7 @@ pub(crate) fn bars(
 ) -> Result<Bars, ReadError> {
     let Some(last_ns) = range.last_ns() else { return Ok(Bars::default()) };
     let limit = limit.clamp(1, BARS_MAX);
-    let mut first =
-        FirstBars { bars: Vec::new(), wanted: limit + 1, is_sorted: true, last_ns: None };
+    let mut first = FirstBars::new(limit + 1);
     if let Some(cold) = &view.cold {
         let mut walk = cold.walk_for((range.from_ns, last_ns), BY_TIME, Need::of(SUMMED));
         while let Some(node) = walk.pop().filter(|node| !first.is_beyond(node.bounds().times.0)) {
@@ -59,9 +61,7 @@ pub(crate) fn bars(
     }
     for tick in view.staged() {
         if range.contains(tick.event_time_ns) && filter.has(tick) {
-            let mut one = Aggregate::default();
-            filter.add(&mut one, tick);
-            first.add(start_of(tick.event_time_ns, interval_ns), &one);
+            first.add_to(start_of(tick.event_time_ns, interval_ns), |bar| filter.add(bar, tick));
         }
     }
     Ok(first.into_bars(limit))
@@ -82,6 +82,11 @@ struct FirstBars {
 }
 
 impl FirstBars {
+    fn new(wanted: usize) -> Self {
+        let bars = Vec::with_capacity(wanted.min(USUAL_BARS));
+        Self { bars, wanted, is_sorted: true, last_ns: None }
+    }
+
     /// Whether there are enough bars, and none of them can get a tick from this time on.
     fn is_beyond(&self, time_ns: u64) -> bool {
         // The last bar only shows that more follow.
@@ -95,6 +100,7 @@ impl FirstBars {
         if latest.saturating_sub(first_start) < interval_ns.get() {
             return self.add(first_start, &run_aggregate(run, filter));
         }
+        let needs_only_kinds = filter.needs_only_kinds(run);
         // Most intervals of a quiet symbol have only quotes.
         while let Some(others) = run.kinds[from..].iter().position(|it| filter.kinds.contains(*it))
         {
@@ -106,22 +112,39 @@ impl FirstBars {
                 true => run_len(&run.times[from..], inside),
                 false => run.times[from..].iter().take_while(|time| inside(time)).count(),
             };
-            self.add(start, &run_aggregate(run.slice(from, from + len), filter));
+            if needs_only_kinds && len <= FEW_ROWS {
+                let rows = (from..from + len).filter(|row| filter.kinds.contains(run.kinds[*row]));
+                self.add_to(start, |bar| {
+                    rows.for_each(|row| bar.add(run.edge(row), run.sizes[row]))
+                });
+            } else {
+                self.add(start, &run_aggregate(run.slice(from, from + len), filter));
+            }
             from += len;
         }
     }
 
-    #[inline]
     fn add(&mut self, start_ns: u64, aggregate: &Aggregate) {
-        if aggregate.count == 0 || self.last_ns.is_some_and(|last_ns| last_ns < start_ns) {
+        if aggregate.count > 0 {
+            self.add_to(start_ns, |bar| bar.merge(aggregate));
+        }
+    }
+
+    /// Lets `add` put at least one tick into a bar, unless that is not wanted. It works in place,
+    /// because copying an aggregate takes longer than adding a few ticks.
+    #[inline]
+    fn add_to(&mut self, start_ns: u64, add: impl FnOnce(&mut Aggregate)) {
+        if self.last_ns.is_some_and(|last_ns| last_ns < start_ns) {
             return;
         }
         match self.bars.last_mut() {
-            Some(last) if last.start_ns == start_ns => return last.aggregate.merge(aggregate),
+            Some(last) if last.start_ns == start_ns => return add(&mut last.aggregate),
             Some(last) => self.is_sorted &= last.start_ns < start_ns,
             None => {}
         }
-        self.bars.push(Bar { start_ns, aggregate: aggregate.clone() });
+        let index = self.bars.len();
+        self.bars.resize_with(index + 1, || Bar { start_ns, aggregate: Aggregate::default() });
+        add(&mut self.bars[index].aggregate);
         if self.bars.len() == if self.is_sorted { self.wanted } else { 2 * self.wanted } {
             self.sort();
         }

@@ -6,6 +6,7 @@ pub(crate) mod extent;
 pub(crate) mod filter;
 pub(crate) mod load;
 pub(crate) mod merge;
+pub(crate) mod packed_bars;
 pub(crate) mod range;
 pub(crate) mod reader;
 pub(crate) mod scan;

@@ -22,7 +22,7 @@ use crate::series::ReadView;
 use crate::series::rows::Rows;
 
 /// So few rows, as in most bars of a quiet symbol, are summed before a faster loop has begun.
-const FEW_ROWS: usize = 16;
+pub(crate) const FEW_ROWS: usize = 16;
 
 /// The columns that sums read. The words of the user have the venue and the sale conditions.
 pub(crate) const SUMMED: ColumnSet = ColumnSet(ColumnSet::ALL.0 & !ColumnSet::RECEIVE_TIME.0);

@@ -4,7 +4,7 @@ use zepto_abi::Tick;
 
 use crate::cold::{ColdRows, TimeBounds};
 use crate::held::Columns;
-use crate::query::{Edge, Position};
+use crate::query::{Edge, KindSet, Position};
 use crate::series::segment::{OptionalColumns, OptionalValues, Segment};
 
 /// What rows are a part of.
@@ -97,6 +97,27 @@ impl Rows<'_> {
         low
     }
 
+    /// The first `most` rows that have some kinds, as a part of `scratch`; `None` if all have them.
+    pub(crate) fn pick<'a>(
+        &self,
+        kinds: KindSet,
+        most: usize,
+        scratch: &'a mut Vec<u16>,
+    ) -> Option<&'a [u16]> {
+        if kinds == KindSet::ALL {
+            return None;
+        }
+        scratch.resize(scratch.len().max(self.len()), 0);
+        let mut count = 0;
+        // Kinds follow each other at random, so a branch would be mispredicted all the time.
+        for (row, kind) in (0..).zip(self.kinds) {
+            scratch[count] = row;
+            count += usize::from(kinds.contains(*kind));
+        }
+        (count < self.len()).then(|| &scratch[..count.min(most)])
+    }
+
+    #[inline]
     pub(crate) fn edge(&self, row: usize) -> Edge {
         Edge { time_ns: self.times[row], sequence: self.sequence(row), price: self.prices[row] }
     }

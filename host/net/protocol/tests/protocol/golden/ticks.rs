@@ -192,15 +192,20 @@ pub fn of_counting() -> (Vec<Request>, Vec<Response>) {
 }
 
 pub fn of_many_bars() -> (Vec<Request>, Vec<Response>) {
-    use zepto_store::query::{Aggregate, Bar, Bars};
-    use zepto_store::reading::SeriesBars;
+    use zepto_store::query::{Aggregate, Bar, Bars, Edge};
+    use zepto_store::reading::{PackedBars, SeriesBars};
     let times = TimeRange { from_ns: 1, to_ns: 2 };
     let interval_ns = core::num::NonZeroU64::new(60).expect("not zero");
     let wanted = Wanted::Bars { interval_ns, limit: 10, counting: Default::default() };
     let question = Question { table: None, times, kinds: KindSet::TRADES, wanted };
     let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
-    let bar = Bar { start_ns: 6, aggregate: Aggregate::default() };
-    let bars = SeriesBars { symbol: 5, bars: Bars { bars: vec![bar], next_start_ns: Some(7) } };
+    let mut one = Aggregate::default();
+    one.add(Edge { time_ns: 8, sequence: 9, price: -10 }, 11);
+    let mut two = one.clone();
+    two.add(Edge { time_ns: 12, sequence: 13, price: 14 }, 15);
+    let bars = [one, two].map(|aggregate| Bar { start_ns: 6, aggregate }).into();
+    let bars = PackedBars::of(&Bars { bars, next_start_ns: Some(7) });
+    let bars = SeriesBars { symbol: 5, bars };
     let answer = ReadAnswer::Bars(Box::default(), vec![bars]);
     (vec![Request::Read(ReadRequest::Step(step))], vec![Response::Read(answer)])
 }
