@@ -8,8 +8,9 @@ use zepto_client::message::{
     Answer, AnswerBody, BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, CutRequest,
     DeleteRequest, Deleted, DeployRequest, Figure, JoinRequest, JournalState, JournalStatus,
     LaneOffer, LanePurpose, LaneRequest, Missing, ModulePart, Operation, PartialResult,
-    PartitionCut, Query, QueryKind, ReadAnswer, ReadRequest, Request, Response, SecondCluster,
-    SeriesAtCut, SeriesQuery, SubQuery, SubscribeRequest, decode, encode, partition_of,
+    PartitionCut, Query, QueryKind, Questions, ReadAnswer, ReadRequest, Request, Response,
+    SecondCluster, SeriesAtCut, SeriesQuery, SubQuery, SubscribeRequest, decode, encode,
+    partition_of,
 };
 use zepto_cluster::topology::Topology;
 use zepto_cluster::topology::deploys::Module;
@@ -188,7 +189,11 @@ fn requests() -> Vec<Request> {
         requests.push(Request::SubQuery(part));
     }
     requests.push(Request::ReadAt(node, ReadRequest::Ends(Partitions::all(16))));
-    let reads = BundledReads::AtCut { questions: vec![image_question()], with_notes: true };
+    let reads = BundledReads::AtCut(Questions {
+        first: vec![image_question()],
+        then: Some(image_question()),
+        with_notes: true,
+    });
     requests.push(Request::Bundle(Box::new(Bundle {
         table: 1,
         symbol: "A".into(),

@@ -17,9 +17,9 @@ pub fn requests(node: &Host, read: impl Fn()) -> u64 {
     (0..3).map(once).min().expect("three counts")
 }
 
-async fn join(client: &Client, symbol: &str) -> usize {
+async fn join(client: &Client, symbol: &str, from_ns: u64) -> usize {
     let quotes = Some(JoinOptions { book: Some(BookKind::Top), ..JoinOptions::default() });
-    let trades = client.trades(symbol, .., TradeOptions { quotes, limit: None }).await;
+    let trades = client.trades(symbol, from_ns.., TradeOptions { quotes, limit: None }).await;
     trades.expect("trades").all().await.expect("trades").trades.len()
 }
 
@@ -52,9 +52,11 @@ fn small_read_and_its_check_for_gaps_take_one_request() {
     assert_eq!(count(&|it| runtime.block_on(trades(it)), 2), 1);
     assert_eq!(count(&|it| runtime.block_on(bars(it)).expect("bars").len(), 2), 1);
     assert_eq!(count(&|it| runtime.block_on(last(it)).expect("ticks").len(), 1), 1);
-    // These first find where the book begins.
-    assert_eq!(count(&|it| runtime.block_on(book(it)).expect("a book").bids().count(), 1), 2);
-    assert_eq!(count(&|it| runtime.block_on(join(it, "A")), 2), 2);
+    assert_eq!(count(&|it| runtime.block_on(book(it)).expect("a book").bids().count(), 1), 1);
+    assert_eq!(count(&|it| runtime.block_on(join(it, "A", 0)), 2), 1);
+    // This one needs the bid and the ask from before its start.
+    let last_ns = runtime.block_on(last(&client)).expect("ticks")[0].1.event_time_ns;
+    assert_eq!(count(&|it| runtime.block_on(join(it, "A", last_ns)), 1), 1);
 }
 
 #[test]
@@ -71,7 +73,7 @@ fn many_symbols_share_all_requests_but_those_for_their_ticks() {
             for series in many.series() {
                 let mut bars = many.client().bars(series.clone(), .., calendar("1m"));
                 let rows = match is_join {
-                    true => join(many.client(), &series.symbol).await,
+                    true => join(many.client(), &series.symbol, 0).await,
                     false => bars.all().await.expect("bars").len(),
                 };
                 assert_eq!(rows, 1);

@@ -11,7 +11,8 @@ use zepto_market::{
     Builder, Extras, Hole, SIDE_REPEATS_AFTER_NS, SnapshotCount, VENUE_LAPSES_AFTER_NS,
     effective_ns, is_of_snapshot,
 };
-use zepto_store::reading::{Question, Wanted};
+use zepto_protocol::message::Questions;
+use zepto_store::reading::Wanted;
 
 /// A venue whose last clear is this much older than another one's has most likely gone, and must
 /// not make every later query read from there on. If it has not, its book lacks its beginning.
@@ -60,8 +61,15 @@ impl Search<'_> {
         self.client.at_venue(venue).last(series, ..to_ns).await
     }
 
-    /// The questions that [`Self::last`] usually gets for the book at a time.
-    pub fn likely_questions(&self, to_ns: u64, kind: Option<BookKind>) -> Vec<Question> {
+    /// The questions that usually follow for the book throughout some times, and for the ticks of
+    /// the kinds in `more`: those of [`Self::last`], and the scan if it needs no image.
+    pub fn likely_questions(
+        &self,
+        times: TimeRange,
+        kind: Option<BookKind>,
+        more: KindSet,
+    ) -> Questions {
+        let to_ns = times.from_ns;
         let wanted = Wanted::last(Counting { venue: None, ..self.client.counting });
         let last = |kinds, to_ns| self.selection(kinds, time_range(..to_ns)).question(wanted);
         let earlier: &[u8] = match kind {
@@ -71,7 +79,11 @@ impl Search<'_> {
             Some(_) => &[Kind::CLEAR],
         };
         let any = kind.map(|_| last(BookKind::changes(kind), TimeRange::NO_END));
-        earlier.iter().map(|kind| last(KindSet::of(*kind), to_ns)).chain(any).collect()
+        let first = earlier.iter().map(|kind| last(KindSet::of(*kind), to_ns)).chain(any).collect();
+        let scan = self.selection(book_kinds(kind).union(more), times);
+        let needs_no_image = to_ns == 0 || matches!(kind, None | Some(BookKind::Top));
+        let then = needs_no_image.then(|| scan.question(scan.ticks()));
+        Questions { first, then, with_notes: true }
     }
 
     /// The last tick of a kind that changes its book, or an earlier one. That may be a restated

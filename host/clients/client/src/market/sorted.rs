@@ -5,15 +5,12 @@
 
 use crate::Tick;
 use crate::scan::Block;
-use core::hint::black_box;
 use core::ops::Range;
 
 /// The ticks that a slice is meant to have. They fit the second-level cache.
 const SLICE_TICKS: usize = 8192;
 /// The minimum slice size per run. Building a slice visits every run, and this amortises that cost.
 const TICKS_PER_RUN: usize = 8;
-/// The runs whose next rows fit the first-level cache together.
-const RUNS_LOADED_TOGETHER: usize = 32;
 /// The sampling interval, in ticks, for choosing the boundaries of slices.
 const SAMPLE_EVERY: usize = 128;
 /// The bits of a time by which one pass of the radix sort orders.
@@ -95,19 +92,12 @@ impl Sorted {
         while self.slice.is_empty()
             && let Some(end_ns) = self.ends_ns.pop()
         {
-            for runs in self.runs.chunks_mut(RUNS_LOADED_TOGETHER) {
-                // The next row of each run has left the caches. This loop has no unpredictable
-                // branch, so the processor waits for many of them at once.
-                for Run { block, symbol, rows } in &*runs {
-                    black_box(self.blocks[*block].tick(rows.start, *symbol));
-                }
-                for Run { block, symbol, rows } in runs {
-                    let block = &self.blocks[*block];
-                    let times = block.event_times_ns[rows.clone()].iter();
-                    let end = rows.start + times.take_while(|time_ns| **time_ns <= end_ns).count();
-                    self.slice.extend((rows.start..end).map(|row| block.tick(row, *symbol)));
-                    rows.start = end;
-                }
+            for Run { block, symbol, rows } in &mut self.runs {
+                let block = &self.blocks[*block];
+                let times = block.event_times_ns[rows.clone()].iter();
+                let end = rows.start + times.take_while(|time_ns| **time_ns <= end_ns).count();
+                self.slice.extend((rows.start..end).map(|row| block.tick(row, *symbol)));
+                rows.start = end;
             }
         }
         sort(&self.slice, &mut self.order, &mut self.spare);

@@ -47,7 +47,7 @@ impl Client {
         kind: Option<BookKind>,
     ) -> Result<OpenBook, ClientError> {
         let Needed { client, at_cut, kind, mut times, may_have_image, holes, mixed_ns } =
-            self.needed(series, range, kind).await?;
+            self.needed(series, more, range, kind).await?;
         let search = Search { client: &client, series };
         let venue = self.counting.venue;
         let mut builder = Builder::new(kind).with_holes(holes).at_venue(venue);
@@ -77,7 +77,7 @@ impl Client {
         kind: BookKind,
     ) -> Result<(Scan, Vec<Hole>), ClientError> {
         let Needed { client, kind, times, holes, .. } =
-            self.needed(series, range, Some(kind)).await?;
+            self.needed(series, KindSet::NONE, range, Some(kind)).await?;
         let selection = Search { client: &client, series }.selection(book_kinds(kind), times);
         Ok((client.uncounted_scan(None, selection).await?, holes))
     }
@@ -85,10 +85,11 @@ impl Client {
     async fn needed(
         &self,
         series: &Series,
+        more: KindSet,
         range: TimeRange,
         mut kind: Option<BookKind>,
     ) -> Result<Needed, ClientError> {
-        let likely = Search { client: self, series }.likely_questions(range.from_ns, kind);
+        let likely = Search { client: self, series }.likely_questions(range, kind, more);
         let at_cut = self.cut_for_book(series, likely).await?;
         let client = Self { at_cut: Some(Arc::clone(&at_cut)), ..self.clone() };
         let search = Search { client: &client, series };

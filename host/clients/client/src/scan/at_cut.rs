@@ -18,7 +18,7 @@ use zepto_cluster::view::View;
 use zepto_core::PartitionId;
 use zepto_core::lock::Lock;
 use zepto_core::symbols::for_cluster;
-use zepto_protocol::message::BookNotes;
+use zepto_protocol::message::{BookNotes, Questions};
 use zepto_store::reading::{BookImage, PackedBars, Page, Question, Wanted};
 
 /// The symbols that are asked about together.
@@ -79,14 +79,14 @@ impl Client {
     pub(crate) async fn cut_for_book(
         &self,
         series: &Series,
-        likely: Vec<Question>,
+        likely: Questions,
     ) -> Result<Arc<AtCut>, ClientError> {
         if let Some(at_cut) = &self.at_cut {
             return Ok(Arc::clone(at_cut));
         }
         check_table(series.table)?;
         let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };
-        let bundled = self.open_bundled(&all, all.question(Wanted::Count), likely, true).await?;
+        let bundled = self.open_bundled(&all, all.question(Wanted::Count), likely).await?;
         let Opened { pages, notes } = match bundled {
             Some(opened) => opened,
             None => Opened { pages: self.begin(None, &all, Wanted::Count).await?, notes: None },

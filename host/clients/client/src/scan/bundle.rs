@@ -12,7 +12,7 @@ use crate::{Client, ClientError};
 use core::time::Duration;
 use std::sync::Arc;
 use zepto_protocol::message::{
-    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, SeriesAtCut,
+    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Questions, SeriesAtCut,
 };
 use zepto_store::reading::{Page, Part, Question, Step};
 
@@ -49,8 +49,7 @@ impl Client {
         &self,
         &Selection { table, ref symbols, .. }: &Selection,
         question: Question,
-        ahead: Vec<Question>,
-        with_notes: bool,
+        ahead: Questions,
     ) -> Result<Option<Opened>, ClientError> {
         let (Symbols::Named(names), None, None) = (symbols, &self.given, &self.at_cut) else {
             return Ok(None);
@@ -74,7 +73,7 @@ impl Client {
             table,
             symbol: name.clone(),
             with_gaps: gap_notes.is_some(),
-            reads: BundledReads::AtCut { questions: ahead.clone(), with_notes },
+            reads: BundledReads::AtCut(ahead.clone()),
         }));
         let within = ANSWER_WITHIN.min(self.timeout / 10);
         let asked = self.inner.ask_one(&owner.address, &request, within, false).await;
@@ -100,7 +99,9 @@ impl Client {
         let whole = |(question, answer): (Question, ReadAnswer)| {
             Some((question, answer.into_step()?.ok().filter(|page| page.done == 1)?))
         };
-        let answers = ahead.into_iter().zip(pages).filter_map(whole).collect();
+        let follow_up = ahead.follow_up(&pages);
+        let answers =
+            ahead.first.into_iter().chain(follow_up).zip(pages).filter_map(whole).collect();
         let cut = Cut { cluster: owners.view.placement().cluster, index, ends: vec![end] };
         let mut pages = Pages::begin(owners, Some(&cut), question, Some(&[id])).await?;
         pages.ready = Arc::new(Ready { symbol, answers });

@@ -50,6 +50,7 @@ use serde::{Deserialize, Serialize};
 use zepto_chunk::decode_page;
 use zepto_core::Tick;
 use zepto_core::text::counted;
+use zepto_protocol::message::Questions;
 use zepto_store::reading::{Page, Question, Wanted};
 
 /// Which ticks a scan reads, and which of their columns.
@@ -90,7 +91,7 @@ impl Selection {
     }
 
     /// What a reader of its ticks wants.
-    fn ticks(&self) -> Wanted {
+    pub(crate) fn ticks(&self) -> Wanted {
         Wanted::Chunks(self.columns)
     }
 }
@@ -179,8 +180,9 @@ impl Client {
         ahead: &[Wanted],
     ) -> Result<Pages, ClientError> {
         check_table(selection.table)?;
-        let ahead = ahead.iter().map(|wanted| selection.question(*wanted)).collect();
-        match self.open_bundled(selection, selection.question(wanted), ahead, false).await? {
+        let first = ahead.iter().map(|wanted| selection.question(*wanted)).collect();
+        let ahead = Questions { first, ..Questions::default() };
+        match self.open_bundled(selection, selection.question(wanted), ahead).await? {
             Some(opened) => Ok(opened.pages),
             None => self.begin(None, selection, wanted).await,
         }

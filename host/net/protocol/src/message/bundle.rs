@@ -28,12 +28,34 @@ pub enum BundledReads {
     /// A query, which any member answers.
     Query(Query),
     /// A cut of the series, which only its owner can take, and the first pages of some scans.
-    AtCut {
-        /// At most `BUNDLE_QUESTIONS_MAX`.
-        questions: Vec<Question>,
-        /// Whether the answer has [`BookNotes`].
-        with_notes: bool,
-    },
+    AtCut(Questions),
+}
+
+/// What a bundle asks about its cut.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Questions {
+    /// At most `BUNDLE_QUESTIONS_MAX`.
+    pub first: Vec<Question>,
+    /// One more question, whose start depends on their answers: see [`Self::follow_up`].
+    pub then: Option<Question>,
+    /// Whether the answer has [`BookNotes`].
+    pub with_notes: bool,
+}
+
+impl Questions {
+    /// The question after the first ones. It begins with the earliest tick in their answers that
+    /// is before its start, or else at time zero. That is where a book of best prices begins.
+    pub fn follow_up(&self, answers: &[ReadAnswer]) -> Option<Question> {
+        let mut question = self.then?;
+        let blocks = answers.iter().take(self.first.len()).filter_map(|answer| match answer {
+            ReadAnswer::Step(Ok(page)) => Some(&page.block),
+            _ => None,
+        });
+        let times = blocks.flat_map(|block| &block.event_times_ns).copied();
+        let earliest = times.filter(|time_ns| *time_ns < question.times.from_ns).min();
+        question.times.from_ns = earliest.unwrap_or(0);
+        Some(question)
+    }
 }
 
 /// The answer to a [`Bundle`].
@@ -72,7 +94,7 @@ pub struct SeriesAtCut {
     pub index: u64,
     /// The end of the partition.
     pub end: End,
-    /// The answer to the first step of each question.
+    /// The answer to the first step of each question, and then of the follow-up.
     pub pages: Vec<ReadAnswer>,
     /// The notes, if they were asked for.
     pub notes: Option<BookNotes>,

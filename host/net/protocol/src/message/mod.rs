@@ -25,7 +25,8 @@ mod status;
 
 pub use access::{Access, Restriction, Role, Whoami};
 pub use bundle::{
-    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, GapsAround, SeriesAtCut,
+    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, GapsAround, Questions,
+    SeriesAtCut,
 };
 pub use encoding::{MessageError, VERSION, decode, encode};
 pub use history::{

@@ -5,8 +5,8 @@ use zepto_core::PartitionId;
 use zepto_core::Refusal;
 use zepto_core::limits::{BUNDLE_QUESTIONS_MAX, BUNDLE_ROWS_MAX};
 use zepto_protocol::message::{
-    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Gaps, GapsAround, ReadAnswer,
-    ReadRequest, Request, Response, SeriesAtCut,
+    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Gaps, GapsAround, Questions,
+    ReadAnswer, ReadRequest, Request, Response, SeriesAtCut,
 };
 use zepto_rpc::HandlerError;
 use zepto_store::reading::{Part, Question, Step};
@@ -30,9 +30,7 @@ pub(super) async fn answer(node: &impl Asked, bundle: Bundle) -> Result<Vec<u8>,
             Response::Answer(answer) => BundledAnswers::Query(answer),
             _ => return Err(mismatch()),
         },
-        BundledReads::AtCut { questions, with_notes } => {
-            BundledAnswers::AtCut(series.at_cut(&questions, with_notes).await?)
-        }
+        BundledReads::AtCut(questions) => BundledAnswers::AtCut(series.at_cut(&questions).await?),
     };
     let gaps = match before {
         Some(before) => Some(GapsAround { before, after: series.gaps().await? }),
@@ -65,15 +63,11 @@ impl<N: Asked> Series<'_, N> {
         if let Response::Gaps(gaps) = response { Ok(gaps) } else { Err(mismatch()) }
     }
 
-    async fn at_cut(
-        &self,
-        questions: &[Question],
-        with_notes: bool,
-    ) -> Result<Option<SeriesAtCut>, HandlerError> {
+    async fn at_cut(&self, questions: &Questions) -> Result<Option<SeriesAtCut>, HandlerError> {
         let found = self.read(ReadRequest::Find(vec![self.symbol.clone()])).await?;
         let ReadAnswer::Find(ids) = found else { return Err(mismatch()) };
         let [Some(symbol)] = ids[..] else { return Ok(None) };
-        if questions.len() > BUNDLE_QUESTIONS_MAX {
+        if questions.first.len() > BUNDLE_QUESTIONS_MAX {
             let text = format!("a bundle has at most {BUNDLE_QUESTIONS_MAX} questions");
             return Err(refused(Refusal::LimitReached, &text));
         }
@@ -81,13 +75,20 @@ impl<N: Asked> Series<'_, N> {
         let cut = self.read(ReadRequest::Ends([partition].into_iter().collect())).await?;
         let ReadAnswer::Ends { index, ends } = cut else { return Err(mismatch()) };
         let [end] = ends[..] else { return Ok(None) };
-        let mut pages = Vec::new();
-        for &question in questions {
+        let read = |question: Question| {
             let parts = vec![Part { end, symbols: Some(vec![symbol]) }];
             let step = Step { question, index, parts, cursor: None, rows_max: BUNDLE_ROWS_MAX };
-            pages.push(self.read(ReadRequest::Step(step)).await?);
+            self.read(ReadRequest::Step(step))
+        };
+        let mut pages = Vec::new();
+        for &question in &questions.first {
+            pages.push(read(question).await?);
         }
-        let notes = if with_notes { Some(self.notes(symbol, index).await?) } else { None };
+        if let Some(question) = questions.follow_up(&pages) {
+            pages.push(read(question).await?);
+        }
+        let notes =
+            if questions.with_notes { Some(self.notes(symbol, index).await?) } else { None };
         Ok(Some(SeriesAtCut { symbol, index, end, pages, notes }))
     }
 

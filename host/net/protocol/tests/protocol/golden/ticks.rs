@@ -212,13 +212,17 @@ pub fn of_many_bars() -> (Vec<Request>, Vec<Response>) {
 
 pub fn of_bundles() -> (Vec<Request>, Vec<Response>) {
     use zepto_protocol::message::{
-        BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Gaps, GapsAround,
+        BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Gaps, GapsAround, Questions,
         SeriesAtCut,
     };
     use zepto_store::reading::BookImage;
     let wanted = Wanted::BookImage { format: 1, kind: 2, venue: None };
     let question = Question { table: Some(1), times: TimeRange::ALL, kinds: KindSet::ALL, wanted };
-    let reads = BundledReads::AtCut { questions: vec![question], with_notes: true };
+    let reads = BundledReads::AtCut(Questions {
+        first: vec![question],
+        then: Some(question),
+        with_notes: true,
+    });
     let asked = Bundle { table: 1, symbol: "a".into(), with_gaps: true, reads };
     let image = ReadAnswer::Image(Box::default(), BookImage { to_ns: 300, bytes: vec![1, 2] });
     let end = End { partition: PARTITION, life: Epoch(3), sequence: 301 };
