@@ -78,11 +78,15 @@ def duck(file: str | None, ticks: pa.Table, folder: Path) -> Iterator[Store]:
     with duckdb.connect(folder / file if file else ":memory:") as db:
         db.execute("set enable_progress_bar = false")
         bar = ["epoch_ns(time) // 60000000000", "arg_min(price, time)", "arg_max(price, time)"]
-        yield with_sql(
+        store = with_sql(
             lambda: db.from_arrow(ticks).create("ticks"),
             lambda query: db.sql(query).to_arrow_table(),
             bar,
         )
+        store.tidy = lambda: db.execute(
+            "create or replace table ticks as from ticks order by symbol, time, rowid; checkpoint"
+        )
+        yield store
 
 
 @contextmanager
