@@ -10,7 +10,7 @@
 #
 # As root on a machine with apt, it installs missing packages; elsewhere it lists them in one line.
 # Where micromamba is, it installs cargo-nextest, cargo-deny, SeaweedFS, Prometheus, Kubernetes and Go.
-# Python needs version 3.11 or later with venv. The web page needs Node.js 20 or later.
+# Python needs version 3.11 or later with venv. The web page needs Node.js 26 or later.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source tests/steps.sh
@@ -105,7 +105,7 @@ run_rest() {
     # The next steps leave a core idle. They must not call cargo build, which would wait for this.
     step lint nice cargo clippy --workspace --all-targets --locked --keep-going -- -D warnings >"$work/lint" &
     ZEPTO_IS_BUILT=1 step python tests/python.sh
-    provide "chromium=chromium" "npm=npm"
+    provide "chromium=chromium"
     step web tests/web.sh
     wait $!
     cat "$work/lint"

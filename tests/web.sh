@@ -11,8 +11,8 @@ ZEPTO_HOST=$(realpath -m "${ZEPTO_HOST:-$target/debug/zepto-host}")
 ZEPTO_SCREENSHOTS=${ZEPTO_SCREENSHOTS:+$(realpath -m "$ZEPTO_SCREENSHOTS")}
 export ZEPTO_HOST ZEPTO_SCREENSHOTS PATH=$tools/node_modules/.bin:$PATH
 
-if ! command -v npm >/dev/null || ! node -e 'process.exit(+(parseInt(process.versions.node) < 20))'; then
-    echo 'SKIPPED checks of the web page: they need npm and Node.js 20 or later'
+if ! command -v npm >/dev/null || ! node -e 'process.exit(+(parseInt(process.versions.node) < 26))'; then
+    echo 'SKIPPED checks of the web page: they need npm and Node.js 26 or later'
     exit
 fi
 # Node.js looks for packages beside the sources.

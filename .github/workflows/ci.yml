@@ -25,13 +25,16 @@ jobs:
     timeout-minutes: 120
     # .ci/run installs Debian 12's packages, and only as root. Debian 12 has Python 3.11.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests create network namespaces, and kill processes whose children must be reaped.
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - name: Install what .ci/run expects
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -47,7 +50,7 @@ jobs:
     timeout-minutes: 120
     # The packages need at most the glibc of the system that builds them.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v4
         with:

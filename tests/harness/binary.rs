@@ -1,4 +1,4 @@
-//! Finds the programs and libraries under test. Cargo builds them beside the running test; files
+//! Finds the programs and libraries under test. Cargo builds them with the running test; files
 //! that are older than their sources are refused.
 
 use std::path::{Path, PathBuf};
@@ -20,9 +20,7 @@ pub fn path() -> PathBuf {
 /// # Panics
 /// As for [`path`].
 pub fn built(file: &str, package: &str) -> PathBuf {
-    let test = std::env::current_exe().expect("a running test");
-    // target/PROFILE/deps/test-HASH
-    let directory = test.ancestors().nth(2).expect("a target directory");
+    let directory = super::profile::folder();
     let binary = directory.join(file);
     let profile = match directory.file_name().and_then(|name| name.to_str()) {
         Some("debug") | None => String::new(),

@@ -14,6 +14,7 @@ pub mod host;
 pub mod network;
 pub mod preload;
 pub mod process;
+pub mod profile;
 pub mod proxy;
 pub mod remedy;
 pub mod s3;

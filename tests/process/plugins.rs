@@ -395,8 +395,7 @@ fn bad_plugin_prevents_the_start() {
 #[test]
 fn native_plugin_needs_allow_native() {
     let directory = tempfile::tempdir().expect("a directory");
-    let exe = std::env::current_exe().expect("a path");
-    let library = exe.ancestors().nth(2).expect("target/debug").join("libzepto_static.so");
+    let library = zepto_tests::harness::profile::folder().join("libzepto_static.so");
     if !library.exists() {
         skipped("native plugins: build the workspace first");
         return;

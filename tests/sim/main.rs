@@ -70,20 +70,17 @@ fn main() -> ExitCode {
         for line in &outcome.lines {
             println!("{line}");
         }
-        return report(schedule, &outcome);
+        report(schedule, &outcome);
+        return if outcome.failure.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
     run_all(&args)
 }
 
-fn report(schedule: Schedule, outcome: &Outcome) -> ExitCode {
+fn report(schedule: Schedule, outcome: &Outcome) {
     let Outcome { hash, events, failure, .. } = outcome;
     println!("{schedule}: {events} events, hash {hash:016x}");
-    match failure {
-        None => ExitCode::SUCCESS,
-        Some(failure) => {
-            println!("  {failure}");
-            ExitCode::FAILURE
-        }
+    if let Some(failure) = failure {
+        println!("  {failure}");
     }
 }
 

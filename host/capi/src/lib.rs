@@ -54,3 +54,6 @@ pub mod ticks;
 pub mod trades;
 pub mod version;
 pub mod watch;
+
+// Has no code; its manifest gives all front ends one build of their dependencies.
+use zepto_features as _;

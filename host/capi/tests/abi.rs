@@ -3,6 +3,9 @@
 //! `ZEPTO_ABI=write cargo test -p zepto-capi --test abi` writes both files: only for a release that
 //! adds to the interface, never for one that changes or removes anything.
 
+#[path = "../../../tests/harness/profile.rs"]
+mod profile;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -17,8 +20,7 @@ fn is_writing() -> bool {
 
 /// The library that was built with this test, if there is one.
 fn library() -> Option<PathBuf> {
-    let program = std::env::current_exe().expect("a path");
-    let library = program.ancestors().nth(2).expect("target/debug").join("libzepto.so");
+    let library = profile::folder().join("libzepto.so");
     if !library.exists() {
         println!("SKIPPED: libzepto.so is not built; run cargo build -p zepto-capi first");
         return None;

@@ -8,6 +8,9 @@ mod args;
 mod doctor;
 mod run;
 
+// Has no code; its manifest gives all front ends one build of their dependencies.
+use zepto_features as _;
+
 use args::{Cli, Command};
 use clap::{CommandFactory, Parser};
 use std::io::{IsTerminal, Write, stderr};

@@ -12,6 +12,7 @@
 //! * [`extras`], [`sale`], [`counting`]: venues and sale conditions, and how queries count them.
 //! * [`copying`], [`fetch`]: how far copies are, and how they ask each other for ticks.
 //! * [`journaled`], [`snapshots`], [`feeds`]: records that files and the control log share.
+//! * [`decoding`]: reads such records, and messages.
 //! * [`heartbeat`], [`progress`]: how a node shows that it is alive.
 //! * [`size`], [`text`], [`refusals`]: sizes and numbers as text, and counts of refusals.
 #![forbid(unsafe_code)]
@@ -19,6 +20,7 @@
 pub mod copying;
 pub mod counters;
 pub mod counting;
+pub mod decoding;
 pub mod dedupe;
 pub mod defect;
 pub mod destination;

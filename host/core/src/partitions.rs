@@ -164,8 +164,8 @@ mod tests {
         for wrong in ["2-1", "5,3", "1-4,4", "a", "-"] {
             assert!(wrong.parse::<Partitions>().is_err(), "{wrong}");
         }
-        let bytes = postcard::to_stdvec(&set).unwrap();
-        assert_eq!(postcard::from_bytes(&bytes), Ok(set));
+        let bytes = postcard::to_vec(&set).unwrap();
+        assert_eq!(crate::decoding::first(&bytes), Ok(set));
         assert!(postcard::from_bytes::<Partitions>(&[1, 3, 2]).is_err());
     }
 }

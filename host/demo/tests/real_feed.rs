@@ -156,7 +156,7 @@ fn dbn_rows_equal_their_records() {
         let kinds = [Kind::TRADE, Kind::BID, Kind::ASK, Kind::FILL, Kind::CLEAR, Kind::OTHER];
         assert_eq!(kinds.map(|kind| count(&|row| row.kind == kind)), counted.kinds);
         let by_action = |action: u8| count(&|row| row.word >> 56 == u64::from(action));
-        assert_eq!([b'A', b'C', b'F', b'M', b'R', b'T'].map(by_action), counted.actions);
+        assert_eq!(b"ACFMRT".map(by_action), counted.actions);
         let size_sum: u128 = rows.iter().map(|row| u128::from(row.size)).sum();
         assert_eq!(size_sum, counted.size_sum * 1_000_000_000);
         assert_eq!(rows.iter().map(|row| i128::from(row.price)).sum::<i128>(), counted.price_sum);

@@ -23,6 +23,9 @@ mod values;
 mod write_failure;
 mod writing;
 
+// Has no code; its manifest gives all front ends one build of their dependencies.
+use zepto_features as _;
+
 /// Answers are many large columns. With the allocator of glibc, each would take new pages from the
 /// kernel, one small page at a time.
 #[global_allocator]

@@ -47,7 +47,7 @@ impl<R: Row> Rows for Vec<R> {
     }
 
     fn clear(&mut self) {
-        self.truncate(0);
+        Vec::clear(self);
     }
 }
 

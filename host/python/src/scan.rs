@@ -9,9 +9,10 @@ use pyo3::prelude::*;
 use tokio::sync::Mutex;
 use zepto_arrow::LateTimes;
 use zepto_client::scan::{Scan, Split};
+use zepto_core::decoding;
 
 pub(crate) fn encode(split: &Split) -> PyResult<Vec<u8>> {
-    postcard::to_stdvec(split).map_err(failed)
+    postcard::to_vec(split).map_err(failed)
 }
 
 /// One pass over a split.
@@ -32,7 +33,7 @@ impl Reader {
         split: &[u8],
         columns: Vec<String>,
     ) -> PyResult<Self> {
-        let split: Split = postcard::from_bytes(split)
+        let split: Split = decoding::first(split)
             .map_err(|why| InputError::new_err(format!("the pickled ticks: {why}")))?;
         let split = split.with_columns(zepto_arrow::columns_named(&columns));
         let scan = connection.ask(py, |client| client.scan_split(split.clone()))?;

@@ -22,7 +22,9 @@ impl Visit {
     /// before the flag is read, so either this thread sees the exit, or the exit sees the visit.
     fn begin() -> Option<Self> {
         VISITS.fetch_add(1, Ordering::SeqCst);
-        Some(Self).filter(|_| !is_exiting())
+        // If it is refused, its drop lowers the count again.
+        let visit = Self;
+        (!is_exiting()).then_some(visit)
     }
 }
 

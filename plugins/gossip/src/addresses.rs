@@ -19,7 +19,7 @@ pub struct KnownAddresses {
 impl KnownAddresses {
     /// Reads stored addresses. Bytes of another version give an empty list.
     pub fn read(bytes: &[u8]) -> Self {
-        let mut addresses: Vec<SocketAddr> = postcard::from_bytes(bytes).unwrap_or_default();
+        let mut addresses: Vec<SocketAddr> = postcard1::from_bytes(bytes).unwrap_or_default();
         addresses.truncate(ADDRESSES_MAX);
         Self { stored: addresses.clone(), addresses, written: None }
     }
@@ -50,7 +50,7 @@ impl KnownAddresses {
         }
         self.written = Some(now);
         self.stored.clone_from(&self.addresses);
-        postcard::to_allocvec(&self.stored).ok()
+        postcard1::to_allocvec(&self.stored).ok()
     }
 }
 

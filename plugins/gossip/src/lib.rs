@@ -268,12 +268,12 @@ impl Plugin for Gossip {
             Some(swim) => (swim.me().generation, swim.members()),
             None => (self.generation, self.inherited.clone()),
         };
-        let failed = |error: postcard::Error| Error::new(Status::Internal, error.to_string());
-        postcard::to_allocvec(&state).map_err(failed)
+        let failed = |error: postcard1::Error| Error::new(Status::Internal, error.to_string());
+        postcard1::to_allocvec(&state).map_err(failed)
     }
 
     fn import_state(&mut self, _: &Host, _: u32, state: &[u8]) -> Result<(), Error> {
-        let (generation, members) = postcard::from_bytes(state).map_err(|error| {
+        let (generation, members) = postcard1::from_bytes(state).map_err(|error| {
             Error::invalid(format!("invalid state of the previous version: {error}"))
         })?;
         self.generation = generation;

@@ -50,7 +50,7 @@ pub fn admit<'a>(
     room: usize,
     knows: impl Fn(u64) -> bool,
 ) -> Option<Cow<'a, [u8]>> {
-    let (mut header, rest) = postcard::take_from_bytes::<Header<Peer>>(body).ok()?;
+    let (mut header, rest) = postcard1::take_from_bytes::<Header<Peer>>(body).ok()?;
     if !header.src.is_valid() || !third_is_valid(&header.message)? {
         return None;
     }
@@ -67,7 +67,7 @@ pub fn admit<'a>(
             return None;
         }
         header.dst = me.clone();
-        return postcard::to_allocvec(&header).ok().map(Cow::Owned);
+        return postcard1::to_allocvec(&header).ok().map(Cow::Owned);
     }
     let new = updates.iter().filter(|member| is_new(member.id())).count();
     if new + usize::from(is_new_src) <= room {
@@ -96,7 +96,7 @@ fn members(mut rest: &[u8]) -> Option<Vec<Member<Peer>>> {
     };
     rest = after;
     for _ in 0..u16::from_be_bytes(*count) {
-        let (member, after) = postcard::take_from_bytes::<Member<Peer>>(rest).ok()?;
+        let (member, after) = postcard1::take_from_bytes::<Member<Peer>>(rest).ok()?;
         rest = after;
         if !member.id().is_valid() {
             return None;
@@ -119,12 +119,12 @@ mod tests {
     }
 
     fn body(header: &Header<Peer>, members: &[Peer]) -> Vec<u8> {
-        let mut bytes = postcard::to_allocvec(header).unwrap();
+        let mut bytes = postcard1::to_allocvec(header).unwrap();
         if !members.is_empty() {
             bytes.extend((members.len() as u16).to_be_bytes());
         }
         for member in members {
-            bytes.extend(postcard::to_allocvec(&Member::alive(member.clone())).unwrap());
+            bytes.extend(postcard1::to_allocvec(&Member::alive(member.clone())).unwrap());
         }
         bytes
     }
@@ -169,7 +169,7 @@ mod tests {
         let announce = Header { dst: dst.clone(), ..header(Message::Announce) };
         let admitted =
             admit(&body(&announce, &[]), &peer("me"), 9, |_| false).unwrap().into_owned();
-        let read: Header<Peer> = postcard::from_bytes(&admitted).unwrap();
+        let read: Header<Peer> = postcard1::from_bytes(&admitted).unwrap();
         assert_eq!((read.dst, read.src), (peer("me"), peer("a")));
         let ping = Header { dst, ..header(Message::Ping(1)) };
         assert!(admit(&body(&ping, &[]), &peer("me"), 9, |_| false).is_none());

@@ -109,8 +109,8 @@ pub fn schedule(
     let mut balancer = Balancer::new(request, |partition| partition.ticks_per_s);
     let mut families: Vec<(u64, usize, Vec<usize>)> =
         (0..config.families.len()).map(|family| (0, family, Vec::new())).collect();
-    for partition in 0..request.partitions.len() {
-        let idle = || named.get(&request.partitions[partition].id).copied();
+    for (partition, described) in request.partitions.iter().enumerate() {
+        let idle = || named.get(&described.id).copied();
         if let Some(family) = family_of(config, details, partition).or_else(idle) {
             families[family].0 += balancer.loads()[partition];
             families[family].2.push(partition);

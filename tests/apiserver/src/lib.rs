@@ -3,7 +3,6 @@
 
 #![forbid(unsafe_code)]
 #![expect(missing_docs, reason = "the documentation of the API describes the fields")]
-#![expect(clippy::unwrap_used, reason = "a panic fails the test, as it should")]
 
 mod body;
 mod certificates;

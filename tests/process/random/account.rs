@@ -4,6 +4,7 @@
 //! symbol always has the first so many of its rows, and their sums are known for any number. A row
 //! that is missing, changed or there twice is found even while the number itself is not certain.
 //! Deleted rows are left out: they never return.
+#![expect(clippy::single_range_in_vec_init, reason = "lists of ranges, which start with one")]
 
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -31,7 +31,7 @@ pub(crate) struct Image<'a> {
 
 impl Image<'_> {
     pub fn encode(&self) -> Option<Vec<u8>> {
-        postcard::to_stdvec(self).ok()
+        postcard::to_vec(self).ok()
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, InvalidImage> {

@@ -8,6 +8,7 @@
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use zepto_abi::{Incarnation, NodeId};
+use zepto_core::decoding;
 use zepto_core::limits::{
     HELLO_BYTES_MAX, HELLO_EXTRA_BYTES_MAX, HOST_IDENTITY_BYTES_MAX, NODE_NAME_BYTES_MAX,
     REASON_BYTES_MAX,
@@ -231,8 +232,7 @@ impl Hello {
 
     /// Reads a HELLO. The versions are checked before the rest is decoded.
     pub fn decode(payload: &[u8]) -> Result<Hello, HelloError> {
-        let ((min, max), _) =
-            postcard::take_from_bytes::<(u16, u16)>(payload).map_err(malformed)?;
+        let ((min, max), _) = decoding::take::<(u16, u16)>(payload).map_err(malformed)?;
         if common_protocol(min, max).is_none() {
             return Err(HelloError::Version { min, max });
         }
@@ -320,20 +320,20 @@ fn check_length(part: &'static str, bytes: usize, bytes_max: usize) -> Result<()
 }
 
 fn to_bytes<T: Serialize>(value: &T) -> Result<Vec<u8>, HelloError> {
-    let bytes = postcard::to_stdvec(value).map_err(malformed)?;
+    let bytes = postcard::to_vec(value).map_err(malformed)?;
     check_length("handshake", bytes.len(), HELLO_BYTES_MAX as usize)?;
     Ok(bytes)
 }
 
 fn from_bytes<'a, T: Deserialize<'a>>(payload: &'a [u8]) -> Result<T, HelloError> {
     check_length("handshake", payload.len(), HELLO_BYTES_MAX as usize)?;
-    match postcard::take_from_bytes(payload).map_err(malformed)? {
+    match decoding::take(payload).map_err(malformed)? {
         (value, []) => Ok(value),
         (_, rest) => Err(HelloError::Malformed(format!("{} extra bytes", rest.len()))),
     }
 }
 
-fn malformed(error: postcard::Error) -> HelloError {
+fn malformed(error: impl ToString) -> HelloError {
     HelloError::Malformed(error.to_string())
 }
 

@@ -7,6 +7,7 @@
 //! never encoded again on the way. The format is stable: a test fixes the bytes of every command.
 
 use zepto_cluster::topology::Command;
+use zepto_core::decoding;
 use zepto_core::hash;
 use zepto_core::limits::LOG_ENTRY_BYTES_MAX;
 use zepto_core::version::Version;
@@ -62,7 +63,7 @@ pub enum DecodeError {
 /// # Errors
 /// The command is larger than an entry may be.
 pub fn encode(command: &Command) -> Result<Vec<u8>, EncodeError> {
-    let bytes = postcard::to_extend(command, vec![byte_of(command.since())]);
+    let bytes = postcard::serialize_with_flavor(command, vec![byte_of(command.since())]);
     let bytes = bytes.map_err(|error| EncodeError::Encoding(error.to_string()))?;
     if bytes.len() > LOG_ENTRY_BYTES_MAX {
         return Err(EncodeError::TooLarge(bytes.len()));
@@ -90,7 +91,7 @@ pub fn decode_as(newest: Version, bytes: &[u8]) -> Result<Command, DecodeError> 
     if !(OLDEST..=byte_of(newest)).contains(version) {
         return Err(DecodeError::Version(*version, byte_of(newest)));
     }
-    let (command, rest) = postcard::take_from_bytes::<Command>(command)
+    let (command, rest) = decoding::take::<Command>(command)
         .map_err(|error| DecodeError::Malformed(error.to_string()))?;
     match command {
         _ if !rest.is_empty() => Err(DecodeError::Trailing(rest.len())),

@@ -5,7 +5,8 @@
 //! includes every acknowledged write.
 
 use redb::backends::InMemoryBackend;
-use redb::{Builder, Database, Durability, ReadableDatabase, StorageBackend, TableDefinition};
+use redb::{Builder, Database, Durability, ReadableDatabase, ReadableTable};
+use redb::{StorageBackend, TableDefinition};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -51,7 +51,7 @@ impl StubLog {
 impl ControlLog for StubLog {
     async fn propose(&self, _command: Command, _deadline: Duration) -> Outcome {
         let one_less = |left: u32| left.checked_sub(1);
-        match self.refusals.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less) {
+        match self.refusals.try_update(Ordering::Relaxed, Ordering::Relaxed, one_less) {
             Ok(_) => {
                 let why = Reason::InFlight(Subject::Cluster);
                 Outcome::Refused { index: None, why }

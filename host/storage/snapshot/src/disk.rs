@@ -64,7 +64,7 @@ pub(crate) fn files_below(directory: &Path) -> Result<Vec<PathBuf>, SnapshotErro
 /// Writes a value in postcard, followed by its checksum, and syncs it. Creates the directory.
 pub(crate) fn write_checked(path: &Path, value: &impl Serialize) -> Result<(), SnapshotError> {
     let write = || {
-        let mut bytes = postcard::to_stdvec(value).map_err(io::Error::other)?;
+        let mut bytes = postcard::to_vec(value).map_err(io::Error::other)?;
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
         let mut file = File::create(path)?;

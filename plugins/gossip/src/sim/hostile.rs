@@ -105,7 +105,7 @@ fn invented_nodes_are_limited() {
         let src = Peer { id: id.as_str().into(), port: 1, ..Peer::at(gossip) };
         let message = Message::Announce;
         let header = Header { src, src_incarnation: 0, dst: Peer::at(at(1)), message };
-        let datagram = head.seal(&postcard::to_allocvec(&header).unwrap());
+        let datagram = head.seal(&postcard1::to_allocvec(&header).unwrap());
         let now = world.now;
         world.nodes.get_mut(&at(1)).unwrap().receive(&datagram, now);
     }

@@ -197,9 +197,13 @@ fn wasm_environment(sysroot: &Path) -> Option<Vec<(&'static str, String)>> {
     if print(&["target-libdir", "--target", WASM]).is_dir() {
         return Some(Vec::new());
     }
-    let built = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("../wasm/{WASM}/wasm/deps"));
-    let mut libraries: Vec<PathBuf> =
-        fs::read_dir(built).ok()?.map(|entry| entry.expect("an entry").path()).collect();
+    let built = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("../wasm/{WASM}/wasm/build"));
+    let inside = |folder: PathBuf| {
+        fs::read_dir(folder).into_iter().flatten().map(|entry| entry.expect("an entry").path())
+    };
+    // Each library is in PACKAGE/HASH/out.
+    let units = inside(built).flat_map(inside);
+    let mut libraries: Vec<PathBuf> = units.flat_map(|unit| inside(unit.join("out"))).collect();
     libraries.retain(|path| path.extension().is_some_and(|ending| ending == "rlib"));
     libraries.sort_by_key(|path| path.metadata().and_then(|file| file.modified()).expect("a time"));
     let folder = sysroot.join(format!("lib/rustlib/{WASM}/lib"));

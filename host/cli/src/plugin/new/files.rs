@@ -80,7 +80,6 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
         ("@WASM@", &wasm),
         ("@NATIVE@", &native),
         ("@VERSION@", env!("CARGO_PKG_VERSION")),
-        ("@RUST_VERSION@", env!("CARGO_PKG_RUST_VERSION")),
     ];
     let fill = |text: &str| words.iter().fold(text.to_owned(), |text, (a, b)| text.replace(a, b));
     own.into_iter().map(|(path, text)| (path.to_owned(), fill(text))).chain(carried).collect()

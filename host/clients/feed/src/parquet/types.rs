@@ -30,7 +30,7 @@ pub(super) fn meaning(column: &ColumnDescriptor) -> Option<Meaning> {
             if is_whole { Meaning::Decimal(scale) } else { Meaning::WideDecimal(scale) }
         }
         (None | Some(LogicalType::String | LogicalType::Enum), old) if is_bytes => {
-            Some(Meaning::Text).filter(|_| old != Old::INTERVAL)?
+            (old != Old::INTERVAL).then_some(Meaning::Text)?
         }
         _ if is_bytes => return None,
         _ if physical == Type::BOOLEAN => Meaning::Truth,

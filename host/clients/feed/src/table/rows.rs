@@ -471,7 +471,7 @@ impl Rows {
             None if record.is_empty(column) => Ok(0),
             found => found.ok_or(Bad::Value(Fault::UserWord, column)),
         };
-        row.first_word = Some(user(first_word)?).filter(|_| self.options.keeps_first_word);
+        row.first_word = self.options.keeps_first_word.then_some(user(first_word)?);
         row.word = user(word)?;
         row.size = self.size(record, size)?;
         let is_missing = row.flags & NO_PRICE != 0 && row.size == 0 && record.is_empty(price);

@@ -230,8 +230,7 @@ mod tests {
                 let old = expected.remove(at);
                 let id = word::id_of(&old).unwrap();
                 let new_id = if bits >> 8 & 1 == 0 { id } else { 10 + step };
-                let right =
-                    Some((new_id, 10 + (bits >> 16 & 1) as i64)).filter(|_| bits >> 24 & 3 > 0);
+                let right = (bits >> 24 & 3 > 0).then_some((new_id, 10 + (bits >> 16 & 1) as i64));
                 reports.push(report(id, old.price, right));
                 let new =
                     |(id, price)| tick(old.kind, mark::TRADE_WITH_ID, old.event_time_ns, id, price);

@@ -4,6 +4,7 @@ use super::{ReadAnswer, Request, Response};
 use core::fmt;
 use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::{Deserializer, Serialize};
+use zepto_core::decoding;
 use zepto_core::limits::INTERN_BATCH_MAX;
 
 /// Version of the encoding: the first byte of every message.
@@ -32,7 +33,7 @@ fn encode_into<M: Serialize>(mut bytes: Vec<u8>, message: &M) -> Vec<u8> {
     bytes.push(VERSION);
     // Writing to a growing vector cannot fail for these types. If it did, the message would be
     // empty, which the receiver reports.
-    postcard::to_extend(message, bytes).unwrap_or_default()
+    postcard::serialize_with_flavor(message, bytes).unwrap_or_default()
 }
 
 /// Decodes a message.
@@ -42,7 +43,7 @@ fn encode_into<M: Serialize>(mut bytes: Vec<u8>, message: &M) -> Vec<u8> {
 pub fn decode<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, MessageError> {
     match bytes.split_first() {
         None => Err(MessageError::Empty),
-        Some((&VERSION, body)) => match postcard::take_from_bytes(body) {
+        Some((&VERSION, body)) => match decoding::take(body) {
             Ok((message, [])) => Ok(message),
             Ok(_) => Err(MessageError::Malformed("extra bytes at its end".into())),
             Err(error) => Err(MessageError::Malformed(error.to_string())),

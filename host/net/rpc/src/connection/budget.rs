@@ -44,7 +44,7 @@ impl ByteBudget {
             Role::Node => self.bytes_max.saturating_add(self.reserve_bytes),
         };
         // Relaxed: the counter protects no other memory.
-        let taken = self.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
+        let taken = self.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
             used.checked_add(bytes).filter(|sum| *sum <= bytes_max)
         });
         if taken.is_err() {

@@ -66,7 +66,7 @@ async fn proxy(server: &str, fault: impl Fn(u64) -> Fault + Send + 'static) -> (
     let server = server.to_owned();
     let task = tokio::spawn(async move {
         let mut connections = JoinSet::new();
-        for number in 0.. {
+        for number in 0..=u64::MAX {
             let (client, _) = listener.accept().await.unwrap();
             connections.spawn(proxied(client, server.clone(), fault(number)));
         }

@@ -10,6 +10,7 @@
 //! before the membership notes the [fork](zepto_cluster::recovery::fork).
 
 use super::Raft;
+use super::frozen::Candidacy;
 use super::peers::Peer;
 use super::propose::{end_of, left};
 use super::types::{Bytes, Entry, LogId, Membership, Payload, Types, Vote, log_id, vote_term};
@@ -19,7 +20,7 @@ use crate::outcome::{Outcome, Reason};
 use core::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::raft::AppendEntriesRequest;
 use openraft::storage::RaftLogStorage;
 use openraft::vote::RaftLeaderId;
 use openraft::vote::leader_id_std::LeaderId;
@@ -125,8 +126,8 @@ impl Raft {
         };
         tracing::warn!(?lost, index, "this node decides alone from now on, without lost nodes");
         match self.core.append_entries(append).await {
-            Ok(AppendEntriesResponse::Success) => Ok(index),
-            Ok(_) => Err(Reason::Invalid("another node leads again".into())),
+            Ok(Ok(_)) => Ok(index),
+            Ok(Err(_)) => Err(Reason::Invalid("another node leads again".into())),
             Err(error) => Err(Reason::Failed(error.to_string())),
         }
     }
@@ -149,7 +150,7 @@ impl Raft {
         last: Option<LogId>,
     ) -> Result<(), Reason> {
         let vote = Vote { leader_id: LeaderId::new(term, self.id), committed: false };
-        let question = VoteRequest { vote, last_log_id: last, leadership_transfer: false };
+        let question = Candidacy { vote, last_log_id: last, is_transfer: false };
         let asked = others.iter().map(|peer| {
             self.wire.call(peer, Request::PreVote(question.clone()), self.wire.times.election_max)
         });

@@ -19,6 +19,7 @@ use redb::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::path::Path;
+use zepto_core::decoding;
 use zepto_core::hash::{digest, mix};
 
 /// A stored entry: term, kind, digest and payload. redb stores the type of a table in the file, so
@@ -317,11 +318,11 @@ fn note(
 }
 
 fn to_bytes(value: &impl Serialize) -> Result<Vec<u8>, WriteError> {
-    postcard::to_stdvec(value).map_err(|error| WriteError::Encoding(error.to_string()))
+    postcard::to_vec(value).map_err(|error| WriteError::Encoding(error.to_string()))
 }
 
 fn parse<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, LogError> {
-    postcard::from_bytes(bytes).map_err(|error| LogError::Damaged(format!("{what}: {error}")))
+    decoding::first(bytes).map_err(|error| LogError::Damaged(format!("{what}: {error}")))
 }
 
 fn sum(term: u64, index: u64, kind: u8, bytes: &[u8]) -> u64 {

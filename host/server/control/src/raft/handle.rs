@@ -11,7 +11,7 @@ use crate::entry;
 use crate::outcome::{BarrierError, Outcome, Reason};
 use core::time::Duration;
 use futures_util::future::BoxFuture;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, SnapshotResponse};
 use std::sync::atomic::Ordering;
 use zepto_core::lock::Lock;
 
@@ -83,14 +83,18 @@ impl Raft {
                     return Err(self.end_contradicted().await);
                 }
                 let answer = self.core.append_entries(append).await.map_err(ended)?;
-                if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+                if !matches!(answer, Err(AppendError::HigherVote(_))) {
                     self.note_leader();
                 }
-                Ok(Response::Append(answer))
+                Ok(Response::Append(answer.into()))
             }
-            Request::Vote(vote) => self.core.vote(vote).await.map(Response::Vote).map_err(ended),
-            Request::PreVote(vote) => {
-                self.core.pre_vote(vote).await.map(Response::Vote).map_err(ended)
+            Request::Vote(candidacy) => {
+                let request = candidacy.received(self.metrics().vote);
+                self.core.vote(request).await.map(Response::Vote).map_err(ended)
+            }
+            Request::PreVote(candidacy) => {
+                let request = candidacy.received(self.metrics().vote);
+                self.core.pre_vote(request).await.map(Response::Vote).map_err(ended)
             }
             Request::TransferLeader(transfer) => {
                 let answer = self.core.handle_transfer_leader(transfer).await;
@@ -180,7 +184,8 @@ impl Raft {
             let commit =
                 AppendEntriesRequest { vote, prev_log_id: last, entries, leader_commit: last };
             if !self.is_contradicted(&commit) {
-                self.core.append_entries(commit).await.map_err(ended)?;
+                let answer = self.core.append_entries(commit).await.map_err(ended)?;
+                tracing::debug!(?answer, "tried to commit the last entry of a late snapshot");
             }
         }
         let snapshot = Snapshot { meta, snapshot: Bytes(bytes.into()) };

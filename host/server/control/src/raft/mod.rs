@@ -27,6 +27,7 @@ mod alone;
 mod choose;
 mod disk;
 mod flights;
+mod frozen;
 mod handle;
 mod machine;
 mod members;

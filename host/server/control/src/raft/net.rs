@@ -19,7 +19,7 @@ use core::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse};
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::raft::{VoteRequest, VoteResponse};
 use openraft::type_config::alias::WatchReceiverOf;
@@ -177,19 +177,18 @@ impl RaftNetworkV2<Types> for Channel {
         &mut self,
         append: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>> {
+    ) -> Result<AppendResult<Types>> {
         let deadline = if append.entries.is_empty() {
             self.short_deadline()
         } else {
             self.append_deadline(&append)
         };
-        let from_start = append.prev_log_id.is_none();
+        let previous = append.prev_log_id;
+        let last = append.entries.last().map(|entry| entry.log_id).or(previous);
         match self.ask(Request::Append(append), deadline).await? {
-            // Nothing can conflict with the beginning of the log.
-            Response::Append(AppendEntriesResponse::Conflict) if from_start => {
-                Err(unexpected("a conflict before the first entry"))
-            }
-            Response::Append(answer) => Ok(answer),
+            Response::Append(answer) => answer
+                .received(previous, last)
+                .ok_or_else(|| unexpected("it does not fit the entries that were sent")),
             _ => Err(unexpected("wrong type for entries")),
         }
     }
@@ -199,7 +198,7 @@ impl RaftNetworkV2<Types> for Channel {
         vote: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>> {
-        match self.ask(Request::Vote(vote), option.soft_ttl()).await? {
+        match self.ask(Request::Vote(vote.into()), option.soft_ttl()).await? {
             Response::Vote(answer) => Ok(answer),
             _ => Err(unexpected("wrong type for a vote request")),
         }
@@ -210,7 +209,7 @@ impl RaftNetworkV2<Types> for Channel {
         vote: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>> {
-        match self.ask(Request::PreVote(vote), option.soft_ttl()).await? {
+        match self.ask(Request::PreVote(vote.into()), option.soft_ttl()).await? {
             Response::Vote(answer) => Ok(answer),
             _ => Err(unexpected("wrong type for a vote request")),
         }

@@ -20,7 +20,7 @@
 //! `Version::EXCHANGE_NAMES`, when no node can go back to a program that cannot read blocks.
 
 use core::ops::Range;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use zepto_cluster::recovery::Recovery;
 use zepto_cluster::topology::auto_restores::AutoRestores;
@@ -30,6 +30,7 @@ use zepto_cluster::topology::jobs::Jobs;
 use zepto_cluster::topology::journals::Journals;
 use zepto_cluster::topology::snapshots::Snapshots;
 use zepto_cluster::topology::{Balancing, FeedPosition, FeedPositions, Placement, Topology};
+use zepto_core::decoding;
 use zepto_core::hash::digest;
 use zepto_core::limits::{FEED_POSITIONS_MAX, SNAPSHOT_BYTES_MAX, SYMBOLS_MAX};
 use zepto_core::symbols::Symbols;
@@ -74,7 +75,7 @@ pub(crate) fn encode(topology: &Topology) -> Result<Vec<u8>, SnapshotError> {
     let mut bytes = vec![0; HEAD];
     bytes[0] = if topology.version > Version::FIRST { NEWEST } else { FIRST };
     bytes = extend_without_names(bytes, topology)?;
-    bytes = postcard::to_extend(&topology.symbols.len(), bytes).map_err(malformed)?;
+    append(&mut bytes, &topology.symbols.len())?;
     bytes.extend(encode_names(&topology.symbols, 0..topology.symbols.len())?);
     seal(bytes)
 }
@@ -83,60 +84,60 @@ pub(crate) fn encode(topology: &Topology) -> Result<Vec<u8>, SnapshotError> {
 fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u8>, SnapshotError> {
     let Topology { placement, version, feeds, balancing, jobs, placed, snapshots, .. } = topology;
     if *version > Version::FIRST {
-        bytes = postcard::to_extend(version, bytes).map_err(malformed)?;
+        append(&mut bytes, version)?;
     }
-    bytes = postcard::to_extend(placement, bytes).map_err(malformed)?;
+    append(&mut bytes, placement)?;
     if *version >= Version::FEED_POSITIONS {
-        bytes = postcard::to_extend(&(feeds.iter().len() as u32), bytes).map_err(malformed)?;
+        append(&mut bytes, &(feeds.iter().len() as u32))?;
         for position in feeds.iter() {
-            bytes = postcard::to_extend(position, bytes).map_err(malformed)?;
+            append(&mut bytes, position)?;
         }
-        bytes = postcard::to_extend(balancing, bytes).map_err(malformed)?;
+        append(&mut bytes, balancing)?;
     }
     if *version >= Version::JOBS {
-        bytes = postcard::to_extend(&(placed, &**jobs), bytes).map_err(malformed)?;
+        append(&mut bytes, &(placed, &**jobs))?;
     }
     if *version >= Version::SNAPSHOTS {
-        bytes = postcard::to_extend(&**snapshots, bytes).map_err(malformed)?;
+        append(&mut bytes, &**snapshots)?;
     }
     if *version >= Version::COPIES {
-        bytes = postcard::to_extend(&topology.copies_are_open, bytes).map_err(malformed)?;
+        append(&mut bytes, &topology.copies_are_open)?;
     }
     if *version >= Version::RETURNS {
-        bytes = postcard::to_extend(&*placement.auto_restores, bytes).map_err(malformed)?;
+        append(&mut bytes, &*placement.auto_restores)?;
     }
     if *version >= Version::JOURNAL {
         let both = (&*placement.journals, &*placement.deletions);
-        bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
+        append(&mut bytes, &both)?;
     }
     if *version >= Version::PLUGINS {
         let both = (&*topology.deploys, &topology.strategy);
-        bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
+        append(&mut bytes, &both)?;
     }
     if *version >= Version::DISKS {
         let both = (&*placement.recovery, &placement.drained);
-        bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
+        append(&mut bytes, &both)?;
     }
     if *version >= Version::WRITERS {
-        bytes = postcard::to_extend(&topology.writers, bytes).map_err(malformed)?;
+        append(&mut bytes, &topology.writers)?;
     }
     if *version >= Version::CHUNKS {
         let both = (&placement.journals.holes, &placement.journals.unfinished);
-        bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
+        append(&mut bytes, &both)?;
     }
     if *version >= Version::HISTORY {
         let both = (placement.journals.has_history, &placement.journals.history);
-        bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
+        append(&mut bytes, &both)?;
     }
     if *version >= Version::ROLES {
-        bytes = postcard::to_extend(&topology.claims, bytes).map_err(malformed)?;
+        append(&mut bytes, &topology.claims)?;
     }
     if *version >= Version::CHECKS {
-        bytes = postcard::to_extend(&*placement.unkept, bytes).map_err(malformed)?;
-        bytes = postcard::to_extend(&placement.recovery.forks, bytes).map_err(malformed)?;
-        bytes = postcard::to_extend(&topology.writers.sessions, bytes).map_err(malformed)?;
-        bytes = postcard::to_extend(&*topology.mixtures, bytes).map_err(malformed)?;
-        bytes = postcard::to_extend(&placement.spaces, bytes).map_err(malformed)?;
+        append(&mut bytes, &*placement.unkept)?;
+        append(&mut bytes, &placement.recovery.forks)?;
+        append(&mut bytes, &topology.writers.sessions)?;
+        append(&mut bytes, &*topology.mixtures)?;
+        append(&mut bytes, &placement.spaces)?;
     }
     Ok(bytes)
 }
@@ -153,8 +154,11 @@ fn seal(mut bytes: Vec<u8>) -> Result<Vec<u8>, SnapshotError> {
 
 /// Encodes the names with these ids.
 pub(crate) fn encode_names(symbols: &Symbols, ids: Range<u32>) -> Result<Vec<u8>, SnapshotError> {
-    ids.map(|id| symbols.name(id).unwrap_or_default())
-        .try_fold(Vec::new(), |bytes, name| postcard::to_extend(name, bytes).map_err(malformed))
+    let mut bytes = Vec::new();
+    for id in ids {
+        append(&mut bytes, symbols.name(id).unwrap_or_default())?;
+    }
+    Ok(bytes)
 }
 
 /// A snapshot as the file stores it.
@@ -186,7 +190,7 @@ pub(crate) fn join<E: From<SnapshotError>>(
     let mut bytes = vec![0; HEAD];
     bytes[0] = NEWEST;
     bytes.extend(rest);
-    bytes = postcard::to_extend(&names, bytes).map_err(malformed)?;
+    append(&mut bytes, &names)?;
     read_names(stored, block, |names| bytes.extend(names))?;
     Ok(seal(bytes)?)
 }
@@ -376,8 +380,12 @@ fn take_feeds(body: &[u8]) -> Result<(FeedPositions, &[u8]), SnapshotError> {
     Ok((feeds.ok_or_else(|| malformed("a feed has two positions"))?, body))
 }
 
+fn append(bytes: &mut Vec<u8>, value: &(impl Serialize + ?Sized)) -> Result<(), SnapshotError> {
+    postcard::to_extend(value, bytes).map_err(malformed)
+}
+
 fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8]), SnapshotError> {
-    postcard::take_from_bytes(bytes).map_err(malformed)
+    decoding::take(bytes).map_err(malformed)
 }
 
 fn malformed(error: impl ToString) -> SnapshotError {

@@ -79,7 +79,7 @@ impl Raft {
             snapshot: index(&metrics.snapshot),
             purged: index(&metrics.purged),
             voters: membership.voter_ids().collect(),
-            learners: membership.learner_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
             transactions: self.transactions.load(Ordering::Relaxed),
             calls_failed: self.wire.failures.load(Ordering::Relaxed),
         }

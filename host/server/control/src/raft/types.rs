@@ -23,6 +23,8 @@ impl RaftTypeConfig for Types {
     type Term = u64;
     type LeaderId = LeaderId<u64, u64>;
     type Vote = Vote;
+    type Membership = Membership;
+    type MembershipEdit = openraft::impls::ChangeMembers<u64, Contact>;
     type Payload = Payload;
     type Entry = Entry;
     type AsyncRuntime = Runtime;
@@ -33,12 +35,12 @@ impl RaftTypeConfig for Types {
 
 pub(crate) type Vote = openraft::impls::Vote<LeaderId<u64, u64>>;
 pub(crate) type LogId = openraft::LogId<CommittedLeaderId<u64>>;
-pub(crate) type Payload = openraft::EntryPayload<Bytes, u64, Contact>;
+pub(crate) type Payload = openraft::EntryPayload<Bytes, Membership>;
 pub(crate) type Entry = openraft::Entry<CommittedLeaderId<u64>, Payload>;
 pub(crate) type Membership = openraft::Membership<u64, Contact>;
-pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId<u64>, u64, Contact>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId<u64>, u64, Contact>;
-pub(crate) type Snapshot = openraft::storage::Snapshot<CommittedLeaderId<u64>, u64, Contact, Bytes>;
+pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId<u64>, Membership>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId<u64>, Membership>;
+pub(crate) type Snapshot = openraft::storage::Snapshot<CommittedLeaderId<u64>, Membership, Bytes>;
 
 /// The id of an entry.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {

@@ -4,14 +4,16 @@
 //! its file comes back as another voter. Numbers that could overflow, entries with gaps and
 //! contradictory memberships are refused here, because openraft trusts its peers.
 
+use super::frozen::{Appended, Candidacy};
 use super::types::{Bytes, Entry, Membership, Payload, SnapshotMeta, Types, Vote};
 use super::types::{LogId, term_of, vote_term};
 use crate::outcome::{BarrierError, Outcome};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse};
+use openraft::raft::VoteResponse;
+use openraft::raft::{AppendEntriesRequest, SnapshotResponse};
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
-use openraft::raft::{VoteRequest, VoteResponse};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use zepto_core::decoding::{self, Malformed};
 use zepto_core::limits::{
     ADDRESS_BYTES_MAX, LOG_MESSAGE_BYTES_MAX, LOG_PEERS_MAX, NODE_NAME_BYTES_MAX,
     SNAPSHOT_BYTES_MAX, SNAPSHOT_CHUNK_BYTES,
@@ -33,8 +35,8 @@ pub(crate) struct Envelope {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     Append(AppendEntriesRequest<Types>),
-    Vote(VoteRequest<Types>),
-    PreVote(VoteRequest<Types>),
+    Vote(Candidacy),
+    PreVote(Candidacy),
     TransferLeader(TransferLeaderRequest<Types>),
     Snapshot(Box<Chunk>),
     Propose { entry: Bytes, deadline_ms: u32 },
@@ -44,7 +46,7 @@ pub(crate) enum Request {
 /// The answer of a peer. Variants are only ever added at the end.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Response {
-    Append(AppendEntriesResponse<Types>),
+    Append(Appended),
     Vote(VoteResponse<Types>),
     TransferLeader(TransferLeaderResponse<Types>),
     Snapshot(ChunkAnswer),
@@ -87,12 +89,15 @@ pub(crate) enum CodecError {
     #[error("{0} bytes follow the message")]
     TrailingBytes(usize),
     #[error(transparent)]
-    Postcard(#[from] postcard::Error),
+    Malformed(#[from] Malformed),
+    #[error("the message cannot be encoded: {0}")]
+    Encoding(String),
 }
 
 /// Encodes a message.
 pub(crate) fn encode(message: &impl Serialize) -> Result<Vec<u8>, CodecError> {
-    let bytes = postcard::to_extend(message, vec![VERSION])?;
+    let bytes = postcard::serialize_with_flavor(message, vec![VERSION])
+        .map_err(|error| CodecError::Encoding(error.to_string()))?;
     match bytes.len() {
         0..=LOG_MESSAGE_BYTES_MAX => Ok(bytes),
         length => Err(CodecError::TooLongToSend(length)),
@@ -108,7 +113,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError>
     if *version != VERSION {
         return Err(CodecError::Version(*version));
     }
-    match postcard::take_from_bytes(message) {
+    match decoding::take(message) {
         Ok((message, [])) => Ok(message),
         Ok((_, rest)) => Err(CodecError::TrailingBytes(rest.len())),
         Err(error) => Err(error.into()),

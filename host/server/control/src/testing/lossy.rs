@@ -2,8 +2,8 @@
 //! last sync and all later writes. A crash leaves the synced bytes and any of the later writes.
 
 use core::sync::atomic::{AtomicU64, Ordering};
-use redb::StorageBackend;
 use redb::backends::InMemoryBackend;
+use redb::{BackendError, StorageBackend};
 use std::io;
 use std::sync::{Arc, Mutex};
 use zepto_core::hash::mix;
@@ -98,21 +98,21 @@ impl Lossy {
 }
 
 impl StorageBackend for Lossy {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.disk.lock().unwrap().live.len() as u64)
     }
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let disk = self.disk.lock().unwrap();
         let start = offset as usize;
         let bytes = disk.live.get(start..start + out.len());
-        out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
+        out.copy_from_slice(bytes.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?);
         Ok(())
     }
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.change(Change::Length(len as usize));
         Ok(())
     }
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut disk = self.disk.lock().unwrap();
         self.maybe_crash(&mut disk);
         disk.durable = disk.live.clone();
@@ -120,7 +120,7 @@ impl StorageBackend for Lossy {
         self.maybe_crash(&mut disk);
         Ok(())
     }
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.change(Change::Write(offset as usize, data.to_vec()));
         Ok(())
     }

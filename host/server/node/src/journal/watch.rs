@@ -152,7 +152,7 @@ impl DiskWatch {
 /// full: another member may have become able to take copies. It never ends.
 async fn follow_room(own: &NodeJournal, joined: &Joined, patience: &mut Patience, env: &dyn Env) {
     let state = joined.log.state();
-    for step in 0u64.. {
+    for step in 0..=u64::MAX {
         let index = state.index();
         if let Some(journal) = own.journal.get().filter(|it| step == 0 || it.space().is_full) {
             report::expect_room(journal, joined, patience, env.now());

@@ -134,6 +134,7 @@ async fn tls(ca: Option<&Path>) -> Result<Arc<ClientConfig>, HttpError> {
         None => Ok(system_roots()),
     });
     let roots = read.await.map_err(io)??;
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange; see Cargo.toml")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider);
     let builder = builder.with_safe_default_protocol_versions().map_err(io)?;

@@ -13,7 +13,7 @@ const SECTION: &str = "zepto_plugin";
 const EXPORTS: [&[u8]; 4] =
     [b"zp_plugin_bind_v1", b"zp_plugin_open_v1", b"zp_plugin_event_v1", b"zp_plugin_close_v1"];
 
-const MACHINE: (u16, &str) =
+const MACHINE: (object::elf::Machine, &str) =
     if cfg!(target_arch = "aarch64") { (EM_AARCH64, "aarch64") } else { (EM_X86_64, "x86-64") };
 
 /// Reads the descriptor of a shared library without running any of its code.

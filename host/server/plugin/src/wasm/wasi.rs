@@ -192,7 +192,7 @@ impl Call<'_> {
             return Err(self.refuse("too_big", "too many buffers", Errno::Invalid));
         }
         let mut bytes = Vec::new();
-        for buffer in self.bytes(buffers, count * 8)?.to_vec().chunks_exact(8) {
+        for buffer in self.bytes(buffers, count * 8)?.to_vec().as_chunks::<8>().0 {
             let part = self.bytes(number(&buffer[..4]) as u32, number(&buffer[4..]) as u32)?;
             bytes.extend(part.iter().take(WRITE_BYTES_MAX - bytes.len()));
         }
@@ -207,7 +207,7 @@ impl Call<'_> {
             return Err(self.refuse("too_big", "no subscription, or too many", Errno::Invalid));
         }
         let all = self.bytes(subscriptions, count * SUBSCRIPTION_BYTES as u32)?.to_vec();
-        let all = all.chunks_exact(SUBSCRIPTION_BYTES).map(|one| (one, self.due_in(one)));
+        let all = all.as_chunks::<SUBSCRIPTION_BYTES>().0.iter().map(|one| (one, self.due_in(one)));
         let all: Vec<_> = all.collect();
         let pause_ns = all.iter().map(|(_, due)| due.unwrap_or(0)).min().unwrap_or(0);
         let mut happened = Vec::new();

@@ -10,6 +10,8 @@ mod http;
 mod kinds;
 mod kubernetes;
 mod manager;
+#[path = "../../../../../tests/harness/profile.rs"]
+mod profile;
 mod random;
 mod readme;
 mod rebuilt;

@@ -82,10 +82,9 @@ fn effects(file: &Path, config: &str) -> Vec<String> {
 
 /// The path of a module that was built from the sources.
 fn built(name: &str) -> PathBuf {
-    let exe = std::env::current_exe().unwrap();
-    let target = exe.ancestors().nth(3).unwrap();
     let name = name.replace('-', "_");
-    target.join(format!("wasm/wasm32-unknown-unknown/wasm/zepto_{name}.wasm"))
+    let modules = crate::profile::folder().with_file_name("wasm/wasm32-unknown-unknown/wasm");
+    modules.join(format!("zepto_{name}.wasm"))
 }
 
 #[test]

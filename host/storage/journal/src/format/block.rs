@@ -80,7 +80,10 @@ fn words<const N: usize>(bytes: &[u8]) -> [u64; N] {
 pub(crate) fn decode(format: Format, body: &[u8], records: &mut Vec<Slot>) -> Option<()> {
     records.clear();
     match format {
-        Format::One => records.extend(body.chunks_exact(SLOT_BYTES as usize).map(words)),
+        Format::One => {
+            let slots = body.as_chunks::<{ SLOT_BYTES as usize }>().0;
+            records.extend(slots.iter().map(|slot| words(slot)));
+        }
         Format::Two => dense::decode(body, records)?,
     }
     Some(())

@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
+use zepto_core::decoding::{self, Malformed};
 use zepto_core::fetch::SeriesKey;
 use zepto_core::slot::Expired;
 use zepto_core::{PartitionId, ProducerId};
@@ -232,9 +233,9 @@ impl Manifest {
 
     fn unseal(name: &str, bytes: &[u8]) -> Result<Unsealed<Self>> {
         unseal_with(name, bytes, |format, body| match format {
-            Format::One => Ok(Manifest::tagged(postcard::from_bytes(body)?, Ticks::Layers)),
+            Format::One => Ok(Manifest::tagged(decoding::first(body)?, Ticks::Layers)),
             Format::Two => {
-                let (manifest, rest) = postcard::take_from_bytes(body)?;
+                let (manifest, rest) = decoding::take(body)?;
                 let (history, rest) = take_optional(rest)?;
                 let (catalog_log, _) = take_optional(rest)?;
                 Ok(Self { history, catalog_log, ..Manifest::tagged(manifest, Ticks::Slices) })
@@ -283,6 +284,8 @@ impl Manifest {
 }
 
 /// Takes a field at the end of a manifest, which earlier formats lack.
-fn take_optional<T: DeserializeOwned>(bytes: &[u8]) -> postcard::Result<(Option<T>, &[u8])> {
-    if bytes.is_empty() { Ok((None, bytes)) } else { postcard::take_from_bytes(bytes) }
+fn take_optional<T: DeserializeOwned>(
+    bytes: &[u8],
+) -> core::result::Result<(Option<T>, &[u8]), Malformed> {
+    if bytes.is_empty() { Ok((None, bytes)) } else { decoding::take(bytes) }
 }

@@ -9,6 +9,7 @@ use crate::format::names::Format;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+use zepto_core::decoding::{self, Malformed};
 
 const MAGIC: &[u8; 8] = b"zeptojnl";
 /// The format of a manifest with history, which earlier programs must refuse. Its files have
@@ -30,21 +31,21 @@ pub(crate) fn seal(name: &str, format: Format, value: &impl Serialize) -> Result
 }
 
 pub(crate) fn seal_as(name: &str, format: u32, value: &impl Serialize) -> Result<Vec<u8>> {
-    let body = postcard::to_stdvec(value).map_err(|error| JournalError::damaged(name, error))?;
+    let body = postcard::to_vec(value).map_err(|error| JournalError::damaged(name, error))?;
     let sum = xxh3_64_with_seed(&body, format.into()).to_le_bytes();
     let length = (body.len() as u64).to_le_bytes();
     Ok([&MAGIC[..], &format.to_le_bytes(), &length, &sum, &body].concat().repeat(2))
 }
 
 pub(crate) fn unseal<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<Unsealed<T>> {
-    unseal_with(name, bytes, |_, body| postcard::from_bytes(body))
+    unseal_with(name, bytes, |_, body| decoding::first(body))
 }
 
 /// For a value whose fields depend on the format.
 pub(crate) fn unseal_with<T>(
     name: &str,
     bytes: &[u8],
-    parse: impl FnOnce(Format, &[u8]) -> postcard::Result<T>,
+    parse: impl FnOnce(Format, &[u8]) -> core::result::Result<T, Malformed>,
 ) -> Result<Unsealed<T>> {
     let (first, second) = bytes.split_at(bytes.len() / 2);
     let Some((format, body)) = copy(bytes).or_else(|| copy(second)) else {

@@ -8,6 +8,7 @@ use crate::error::{JournalError, Result};
 use crate::format::names::Format;
 use crate::format::sealed::{is_intact, seal, unseal, unseal_with};
 use core::ops::Range;
+use zepto_core::decoding;
 
 /// Names in a file. The last file has fewer, and is replaced when there are more.
 pub(crate) const FILE_NAMES: u32 = 1 << 14;
@@ -114,7 +115,7 @@ fn stamp_if_right(
     let name = file_name(number);
     let stamp = disk.stamp(&name).ok()?;
     let compared = unseal_with(&name, &disk.read(&name).ok()?, |_, body| {
-        let names: Vec<&str> = postcard::from_bytes(body)?;
+        let names: Vec<&str> = decoding::first(body)?;
         Ok(names.len() == FILE_NAMES as usize && logged.are(number * FILE_NAMES, &names))
     });
     compared.is_ok_and(|it| it.value && it.flaw.is_none()).then_some(stamp)

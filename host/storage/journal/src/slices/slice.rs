@@ -81,7 +81,7 @@ impl Page {
     /// Appends a page to the slice that begins at `start`, and returns the entry for it.
     fn append(self, file: &mut Vec<u8>, start: usize) -> Result<(Part, Outline)> {
         let offset = file.len() - start;
-        file.extend(postcard::to_stdvec(&self).map_err(JournalError::unwritable)?);
+        file.extend(postcard::to_vec(&self).map_err(JournalError::unwritable)?);
         let (Self::Chunks(entries) | Self::Pages(entries)) = self;
         let mut outlines = entries.into_iter().map(|(_, outline)| outline);
         let mut whole = outlines.next().ok_or_else(|| JournalError::unwritable("it is empty"))?;

@@ -147,7 +147,8 @@ fn events(seed: u64) -> Vec<Event> {
 impl Form {
     fn line(&self, event: &Event) -> String {
         let time = Timestamp::from_millisecond(event.time_ms as i64).expect("a time");
-        let at = |zone: TimeZone, form: &str| time.to_zoned(zone).strftime(form).to_string();
+        let at =
+            |zone: TimeZone, form: &str| time.to_zoned_datetime(zone).strftime(form).to_string();
         let value = |name: &str| match name {
             "ID" => event.row.to_string(),
             "PRICE" => event.price.to_string(),

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
@@ -136,7 +135,8 @@ fn configure(
     key: PrivateKeyDer<'static>,
     roots: Arc<RootCertStore>,
 ) -> Result<(Arc<ServerConfig>, Option<Mutual>), rustls::Error> {
-    let provider = Arc::new(default_provider());
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange; see Cargo.toml")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
     let server = |verifier| {
         let mut config = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&TLS13])?

@@ -230,7 +230,7 @@ fn bytes_of_losses_and_disks_are_stable() {
 #[test]
 fn bytes_of_journals_and_deletions_are_stable() {
     let placement = with_journal().placement;
-    let bytes = postcard::to_stdvec(&(&*placement.journals, &*placement.deletions)).unwrap();
+    let bytes = postcard::to_vec(&(&*placement.journals, &*placement.deletions)).unwrap();
     let eligible = "02 00 01 01 02 01 01 01 02";
     let offers = "01 01 01 01 01 01 01 03 09 08";
     let shortened = "02 00 06 03 03 01 01 06 03 03 01";

@@ -12,7 +12,7 @@ use crate::{ControlLog, Event};
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
 use openraft::AsyncRuntime;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -54,23 +54,23 @@ impl Image {
 }
 
 impl StorageBackend for Image {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.bytes.lock().unwrap().len() as u64)
     }
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let start = offset as usize;
         out.copy_from_slice(&self.bytes.lock().unwrap()[start..start + out.len()]);
         Ok(())
     }
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.check_space()?;
         self.bytes.lock().unwrap().resize(len as usize, 0);
         Ok(())
     }
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.check_space()?;
         let start = offset as usize;
         self.bytes.lock().unwrap()[start..start + data.len()].copy_from_slice(data);

@@ -108,7 +108,7 @@ impl Audit {
             }
         };
         let counting = async {
-            for minute in 1u64.. {
+            for minute in 1..=u64::MAX {
                 sleep(Duration::from_mins(1)).await;
                 self.visits.locked().retain(|_| minute % LOGIN_MINUTES != 0);
                 let lines = self.count_denials(minute % 60 == 0);

@@ -195,8 +195,7 @@ pub fn stock_module(name: &str) -> PluginFile {
 
 /// The native library from the same source, if it was built. Prints a line if not.
 pub fn stock_library(name: &str) -> Option<PluginFile> {
-    let program = std::env::current_exe().unwrap();
-    let profile = program.parent().and_then(Path::parent).unwrap();
+    let profile = crate::profile::folder();
     let library = profile.join(format!("libzepto_{}.so", name.replace('-', "_")));
     if library.exists() {
         return Some(PluginFile::read(&library).unwrap());
