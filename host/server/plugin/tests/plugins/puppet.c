@@ -100,11 +100,11 @@ static int32_t call_host(uint32_t number, const arguments *x, uint32_t n) {
   }
 }
 
+/* It keeps nothing in its memory, whose stack could otherwise run out before that of calls. */
 static uint32_t recurse(uint32_t depth) {
-  volatile uint32_t frame[64];
-  frame[0] = depth;
-  sink = frame[0];
-  return recurse(depth + 1) + frame[0];
+  sink = depth;
+  sink = recurse(depth + 1);
+  return depth;
 }
 
 #if !ZP_WASM
