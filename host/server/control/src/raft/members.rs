@@ -205,8 +205,18 @@ impl Raft {
                 Change::ReplaceAllVoters(_) | Change::RemoveVoters(_) => 2,
                 _ => 1,
             };
+            let pause = self.wire.times.heartbeat / 4;
             // The task completes both steps of a change of voters, even without the caller.
-            let task = Runtime::spawn(async move { core.change_membership(change, retain).await });
+            let task = Runtime::spawn(async move {
+                loop {
+                    match core.change_membership(change.clone(), retain).await {
+                        Err(error) if is_too_early(&error) && left(end) > pause => {
+                            sleep(pause).await
+                        }
+                        result => return result,
+                    }
+                }
+            });
             match timeout_at(end, task).await {
                 Ok(Ok(Ok(written))) => {
                     let index = written.log_id.index;
@@ -235,6 +245,14 @@ fn is_behind(metrics: &RaftMetrics<Types>, id: u64) -> bool {
     matched.index + LOG_KEEP_ENTRIES < metrics.last_log_index.unwrap_or_default()
 }
 
+/// Whether the leader is so new that its first entry is not committed. Changes must wait for that.
+fn is_too_early(error: &RaftError<Types, ClientWriteError<Types>>) -> bool {
+    let Some(ClientWriteError::ChangeMembershipError(error)) = error.api_error() else {
+        return false;
+    };
+    matches!(error, ChangeMembershipError::UncommittedLeaderLog(_))
+}
+
 fn refusal(error: RaftError<Types, ClientWriteError<Types>>, steps: u32) -> Outcome {
     match error {
         // After the first of two steps, this error would mean that only the second one is missing.
@@ -242,10 +260,20 @@ fn refusal(error: RaftError<Types, ClientWriteError<Types>>, steps: u32) -> Outc
             Outcome::refused(Reason::NoLeader(forward.to_string()))
         }
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
-            ChangeMembershipError::InProgress(_) => {
+            ChangeMembershipError::InProgress(_)
+            | ChangeMembershipError::UncommittedLeaderLog(_) => {
                 Outcome::refused(Reason::InFlight(Subject::Cluster))
             }
-            error => Outcome::refused(Reason::Invalid(error.to_string())),
+            // Each is named, because a node that joins ends if its change is invalid.
+            ChangeMembershipError::EmptyMembership(_)
+            | ChangeMembershipError::LearnerNotFound(_)
+            | ChangeMembershipError::UnsupportedMembershipTransition(_)
+            | ChangeMembershipError::NodeMetadataChanged(_)
+            | ChangeMembershipError::UnprovenReadWriteIntersection(_)
+            | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+            | ChangeMembershipError::UserDefined(_) => {
+                Outcome::refused(Reason::Invalid(error.to_string()))
+            }
         },
         error => Outcome::Unknown(error.to_string()),
     }

@@ -1,9 +1,9 @@
 //! All voters restart at new addresses, so the log's addresses are useless.
 
-use super::world::{Net, World, simulate};
-use crate::raft::{Compaction, Raft};
+use super::world::{Faults, Net, World, simulate};
+use crate::raft::{Compaction, Peer, Raft};
 use crate::testing::{LONG, bootstrap, intern};
-use crate::{ControlLog, Outcome};
+use crate::{ControlLog, Outcome, Reason};
 use core::time::Duration;
 use std::sync::Arc;
 use tokio::time::{sleep, timeout};
@@ -107,4 +107,36 @@ fn stale_addresses_elect_no_leader() {
         restart_at_new_addresses(&mut world, 3, 3, false).await;
         timeout(LONG, world.leader()).await.unwrap_err();
     });
+}
+
+/// A node that starts asks for its new address as soon as there is a leader, and ends if that is
+/// refused as invalid.
+#[test]
+fn leader_takes_a_new_address_right_after_its_election() {
+    for seed in 0..10 {
+        simulate(seed, async {
+            let mut world = World::of(3, seed, Compaction::default()).await;
+            let (old, _) = world.leader().await;
+            world.net.set_faults(Faults { delay_ms: 10, ..Faults::default() });
+            let moved = Peer { address: "elsewhere".into(), ..world.peer(old) };
+            world.crash(old).await;
+            let leader = loop {
+                let mut alive = world.alive().into_iter().map(|voter| world.raft(voter));
+                match alive.find(|raft| raft.is_leader()) {
+                    Some(leader) => break leader,
+                    None => sleep(Duration::from_millis(1)).await,
+                }
+            };
+            let outcome = loop {
+                match leader.admit(moved.clone(), false, LONG).await {
+                    // No majority has answered the leader yet.
+                    Outcome::Refused { why: Reason::NoLeader(_), .. } if leader.is_leader() => {
+                        sleep(Duration::from_millis(1)).await
+                    }
+                    outcome => break outcome,
+                }
+            };
+            super::fleet::committed(outcome);
+        });
+    }
 }
