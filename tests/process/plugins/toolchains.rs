@@ -125,7 +125,8 @@ fn rust_for_wasi_runs() {
     const DEBIAN: &str = "/usr/bin/rustc";
     let mut cargo = Command::new("cargo");
     // Without optimisation, the standard library is built in half of the time.
-    cargo.args(["build", "--offline", "--target", TARGET, "--target-dir"]).arg(built("rust"));
+    // That library has dependencies of its own, which cargo may have to download.
+    cargo.args(["build", "--locked", "--target", TARGET, "--target-dir"]).arg(built("rust"));
     cargo.envs([("CARGO_PROFILE_DEV_DEBUG", "false"), ("CARGO_INCREMENTAL", "0")]);
     cargo.env_remove("RUSTFLAGS");
     if path_from("rustc", &["--print", "target-libdir", "--target", TARGET]).is_none() {

@@ -80,7 +80,7 @@ pub fn number_in(payload: &[u8]) -> Option<u64> {
 pub fn payload(number: u64) -> [u8; 64] {
     let mut bytes = [0; 64];
     let words = slot_of(&tick((number % u64::from(SYMBOLS)) as u32, number));
-    for (place, word) in bytes.chunks_exact_mut(8).zip(words) {
+    for (place, word) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(words) {
         place.copy_from_slice(&word.to_le_bytes());
     }
     bytes
