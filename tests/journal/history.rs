@@ -168,6 +168,8 @@ fn answers(
         Wanted::Summaries,
         Wanted::PresentSummaries,
         Wanted::Count,
+        Wanted::Spans,
+        Wanted::Tail(limit as u32),
         Wanted::Bars {
             interval_ns: core::num::NonZeroU64::MIN.saturating_add(limit as u64),
             limit: limit as u32,

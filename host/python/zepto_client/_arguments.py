@@ -189,6 +189,8 @@ def length_text(length: Length) -> str:
     if isinstance(length, timedelta):
         ns = length // timedelta(microseconds=1) * 1000 + getattr(length, "nanoseconds", 0)
     elif numpy and isinstance(length, numpy.timedelta64):
+        if numpy.datetime_data(length.dtype)[0] in ("M", "Y"):
+            return f"{length // numpy.timedelta64(1, 'M')}mo"
         ns = length // numpy.timedelta64(1, "ns")
     else:
         # pandas writes days and weeks with capitals.

@@ -20,7 +20,7 @@ use zepto_core::extras::Venue;
 use zepto_core::partitions::Partitions;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_store::query::{Aggregate, Edge, KindSet, Position, Summary, TimeRange};
-use zepto_store::reading::{BookImage, End, Question, StepError, Wanted};
+use zepto_store::reading::{BookImage, BookQuestion, BookStart, End, Question, StepError, Wanted};
 
 use crate::Target;
 
@@ -205,7 +205,8 @@ fn requests() -> Vec<Request> {
 }
 
 fn image_question() -> Question {
-    let wanted = Wanted::BookImage { format: 1, kind: 2, venue: Venue::numbered(1) };
+    let venue = Venue::numbered(1);
+    let wanted = Wanted::Book(BookQuestion { format: 1, kind: 2, venue, takes_image: true });
     Question { table: Some(1), times: TimeRange::ALL, kinds: KindSet::ALL, wanted }
 }
 
@@ -230,11 +231,12 @@ fn read_requests() -> [ReadRequest; 5] {
 
 fn read_answers() -> [ReadAnswer; 8] {
     let end = End { partition: PartitionId(3), life: Epoch(3), sequence: 1 << 40 };
+    let image = Some(BookImage { to_ns: 300, bytes: vec![1, 2] });
     [
         ReadAnswer::Ends { index: 300, ends: vec![end; 2] },
         ReadAnswer::Step(Ok(Box::new(crate::reading::steps().remove(0).1))),
         ReadAnswer::Step(Err(StepError::Moved(end.partition))),
-        ReadAnswer::Image(Box::default(), BookImage { to_ns: 300, bytes: vec![1, 2] }),
+        ReadAnswer::Book(Box::default(), BookStart { kind: 2, first_ns: 7, image }),
         ReadAnswer::Subscribe,
         ReadAnswer::Find(vec![Some(300), None]),
         ReadAnswer::Names(vec![Some("A".into()), None]),

@@ -121,6 +121,8 @@ pub(crate) fn steps() -> Vec<(Step, Page)> {
         Wanted::Summaries,
         Wanted::PresentSummaries,
         Wanted::Count,
+        Wanted::Spans,
+        Wanted::Tail(3),
         Wanted::Bars { interval_ns: NonZeroU64::MIN, limit: 3, counting: Counting::default() },
     ] {
         let (mut progress, view) = progress(wanted);

@@ -2,7 +2,9 @@
 
 use crate::lanes::connect;
 use core::ops::Range;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
 use tokio::runtime::Runtime;
 use zepto_client::admin::Symbols;
 use zepto_client::market::{Book, BookKind, JoinOptions, Level, QuoteOptions, TradeOptions};
@@ -10,7 +12,7 @@ use zepto_client::scan::Selection;
 use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Tick};
 use zepto_core::hash::mix;
 use zepto_tests::harness::data::START_NS;
-use zepto_tests::harness::{Cluster, LONG, SOON};
+use zepto_tests::harness::{Cluster, Host, LONG, SOON, eventually};
 
 const LEVELS: Option<BookKind> = Some(BookKind::Levels);
 /// Enough for several images. The tick in a row has the time `START_NS + 2 * row`.
@@ -24,11 +26,15 @@ struct Market {
 
 impl Market {
     fn of(cluster: &Cluster, rows: u64) -> Self {
-        let (runtime, client) = connect(ClientOptions::new([&cluster.get("a").address]));
-        let market = Self { runtime, client };
+        let market = Self::at(cluster.get("a"));
         let clear = Tick { event_time_ns: START_NS, kind: Kind::CLEAR, ..Tick::default() };
         market.send([clear].into_iter().chain((1..rows).map(busy)));
         market
+    }
+
+    fn at(node: &Host) -> Self {
+        let (runtime, client) = connect(ClientOptions::new([&node.address]));
+        Self { runtime, client }
     }
 
     fn send(&self, ticks: impl IntoIterator<Item = Tick>) {
@@ -149,13 +155,93 @@ fn late_ticks_deletions_and_failovers_keep_books_right() {
 }
 
 #[test]
-fn late_book_takes_as_few_requests_as_an_early_one() {
+fn late_book_takes_one_request_like_an_early_one() {
     let cluster = Cluster::of(&["a"], &super::ADMIN);
     let market = Market::of(&cluster, 10 * ROWS);
     market.book(&market.client, 10 * ROWS);
     let [early, late] = [ROWS, 10 * ROWS].map(|row| {
         super::round_trips::requests(cluster.get("a"), || drop(market.book(&market.client, row)))
     });
-    // The cut, the image, and up to two pages.
-    assert!(early <= 4 && late <= 4, "{early} and {late} requests");
+    assert_eq!([early, late], [1, 1]);
+}
+
+/// The ticks between two files of a small book, and the rows of [`busy`] that give three files.
+const FILE_TICKS: u64 = 1 << 18;
+const LONG_ROWS: u64 = 5 * FILE_TICKS;
+
+/// The files with images in a data directory.
+fn files(data_dir: &Path) -> Vec<PathBuf> {
+    let inside = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten();
+    let inside = move |folder| inside(folder).map(|entry| entry.path());
+    inside(data_dir.join("books")).flat_map(inside).flat_map(inside).collect()
+}
+
+#[track_caller]
+fn wait_for_files(cluster: &Cluster, count: usize) -> Vec<PathBuf> {
+    let found = || Some(files(&cluster.data_dir("a"))).filter(|all| all.len() == count);
+    eventually(&format!("{count} files with images"), LONG, found)
+}
+
+/// Kills the node and starts it again. Checks its last book, and returns the ticks that this took.
+#[track_caller]
+fn first_book_after_restart(cluster: &mut Cluster, expected: &[Vec<Level>; 2]) -> u64 {
+    cluster.take("a").kill();
+    let node = cluster.node("a");
+    node.wait_ready();
+    let market = Market::at(&node);
+    let book = market.book(&market.client, 2 * LONG_ROWS);
+    assert_eq!(&[Vec::from_iter(book.bids()), book.asks().collect()], expected);
+    let ticks = node.metric("zepto_book_ticks_total{use=\"query\"}") as u64;
+    cluster.nodes.push(node);
+    ticks
+}
+
+#[test]
+fn first_query_of_a_long_book_continues_a_file() {
+    let mut cluster = Cluster::of(&["a"], &super::ADMIN);
+    let market = Market::of(&cluster, LONG_ROWS);
+    // The node looks again only after as many ticks as lie between two files.
+    market.send(
+        (LONG_ROWS..LONG_ROWS + FILE_TICKS).map(|row| Tick { kind: Kind::TRADE, ..busy(row) }),
+    );
+    wait_for_files(&cluster, 3);
+    let mut ticks = market.stored(LONG_ROWS);
+    assert!(first_book_after_restart(&mut cluster, &model(&ticks)) < FILE_TICKS);
+
+    // A late tick outdates all files. They must not hide it, and come again.
+    let before = files(&cluster.data_dir("a"));
+    ticks.push(lasting(10, 1));
+    Market::at(cluster.get("a")).send([lasting(10, 1)]);
+    assert!(first_book_after_restart(&mut cluster, &model(&ticks)) > 3 * FILE_TICKS);
+    let is_new = |path: &PathBuf| !before.contains(path);
+    let new =
+        || Some(files(&cluster.data_dir("a"))).filter(|it| it.iter().all(is_new) && it.len() == 3);
+    let new = eventually("new files", LONG, new);
+    assert!(first_book_after_restart(&mut cluster, &model(&ticks)) < FILE_TICKS);
+
+    for path in new {
+        let bytes = fs::read(&path).expect("a file");
+        fs::write(path, &bytes[..bytes.len() / 2]).expect("a torn file");
+    }
+    assert!(first_book_after_restart(&mut cluster, &model(&ticks)) > 3 * FILE_TICKS);
+
+    // No file keeps the prices of deleted ticks.
+    Market::at(cluster.get("a")).delete("A".into(), 0..u64::MAX);
+    let folder = cluster.data_dir("a").join("books");
+    let is_empty = || fs::read_dir(&folder).expect("a folder").next().is_none().then_some(());
+    eventually("an empty folder", LONG, is_empty);
+}
+
+#[test]
+fn loaded_days_get_files_between_all_their_clears() {
+    const DAY_ROWS: u64 = 2 * FILE_TICKS;
+    let cluster = Cluster::of(&["a"], &[]);
+    let tick = |row: u64| match row % DAY_ROWS {
+        0 => Tick { kind: Kind::CLEAR, price: 0, size: 0, ..busy(row) },
+        _ => busy(row),
+    };
+    Market::at(cluster.get("a")).send((0..3 * DAY_ROWS + FILE_TICKS).map(tick));
+    let days =
+        BTreeSet::from_iter(wait_for_files(&cluster, 3).into_iter().map(|mut it| (it.pop(), it)));
+    assert_eq!(days.len(), 3);
 }

@@ -2,7 +2,7 @@
 
 use super::{Desk, calendar, csv};
 use crate::lanes::connect;
-use zepto_client::market::{BookKind, JoinOptions, TradeOptions};
+use zepto_client::market::{BookKind, JoinOptions, TradeOptions, Venue};
 use zepto_client::scan::{Selection, Symbols};
 use zepto_client::{Client, ClientOptions};
 use zepto_tests::harness::Host;
@@ -47,12 +47,17 @@ fn small_read_and_its_check_for_gaps_take_one_request() {
     };
     let bars = async |client: &Client| client.bars("A", .., calendar("1s")).all().await;
     let last = async |client: &Client| client.last_ticks(Selection::of("A")).await;
-    let book = async |client: &Client| client.book("A", ..u64::MAX, Some(BookKind::Top)).await;
     assert_eq!(count(&|it| runtime.block_on(scan(it)), 4), 1);
     assert_eq!(count(&|it| runtime.block_on(trades(it)), 2), 1);
     assert_eq!(count(&|it| runtime.block_on(bars(it)).expect("bars").len(), 2), 1);
     assert_eq!(count(&|it| runtime.block_on(last(it)).expect("ticks").len(), 1), 1);
-    assert_eq!(count(&|it| runtime.block_on(book(it)).expect("a book").bids().count(), 1), 1);
+    assert_eq!(count(&|it| runtime.block_on(it.last_n("A", .., 5)).expect("ticks").len(), 2), 1);
+    for kind in [None, Some(BookKind::Top), Some(BookKind::Levels)] {
+        let book = |it: &Client| runtime.block_on(it.book("A", ..u64::MAX, kind)).expect("a book");
+        assert_eq!(count(&|it| book(it).bids().count(), 1), 1, "{kind:?}");
+        let of_venue = |it: &Client| book(&it.at_venue(Venue::numbered(1)));
+        assert_eq!(count(&|it| of_venue(it).bids().count(), 0), 1, "{kind:?}");
+    }
     assert_eq!(count(&|it| runtime.block_on(join(it, "A", 0)), 2), 1);
     // This one needs the bid and the ask from before its start.
     let last_ns = runtime.block_on(last(&client)).expect("ticks")[0].1.event_time_ns;

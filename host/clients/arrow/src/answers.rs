@@ -279,14 +279,24 @@ fn aggregates<'a>(all: impl Iterator<Item = &'a Aggregate> + Clone) -> [ArrayRef
     ]
 }
 
-fn prices(all: impl Iterator<Item = Option<i64>>) -> ArrayRef {
-    let all = all.map(|price| price.map(i128::from));
-    Arc::new(Decimal128Array::from_iter(all).with_data_type(PRICE))
+fn prices(all: impl Iterator<Item = Option<i64>> + Clone) -> ArrayRef {
+    decimals(all.map(|price| price.map(i128::from)), PRICE)
 }
 
-fn volumes(all: impl Iterator<Item = Option<u128>>) -> ArrayRef {
-    let all = all.map(|size| i128::try_from(size?).ok());
-    Arc::new(Decimal128Array::from_iter(all).with_data_type(VOLUME))
+fn volumes(all: impl Iterator<Item = Option<u128>> + Clone) -> ArrayRef {
+    decimals(all.map(|size| i128::try_from(size?).ok()), VOLUME)
+}
+
+/// Few values are missing, so it looks for them only if there are any.
+fn decimals(all: impl Iterator<Item = Option<i128>> + Clone, of: DataType) -> ArrayRef {
+    let mut is_whole = true;
+    let value = |value: Option<i128>| {
+        is_whole &= value.is_some();
+        value.unwrap_or(0)
+    };
+    let values = Vec::from_iter(all.clone().map(value));
+    let nulls = (!is_whole).then(|| all.map(|value| value.is_some()).collect());
+    Arc::new(Decimal128Array::new(values.into(), nulls).with_data_type(of))
 }
 
 /// A column of counts. The type is signed, so that subtracting two counts does not wrap.

@@ -19,7 +19,7 @@ const HOUR_NS: u64 = 3_600_000_000_000;
 
 /// What a book is built from. A tick may [say that itself](crate::word). Otherwise the caller
 /// decides, who also chooses where a symbol has ticks of several kinds of book.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum BookKind {
     /// Each bid or ask is the best price of its side, and replaces the one before. Its size may be
     /// 0. One without a price says that the side is empty.
@@ -50,6 +50,12 @@ impl BookKind {
             Some(Self::Orders) => KindSet::of(Kind::OTHER),
             None => prices.union(KindSet::of(Kind::OTHER)),
         }
+    }
+
+    /// The same with `clear`.
+    #[doc(hidden)]
+    pub fn needs(kind: Option<Self>) -> KindSet {
+        Self::changes(kind).union(KindSet::of(Kind::CLEAR))
     }
 }
 

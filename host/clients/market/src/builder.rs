@@ -127,6 +127,14 @@ impl Builder {
         &self.book
     }
 
+    /// Whether its book has no venues, no tick is held back, and no deletion is watched for.
+    pub(crate) fn is_simple(&self) -> bool {
+        self.book.all().all(|book| book.venue.is_none())
+            && self.early.is_empty()
+            && !self.events.holds_ticks()
+            && self.holes.is_none()
+    }
+
     /// Whether a trade gets the book so far, although some of its ticks have the trade's time.
     #[inline]
     pub(crate) fn precedes(&self, trade: &Tick) -> bool {

@@ -15,7 +15,7 @@ use zepto_store::query::KindSet;
 const NO_TICK: u64 = u64::MAX;
 
 /// What a deletion has taken from one symbol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hole {
     /// The first event time.
     pub first_ns: u64,
@@ -34,7 +34,7 @@ pub struct Hole {
 
 impl Hole {
     fn concerns(&self, book: Option<BookKind>) -> bool {
-        self.kinds.intersects(BookKind::changes(book).union(KindSet::of(Kind::CLEAR)))
+        self.kinds.intersects(BookKind::needs(book))
     }
 
     /// Whether old ticks cannot continue a book whose last tick has this sequence.

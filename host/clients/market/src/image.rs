@@ -1,7 +1,7 @@
 //! Images: the state of a [`Builder`] as bytes, from which another builder continues.
 //!
-//! An image is derived from ticks, and is never stored. Nodes send images to clients, which may be
-//! of another release.
+//! An image is derived from ticks, so one of another format is simply not used. Nodes keep images
+//! in files, and send them to clients, which may be of another release.
 
 use crate::holes::Place;
 use crate::venue_book::VenueBook;

@@ -5,12 +5,14 @@
 //! `BEST_AMONG_TRADES`, which can apply to trades with the same timestamp. And among orders that
 //! are stored by their receive times, a trade gets the quote after the events before it.
 
+use crate::thinning::needed_rows;
 use crate::tops::Tops;
 use crate::word::{self, mark};
 use crate::{BookError, BookKind, Builder, Flaws, Quote};
 use core::time::Duration;
 use zepto_abi::{Kind, Tick};
 use zepto_store::query::TimeRange;
+use zepto_store::reading::Block;
 
 /// Most later quotes of a trade.
 pub(crate) const MARKOUTS_MAX: usize = 16;
@@ -193,6 +195,21 @@ impl Join {
         };
         if is_kept {
             self.present.push(*tick);
+        }
+        Ok(())
+    }
+
+    /// Takes the next ticks, which are those of one symbol. It is faster than [`Self::add`].
+    ///
+    /// # Errors
+    /// As for [`Self::add`].
+    pub fn add_block(&mut self, block: &Block) -> Result<(), BookError> {
+        let symbol = block.series.first().map_or(0, |series| series.symbol);
+        let may_skip = self.after_ns.is_empty() && self.builder.is_simple();
+        let wanted = self.builder.book().parts().0.wanted;
+        let rows = may_skip.then(|| needed_rows(block, wanted)).flatten();
+        for row in rows.unwrap_or_else(|| (0..block.len() as u32).collect()) {
+            self.add(&block.tick(row as usize, symbol))?;
         }
         Ok(())
     }

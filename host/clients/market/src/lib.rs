@@ -2,6 +2,7 @@
 //!
 //! * [`word`] has the fields in which a tick says what it is, and [`Extras`] has its venue.
 //! * A [`Builder`] takes ticks in the order of a scan, and keeps their [`Book`].
+//! * A [`Search`] finds the first tick that a book needs.
 //! * [`Builder::image`] saves a builder, so that another one can continue from there.
 //! * A [`Join`] does the same, and gives each trade its quotes.
 //! * A [`Follower`] continues a book with ticks as they arrive.
@@ -23,6 +24,8 @@ mod join;
 mod levels;
 mod overlay;
 mod prices;
+mod search;
+mod thinning;
 mod tops;
 mod venue_book;
 pub mod word;
@@ -38,4 +41,5 @@ pub use image::{IMAGE_FORMAT, InvalidImage};
 pub use join::{Join, JoinOptions, TradePage};
 pub use levels::Level;
 pub use overlay::{Overlay, Source};
+pub use search::{Beginning, Distance, Search, SeriesTicks};
 pub use zepto_core::extras::{Extras, UnknownVenue, Venue};

@@ -5,6 +5,7 @@
 //! arithmetic wraps.
 
 use crate::packing::{Window, pack, unpack};
+use core::hint::select_unpredictable;
 use serde::{Deserialize, Serialize};
 use zepto_core::limits::CHUNK_TICKS_MAX;
 use zepto_store::with_modern_cpu;
@@ -131,50 +132,62 @@ impl Codec {
             });
             return Some(());
         }
-        let bitmap = &mut self.bitmap[..rest.len().div_ceil(8)];
-        match rest.len().checked_sub(count)? {
-            0 => bitmap.fill(u8::MAX),
-            _ => bitmap.copy_from_slice(bytes.split_off(..bitmap.len())?),
-        }
-        let deviations = &mut self.deviations[..count.next_multiple_of(8)];
+        let bitmap = match rest.len().checked_sub(count)? {
+            0 => None,
+            _ => Some(bytes.split_off(..rest.len().div_ceil(8))?),
+        };
+        let terms = &mut self.deviations[..count.next_multiple_of(8)];
         if form & IS_SIGNED != 0 {
-            multiply::<true>(bytes, divisor, deviations)?
+            unpack_terms::<true>(bytes, divisor, usual, terms)?
         } else {
-            multiply::<false>(bytes, divisor, deviations)?
+            unpack_terms::<false>(bytes, divisor, usual, terms)?
         }
-        let used = if has_steps {
-            self.apply_deviations::<true>(first, rest, usual)
-        } else {
-            self.apply_deviations::<false>(first, rest, usual)
+        let terms = &self.deviations;
+        let used = match (bitmap, has_steps) {
+            (Some(bitmap), true) => spread::<true>(bitmap, terms, first, usual, rest),
+            (Some(bitmap), false) => spread::<false>(bitmap, terms, first, usual, rest),
+            (None, true) => {
+                rest.iter_mut().zip(terms).fold(first, |before, (value, term)| {
+                    *value = before.wrapping_add(*term);
+                    *value
+                });
+                count
+            }
+            (None, false) => {
+                rest.copy_from_slice(&terms[..count]);
+                count
+            }
         };
         (used == count).then_some(())
     }
+}
 
-    /// The reverse of [`Self::find_deviations`].
-    #[inline(always)]
-    fn apply_deviations<const STEPS: bool>(
-        &self,
-        first: u64,
-        rest: &mut [u64],
-        usual: u64,
-    ) -> usize {
-        let mut before = first;
-        let mut count = 0;
-        let mut apply = |marks: u8, value: &mut u64| {
-            let is_marked = u64::from(marks >> 7);
-            let term = (self.deviations[count % CHUNK_TICKS_MAX] * is_marked).wrapping_add(usual);
-            count += is_marked as usize;
-            before = if STEPS { before.wrapping_add(term) } else { term };
-            *value = before;
-            marks << 1
-        };
-        let (groups, last) = rest.as_chunks_mut::<8>();
-        for (marks, group) in self.bitmap.iter().zip(&mut *groups) {
-            group.iter_mut().fold(*marks, &mut apply);
-        }
-        last.iter_mut().fold(self.bitmap[groups.len()], apply);
-        count
+/// The reverse of [`Codec::find_deviations`]: each mark takes the next term, and the other values
+/// the usual one. Returns the number of marks.
+#[inline(always)]
+fn spread<const STEPS: bool>(
+    bitmap: &[u8],
+    terms: &Numbers,
+    first: u64,
+    usual: u64,
+    rest: &mut [u64],
+) -> usize {
+    let mut before = first;
+    let mut count = 0;
+    let mut apply = |marks: u8, value: &mut u64| {
+        let is_marked = marks >> 7 == 1;
+        let term = select_unpredictable(is_marked, terms[count % CHUNK_TICKS_MAX], usual);
+        count += usize::from(is_marked);
+        before = if STEPS { before.wrapping_add(term) } else { term };
+        *value = before;
+        marks << 1
+    };
+    let (groups, last) = rest.as_chunks_mut::<8>();
+    for (marks, group) in bitmap.iter().zip(&mut *groups) {
+        group.iter_mut().fold(*marks, &mut apply);
     }
+    last.iter_mut().fold(bitmap.get(groups.len()).copied().unwrap_or(0), apply);
+    count
 }
 
 /// Takes a column of so many values from some bytes without decoding it. Returns whether it says
@@ -236,16 +249,24 @@ fn divide<const SIGNED: bool>(deviations: &[u64], codes: &mut Numbers) -> u64 {
     }
 }
 
-/// Unpacks codes, and reverses [`divide`].
+/// Unpacks codes, reverses [`divide`], and adds the usual term.
 #[inline(always)]
-fn multiply<const SIGNED: bool>(bytes: &mut &[u8], divisor: u64, all: &mut [u64]) -> Option<()> {
-    for deviations in all.as_chunks_mut::<8>().0 {
-        for (deviation, code) in deviations.iter_mut().zip(unpack(bytes)?) {
+fn unpack_terms<const SIGNED: bool>(
+    bytes: &mut &[u8],
+    divisor: u64,
+    usual: u64,
+    all: &mut [u64],
+) -> Option<()> {
+    // With a copy, the position stays in a register.
+    let mut rest = *bytes;
+    for terms in all.as_chunks_mut::<8>().0 {
+        for (term, code) in terms.iter_mut().zip(unpack(&mut rest)?) {
             let code = code.wrapping_add(1);
             let quotient = if SIGNED { code >> 1 ^ (code & 1).wrapping_neg() } else { code };
-            *deviation = quotient.wrapping_mul(divisor);
+            *term = quotient.wrapping_mul(divisor).wrapping_add(usual);
         }
     }
+    *bytes = rest;
     Some(())
 }
 

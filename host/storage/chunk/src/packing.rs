@@ -8,6 +8,8 @@ pub(crate) type Window = [u8; 72];
 
 /// The widest numbers that fit a word together with the rest of a byte. Wider ones take 64 bits.
 const SHIFTED_BITS_MAX: usize = 56;
+/// The widest numbers of which four fit a word together with half a byte.
+const QUARTER_BITS_MAX: usize = 15;
 
 /// Writes a group, and returns the number of its bytes.
 #[inline(always)]
@@ -58,13 +60,22 @@ pub(crate) fn unpack(bytes: &mut &[u8]) -> Option<Group> {
         _ => return None,
     };
     *bytes = bytes.get(1 + width..)?;
+    Some(match width {
+        0..=QUARTER_BITS_MAX => shift_out::<4>(window, width, mask),
+        _ => shift_out::<1>(window, width, mask),
+    })
+}
+
+/// Reads a word for each `N` numbers. With four, one shift of a vector takes them apart.
+#[inline(always)]
+fn shift_out<const N: usize>(bytes: &[u8; 71], width: usize, mask: u64) -> Group {
     let mut group = [0; 8];
-    for (place, number) in group.iter_mut().enumerate() {
-        let byte = place * width / 8 % 64;
-        let bit = place * width % 8;
-        *number = u64::from_le_bytes(*window[byte..].first_chunk()?) >> bit & mask;
+    for (place, numbers) in group.as_chunks_mut::<N>().0.iter_mut().enumerate() {
+        let (byte, bit) = (place * N * width / 8 % 64, place * N * width % 8);
+        let word = bytes[byte..].first_chunk().map_or(0, |word| u64::from_le_bytes(*word)) >> bit;
+        *numbers = core::array::from_fn(|at| word >> (at * width) & mask);
     }
-    Some(group)
+    group
 }
 
 /// Takes a group from some bytes without reading its numbers.

@@ -26,6 +26,8 @@ use crate::read::merge::{self, Piece, Sink};
 pub use crate::read::packed_bars::PackedBars;
 use crate::read::range;
 use crate::read::scan;
+use crate::read::tail;
+pub use crate::read::tail::TailSearch;
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 use crate::{ReadError, StoreReader};
@@ -67,16 +69,26 @@ pub enum Wanted {
         /// The venue, and the rule for trades.
         counting: Counting,
     },
-    /// The latest image of the book that begins with the times, and ends within them. A step names
-    /// one series. The node makes images from other pages; the store has none.
-    BookImage {
-        /// The format of images that the reader knows.
-        format: u8,
-        /// The code of the kind of book.
-        kind: u8,
-        /// The only venue of the book.
-        venue: Option<Venue>,
-    },
+    /// The [`BookStart`] of the book at the end of the times. A step names one series. The node
+    /// finds it from other pages; the store knows no books.
+    Book(BookQuestion),
+    /// At least so many of its last ticks, or all, with all columns. A time is never divided.
+    Tail(u32),
+    /// As [`Self::PresentSummaries`], with only the first and the last time. No tick is summed.
+    Spans,
+}
+
+/// Which book a reader wants to build.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BookQuestion {
+    /// The format of images that the reader knows.
+    pub format: u8,
+    /// The code of the kind of book.
+    pub kind: u8,
+    /// The only venue of the book.
+    pub venue: Option<Venue>,
+    /// Whether the reader can continue an image.
+    pub takes_image: bool,
 }
 
 impl Wanted {
@@ -186,6 +198,24 @@ pub struct SeriesBars {
     pub bars: PackedBars,
 }
 
+/// From where a reader builds a book.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BookStart {
+    /// The code of the kind that was asked for, unless the series has no ticks for it.
+    pub kind: u8,
+    /// The event time from which the book needs ticks.
+    pub first_ns: u64,
+    /// The latest image of these ticks.
+    pub image: Option<BookImage>,
+}
+
+impl BookStart {
+    /// The event time from which the reader scans.
+    pub fn from_ns(&self) -> u64 {
+        self.image.as_ref().map_or(self.first_ns, |image| image.to_ns)
+    }
+}
+
 /// A book as bytes, from which a reader continues.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BookImage {
@@ -200,7 +230,7 @@ pub struct BookImage {
 /// symbols empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
-    /// To [`Wanted::Ticks`] and [`Wanted::Last`].
+    /// To [`Wanted::Ticks`], [`Wanted::Last`] and [`Wanted::Tail`].
     pub block: Block,
     /// To [`Wanted::Chunks`]. The series of the block count their rows.
     #[serde(skip)]
@@ -208,9 +238,9 @@ pub struct Page {
     /// To [`Wanted::Bars`].
     #[serde(skip)]
     pub bars: Vec<SeriesBars>,
-    /// To [`Wanted::BookImage`], in the last page.
+    /// To [`Wanted::Book`], in the last page.
     #[serde(skip)]
-    pub image: Option<BookImage>,
+    pub book: Option<BookStart>,
     /// To [`Wanted::Summaries`]: table, symbol, its name, and the summary.
     pub summaries: Vec<(u16, u32, String, Summary)>,
     /// To [`Wanted::Count`], by table.
@@ -477,7 +507,14 @@ impl Reading {
         let counting = wanted.counting();
         let filter = Filter { kinds, counting };
         let counted = match wanted {
-            Wanted::Ticks(_) | Wanted::Chunks(_) => return self.ticks(view, after),
+            Wanted::Ticks(_) | Wanted::Chunks(_) => return self.ticks(view, times, after),
+            Wanted::Tail(ticks) => {
+                let from_ns = match after {
+                    Some(after) => after.time_ns.max(times.from_ns),
+                    None => tail::start_ns(view, times, kinds, ticks.into())?,
+                };
+                return self.ticks(view, TimeRange { from_ns, ..times }, after);
+            }
             Wanted::Last | Wanted::CountedLast(_) => {
                 range::last(view, times, &filter, false)?
                     .iter()
@@ -491,6 +528,14 @@ impl Reading {
                     page.summaries.push((view.table, view.symbol, String::new(), summary));
                 }
                 ticks
+            }
+            Wanted::Spans => {
+                if let Some((first_ns, last_ns)) = scan::span(view, times)? {
+                    let (first_time_ns, last_time_ns) = (Some(first_ns), Some(last_ns));
+                    let summary = Summary { first_time_ns, last_time_ns, ..Summary::default() };
+                    page.summaries.push((view.table, view.symbol, String::new(), summary));
+                }
+                0
             }
             Wanted::Count => {
                 let ticks = scan::count(view, times, kinds)?;
@@ -509,7 +554,7 @@ impl Reading {
                 }
                 ticks
             }
-            Wanted::BookImage { .. } => 0,
+            Wanted::Book(_) => 0,
         };
         self.looks_left = self.looks_left.saturating_sub((counted / READ_TO_COUNT_COST) as usize);
         Ok(None)
@@ -518,9 +563,10 @@ impl Reading {
     fn ticks(
         &mut self,
         view: &ReadView,
+        times: TimeRange,
         after: Option<Position>,
     ) -> Result<Option<(Position, u64)>, ReadError> {
-        let Question { times, kinds, .. } = self.question;
+        let kinds = self.question.kinds;
         let mut sink =
             SeriesSink { page: self, symbol: view.symbol, last: None, picked: Vec::new() };
         let read = merge::in_order(view, times, kinds, after, &mut sink)?;

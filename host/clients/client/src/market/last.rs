@@ -1,17 +1,17 @@
-//! The last ticks before a time. Owners scan only forward, so the client searches for the start
-//! time by counting the ticks in candidate ranges.
+//! The last ticks before a time. A few come in one round trip. For more, or from an older owner,
+//! the client searches for their start by counting.
 
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Extent, Selection, TimeRange};
 use crate::{Client, ClientError, Tick};
 use core::ops::RangeBounds;
 use std::collections::VecDeque;
+use zepto_store::reading::TailSearch;
 
 /// Reading this many surplus ticks is faster than another count.
 const SPARE_TICKS: u64 = 4096;
-/// The first length of time whose ticks are counted, and the factor by which it grows.
-const FIRST_NS: u64 = 1_000_000;
-const GROWTH: u64 = 16;
+/// A bundle asks for twice the ticks and so many more, because some may not count.
+const SURPLUS_TICKS: usize = 16;
 
 impl Client {
     /// Up to `count` ticks at the end of a range, the oldest first. The last of them is that of
@@ -40,6 +40,15 @@ impl Client {
     ) -> Result<Vec<Tick>, ClientError> {
         let kinds = kinds.unwrap_or(KindSet::TRADES);
         let selection = Selection { table, kinds, times, ..Selection::of(&*symbol) };
+        let passes = |tick: &Tick| filter(tick) && self.counting.has_venue_of(tick.user);
+        let asked = count.saturating_mul(2).saturating_add(SURPLUS_TICKS);
+        if let Some(tail) = self.bundled_tail(&selection, asked).await? {
+            let mut found = Vec::from_iter(tail.ticks().map(|(_, tick)| tick).filter(passes));
+            if found.len() >= count || tail.len() < asked {
+                found.drain(..found.len().saturating_sub(count));
+                return Ok(found);
+            }
+        }
         let mut extent = Extent::of(self, None, selection).await?;
         let Some(span) = extent.spans.first() else { return Ok(Vec::new()) };
         let id = span.id;
@@ -49,15 +58,16 @@ impl Client {
         let mut least = 1;
         while all.len() < count && left.last_ns().is_some() {
             let wanted = count - all.len();
-            let from_ns = beginning(&mut extent, left, least.max(wanted as u64)).await?;
+            let mut search = TailSearch::new(left, least.max(wanted as u64), SPARE_TICKS);
+            while let Some(times) = search.question() {
+                search.answer(times, extent.count(times).await?);
+            }
+            let from_ns = search.start_ns();
             least = least.saturating_mul(2);
             extent.begin(TimeRange { from_ns, ..left }, id);
             let mut found = VecDeque::new();
             while let Some(block) = extent.next_block().await? {
-                let ticks = block.ticks().map(|(_, tick)| tick);
-                found.extend(
-                    ticks.filter(|tick| filter(tick) && self.counting.has_venue_of(tick.user)),
-                );
+                found.extend(block.ticks().map(|(_, tick)| tick).filter(passes));
                 found.drain(..found.len().saturating_sub(wanted));
             }
             found.into_iter().rev().for_each(|tick| all.push_front(tick));
@@ -68,27 +78,4 @@ impl Client {
         }
         Ok(all.into())
     }
-}
-
-/// Finds a start time after which `times` has at least `wanted` ticks, but not many more. Returns
-/// the start of `times` if the whole range has too few.
-async fn beginning(extent: &mut Extent, times: TimeRange, wanted: u64) -> Result<u64, ClientError> {
-    // The range has enough ticks from `early_ns` on, if at all, and too few from `late_ns` on.
-    let mut early_ns = times.from_ns;
-    let mut late_ns = times.to_ns;
-    let mut step_ns = FIRST_NS;
-    while late_ns - early_ns > 1 {
-        let from_ns = late_ns - step_ns.min((late_ns - early_ns) / 2);
-        match extent.count(TimeRange { from_ns, ..times }).await?.checked_sub(wanted) {
-            None => {
-                late_ns = from_ns;
-                step_ns = step_ns.saturating_mul(GROWTH);
-            }
-            Some(spare) if spare > wanted.max(SPARE_TICKS) && from_ns > early_ns => {
-                early_ns = from_ns
-            }
-            Some(_) => return Ok(from_ns),
-        }
-    }
-    Ok(early_ns)
 }

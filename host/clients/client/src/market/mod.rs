@@ -34,7 +34,7 @@ pub use live::{BookState, LiveBook};
 pub use pace::Speed;
 pub use quotes::{QuoteOptions, Quotes};
 pub use replay::Replay;
-pub use source::{book_kinds, holes_of};
+pub use source::holes_of;
 pub use trades::{TradeOptions, Trades};
 pub use zepto_core::sale::{Conditions, Sale};
 pub use zepto_market::{

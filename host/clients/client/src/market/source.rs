@@ -3,16 +3,17 @@
 //! All of it is read at one cut, so the parts fit together whatever arrives meanwhile.
 
 use super::BookKind;
-use super::search::{Beginning, Search};
-use crate::query::{KindSet, Series};
+use super::search::Remote;
+use crate::query::{KindSet, Series, mismatch, time_range};
 use crate::scan::{AtCut, NotedSeries, Scan, TimeRange};
-use crate::{Client, ClientError, Kind};
+use crate::{Client, ClientError};
 use std::sync::Arc;
 use zepto_cluster::topology::deletions::Deletion;
 use zepto_core::PartitionId;
 use zepto_core::fetch::SeriesKey;
-use zepto_market::{Builder, Hole, IMAGE_FORMAT};
-use zepto_store::reading::Wanted;
+use zepto_market::{Beginning, Builder, Distance, Hole, IMAGE_FORMAT};
+use zepto_protocol::message::Questions;
+use zepto_store::reading::{BookImage, BookQuestion, BookStart, Question, Wanted};
 
 /// A book before some ticks, and the scan of these.
 pub(super) struct OpenBook {
@@ -24,15 +25,23 @@ pub(super) struct OpenBook {
     pub mixed_ns: Option<u64>,
 }
 
-/// The ticks that a book needs throughout some times.
-struct Needed {
-    /// It has the cut.
-    client: Client,
-    at_cut: Arc<AtCut>,
+/// What a reader wants of a book.
+#[derive(Clone, Copy)]
+struct Asked {
+    /// It needs the book throughout these times.
+    range: TimeRange,
     kind: Option<BookKind>,
-    /// From the beginning of the book on.
-    times: TimeRange,
-    may_have_image: bool,
+    /// The kinds that it reads beside those of the book.
+    more: KindSet,
+    takes_image: bool,
+}
+
+/// What a book is built from.
+struct Needed {
+    kind: Option<BookKind>,
+    image: Option<BookImage>,
+    /// The ticks after the image, or from the beginning of the book on.
+    scan: Scan,
     holes: Vec<Hole>,
     mixed_ns: Option<u64>,
 }
@@ -46,24 +55,13 @@ impl Client {
         range: TimeRange,
         kind: Option<BookKind>,
     ) -> Result<OpenBook, ClientError> {
-        let Needed { client, at_cut, kind, mut times, may_have_image, holes, mixed_ns } =
-            self.needed(series, more, range, kind).await?;
-        let search = Search { client: &client, series };
-        let venue = self.counting.venue;
-        let mut builder = Builder::new(kind).with_holes(holes).at_venue(venue);
-        if may_have_image {
-            let before = TimeRange { to_ns: range.from_ns.min(range.to_ns), ..times };
-            let wanted =
-                Wanted::BookImage { format: IMAGE_FORMAT, kind: BookKind::code(kind), venue };
-            let question = search.selection(book_kinds(kind), before).question(wanted);
-            if let Some(image) = at_cut.image(&client, series, question).await? {
-                let invalid = |error| ClientError::Protocol(format!("{}: {error}", series.symbol));
-                builder = builder.after_image(&image.bytes).map_err(invalid)?;
-                times.from_ns = image.to_ns;
-            }
+        let Needed { kind, image, scan, holes, mixed_ns } =
+            self.needed(series, Asked { range, kind, more, takes_image: true }).await?;
+        let mut builder = Builder::new(kind).with_holes(holes).at_venue(self.counting.venue);
+        if let Some(image) = image {
+            let invalid = |error| ClientError::Protocol(format!("{}: {error}", series.symbol));
+            builder = builder.after_image(&image.bytes).map_err(invalid)?;
         }
-        let selection = search.selection(book_kinds(kind).union(more), times);
-        let scan = client.uncounted_scan(None, selection).await?;
         Ok(OpenBook { builder, scan, kind, mixed_ns })
     }
 
@@ -76,50 +74,78 @@ impl Client {
         range: TimeRange,
         kind: BookKind,
     ) -> Result<(Scan, Vec<Hole>), ClientError> {
-        let Needed { client, kind, times, holes, .. } =
-            self.needed(series, KindSet::NONE, range, Some(kind)).await?;
-        let selection = Search { client: &client, series }.selection(book_kinds(kind), times);
-        Ok((client.uncounted_scan(None, selection).await?, holes))
+        let asked = Asked { range, kind: Some(kind), more: KindSet::NONE, takes_image: false };
+        let Needed { scan, holes, .. } = self.needed(series, asked).await?;
+        Ok((scan, holes))
     }
 
-    async fn needed(
-        &self,
-        series: &Series,
-        more: KindSet,
-        range: TimeRange,
-        mut kind: Option<BookKind>,
-    ) -> Result<Needed, ClientError> {
-        let likely = Search { client: self, series }.likely_questions(range, kind, more);
-        let at_cut = self.cut_for_book(series, likely).await?;
+    async fn needed(&self, series: &Series, asked: Asked) -> Result<Needed, ClientError> {
+        let Asked { range, more, .. } = asked;
+        let of_ticks = |kind, from_ns| {
+            let kinds = BookKind::needs(kind).union(more);
+            Remote { client: self, series }.selection(kinds, TimeRange { from_ns, ..range })
+        };
+        let likely = of_ticks(asked.kind, range.from_ns);
+        let first = vec![asked.question(&Remote { client: self, series })];
+        let ahead =
+            Questions { first, then: Some(likely.question(likely.ticks())), with_notes: true };
+        let at_cut = self.cut_for_book(series, ahead).await?;
         let client = Self { at_cut: Some(Arc::clone(&at_cut)), ..self.clone() };
-        let search = Search { client: &client, series };
-        if kind.is_some()
-            && search.last(BookKind::changes(kind), TimeRange::NO_END).await?.is_none()
-        {
-            kind = None;
-        }
-        let Beginning { first_ns, is_near } = search.beginning(range.from_ns, kind).await?;
-        let times = TimeRange { from_ns: first_ns, ..range };
+        let remote = Remote { client: &client, series };
+        let start = asked.start(&remote, &at_cut).await?;
+        let kind = *BookKind::CHOICES.get(usize::from(start.kind)).ok_or_else(mismatch)?;
+        let times = TimeRange { from_ns: start.first_ns, ..range };
         let NotedSeries { symbol, partition, notes } = at_cut.noted(self, series).await?;
         let mut holes = holes_of(notes.deletions.iter(), (series.table, symbol), partition, times);
-        let kinds = book_kinds(kind);
         for hole in &mut holes {
             hole.is_continued = hole.last_ns < range.to_ns
-                && hole.kinds.intersects(kinds)
-                && search.is_continued(hole, kinds, kind).await?;
+                && hole.kinds.intersects(BookKind::needs(kind))
+                && remote.is_continued(hole, kind).await?;
         }
         let mixtures = notes.mixtures.iter().filter(|it| it.symbol == symbol);
-        let mixtures = mixtures.filter(|it| it.last_ns >= first_ns && it.first_ns < range.to_ns);
-        let mixed_ns = mixtures.map(|it| it.first_ns).min();
-        let may_have_image = !is_near && first_ns < range.from_ns.min(range.to_ns);
-        Ok(Needed { client, at_cut, kind, times, may_have_image, holes, mixed_ns })
+        let mixtures = mixtures.filter(|it| it.last_ns >= times.from_ns);
+        let mixed_ns = mixtures.map(|it| it.first_ns).filter(|it| *it < range.to_ns).min();
+        let scan = client.uncounted_scan(None, of_ticks(kind, start.from_ns())).await?;
+        Ok(Needed { kind, image: start.image, scan, holes, mixed_ns })
     }
 }
 
-/// The kinds of the ticks that change such a book, or any book.
-#[doc(hidden)]
-pub fn book_kinds(kind: Option<BookKind>) -> KindSet {
-    BookKind::changes(kind).union(KindSet::of(Kind::CLEAR))
+impl Asked {
+    /// The time of the first book.
+    fn first_ns(&self) -> u64 {
+        self.range.from_ns.min(self.range.to_ns)
+    }
+
+    /// Asks the owner from where the book is built.
+    fn question(&self, remote: &Remote<'_>) -> Question {
+        let wanted = Wanted::Book(BookQuestion {
+            format: IMAGE_FORMAT,
+            kind: BookKind::code(self.kind),
+            venue: remote.client.counting.venue,
+            takes_image: self.takes_image,
+        });
+        remote.selection(BookKind::needs(self.kind), time_range(..self.first_ns())).question(wanted)
+    }
+
+    /// The owner knows from where the book is built. The client searches by itself if the owner
+    /// runs another release, and among many symbols, because these share the requests of a search.
+    async fn start(&self, remote: &Remote<'_>, at_cut: &AtCut) -> Result<BookStart, ClientError> {
+        let start_of = |Beginning { kind, first_ns, .. }| BookStart {
+            kind: BookKind::code(kind),
+            first_ns,
+            image: None,
+        };
+        if at_cut.has_many() {
+            let found = remote.beginning(self.first_ns(), self.kind).await?;
+            if found.distance == Distance::Near || found.first_ns >= self.first_ns() {
+                return Ok(start_of(found));
+            }
+        }
+        match at_cut.book_start(remote.client, remote.series, self.question(remote)).await? {
+            Some(start) => Ok(start),
+            None => Ok(start_of(remote.beginning(self.first_ns(), self.kind).await?)),
+        }
+    }
 }
 
 /// The deletions in some times of a series. The deletion of a single tick corrects a book, so it is

@@ -109,16 +109,14 @@ impl Trades {
             self.end = Some(Ok(()));
             return Ok(self.join.as_mut().map(Join::end).transpose()?.unwrap_or_default());
         };
-        let mut ticks = block.ticks().map(|(_, tick)| tick);
         let page = match &mut self.join {
-            Some(join) => ticks.try_for_each(|tick| join.add(&tick)).and_then(|()| join.take())?,
+            Some(join) => join.add_block(&block).and_then(|()| join.take())?,
             None => {
-                let of_venue = ticks.by_ref().filter(|it| Venue::admits(self.venue, it.user));
-                let trades = of_venue.collect();
+                let ticks = block.ticks().map(|(_, tick)| tick);
+                let trades = ticks.filter(|it| Venue::admits(self.venue, it.user)).collect();
                 TradePage { trades, quotes: Vec::new() }
             }
         };
-        drop(ticks);
         block.recycle();
         Ok(page)
     }

@@ -19,7 +19,7 @@ use zepto_core::PartitionId;
 use zepto_core::lock::Lock;
 use zepto_core::symbols::for_cluster;
 use zepto_protocol::message::{BookNotes, Questions};
-use zepto_store::reading::{BookImage, PackedBars, Page, Question, Wanted};
+use zepto_store::reading::{BookStart, PackedBars, Page, Question, Wanted};
 
 /// The symbols that are asked about together.
 const BATCH_SYMBOLS: usize = 128;
@@ -245,17 +245,22 @@ impl AtCut {
         Ok(all)
     }
 
-    /// Asks for an image of a book; `None` if its owner has none, or runs an older program.
-    pub async fn image(
+    /// Whether the cut has other symbols, which share the requests for their last ticks.
+    pub fn has_many(&self) -> bool {
+        self.ids.len() > 1
+    }
+
+    /// Asks from where a book is built; `None` if its owner runs another release.
+    pub async fn book_start(
         &self,
         client: &Client,
         series: &Series,
         question: Question,
-    ) -> Result<Option<BookImage>, ClientError> {
+    ) -> Result<Option<BookStart>, ClientError> {
         let mut pages = self.pages(client, question, &[self.ids[self.place_of(series)?]]).await?;
-        let mut image = None;
-        if_supported(pages.all(|page| image = page.image).await)?;
-        Ok(image)
+        let mut start = None;
+        if_supported(pages.all(|page| start = page.book).await)?;
+        Ok(start)
     }
 
     /// The deletions and mixtures up to the cut, at least. An older cluster keeps none.

@@ -5,16 +5,18 @@
 
 use super::owners::Owners;
 use super::pages::Pages;
-use super::{Cut, Selection, Symbols};
+use super::{Block, Cut, Selection, Symbols};
 use crate::connection::ask::answer;
 use crate::message::{ReadAnswer, Request, Response};
+use crate::query::check_table;
 use crate::{Client, ClientError};
 use core::time::Duration;
 use std::sync::Arc;
+use zepto_core::limits::BUNDLE_ROWS_MAX;
 use zepto_protocol::message::{
     BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Questions, SeriesAtCut,
 };
-use zepto_store::reading::{Page, Part, Question, Step};
+use zepto_store::reading::{Page, Part, Question, Step, Wanted};
 
 /// The time for a bundle. A tenth of the client's timeout applies if that is shorter.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
@@ -43,6 +45,28 @@ pub(super) struct Opened {
 }
 
 impl Client {
+    /// At least so many of the last selected ticks of one symbol, or all. `None` if they do not
+    /// come in a bundle.
+    pub(crate) async fn bundled_tail(
+        &self,
+        selection: &Selection,
+        ticks: usize,
+    ) -> Result<Option<Block>, ClientError> {
+        check_table(selection.table)?;
+        // The owner may add as many again.
+        let Some(ticks) = u32::try_from(ticks).ok().filter(|it| *it < BUNDLE_ROWS_MAX / 2) else {
+            return Ok(None);
+        };
+        let question = selection.question(Wanted::Tail(ticks));
+        let ahead = Questions { first: vec![question], ..Questions::default() };
+        match self.open_bundled(selection, question, ahead).await? {
+            Some(Opened { mut pages, .. }) if !pages.ready.answers.is_empty() => {
+                Ok(Some(pages.next().await?.map(|page| page.block).unwrap_or_default()))
+            }
+            _ => Ok(None),
+        }
+    }
+
     /// Takes a cut in a bundle, which also asks some questions about it. The scan is one of
     /// `question`. `None` unless the selection has one name, and its owner has answered.
     pub(super) async fn open_bundled(

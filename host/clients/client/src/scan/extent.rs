@@ -43,7 +43,7 @@ impl Extent {
     ) -> Result<Self, ClientError> {
         let start = match cut {
             Some(_) => client.begin(cut, &selection, selection.ticks()).await?,
-            None => client.open(&selection, selection.ticks(), &[Wanted::PresentSummaries]).await?,
+            None => client.open(&selection, selection.ticks(), &[Wanted::Spans]).await?,
         };
         let scan = Scan::new(selection, start, None);
         let position = scan.position();
@@ -55,7 +55,8 @@ impl Extent {
                 last_ns: summary.last_time_ns?,
             })
         };
-        let spans = scan.start.clone().present().await?.into_iter().filter_map(span).collect();
+        let present = scan.start.clone().present(Wanted::Spans).await?;
+        let spans = present.into_iter().filter_map(span).collect();
         Ok(Self { spans, selection: scan.selection, position, pages: scan.start })
     }
 

@@ -155,7 +155,7 @@ impl Pages {
             };
             let older = match self.progress.question.wanted {
                 Wanted::Chunks(columns) => Some(Wanted::Ticks(columns)),
-                Wanted::PresentSummaries => Some(Wanted::Summaries),
+                Wanted::PresentSummaries | Wanted::Spans => Some(Wanted::Summaries),
                 _ => None,
             };
             if let (Some(older), ClientError::Unsupported(_)) = (older, &failed.error) {
@@ -227,13 +227,14 @@ impl Pages {
         Ok(Summaries { rows, missing: self.missing })
     }
 
-    /// The symbols that have ticks of any kind, sorted by name.
-    pub async fn present(mut self) -> Result<Vec<Present>, ClientError> {
-        self.progress.question.wanted = Wanted::PresentSummaries;
+    /// The symbols that have ticks of any kind, sorted by name. `wanted` says how much of their
+    /// summaries is needed.
+    pub async fn present(mut self, wanted: Wanted) -> Result<Vec<Present>, ClientError> {
+        self.progress.question.wanted = wanted;
         let mut all = Vec::new();
         let present = |(_, id, name, summary)| Present { id: for_cluster(id), name, summary };
         self.all(|page| all.extend(page.summaries.into_iter().map(present))).await?;
-        all.retain(|it| it.summary.ticks > 0);
+        all.retain(|it| it.summary.first_time_ns.is_some());
         all.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(all)
     }

@@ -117,12 +117,15 @@ impl Progress {
             Wanted::Ticks(columns) => page.block.has_columns(columns),
             // The columns of chunks are checked when they are decoded.
             Wanted::Chunks(columns) => !page.chunks.is_empty() || page.block.has_columns(columns),
-            Wanted::Last | Wanted::CountedLast(_) => page.block.has_columns(super::ColumnSet::ALL),
+            Wanted::Last | Wanted::CountedLast(_) | Wanted::Tail(_) => {
+                page.block.has_columns(super::ColumnSet::ALL)
+            }
             Wanted::Summaries
             | Wanted::CountedSummaries(_)
             | Wanted::PresentSummaries
+            | Wanted::Spans
             | Wanted::Bars { .. }
-            | Wanted::BookImage { .. }
+            | Wanted::Book(_)
             | Wanted::Count => page.block.is_empty(),
         };
         let fits = has_columns

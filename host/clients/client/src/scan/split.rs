@@ -79,7 +79,9 @@ impl Scan {
         let mut all = Vec::new();
         let mut shared = Vec::new();
         let mut ticks = 0;
-        for Present { id, name, summary } in self.start.clone().present().await? {
+        for Present { id, name, summary } in
+            self.start.clone().present(Wanted::PresentSummaries).await?
+        {
             let symbol = (id, name);
             let more = selected(&summary, self.selection.kinds);
             if !shared.is_empty() && ticks + more > ticks_max {

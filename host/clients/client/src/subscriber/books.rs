@@ -2,7 +2,6 @@
 
 use super::{Event, Gap, GapReason, Subscriber, SubscriberOptions};
 use crate::connection::ask::{TRY_PAUSES, impossible};
-use crate::market::book_kinds;
 use crate::market::live::StoredBook;
 use crate::market::{BookKind, LiveBook};
 use crate::query::Series;
@@ -90,7 +89,7 @@ impl Client {
             let text = "a live book begins with all stored ticks; give no start time";
             return Err(impossible(text.into()));
         }
-        options.kinds = options.kinds.union(book_kinds(None));
+        options.kinds = options.kinds.union(BookKind::needs(None));
         // The books are read after this, so they reach the first sequences of the subscriber.
         let mut subscriber = self.subscriber(options.clone()).await?;
         let symbols = match options.symbols {

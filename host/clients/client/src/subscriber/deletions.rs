@@ -3,7 +3,7 @@
 
 use super::Event;
 use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
-use crate::market::book_kinds;
+use crate::market::BookKind;
 use crate::message::{Request, Response};
 use crate::query::KindSet;
 use crate::scan::Symbols;
@@ -66,7 +66,7 @@ impl Deletion {
     pub(super) fn changes_book_of(&self, symbol: u32) -> bool {
         let selector = &self.entry.selector;
         selector.has_series(selector.table, for_cluster(symbol))
-            && self.kinds().intersects(book_kinds(None))
+            && self.kinds().intersects(BookKind::needs(None))
     }
 
     fn concerns(&self, wanted: &SubscriberOptions) -> bool {

@@ -43,17 +43,12 @@ pub struct Questions {
 }
 
 impl Questions {
-    /// The question after the first ones. It begins with the earliest tick in their answers that
-    /// is before its start, or else at time zero. That is where a book of best prices begins.
+    /// The question after the first ones, if the first answer says from where a book is built. It
+    /// begins there.
     pub fn follow_up(&self, answers: &[ReadAnswer]) -> Option<Question> {
+        let ReadAnswer::Book(_, start) = answers.first()? else { return None };
         let mut question = self.then?;
-        let blocks = answers.iter().take(self.first.len()).filter_map(|answer| match answer {
-            ReadAnswer::Step(Ok(page)) => Some(&page.block),
-            _ => None,
-        });
-        let times = blocks.flat_map(|block| &block.event_times_ns).copied();
-        let earliest = times.filter(|time_ns| *time_ns < question.times.from_ns).min();
-        question.times.from_ns = earliest.unwrap_or(0);
+        question.times.from_ns = start.from_ns();
         Some(question)
     }
 }

@@ -6,7 +6,7 @@ use zepto_core::partitions::Partitions;
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId};
 use zepto_store::reading::{
-    BookImage, End, Page, SeriesBars, Step, StepError, StoredChunk, Wanted,
+    BookStart, End, Page, SeriesBars, Step, StepError, StoredChunk, Wanted,
 };
 use zepto_store::subscription::ShardRequest;
 
@@ -44,8 +44,10 @@ impl ReadRequest {
                 Wanted::CountedLast(_)
                 | Wanted::CountedSummaries(_)
                 | Wanted::PresentSummaries
+                | Wanted::Spans
                 | Wanted::Bars { .. }
-                | Wanted::BookImage { .. } => Version::CHECKS,
+                | Wanted::Book(_)
+                | Wanted::Tail(_) => Version::CHECKS,
                 Wanted::Chunks(_) => Version::HISTORY,
                 _ => Version::SCANS,
             },
@@ -87,8 +89,8 @@ pub enum ReadAnswer {
     Chunks(Box<Page>, Vec<StoredChunk>),
     /// To [`ReadRequest::Step`]: a page, and its [`Page::bars`].
     Bars(Box<Page>, Vec<SeriesBars>),
-    /// To [`ReadRequest::Step`]: a page, and its [`Page::image`].
-    Image(Box<Page>, BookImage),
+    /// To [`ReadRequest::Step`]: a page, and its [`Page::book`].
+    Book(Box<Page>, BookStart),
 }
 
 impl ReadAnswer {
@@ -104,8 +106,8 @@ impl ReadAnswer {
         } else if !page.bars.is_empty() {
             let bars = core::mem::take(&mut page.bars);
             Self::Bars(page, bars)
-        } else if let Some(image) = page.image.take() {
-            Self::Image(page, image)
+        } else if let Some(start) = page.book.take() {
+            Self::Book(page, start)
         } else {
             Self::Step(Ok(page))
         }
@@ -117,7 +119,7 @@ impl ReadAnswer {
             Self::Step(page) => Some(page.map(|page| *page)),
             Self::Chunks(page, chunks) => Some(Ok(Page { chunks, ..*page })),
             Self::Bars(page, bars) => Some(Ok(Page { bars, ..*page })),
-            Self::Image(page, image) => Some(Ok(Page { image: Some(image), ..*page })),
+            Self::Book(page, start) => Some(Ok(Page { book: Some(start), ..*page })),
             _ => None,
         }
     }

@@ -2,6 +2,7 @@
 
 use super::{Config, ConfigError, RetentionConfig, value};
 use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
 use zepto_core::size::Size;
 
 /// History: ticks beyond the memory stay on the disk.
@@ -18,11 +19,19 @@ pub struct HistoryConfig {
     /// How long the node waits for a stopped member to restart, before the member's ticks are
     /// copied.
     pub restart_ms: u64,
+    /// Whether the node keeps images of long books in its data directory.
+    pub book_images: bool,
 }
 
 impl Default for HistoryConfig {
     fn default() -> Self {
-        Self { enabled: None, max_bytes: None, bytes_per_s: None, restart_ms: 300_000 }
+        Self {
+            enabled: None,
+            max_bytes: None,
+            bytes_per_s: None,
+            restart_ms: 300_000,
+            book_images: true,
+        }
     }
 }
 
@@ -31,6 +40,11 @@ impl Config {
     pub(crate) fn founds_with_history(&self) -> bool {
         self.founds_with_journal()
             && self.history.enabled.unwrap_or(!self.embedded && !self.has_retention())
+    }
+
+    /// The folder for the images of books, if the node keeps any in files.
+    pub(crate) fn images_dir(&self) -> Option<PathBuf> {
+        self.history.book_images.then(|| self.data_dir.join("books"))
     }
 
     pub(crate) fn has_retention(&self) -> bool {

@@ -107,6 +107,7 @@ impl Collector for Numbers {
         self.budgets(&mut page)?;
         self.server(&mut page)?;
         self.peers(&mut page)?;
+        self.books(&mut page)?;
         self.keys(&mut page)?;
         let reports = local.plugins.get().map(|all| all.reports()).unwrap_or_default();
         plugins::backlogs(&mut page, &reports, |plugin| self.observer.backlog(plugin))?;
@@ -381,6 +382,15 @@ impl Numbers {
         let refused = refused.map(|(why, count)| (vec![("reason", snake(&why))], count));
         let help = "Requests that were not executed, by reason";
         page.counter("zepto_rpc_requests_refused", help, refused)
+    }
+
+    fn books(&self, page: &mut Page<'_>) -> fmt::Result {
+        let tally = &self.observer.images;
+        let ticks = [("query", &tally.for_readers), ("files", &tally.for_files)];
+        let ticks = ticks.map(|(purpose, ticks)| (purpose, ticks.load(Relaxed)));
+        let help =
+            "Ticks that were read to make images of books: while a query waited, or for files";
+        page.counter("zepto_book_ticks", help, by("use", ticks))
     }
 
     fn keys(&self, page: &mut Page<'_>) -> fmt::Result {

@@ -15,6 +15,7 @@ use crate::balance::Balancer;
 use crate::config::Config;
 use crate::context::{Joined, Local};
 use crate::heartbeat::tally::HeartbeatTally;
+use crate::query::ImageTally;
 use crate::replication::emptied::EmptiedPartitions;
 use crate::snapshots::{Backlog, Snapshots};
 use crate::storage::Storage;
@@ -42,6 +43,8 @@ pub(crate) struct Observer {
     pub server: Arc<ServerTally>,
     /// The counters of the failure detector.
     pub heartbeats: Arc<HeartbeatTally>,
+    /// The counters of the images of books.
+    pub images: Arc<ImageTally>,
     /// For each partition that this node gave away, the seconds in which it took no ticks.
     pub switches: Histogram,
     /// Whether the node is alive and ready.
@@ -82,6 +85,7 @@ impl Observer {
             local,
             server: ServerTally::new(&zepto_rpc::Config::default()),
             heartbeats: Arc::default(),
+            images: Arc::default(),
             switches: metrics::switch_times(),
             condition: Condition::default(),
             emptied: Arc::default(),

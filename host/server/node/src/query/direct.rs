@@ -4,6 +4,7 @@
 //! what this node owns and finds in memory at once. For all else, also for every error, the client
 //! sends a request.
 
+use super::Images;
 use super::owner::{Owner, Scan};
 use crate::access::{Caller, Permit, Use};
 use crate::context::Joined;
@@ -76,7 +77,7 @@ impl DirectQueries {
         stopped.watch(&poller).map_err(failed)?;
         let (sender, new) = sync_channel(DIRECT_CONNECTIONS_MAX);
         let mut server = Server {
-            owner: Owner::of(joined),
+            owner: Owner::of(joined, Images::new(None, Arc::default())),
             env,
             poller: Arc::clone(&poller),
             new,

@@ -17,3 +17,4 @@ mod scan;
 pub(crate) use admission::Queries;
 
 pub(crate) use direct::DirectQueries;
+pub(crate) use images::{ImageTally, Images};

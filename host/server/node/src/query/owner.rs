@@ -31,7 +31,7 @@ pub struct Owner {
     pub state: Arc<State>,
     /// This node's shards.
     pub shards: Vec<ShardPort>,
-    /// The books that readers have asked for.
+    /// The images of books.
     pub images: Images,
 }
 
@@ -120,12 +120,12 @@ impl Scan {
 }
 
 impl Owner {
-    pub(crate) fn of(joined: &Joined) -> Self {
+    pub(crate) fn of(joined: &Joined, images: Images) -> Self {
         Self {
             me: joined.node,
             state: Arc::clone(joined.log.state()),
             shards: joined.shards.clone(),
-            images: Images::default(),
+            images,
         }
     }
 

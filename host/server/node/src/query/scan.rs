@@ -1,18 +1,19 @@
 //! The owner's part of a scan: the ends for its cut, and its pages.
 
+use super::images::Read;
 use super::owner::{Owner, until};
 use crate::service::refusal::{refused, unread};
 use crate::service::symbols;
 use crate::shards::confirmed_ends;
 use tokio::time::Instant;
-use zepto_cluster::view::shard_of;
+use zepto_cluster::view::{View, shard_of};
 use zepto_core::Refusal;
 use zepto_core::limits::SCAN_SYMBOLS_MAX;
 use zepto_core::partitions::Partitions;
 use zepto_protocol::message::{ReadAnswer, Response, Restriction};
 use zepto_rpc::HandlerError;
 use zepto_shard::cut;
-use zepto_store::reading::{Page, Step, Wanted};
+use zepto_store::reading::{Page, Step, Visible, Wanted};
 
 impl Owner {
     /// The ends of the partitions that this node owns among those that are asked for.
@@ -35,14 +36,11 @@ impl Owner {
             let text = format!("a step of a scan names at most {SCAN_SYMBOLS_MAX} symbols");
             return Err(refused(Refusal::LimitReached, &text));
         }
-        let readers = Vec::from_iter(self.shards.iter().map(|port| until(port.reader(), deadline)));
-        let reader_of = |id| &readers[usize::from(shard_of(id, readers.len() as u16))];
         let visible = |(table, symbol)| symbols::is_within(&self.state, own, table, symbol);
-        let read = |step: &Step| cut::read(&view, self.me, step, &visible, reader_of);
-        let page = match step.question.wanted {
-            Wanted::BookImage { .. } => self.images.page(&view, step, &read, deadline),
+        let page = self.reading(&view, &visible, deadline, |read| match step.question.wanted {
+            Wanted::Book(asked) => self.images.page(&view, step, asked, read, deadline),
             _ => read(step),
-        };
+        });
         let mut page = page.map_err(unread)?;
         if let Ok(page) = &mut page {
             self.name(page);
@@ -53,6 +51,19 @@ impl Owner {
             page.block.recycle();
         }
         Ok(encoded)
+    }
+
+    /// Gives `work` a function that answers steps. It gives up cold ticks at a deadline.
+    pub(super) fn reading<T>(
+        &self,
+        view: &View,
+        visible: Visible<'_>,
+        deadline: Instant,
+        work: impl FnOnce(Read<'_>) -> T,
+    ) -> T {
+        let readers = Vec::from_iter(self.shards.iter().map(|port| until(port.reader(), deadline)));
+        let reader_of = |id| &readers[usize::from(shard_of(id, readers.len() as u16))];
+        work(&|step| cut::read(view, self.me, step, visible, reader_of))
     }
 
     /// Fills in the symbol names of a page, except those that this node has not applied yet.

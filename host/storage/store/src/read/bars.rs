@@ -13,12 +13,14 @@ use crate::ReadError;
 use crate::cold::Need;
 use crate::cold::walk::BY_TIME;
 use crate::query::{Aggregate, Bar, Bars, Filter, KindSet, TimeRange};
-use crate::read::scan::{FEW_ROWS, SUMMED, each_run_of, run_aggregate};
+use crate::read::scan::{SUMMED, each_run_of, run_aggregate};
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 
 /// The bars that have memory from the start: more than the minutes of a session.
 const USUAL_BARS: usize = 512;
+/// With fewer rows in an interval, adding them one by one is faster than summing them with vectors.
+const SPARSE_ROWS: usize = 64;
 
 /// The first `limit` bars (at least one, at most `BARS_MAX`) of a range.
 pub(crate) fn bars(
@@ -79,12 +81,14 @@ struct FirstBars {
     wanted: usize,
     /// No wanted bar starts later than this.
     last_ns: Option<u64>,
+    /// Scratch space for the numbers of rows.
+    picked: Vec<u16>,
 }
 
 impl FirstBars {
     fn new(wanted: usize) -> Self {
         let bars = Vec::with_capacity(wanted.min(USUAL_BARS));
-        Self { bars, wanted, is_sorted: true, last_ns: None }
+        Self { bars, wanted, is_sorted: true, last_ns: None, picked: Vec::new() }
     }
 
     /// Whether there are enough bars, and none of them can get a tick from this time on.
@@ -100,8 +104,10 @@ impl FirstBars {
         if latest.saturating_sub(first_start) < interval_ns.get() {
             return self.add(first_start, &run_aggregate(run, filter));
         }
-        let needs_only_kinds = filter.needs_only_kinds(run);
-        // Most intervals of a quiet symbol have only quotes.
+        let intervals = (latest - first_start) / interval_ns;
+        if (run.len() / SPARSE_ROWS) as u64 <= intervals && filter.needs_only_kinds(run) {
+            return self.add_sparse(run, interval_ns, filter.kinds);
+        }
         while let Some(others) = run.kinds[from..].iter().position(|it| filter.kinds.contains(*it))
         {
             from += others;
@@ -112,16 +118,33 @@ impl FirstBars {
                 true => run_len(&run.times[from..], inside),
                 false => run.times[from..].iter().take_while(|time| inside(time)).count(),
             };
-            if needs_only_kinds && len <= FEW_ROWS {
-                let rows = (from..from + len).filter(|row| filter.kinds.contains(run.kinds[*row]));
-                self.add_to(start, |bar| {
-                    rows.for_each(|row| bar.add(run.edge(row), run.sizes[row]))
-                });
-            } else {
-                self.add(start, &run_aggregate(run.slice(from, from + len), filter));
-            }
+            self.add(start, &run_aggregate(run.slice(from, from + len), filter));
             from += len;
         }
+    }
+
+    /// Adds rows that are few in each interval. It first picks those of the right kinds without a
+    /// branch, so that only the ends of bars are hard to predict.
+    fn add_sparse(&mut self, run: Rows<'_>, interval_ns: NonZeroU64, kinds: KindSet) {
+        let mut scratch = core::mem::take(&mut self.picked);
+        let mut rest = run.pick_always(kinds, &mut scratch);
+        while let Some((&first, later)) = rest.split_first() {
+            let start = start_of(run.times[usize::from(first)], interval_ns);
+            let inside = |row: &u16| {
+                let since = run.times[usize::from(*row)].checked_sub(start);
+                since.is_some_and(|since| since < interval_ns.get())
+            };
+            rest = later;
+            self.add_to(start, |bar| {
+                let mut add = |row: u16| bar.add(run.edge(row.into()), run.sizes[usize::from(row)]);
+                add(first);
+                while let Some((&row, later)) = rest.split_first().filter(|(row, _)| inside(row)) {
+                    add(row);
+                    rest = later;
+                }
+            });
+        }
+        self.picked = scratch;
     }
 
     fn add(&mut self, start_ns: u64, aggregate: &Aggregate) {

@@ -13,5 +13,6 @@ pub(crate) mod scan;
 pub(crate) mod search;
 pub(crate) mod since;
 pub(crate) mod sums;
+pub(crate) mod tail;
 #[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "instructions of some processors"))]
 pub(crate) mod vectors;

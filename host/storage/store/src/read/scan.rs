@@ -21,8 +21,8 @@ use crate::reading::ColumnSet;
 use crate::series::ReadView;
 use crate::series::rows::Rows;
 
-/// So few rows, as in most bars of a quiet symbol, are summed before a faster loop has begun.
-pub(crate) const FEW_ROWS: usize = 16;
+/// So few rows are summed before a faster loop has begun.
+const FEW_ROWS: usize = 16;
 
 /// The columns that sums read. The words of the user have the venue and the sale conditions.
 pub(crate) const SUMMED: ColumnSet = ColumnSet(ColumnSet::ALL.0 & !ColumnSet::RECEIVE_TIME.0);
@@ -73,6 +73,47 @@ pub(crate) fn summary(
         }
     }
     Ok(whole)
+}
+
+/// The first and the last event time of a view's ticks in a range; `None` without ticks.
+pub(crate) fn span(view: &ReadView, range: TimeRange) -> Result<Option<TimeBounds>, ReadError> {
+    let Some(last_ns) = range.last_ns() else { return Ok(None) };
+    let mut whole = None::<TimeBounds>;
+    let mut widen = |times: Option<TimeBounds>| {
+        whole = whole.into_iter().chain(times).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+    };
+    let mut add = |part: Part<'_>| match part {
+        Part::Summed(summary) => widen(summary.first_time_ns.zip(summary.last_time_ns)),
+        Part::Rows(run) => widen(run_span(run)),
+    };
+    each_cold(view, range, &Filter::from(&KindSet::ALL), true, ColumnSet::NONE, &mut add)?;
+    if view.ordered {
+        // Only the outermost segments that have such ticks matter.
+        let mut has_ticks = |rows| {
+            let mut has_ticks = false;
+            each_run_of(rows, range.from_ns, last_ns, |run| {
+                has_ticks |= run.len() > 0;
+                add(Part::Rows(run));
+            });
+            has_ticks
+        };
+        let mut segments = view.segments(range.from_ns, last_ns);
+        if segments.any(&mut has_ticks) {
+            segments.rev().any(has_ticks);
+        }
+    } else {
+        each_hot(view, range, Counting::default(), true, add);
+    }
+    let staged = view.staged().iter().map(|tick| tick.event_time_ns);
+    staged.filter(|it| range.contains(*it)).for_each(|time_ns| widen(Some((time_ns, time_ns))));
+    Ok(whole)
+}
+
+fn run_span(rows: Rows<'_>) -> Option<TimeBounds> {
+    match rows.times {
+        [first, .., last] if rows.ordered => Some((*first, *last)),
+        times => times.iter().min().copied().zip(times.iter().max().copied()),
+    }
 }
 
 /// The number of a view's ticks of some kinds in a range of event time.
@@ -283,10 +324,7 @@ pub(crate) fn run_summary(rows: Rows<'_>, counting: Counting) -> Summary {
         return whole;
     }
     let count = |wanted: u8| count_where(rows.kinds, |kind| kind == wanted) as u64;
-    let (first, last) = match rows.times {
-        [first, .., last] if rows.ordered => (Some(*first), Some(*last)),
-        times => (times.iter().min().copied(), times.iter().max().copied()),
-    };
+    let (first, last) = run_span(rows).unzip();
     Summary {
         ticks: rows.len() as u64,
         bids: count(Kind::BID),

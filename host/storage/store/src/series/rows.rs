@@ -107,6 +107,12 @@ impl Rows<'_> {
         if kinds == KindSet::ALL {
             return None;
         }
+        let picked = self.pick_always(kinds, scratch);
+        (picked.len() < self.len()).then(|| &picked[..picked.len().min(most)])
+    }
+
+    /// The rows that have some kinds, as a part of `scratch`.
+    pub(crate) fn pick_always<'a>(&self, kinds: KindSet, scratch: &'a mut Vec<u16>) -> &'a [u16] {
         scratch.resize(scratch.len().max(self.len()), 0);
         let mut count = 0;
         // Kinds follow each other at random, so a branch would be mispredicted all the time.
@@ -114,7 +120,7 @@ impl Rows<'_> {
             scratch[count] = row;
             count += usize::from(kinds.contains(*kind));
         }
-        (count < self.len()).then(|| &scratch[..count.min(most)])
+        &scratch[..count]
     }
 
     #[inline]

@@ -86,7 +86,7 @@ pub fn of_scans() -> (Vec<Request>, Vec<Response>) {
             cursor,
             chunks: Vec::new(),
             bars: Vec::new(),
-            image: None,
+            book: None,
         }))),
         ReadAnswer::Ends { index: 300, ends: vec![end] },
         ReadAnswer::Subscribe,
@@ -215,16 +215,19 @@ pub fn of_bundles() -> (Vec<Request>, Vec<Response>) {
         BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Gaps, GapsAround, Questions,
         SeriesAtCut,
     };
-    use zepto_store::reading::BookImage;
-    let wanted = Wanted::BookImage { format: 1, kind: 2, venue: None };
+    use zepto_store::reading::{BookImage, BookQuestion, BookStart};
+    let wanted = Wanted::Book(BookQuestion { format: 1, kind: 2, venue: None, takes_image: true });
     let question = Question { table: Some(1), times: TimeRange::ALL, kinds: KindSet::ALL, wanted };
     let reads = BundledReads::AtCut(Questions {
-        first: vec![question],
+        first: [wanted, Wanted::Tail(300), Wanted::Spans]
+            .map(|wanted| Question { wanted, ..question })
+            .into(),
         then: Some(question),
         with_notes: true,
     });
     let asked = Bundle { table: 1, symbol: "a".into(), with_gaps: true, reads };
-    let image = ReadAnswer::Image(Box::default(), BookImage { to_ns: 300, bytes: vec![1, 2] });
+    let image = Some(BookImage { to_ns: 300, bytes: vec![1, 2] });
+    let image = ReadAnswer::Book(Box::default(), BookStart { kind: 2, first_ns: 7, image });
     let end = End { partition: PARTITION, life: Epoch(3), sequence: 301 };
     let notes = Some(BookNotes::default());
     let series = SeriesAtCut { symbol: 5, index: 302, end, pages: vec![image], notes };

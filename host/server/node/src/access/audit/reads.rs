@@ -78,7 +78,7 @@ impl Caller {
             | Request::ReadAt(_, ReadRequest::Step(step))
                 if matches!(
                     step.question.wanted,
-                    Wanted::Ticks(_) | Wanted::Chunks(_) | Wanted::BookImage { .. }
+                    Wanted::Ticks(_) | Wanted::Chunks(_) | Wanted::Book(_) | Wanted::Tail(_)
                 ) =>
             {
                 let named = step.parts.iter().map(|part| part.symbols.as_deref());

@@ -10,11 +10,13 @@ mod scans;
 mod summaries;
 
 use super::coordinator::Coordinator;
+use super::images::{Images, writer};
 use super::owner::{Checked, Owner};
 use crate::context::Joined;
 use crate::log::Log;
 use crate::service::refusal::catch_up;
 use crate::shards::ShardPort;
+use crate::tasks::Tasks;
 use core::time::Duration;
 use queue::Queue;
 use scans::{Scans, sending_bytes, sending_part};
@@ -66,14 +68,19 @@ struct RestrictedStep {
 }
 
 impl Queries {
-    /// Creates the query service of a member, with empty queues.
-    pub(crate) fn new(joined: &Joined, peers: Peers) -> Arc<Self> {
+    /// Starts the query service of a member, with empty queues.
+    pub(crate) fn start(
+        joined: &Joined,
+        peers: Peers,
+        images: Images,
+        tasks: &mut Tasks,
+    ) -> Arc<Self> {
         let Joined { node: me, log, shards, .. } = joined.clone();
-        let owner = Arc::new(Owner::of(joined));
+        let owner = Arc::new(Owner::of(joined, images));
         let coordinator = Coordinator { log, me, peers };
         let is_behind = move || shards.iter().any(ShardPort::is_behind);
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        Arc::new(Self {
+        let queries = Arc::new(Self {
             partial_parts: Summaries::default(),
             newest: Queue::new(QUERIES_MAX),
             others: Queue::new(QUERIES_MAX),
@@ -82,8 +89,21 @@ impl Queries {
             shared: Summaries::default(),
             parts: Summaries::default(),
             coordinator,
-            owner,
-        })
+            owner: Arc::clone(&owner),
+        });
+        if owner.images.has_files() {
+            tasks.spawn(writer::run(Arc::clone(&queries), owner));
+        }
+        queries
+    }
+
+    /// Runs the node's own work like a scan, if its turn comes before `latest`.
+    pub(super) async fn in_turn<T: Send + 'static>(
+        &self,
+        latest: Instant,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, HandlerError> {
+        self.scans.run(latest, move || Ok(work()), |_| Duration::ZERO).await
     }
 
     /// The encoded answer to a query. Clients that ask for a summary at once get the same bytes.

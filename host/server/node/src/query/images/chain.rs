@@ -1,7 +1,11 @@
 //! The images of one book, and which of them stay when memory is short.
 
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use zepto_core::Tick;
+use zepto_core::slot::{Slot, slot_of};
 use zepto_market::Hole;
+use zepto_store::query::Position;
 use zepto_store::reading::BookImage;
 
 /// The memory of one book's images.
@@ -10,7 +14,7 @@ const BYTES_MAX: usize = 32 << 20;
 const OVERHEAD_BYTES: usize = 4 << 10;
 
 /// An image, and what it was made of.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Image {
     pub book: BookImage,
     /// Its orders and levels.
@@ -20,6 +24,22 @@ pub struct Image {
     pub end: u64,
     /// The holes that begin in its times or before.
     pub holes: Vec<Hole>,
+    /// The one of its ticks that was stored last.
+    pub newest: Witness,
+}
+
+/// A tick, by which an image from a file sees whether its ticks have outlasted a crash. If all
+/// copies lose their last ticks, other ones may get their sequences.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Witness {
+    pub position: Position,
+    slot: Slot,
+}
+
+impl Witness {
+    pub fn of(tick: &Tick) -> Self {
+        Self { position: Position::of(tick), slot: slot_of(tick) }
+    }
 }
 
 impl Image {
@@ -80,7 +100,8 @@ mod tests {
         let mut chain = Chain::default();
         for ticks in 1..=IMAGES {
             let book = BookImage { to_ns: ticks, bytes: vec![0; BYTES_MAX / 50] };
-            chain.insert(Arc::new(Image { book, entries: 0, ticks, end: 0, holes: Vec::new() }));
+            let (holes, newest) = (Vec::new(), Witness::of(&Tick::default()));
+            chain.insert(Arc::new(Image { book, entries: 0, ticks, end: 0, holes, newest }));
             assert!(chain.bytes() <= BYTES_MAX);
         }
         for to_ns in 1..=IMAGES {
