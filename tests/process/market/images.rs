@@ -2,7 +2,7 @@
 
 use crate::lanes::connect;
 use core::ops::Range;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use tokio::runtime::Runtime;
@@ -182,6 +182,11 @@ fn wait_for_files(cluster: &Cluster, count: usize) -> Vec<PathBuf> {
     eventually(&format!("{count} files with images"), LONG, found)
 }
 
+/// The ticks that a node has read for images while queries waited.
+fn ticks_for_queries(node: &Host) -> u64 {
+    node.metric("zepto_book_ticks_total{use=\"query\"}") as u64
+}
+
 /// Kills the node and starts it again. Checks its last book, and returns the ticks that this took.
 #[track_caller]
 fn first_book_after_restart(cluster: &mut Cluster, expected: &[Vec<Level>; 2]) -> u64 {
@@ -191,7 +196,7 @@ fn first_book_after_restart(cluster: &mut Cluster, expected: &[Vec<Level>; 2]) -
     let market = Market::at(&node);
     let book = market.book(&market.client, 2 * LONG_ROWS);
     assert_eq!(&[Vec::from_iter(book.bids()), book.asks().collect()], expected);
-    let ticks = node.metric("zepto_book_ticks_total{use=\"query\"}") as u64;
+    let ticks = ticks_for_queries(&node);
     cluster.nodes.push(node);
     ticks
 }
@@ -233,15 +238,25 @@ fn first_query_of_a_long_book_continues_a_file() {
 }
 
 #[test]
-fn loaded_days_get_files_between_all_their_clears() {
+fn each_copy_has_files_for_all_loaded_days_before_a_failover() {
     const DAY_ROWS: u64 = 2 * FILE_TICKS;
-    let cluster = Cluster::of(&["a"], &[]);
+    let mut cluster = Cluster::start(&[["--profile", "fast"], super::ADMIN].concat());
     let tick = |row: u64| match row % DAY_ROWS {
         0 => Tick { kind: Kind::CLEAR, price: 0, size: 0, ..busy(row) },
         _ => busy(row),
     };
-    Market::at(cluster.get("a")).send((0..3 * DAY_ROWS + FILE_TICKS).map(tick));
-    let days =
-        BTreeSet::from_iter(wait_for_files(&cluster, 3).into_iter().map(|mut it| (it.pop(), it)));
-    assert_eq!(days.len(), 3);
+    let market = Market::at(cluster.get("a"));
+    market.send((0..2 * DAY_ROWS + FILE_TICKS).map(tick));
+    let all = || ["a", "b", "c"].map(|name| files(&cluster.data_dir(name))).concat();
+    eventually("two files on two nodes", LONG, || (all().len() == 4).then_some(()));
+
+    let view = market.client.view();
+    let symbol = zepto_core::symbols::for_cluster(market.stored(1)[0].symbol);
+    cluster.take(&view.owner(view.partition(0, symbol)).expect("an owner").name).kill();
+    let book = market.book(&market.client, DAY_ROWS);
+    assert_eq!(
+        [Vec::from_iter(book.bids()), book.asks().collect()],
+        model(&market.stored(DAY_ROWS))
+    );
+    assert!(cluster.nodes.iter().map(ticks_for_queries).sum::<u64>() < FILE_TICKS);
 }

@@ -7,9 +7,9 @@ use crate::service::symbols;
 use crate::shards::confirmed_ends;
 use tokio::time::Instant;
 use zepto_cluster::view::{View, shard_of};
-use zepto_core::Refusal;
 use zepto_core::limits::SCAN_SYMBOLS_MAX;
 use zepto_core::partitions::Partitions;
+use zepto_core::{NodeId, Refusal};
 use zepto_protocol::message::{ReadAnswer, Response, Restriction};
 use zepto_rpc::HandlerError;
 use zepto_shard::cut;
@@ -37,10 +37,11 @@ impl Owner {
             return Err(refused(Refusal::LimitReached, &text));
         }
         let visible = |(table, symbol)| symbols::is_within(&self.state, own, table, symbol);
-        let page = self.reading(&view, &visible, deadline, |read| match step.question.wanted {
-            Wanted::Book(asked) => self.images.page(&view, step, asked, read, deadline),
-            _ => read(step),
-        });
+        let page =
+            self.reading(&view, self.me, &visible, deadline, |read| match step.question.wanted {
+                Wanted::Book(asked) => self.images.page(&view, step, asked, read, deadline),
+                _ => read(step),
+            });
         let mut page = page.map_err(unread)?;
         if let Ok(page) = &mut page {
             self.name(page);
@@ -53,17 +54,19 @@ impl Owner {
         Ok(encoded)
     }
 
-    /// Gives `work` a function that answers steps. It gives up cold ticks at a deadline.
+    /// Gives `work` a function that answers steps from this node's copies, as long as `owner` owns
+    /// their partitions. It gives up cold ticks at a deadline.
     pub(super) fn reading<T>(
         &self,
         view: &View,
+        owner: NodeId,
         visible: Visible<'_>,
         deadline: Instant,
         work: impl FnOnce(Read<'_>) -> T,
     ) -> T {
         let readers = Vec::from_iter(self.shards.iter().map(|port| until(port.reader(), deadline)));
         let reader_of = |id| &readers[usize::from(shard_of(id, readers.len() as u16))];
-        work(&|step| cut::read(view, self.me, step, visible, reader_of))
+        work(&|step| cut::read(view, owner, step, visible, reader_of))
     }
 
     /// Fills in the symbol names of a page, except those that this node has not applied yet.

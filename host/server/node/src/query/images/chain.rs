@@ -28,8 +28,8 @@ pub struct Image {
     pub newest: Witness,
 }
 
-/// A tick, by which an image from a file sees whether its ticks have outlasted a crash. If all
-/// copies lose their last ticks, other ones may get their sequences.
+/// A tick, by which an image from a file sees whether its ticks have outlasted a crash. If a
+/// copy loses its last ticks, other ones may get their sequences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Witness {
     pub position: Position,

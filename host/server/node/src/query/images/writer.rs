@@ -1,7 +1,7 @@
 //! Puts the images of long books into files, before anybody asks for them.
 //!
 //! The writer watches only the watermarks of partitions, so the path of a tick pays nothing. It
-//! reads like any reader: at a cut, and in turns with other scans.
+//! takes turns with other scans. Replicas have files, too, so books stay fast after a failover.
 
 use super::chain::Image;
 use super::files::{Files, STORED_APART_TICKS_MIN, due_ticks};
@@ -14,17 +14,16 @@ use crate::shards::port_of;
 use core::time::Duration;
 use std::io;
 use std::sync::Arc;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use zepto_cluster::view::View;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::SCAN_SYMBOLS_MAX;
 use zepto_core::lock::Lock;
-use zepto_core::{Kind, PartitionId};
+use zepto_core::{Kind, NodeId, PartitionId};
 use zepto_market::{Beginning, BookKind, Distance};
-use zepto_protocol::message::ReadAnswer;
 use zepto_rpc::HandlerError;
 use zepto_store::query::{KindSet, TimeRange};
-use zepto_store::reading::{Cursor, End, Part, Question, Step, Wanted};
+use zepto_store::reading::{Cursor, End, Part, Question, Step, StepError, Wanted};
 
 /// The time between two looks at the watermarks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -55,18 +54,25 @@ impl Wish {
 /// Why the writer has given up a piece of work.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("{0}")]
-    Node(String),
+    #[error("it has got no turn: {0}")]
+    NoTurn(String),
     #[error(transparent)]
     Ticks(#[from] Unread),
     #[error(transparent)]
     Files(#[from] io::Error),
 }
 
+impl Failure {
+    fn may_pass(&self) -> bool {
+        use StepError::{Deleted, Moved};
+        matches!(self, Self::NoTurn(_) | Self::Ticks(Unread::Step(Moved(_) | Deleted)))
+    }
+}
+
 impl From<HandlerError> for Failure {
     fn from(error: HandlerError) -> Self {
         let (HandlerError::Refused(_, why) | HandlerError::Unknown(why)) = error;
-        Self::Node(why)
+        Self::NoTurn(why)
     }
 }
 
@@ -75,6 +81,7 @@ impl From<HandlerError> for Failure {
 struct Cut {
     end: End,
     index: u64,
+    owner: NodeId,
 }
 
 /// What a turn works with.
@@ -143,20 +150,23 @@ impl Writer {
         let next_wish = || self.owner.images.wishes.locked().pop_front();
         while let Some(wish) = next_wish() {
             let (table, symbol) = wish.series;
-            if let Some(cut) = self.cut(view.partition(table, symbol)).await? {
+            if let Some(cut) = self.cut(&self.owner.state.view(), view.partition(table, symbol)) {
                 self.store(cut, wish, 0).await?;
             }
         }
         self.looked.resize(view.partitions(), 0);
-        for id in view.placement().owned_by(self.owner.me) {
-            let Some(end) = watermark(&self.owner, id) else { continue };
-            let looked = &mut self.looked[id.0 as usize];
+        for (place, id) in (0..view.partitions() as u32).map(PartitionId).enumerate() {
+            let Some(cut) = self.cut(&self.owner.state.view(), id) else { continue };
+            let end = cut.end.sequence;
             // A partition that was emptied counts from its beginning.
-            let new_ticks = end.checked_sub(*looked).unwrap_or(end);
+            let new_ticks = end.checked_sub(self.looked[place]).unwrap_or(end);
             if new_ticks >= STORED_APART_TICKS_MIN {
-                // Also if this fails: a damaged series must not hold up all others.
-                *looked = end;
-                self.look_at(id, new_ticks).await?;
+                let looked = self.look_at(cut, new_ticks).await;
+                // A lasting failure must not hold up all later partitions.
+                if !looked.as_ref().is_err_and(Failure::may_pass) {
+                    self.looked[place] = end;
+                }
+                looked?;
             }
         }
         Ok(())
@@ -168,17 +178,17 @@ impl Writer {
             return Ok(());
         }
         let (me, since) = (self.owner.me, self.tidied.map_or(0, |(last, _)| last));
-        self.turn(move |turn| Ok(turn.files.tidy(turn.view, me, since)?)).await?;
+        self.turn(me, move |turn| Ok(turn.files.tidy(turn.view, me, since)?)).await?;
         self.tidied = Some((deletion, Instant::now()));
         Ok(())
     }
 
     /// Gives files to the long books of a partition.
-    async fn look_at(&self, id: PartitionId, new_ticks: u64) -> Result<(), Failure> {
-        let Some(cut) = self.cut(id).await? else { return Ok(()) };
+    async fn look_at(&self, cut: Cut, new_ticks: u64) -> Result<(), Failure> {
         let mut cursor = None;
         loop {
-            let (wishes, next) = self.turn(move |turn| turn.long_books(cut, cursor)).await?;
+            let (wishes, next) =
+                self.turn(cut.owner, move |turn| turn.long_books(cut, cursor)).await?;
             for wish in wishes {
                 self.store(cut, wish, new_ticks).await?;
             }
@@ -193,10 +203,13 @@ impl Writer {
     /// has covered so many ticks, or the clears are too close together to need files.
     async fn store(&self, cut: Cut, mut wish: Wish, mut ticks: u64) -> Result<(), Failure> {
         let mut is_latest = true;
-        while let Some(mut stretch) = self.turn(move |turn| turn.open(cut, wish)).await? {
+        while let Some(mut stretch) = self.turn(cut.owner, move |turn| turn.open(cut, wish)).await?
+        {
             let Stretch { times, ticks: covered, .. } = stretch;
             while stretch.due_ticks < covered {
-                stretch = self.turn(move |turn| turn.advance(cut, wish.series, stretch)).await?;
+                stretch = self
+                    .turn(cut.owner, move |turn| turn.advance(cut, wish.series, stretch))
+                    .await?;
             }
             ticks = ticks.saturating_sub(covered);
             if ticks == 0 || covered < STORED_APART_TICKS_MIN && !is_latest {
@@ -208,19 +221,20 @@ impl Writer {
         Ok(())
     }
 
-    /// A new cut; `None` unless this node owns the partition.
-    async fn cut(&self, id: PartitionId) -> Result<Option<Cut>, Failure> {
-        let partitions = [id].into_iter().collect();
-        let asked = timeout(TURN_MAX, self.owner.ends(&partitions)).await;
-        let answer =
-            asked.map_err(|_| Failure::Node("no replica has confirmed a cut".into()))??;
-        let ReadAnswer::Ends { index, ends } = answer else { return Ok(None) };
-        Ok(ends.first().map(|&end| Cut { end, index }))
+    /// The readable ticks of a partition; `None` unless this node has a complete copy. Nobody has
+    /// confirmed that end, so a reader must find the [witness](super::chain::Witness) of a file.
+    fn cut(&self, view: &View, partition: PartitionId) -> Option<Cut> {
+        let assignment = view.placement().assignment(partition)?;
+        assignment.in_sync().find(|node| *node == self.owner.me)?;
+        let sequence = watermark(&self.owner, partition)?;
+        let end = End { partition, life: assignment.base_epoch, sequence };
+        Some(Cut { end, index: view.index(), owner: assignment.owner()? })
     }
 
-    /// Works in turn with other scans, and then rests.
+    /// Works in turn with other scans on the partitions of an owner, and then rests.
     async fn turn<T: Send + 'static>(
         &self,
+        of_owner: NodeId,
         work: impl FnOnce(&Turn<'_>) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         let owner = Arc::clone(&self.owner);
@@ -230,9 +244,10 @@ impl Writer {
             let terms = Terms { pause_at: begun + TURN, end_at: begun + TURN_MAX, tally };
             let view = owner.state.view();
             let files = owner.images.files.as_ref().expect("a writer runs only with a folder");
-            let done = owner.reading(&view, &|_| Some(true), begun + 2 * TURN_MAX, |read| {
-                work(&Turn { view: &view, files, read, terms })
-            });
+            let done =
+                owner.reading(&view, of_owner, &|_| Some(true), begun + 2 * TURN_MAX, |read| {
+                    work(&Turn { view: &view, files, read, terms })
+                });
             (done, begun.elapsed())
         };
         let (done, took) = self.queries.in_turn(Instant::now() + TURN_MAX, scan).await?;
@@ -242,7 +257,7 @@ impl Writer {
 }
 
 impl Turn<'_> {
-    fn series(&self, Cut { end, index }: Cut, key: SeriesKey) -> Series<'_> {
+    fn series(&self, Cut { end, index, .. }: Cut, key: SeriesKey) -> Series<'_> {
         Series { key, end, index, read: self.read }
     }
 
