@@ -39,19 +39,21 @@ def timed(call: Callable[[], Any]) -> Job:
 
 
 def joins(file: Path, house: chdb.session.Session) -> dict[str, Job]:
-    """Each peer has a table in memory for each kind, in order of time, with whole numbers."""
-    duck, frames = duckdb.connect(), {}
+    """Each peer has a table of whole numbers for each kind, by time. Those of polars are files."""
+    duck = duckdb.connect()
     for name, kind in KINDS.items():
         columns = "1 as key, epoch_ns(time) as time, price::bigint as price"
         duck.execute(f"create table {name} as select {columns} from '{file}' where kind = {kind}")
         duck.execute(f"copy {name} to '{file}.{name}' (format parquet)")
         house.query(f"create table {name} engine = Memory as from file('{file}.{name}', Parquet)")
-        frames[name] = pl.read_parquet(f"{file}.{name}").drop("key").rechunk().set_sorted("time")
+
+    def scan(name: str) -> Any:
+        return pl.scan_parquet(f"{file}.{name}").drop("key").set_sorted("time")
 
     def of_polars() -> Any:
-        rows = frames["trades"].lazy()
+        rows = scan("trades")
         for name in ("bids", "asks"):
-            side = frames[name].lazy().rename({"price": name})
+            side = scan(name).rename({"price": name})
             rows = rows.join_asof(side, on="time", allow_exact_matches=False)
         return rows.select(pl.col("bids").sum() + pl.col("asks").sum()).collect().item()
 

@@ -279,7 +279,7 @@ def measure(running: Node, question: Question, systems: list[str], rounds: int) 
 
 
 def books(running: Node, db: Any, rounds: int) -> str:
-    """The costs of a book on the first and the last of ten days, each also without images."""
+    """The costs of a book on the first and the last of ten days, and of its first question."""
     lines = []
     for day in (1, 10):
 
@@ -327,6 +327,8 @@ def main() -> None:
         market.write_files(Path(name), day, session)
         store(db, session, MARKET)
         store(db, day, ONE_DAY, symbol="BTC")
+        clear = pl.DataFrame({"kind": "clear", "price": 0, "size": 0, "time": MIDNIGHT - 1})
+        store(db, clear, TEN_DAYS, symbol="BTC")
         store(db, market.stretched(real, repeats=10, days=10), TEN_DAYS, symbol="BTC")
         del real, session, day
         running.wait_for_rest()

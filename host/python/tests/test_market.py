@@ -3,6 +3,7 @@
 import asyncio
 import threading
 
+import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pytest
@@ -55,6 +56,7 @@ def test_monthly_bars_of_a_session_equal_those_of_pandas(db):
     counted = ticks.set_index("time").between_time("09:30", "16:00", inclusive="left")
     bars = db.ohlcv("A", "1mo", session="09:30-16:00", timezone="America/New_York").to_pandas()
     months = counted["price"].resample("MS")
+    assert db.ohlcv("A", np.timedelta64(1, "M")).to_arrow() == db.ohlcv("A", "1mo").to_arrow()
     assert bars["start"].tolist() == months.first().index.tolist()
     expected = months.agg(["first", "last", "count"]).values.tolist()
     assert bars[["open", "close", "ticks"]].values.tolist() == expected

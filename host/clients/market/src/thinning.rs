@@ -38,7 +38,7 @@ pub(crate) fn needed_rows(block: &Block, wanted: Option<BookKind>) -> Option<Vec
         let side = u8::from(is_plain) << u8::from(kind == Kind::BID);
         rows[free - 1] = row as u32;
         free -= usize::from(replaced & side == 0);
-        replaced = (replaced | side * u8::from(time_ns < other_ns)) * u8::from(is_plain);
+        replaced = (replaced | (side * u8::from(time_ns < other_ns))) * u8::from(is_plain);
         other_ns = core::hint::select_unpredictable(is_plain, other_ns, time_ns);
     }
     rows.drain(..free);

@@ -201,6 +201,10 @@ impl Images {
         }
     }
 
+    fn next_wish(&self) -> Option<Wish> {
+        self.wishes.locked().pop_front()
+    }
+
     fn wish(&self, wish: Wish) {
         let mut wishes = self.wishes.locked();
         if wishes.len() < WISHES_MAX && !wishes.contains(&wish) {

@@ -18,7 +18,6 @@ use tokio::time::{Instant, sleep};
 use zepto_cluster::view::View;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::SCAN_SYMBOLS_MAX;
-use zepto_core::lock::Lock;
 use zepto_core::{Kind, NodeId, PartitionId};
 use zepto_market::{Beginning, BookKind, Distance};
 use zepto_rpc::HandlerError;
@@ -34,6 +33,9 @@ const AGAIN_AFTER: Duration = Duration::from_secs(10);
 /// The usual and the longest time of a turn. The longest suffices for the largest books.
 const TURN: Duration = Duration::from_millis(20);
 const TURN_MAX: Duration = Duration::from_secs(5);
+/// A look takes longer with a longer history. So a partition without books gets the next one only
+/// when it has grown by one in so many ticks.
+const GROWTH_PER_LOOK: u64 = 64;
 /// After a turn, the writer rests so many times as long.
 const REST_PER_WORK: u32 = 3;
 
@@ -103,11 +105,28 @@ struct Stretch {
     due_ticks: u64,
 }
 
+/// The last look at the series of a partition.
+#[derive(Clone, Copy, Default)]
+struct Look {
+    watermark: u64,
+    has_no_books: bool,
+}
+
+impl Look {
+    /// The ticks since then, if they deserve another look.
+    fn new_ticks(self, watermark: u64) -> Option<u64> {
+        // A partition that was emptied counts from its beginning.
+        let new = watermark.checked_sub(self.watermark).unwrap_or(watermark);
+        let share = if self.has_no_books { watermark / GROWTH_PER_LOOK } else { 0 };
+        (new >= STORED_APART_TICKS_MIN.max(share)).then_some(new)
+    }
+}
+
 struct Writer {
     queries: Arc<Queries>,
     owner: Arc<Owner>,
-    /// By partition: its watermark at the last look at its series.
-    looked: Vec<u64>,
+    /// By partition.
+    looked: Vec<Look>,
     /// The last deletion that the files were checked for, and when that happened.
     tidied: Option<(u64, Instant)>,
     has_warned: bool,
@@ -117,7 +136,8 @@ struct Writer {
 pub async fn run(queries: Arc<Queries>, owner: Arc<Owner>) {
     // A start would take longer if it looked at all series. Readers ask for what it misses.
     let partitions = (0..owner.state.view().partitions() as u32).map(PartitionId);
-    let looked = partitions.map(|id| watermark(&owner, id).unwrap_or(0)).collect();
+    let look = |id| Look { watermark: watermark(&owner, id).unwrap_or(0), has_no_books: false };
+    let looked = partitions.map(look).collect();
     let mut writer = Writer { queries, owner, looked, tidied: None, has_warned: false };
     loop {
         sleep(LOOK_EVERY).await;
@@ -147,27 +167,24 @@ impl Writer {
             return Ok(());
         }
         self.tidy(view.placement().deletions.last()).await?;
-        let next_wish = || self.owner.images.wishes.locked().pop_front();
-        while let Some(wish) = next_wish() {
-            let (table, symbol) = wish.series;
-            if let Some(cut) = self.cut(&self.owner.state.view(), view.partition(table, symbol)) {
+        self.looked.resize(view.partitions(), Look::default());
+        while let Some(wish) = self.owner.images.next_wish() {
+            let id = view.partition(wish.series.0, wish.series.1);
+            self.looked[id.0 as usize].has_no_books = false;
+            if let Some(cut) = self.cut(id) {
                 self.store(cut, wish, 0).await?;
             }
         }
-        self.looked.resize(view.partitions(), 0);
         for (place, id) in (0..view.partitions() as u32).map(PartitionId).enumerate() {
-            let Some(cut) = self.cut(&self.owner.state.view(), id) else { continue };
-            let end = cut.end.sequence;
-            // A partition that was emptied counts from its beginning.
-            let new_ticks = end.checked_sub(self.looked[place]).unwrap_or(end);
-            if new_ticks >= STORED_APART_TICKS_MIN {
-                let looked = self.look_at(cut, new_ticks).await;
-                // A lasting failure must not hold up all later partitions.
-                if !looked.as_ref().is_err_and(Failure::may_pass) {
-                    self.looked[place] = end;
-                }
-                looked?;
+            let Some(cut) = self.cut(id) else { continue };
+            let watermark = cut.end.sequence;
+            let Some(new_ticks) = self.looked[place].new_ticks(watermark) else { continue };
+            let books = self.look_at(cut, new_ticks).await;
+            // A lasting failure must not hold up all later partitions.
+            if !books.as_ref().is_err_and(Failure::may_pass) {
+                self.looked[place] = Look { watermark, has_no_books: matches!(books, Ok(0)) };
             }
+            books?;
         }
         Ok(())
     }
@@ -183,18 +200,19 @@ impl Writer {
         Ok(())
     }
 
-    /// Gives files to the long books of a partition.
-    async fn look_at(&self, cut: Cut, new_ticks: u64) -> Result<(), Failure> {
-        let mut cursor = None;
+    /// Gives files to the long books of a partition, and returns their number.
+    async fn look_at(&self, cut: Cut, new_ticks: u64) -> Result<usize, Failure> {
+        let (mut cursor, mut books) = (None, 0);
         loop {
             let (wishes, next) =
                 self.turn(cut.owner, move |turn| turn.long_books(cut, cursor)).await?;
+            books += wishes.len();
             for wish in wishes {
                 self.store(cut, wish, new_ticks).await?;
             }
             cursor = next;
             if cursor.is_none() {
-                return Ok(());
+                return Ok(books);
             }
         }
     }
@@ -223,7 +241,8 @@ impl Writer {
 
     /// The readable ticks of a partition; `None` unless this node has a complete copy. Nobody has
     /// confirmed that end, so a reader must find the [witness](super::chain::Witness) of a file.
-    fn cut(&self, view: &View, partition: PartitionId) -> Option<Cut> {
+    fn cut(&self, partition: PartitionId) -> Option<Cut> {
+        let view = self.owner.state.view();
         let assignment = view.placement().assignment(partition)?;
         assignment.in_sync().find(|node| *node == self.owner.me)?;
         let sequence = watermark(&self.owner, partition)?;
