@@ -56,6 +56,28 @@ fn book_of_a_quiet_venue_does_not_depend_on_the_start_of_a_query() {
 }
 
 #[test]
+fn side_stands_while_its_venue_quotes_only_the_other_one() {
+    let row = |hour| {
+        format!("A,2024-08-09T{hour:02}:00:00,K,{hour},\nA,2024-08-09T{hour:02}:30:00,N,1,300\n")
+    };
+    let rows = String::from_iter((1..14).map(row));
+    let desk = Desk::with(&format!("symbol,time,exchange,bid,ask\nA,2024-08-09,K,1,200\n{rows}"));
+    for flags in ["--depth 1", "--venue K"] {
+        assert_eq!(desk.rows(&format!("query book A {flags}")), ["bid,1,13,0,", "ask,1,200,0,"]);
+    }
+}
+
+#[test]
+fn feed_says_that_plain_bids_lose_their_venues() {
+    let desk = desk();
+    let rows = csv("kind,price,size,exchange", "40:00,bid,9,5,N 40:01,bid,9,0,N 40:02,trade,9,1,N");
+    fs::write(desk.path("plain.csv"), rows).expect("a file");
+    let said = desk.feeding(&desk.path("plain.csv"), "--table 1").code(0).stderr.clone();
+    let note = said.lines().find(|line| line.contains("stored without its venue"));
+    assert!(note.is_some_and(|it| it.contains('2') && it.contains("exchange+symbol")), "{said}");
+}
+
+#[test]
 fn wrong_venue_is_named() {
     let desk = desk();
     for query in ["book", "quotes", "trades", "ohlcv", "last"] {

@@ -83,8 +83,8 @@ impl<T: SeriesTicks> Search<'_, T> {
         to_ns: u64,
         mut kind: Option<BookKind>,
     ) -> Result<Beginning, T::Error> {
-        if kind.is_some() && self.last(BookKind::changes(kind), TimeRange::NO_END).await?.is_none()
-        {
+        let changes = BookKind::changes(kind);
+        if kind.is_some() && self.ticks.last(None, changes, TimeRange::NO_END).await?.is_none() {
             kind = None;
         }
         if kind != Some(BookKind::Top)
@@ -117,18 +117,9 @@ impl<T: SeriesTicks> Search<'_, T> {
         Ok(found)
     }
 
-    /// The last tick of any venue.
+    /// The last tick that the book can have.
     async fn last(&self, kinds: KindSet, to_ns: u64) -> Result<Option<Tick>, T::Error> {
-        self.last_at(None, kinds, to_ns).await
-    }
-
-    async fn last_at(
-        &self,
-        venue: Option<Venue>,
-        kinds: KindSet,
-        to_ns: u64,
-    ) -> Result<Option<Tick>, T::Error> {
-        if to_ns == 0 { Ok(None) } else { self.ticks.last(venue, kinds, to_ns).await }
+        if to_ns == 0 { Ok(None) } else { self.ticks.last(self.venue, kinds, to_ns).await }
     }
 
     /// The last tick of a kind that changes its book, or an earlier one. That may be a restated
@@ -169,19 +160,27 @@ impl<T: SeriesTicks> Search<'_, T> {
 
     /// Whether other venues than those of these ticks may count.
     fn has_venues(&self, ticks: &[Tick]) -> bool {
-        self.venue.is_some() || ticks.iter().any(|tick| Venue::of(tick).is_some())
+        self.venue.is_none() && ticks.iter().any(|tick| Venue::of(tick).is_some())
     }
 
     /// Moves a beginning back to a time after which each venue that has not lapsed has a tick, and
-    /// both of its best prices. A chosen venue never lapses, because its book has no ticks of the
-    /// others.
+    /// both of its best prices.
     async fn with_venues(&self, found: Beginning, to_ns: u64) -> Result<Beginning, T::Error> {
-        let last = self.last_at(self.venue, BookKind::needs(found.kind), to_ns).await?;
-        let last_ns = last.map_or(to_ns, |tick| tick.event_time_ns);
+        let kinds = BookKind::needs(found.kind);
+        let last_ns = self.last(kinds, to_ns).await?.map_or(to_ns, |tick| tick.event_time_ns);
         let lapse_ns = last_ns.saturating_sub(VENUE_LAPSES_AFTER_NS + SIDE_REPEATS_AFTER_NS);
         let first_ns = lapse_ns - lapse_ns % VENUES_BEGIN_EVERY_NS;
-        let earlier = Beginning { first_ns, distance: Distance::Hours, ..found };
-        Ok(if first_ns < found.first_ns { earlier } else { found })
+        // After a night without ticks, a morning's snapshots are the beginning.
+        let is_earlier = first_ns < found.first_ns
+            && self
+                .last(kinds, found.first_ns)
+                .await?
+                .is_some_and(|it| it.event_time_ns >= first_ns);
+        Ok(if is_earlier {
+            Beginning { first_ns, distance: Distance::Hours, ..found }
+        } else {
+            found
+        })
     }
 
     /// The earliest among the last clears of all venues. Snapshots of orders take effect in another

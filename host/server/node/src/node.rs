@@ -18,7 +18,7 @@ use crate::membership::start::{Entered, Entrant, activate_first, enter};
 use crate::membership::{self, fork, gone, links};
 use crate::observe::Observer;
 use crate::observe::admin::Admin;
-use crate::query::{DirectQueries, Images, Queries};
+use crate::query::{DirectQueries, ImageFiles, Images, Queries};
 use crate::replication::Replication;
 use crate::replication::fetch;
 use crate::service::{Parts, Service};
@@ -347,7 +347,8 @@ fn assemble(
     observer.start(&joined, &snapshots, &balancer, tasks);
     let direct =
         DirectQueries::start(&joined, Arc::clone(&local.env), config.idle.policy(), tasks)?;
-    let images = Images::new(config.images_dir(), Arc::clone(&observer.images));
+    let files = config.images_dir().map(|folder| ImageFiles { folder, cluster });
+    let images = Images::new(files, Arc::clone(&observer.images));
     let queries = Queries::start(&joined, local.peers.clone(), images, tasks);
     let parts = service.parts.get_or_init(|| Parts {
         joined,

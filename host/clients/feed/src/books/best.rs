@@ -49,8 +49,12 @@ impl Best {
         };
         let mut lacks_tick = confirms && self.sides.iter().zip(&entry.sides).all(repeats);
         for (index, side) in self.sides.iter_mut().enumerate() {
-            let Some(level) = entry.sides[index] else { continue };
             let is_late = time_ns < side.last_ns;
+            let is_due = entry.row.extras.venue.is_some()
+                && time_ns.saturating_sub(side.stored_ns) >= SIDE_REPEATS_AFTER_NS;
+            // A side of which the row says nothing still stands.
+            let standing = side.level.filter(|_| is_due && !is_late);
+            let Some(level) = entry.sides[index].or(standing) else { continue };
             let mark = match has_trade {
                 false => mark::BEST,
                 true if is_late || self.traded_ns == Some(time_ns) => mark::BEST_AMONG_TRADES,
@@ -64,8 +68,6 @@ impl Best {
                 is_exact &= is_complete;
                 side.given = None;
             }
-            let is_due = entry.row.extras.venue.is_some()
-                && time_ns.saturating_sub(side.stored_ns) >= SIDE_REPEATS_AFTER_NS;
             let is_repeated = core::mem::take(&mut lacks_tick) || is_due;
             let is_needed = is_late || side.advance(time_ns, level, has_trade) || is_repeated;
             if is_needed {

@@ -131,7 +131,7 @@ impl Batch {
         let record = Cells { columns: &self.columns, row: self.row, before: self.before };
         match rows.take(&record, out) {
             Ok(Entry { is_snapshot: true, .. }) => {}
-            Ok(_) if rows.has_noted_sale => {}
+            Ok(_) if rows.has_noted => {}
             Ok(entry) => self.remember(&entry.row, &rows.layout),
             Err(bad) => rows.refuse(&record, bad)?,
         }

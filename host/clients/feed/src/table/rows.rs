@@ -1,10 +1,11 @@
 //! Records to rows, by the layout of the file.
 
 use std::io;
+use std::sync::LazyLock;
 
 use zepto_abi::Kind;
 use zepto_market::Venue;
-use zepto_market::word::side;
+use zepto_market::word::{self, side};
 use zepto_store::query::NO_PRICE;
 
 use super::calendar::{self, Zone};
@@ -23,6 +24,7 @@ use crate::books::{Books, Entry, Level};
 use crate::error::{BadRow, Fault, FeedError, Place, UnclearError, clip};
 use crate::file::{Account, Fact};
 use crate::flag::Flag;
+use crate::notes::Notes;
 use crate::options::{Options, Vendor};
 use crate::{Row, Rules};
 
@@ -61,8 +63,8 @@ pub(crate) struct Rows {
     size_steps: SizeSteps,
     /// Whether the first record was compared with the layout.
     is_checked: bool,
-    /// Whether a note has counted the sale conditions of the last record.
-    pub(super) has_noted_sale: bool,
+    /// Whether a note has counted the venue or the sale conditions of the last record.
+    pub(super) has_noted: bool,
     /// Whether a note says that dates may be wrong.
     has_warned: bool,
 }
@@ -115,7 +117,7 @@ impl Rows {
             levels: Vec::new(),
             size_steps: SizeSteps::new(layout.event.is_some_and(is_last)),
             is_checked: false,
-            has_noted_sale: false,
+            has_noted: false,
             has_warned: false,
             layout,
         })
@@ -136,12 +138,12 @@ impl Rows {
             let notes = &mut self.account.notes;
             self.layout.details.read(record, &mut entry, &mut self.books, notes)?;
         }
-        if let Some(column) = self.layout.exchange.filter(|_| self.options.rules == Rules::Current)
-        {
-            set_venue(&mut entry, record.text(column));
-        }
+        let exchange = self.layout.exchange.filter(|_| self.options.rules == Rules::Current);
+        self.has_noted = exchange.is_some_and(|column| {
+            set_venue(&mut entry, record.text(column), &mut self.account.notes)
+        });
         if let Some(sales) = self.layout.sales.filter(|_| entry.has_event) {
-            self.has_noted_sale = sales.read(record, &mut entry.row, &mut self.account.notes);
+            self.has_noted |= sales.read(record, &mut entry.row, &mut self.account.notes);
         }
         if let Some(numbering) = self.layout.details.numbering {
             let has_gap = self.updates.take(numbering, record, entry.row.symbol);
@@ -515,13 +517,28 @@ impl Rows {
     }
 }
 
-/// Gives an entry the venue with this code, if it is one.
+/// Gives an entry the venue with this code, if it is one. Returns whether it has made a note.
 #[inline]
-fn set_venue(entry: &mut Entry, code: &[u8]) {
+fn set_venue(entry: &mut Entry, code: &[u8], notes: &mut Notes) -> bool {
     let row = &mut entry.row;
     row.extras.venue = Venue::of_code(code).or(row.extras.venue);
     // Only a tick with a mark has extras.
     if row.extras.venue.is_some() && row.kind == Kind::TRADE && row.word == 0 {
         row.word = kinds::trade(side::UNKNOWN);
     }
+    let is_lost = entry.has_event
+        && row.extras.venue.is_some()
+        && matches!(row.kind, Kind::BID | Kind::ASK)
+        && word::parts(row.word).0 == 0;
+    if is_lost {
+        static NOTE: LazyLock<String> = LazyLock::new(|| {
+            format!(
+                "bid or ask that is stored without its venue, so all venues share one book; to \
+                 keep them apart, feed with {}",
+                Flag::With("columns", "symbol=exchange+symbol")
+            )
+        });
+        notes.count(NOTE.as_str());
+    }
+    is_lost
 }

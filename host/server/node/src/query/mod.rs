@@ -17,4 +17,4 @@ mod scan;
 pub(crate) use admission::Queries;
 
 pub(crate) use direct::DirectQueries;
-pub(crate) use images::{ImageTally, Images};
+pub(crate) use images::{Files as ImageFiles, ImageTally, Images};

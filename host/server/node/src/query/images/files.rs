@@ -34,7 +34,10 @@ pub fn due_ticks(after: Option<&Image>) -> u64 {
 }
 
 /// The folder of a node's images.
-pub struct Files(PathBuf);
+pub struct Files {
+    pub folder: PathBuf,
+    pub cluster: u128,
+}
 
 /// A file of a book.
 struct Stored {
@@ -46,10 +49,6 @@ struct Stored {
 }
 
 impl Files {
-    pub fn new(folder: PathBuf) -> Self {
-        Self(folder)
-    }
-
     /// A late image of a book that ends after a time, and fits the ticks of its reader.
     pub fn latest(&self, source: &Source<'_>, after_ns: u64) -> Result<Option<Image>, Unread> {
         let mut all = stored_in(&self.of_book(&source.key)).unwrap_or_else(|error| {
@@ -61,7 +60,7 @@ impl Files {
         latest_valid(&all, |stored| {
             let bytes = fs::read(&stored.path)
                 .inspect_err(|error| tracing::debug!(%error, "cannot read the image of a book"));
-            let image = bytes.ok().and_then(|bytes| decode(&source.key, &bytes));
+            let image = bytes.ok().and_then(|bytes| self.decode(&source.key, &bytes));
             let Some(image) = image.filter(|it| it.book.to_ns == stored.to_ns) else {
                 return Ok(None);
             };
@@ -74,7 +73,7 @@ impl Files {
 
     /// Fails unless the disk has room for images.
     pub fn check_room(&self) -> io::Result<()> {
-        let disk = rustix::fs::statvfs(self.0.parent().unwrap_or(&self.0))?;
+        let disk = rustix::fs::statvfs(self.folder.parent().unwrap_or(&self.folder))?;
         if disk.f_bavail.saturating_mul(disk.f_frsize) < FREE_BYTES_MIN {
             return Err(io::Error::new(
                 ErrorKind::StorageFull,
@@ -89,7 +88,7 @@ impl Files {
         let folder = self.of_book(&source.key);
         fs::create_dir_all(&folder)?;
         let name = format!("{}-{}", image.book.to_ns, source.series.index);
-        fs::write(folder.join(name), encode(&source.key, image)?)
+        fs::write(folder.join(name), self.encode(&source.key, image)?)
     }
 
     /// Removes the files of a book that end after a time, and up to that of its source.
@@ -108,7 +107,7 @@ impl Files {
     /// Removes the files of the partitions that a node does not hold, and those that have ticks
     /// of a deletion after the index `since`.
     pub fn tidy(&self, view: &View, me: NodeId, since: u64) -> io::Result<()> {
-        for of_series in entries(&self.0)? {
+        for of_series in entries(&self.folder)? {
             let Some([table, symbol]) = numbers(&of_series) else { continue };
             let series = (table as u16, symbol as u32);
             let held = view.placement().assignment(view.partition(series.0, series.1));
@@ -127,8 +126,25 @@ impl Files {
         Ok(())
     }
 
+    fn encode(&self, key: &Key, image: &Image) -> io::Result<Vec<u8>> {
+        let mut bytes = postcard::to_vec(image).map_err(io::Error::other)?;
+        bytes.extend(self.checksum(key, &bytes));
+        Ok(bytes)
+    }
+
+    fn decode(&self, key: &Key, file: &[u8]) -> Option<Image> {
+        let (bytes, sum) = file.split_last_chunk()?;
+        (self.checksum(key, bytes) == *sum).then(|| postcard::from_bytes(bytes).ok())?
+    }
+
+    /// It covers the cluster and the key, so that the file of another book is none of this one.
+    fn checksum(&self, key: &Key, bytes: &[u8]) -> [u8; 8] {
+        let name = format!("{}/{}-{}/{}", self.cluster, key.series.0, key.series.1, name_of(key));
+        xxh3_64_with_seed(bytes, xxh3_64_with_seed(name.as_bytes(), SEED)).to_le_bytes()
+    }
+
     fn of_series(&self, (table, symbol): SeriesKey) -> PathBuf {
-        self.0.join(format!("{table}-{symbol}"))
+        self.folder.join(format!("{table}-{symbol}"))
     }
 
     fn of_book(&self, key: &Key) -> PathBuf {
@@ -199,29 +215,16 @@ fn remove_if_empty(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// It covers the key, so that the file of another book is none of this one.
-fn checksum(key: &Key, bytes: &[u8]) -> [u8; 8] {
-    let name = format!("{}-{}/{}", key.series.0, key.series.1, name_of(key));
-    xxh3_64_with_seed(bytes, xxh3_64_with_seed(name.as_bytes(), SEED)).to_le_bytes()
-}
-
-fn encode(key: &Key, image: &Image) -> io::Result<Vec<u8>> {
-    let mut bytes = postcard::to_vec(image).map_err(io::Error::other)?;
-    bytes.extend(checksum(key, &bytes));
-    Ok(bytes)
-}
-
-fn decode(key: &Key, file: &[u8]) -> Option<Image> {
-    let (bytes, sum) = file.split_last_chunk()?;
-    (checksum(key, bytes) == *sum).then(|| postcard::from_bytes(bytes).ok())?
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use zepto_core::Tick;
     use zepto_market::Venue;
     use zepto_store::reading::BookImage;
+
+    fn files(cluster: u128) -> Files {
+        Files { folder: "/".into(), cluster }
+    }
 
     fn key(venue: Option<Venue>) -> Key {
         let choice = Choice { kind: Some(BookKind::Levels), venue };
@@ -231,7 +234,7 @@ mod tests {
     #[test]
     fn folder_names_its_book() {
         for key in [None, Venue::numbered(7), Venue::of_code(b"q")].map(key) {
-            assert_eq!(key_of(key.series, &Files::new("/".into()).of_book(&key)), Some(key));
+            assert_eq!(key_of(key.series, &files(1).of_book(&key)), Some(key));
         }
     }
 
@@ -241,13 +244,17 @@ mod tests {
         let newest = Witness::of(&newest);
         let image = Image { book, entries: 1, ticks: 2, end: 3, holes: Vec::new(), newest };
         let own = key(None);
-        let file = encode(&own, &image).unwrap();
-        assert_eq!(decode(&own, &file).map(|it| it.book), Some(image.book));
-        assert!(decode(&key(Venue::numbered(1)), &file).is_none());
+        let file = files(1).encode(&own, &image).unwrap();
+        assert_eq!(files(1).decode(&own, &file).map(|it| it.book), Some(image.book));
+        assert!(files(1).decode(&key(Venue::numbered(1)), &file).is_none());
+        assert!(files(2).decode(&own, &file).is_none());
         for place in 0..file.len() {
             let mut changed = file.clone();
             changed[place] ^= 1;
-            assert!(decode(&own, &changed).is_none() && decode(&own, &file[..place]).is_none());
+            assert!(
+                files(1).decode(&own, &changed).is_none()
+                    && files(1).decode(&own, &file[..place]).is_none()
+            );
         }
     }
 }

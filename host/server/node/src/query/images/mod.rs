@@ -16,7 +16,8 @@ pub(super) mod writer;
 
 use chain::{Chain, Image};
 use core::time::Duration;
-use files::{Files, STORED_APART_TICKS_MIN};
+pub use files::Files;
+use files::STORED_APART_TICKS_MIN;
 use making::{Reached, Terms};
 use quick_cache::Weighter;
 use quick_cache::unsync::{Cache, DefaultLifecycle};
@@ -25,7 +26,6 @@ use series::{Choice, Series, Unread};
 use source::{Key, Source};
 use std::collections::VecDeque;
 use std::hash::{BuildHasherDefault, DefaultHasher};
-use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
@@ -71,15 +71,10 @@ pub struct Images {
 }
 
 impl Images {
-    /// Without a folder, all images are in memory.
-    pub fn new(folder: Option<PathBuf>, tally: Arc<ImageTally>) -> Self {
+    /// Without files, all images are in memory.
+    pub fn new(files: Option<Files>, tally: Arc<ImageTally>) -> Self {
         let memory = Cache::with(BYTES_MAX, ByBytes, <_>::default(), DefaultLifecycle::default());
-        Self {
-            memory: memory.into(),
-            files: folder.map(Files::new),
-            wishes: Mutex::default(),
-            tally,
-        }
+        Self { memory: memory.into(), files, wishes: Mutex::default(), tally }
     }
 
     /// Whether a [`writer`] has work.
