@@ -11,6 +11,7 @@ import time
 import warnings
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -279,14 +280,15 @@ def measure(running: Node, question: Question, systems: list[str], rounds: int) 
 
 
 def books(running: Node, db: Any, rounds: int) -> str:
-    """The costs of a book on the first and the last of ten days, and of its first question."""
+    """The costs of a book on the first and the last of ten days, and of its first question.
+
+    A book is faster just after an image, so the median is that of several times of the day.
+    """
     lines = []
     for day in (1, 10):
-
-        def book(end: int = EVENING + (day - 1) * DAY) -> Any:
-            return db.book("BTC", end, book="levels", depth=10, table=TEN_DAYS)
-
-        first, *later = (timed(running, book)[1] for _ in range(1 + 5 * rounds))
+        ends = [EVENING + (day - 1) * DAY - turn * 15 * MINUTE for turn in range(16)]
+        book = partial(db.book, "BTC", book="levels", depth=10, table=TEN_DAYS)
+        first, *later = (timed(running, partial(book, end))[1] for end in ends * rounds)
         lines.append(f"a book on day {day}: {median(later).clock:.1f} ms; at first {first}")
     return "\n".join(lines)
 
