@@ -1986,6 +1986,19 @@ zepto_status zepto_many_symbols(const struct zepto_client *client,
                                 struct zepto_names **names,
                                 struct zepto_error **error);
 
+// Writes the number of a table to `out`, for the field `table` of ticks, queries and options.
+// `name` is a name from `zepto-host table create`, or a number as text. An unknown name gives
+// ZEPTO_E_INVALID. A `timeout_ns` of 0 is 10 seconds. Since 1.17. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `name` readable, `out` writable, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_table_find(const struct zepto_client *client,
+                              struct zepto_str name,
+                              uint64_t timeout_ns,
+                              uint16_t *out,
+                              struct zepto_error **error);
+
 // Returns a page of the ticks of a series: the page after `after`, or the first one if `after` is
 // NULL. If the query selects no kinds, all kinds are returned. [any thread] [not callback-safe]
 //

@@ -1063,6 +1063,13 @@ class client {
     client at_cut(handle);
     return {std::move(at_cut), named(names)};
   }
+  // The number of a table with a name, for the field `table` of ticks, queries and options.
+  [[nodiscard]] uint16_t find_table(std::string_view name, nanoseconds timeout = {}) const {
+    uint16_t number = 0;
+    detail::call(zepto_table_find, raw(), detail::str(name), detail::ns_or_default(timeout),
+                 &number);
+    return number;
+  }
   // The symbols with a prefix, in order of their names.
   [[nodiscard]] std::vector<named_symbol> list_symbols(std::string_view prefix = {},
                                                        nanoseconds timeout = {}) const {

@@ -3,6 +3,7 @@
 mod audit;
 pub mod certificates;
 mod expiry;
+mod names;
 pub mod page;
 mod revocation;
 mod table;

@@ -50,7 +50,7 @@ fn help_fits_a_screen_and_run_has_the_flags_of_a_node() {
     for flag in ["--help", "-h"] {
         let help = help(&[flag]);
         let width = help.lines().map(str::len).max();
-        assert!(help.lines().count() <= 34 && width <= Some(80), "{help}");
+        assert!(help.lines().count() <= 35 && width <= Some(80), "{help}");
     }
     let of_run = help(&["run", "--help"]);
     for flag in ["--node-id", "--listen", "--seed", "--memory", "--plugin", "--config", "--log"] {

@@ -56,6 +56,7 @@ mod space;
 mod start_log;
 mod startup;
 mod storm;
+mod tables;
 mod threads;
 mod ucx;
 mod upgrade;

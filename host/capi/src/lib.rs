@@ -48,6 +48,7 @@ pub mod status;
 pub mod subscriber;
 pub mod subscription;
 pub mod symbols;
+pub mod tables;
 pub mod text;
 pub mod tick;
 pub mod ticks;

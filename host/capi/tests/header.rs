@@ -32,6 +32,7 @@ const SOURCES: &[&str] = &[
     "selection",
     "symbols",
     "many",
+    "tables",
     "ticks",
     "subscription",
     "event",

@@ -12,6 +12,7 @@ use jiff::tz::TimeZone;
 use serde_json::json;
 use tempfile::NamedTempFile;
 use zepto_client::message::{Restriction, Role, Whoami};
+use zepto_client::tables::TableRef;
 use zepto_console::argument::{ArgumentError, parse_time};
 use zepto_console::failure::Failure;
 use zepto_console::format::print;
@@ -86,9 +87,9 @@ struct AddArgs {
     /// Only these symbols of a reader or producer: names, and prefixes such as 'ES*'
     #[arg(long, value_name = "SYMBOL,...", value_delimiter = ',')]
     symbols: Option<Vec<String>>,
-    /// Only this table; may be repeated
-    #[arg(long, value_name = "N", value_delimiter = ',')]
-    table: Option<Vec<u16>>,
+    /// Only this table, by its name or number; may be repeated
+    #[arg(long, value_name = "TABLE", value_delimiter = ',')]
+    table: Option<Vec<TableRef>>,
     /// When it ends; a date is the beginning of that day in UTC
     #[arg(long, value_name = "DATE", value_parser = parse_end)]
     expires: Option<Timestamp>,

@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use zepto_client::admin::{Operation, Problem};
 use zepto_client::message::Status;
+use zepto_client::tables::TableRef;
 use zepto_client::{Client, ClientError, ClientOptions, Refusal};
 use zepto_console::argument::addresses;
 use zepto_console::failure::Failure;
@@ -109,6 +110,11 @@ impl ClusterArgs {
     /// The command and its addresses, for the beginning of an error.
     pub fn doing(&self, what: &str) -> String {
         format!("{what} at {}", self.at.join(", "))
+    }
+
+    /// The number of a table.
+    pub async fn table(&self, what: &str, table: &TableRef) -> Result<u16, Failure> {
+        self.explain(what, self.client()?.table_number(table).await)
     }
 
     /// The status of a node.

@@ -16,6 +16,7 @@ use crate::query::{self, QueryArgs};
 use crate::replay::{self, ReplayArgs};
 use crate::status::{self, StatusArgs};
 use crate::symbols::{self, SymbolsArgs};
+use crate::table::{self, TablesArgs};
 use crate::watch::{self, WatchArgs};
 use zepto_console::failure::Failure;
 use zepto_demo::DemoArgs;
@@ -28,6 +29,7 @@ pub enum Command {
     Feed(FeedArgs),
     Query(QueryArgs),
     Symbols(SymbolsArgs),
+    Table(TablesArgs),
     Export(ExportArgs),
     Watch(WatchArgs),
     Replay(ReplayArgs),
@@ -70,6 +72,7 @@ impl Command {
                 Self::Feed(args) => feed::run(args).await,
                 Self::Query(args) => query::run(args).await,
                 Self::Symbols(args) => symbols::run(args).await,
+                Self::Table(args) => table::run(args).await,
                 Self::Export(args) => export::run(args).await,
                 Self::Watch(args) => watch::run(args).await,
                 Self::Replay(args) => replay::run(args).await,

@@ -21,5 +21,6 @@ mod selection;
 mod star;
 mod status;
 mod symbols;
+mod table;
 pub mod ucx;
 mod watch;

@@ -88,7 +88,7 @@ pub async fn run(args: ReplayArgs) -> Result<(), Failure> {
 
 async fn replay(args: &ReplayArgs, client: &Client, times: TimeRange) -> Result<(), Failure> {
     let cluster = &args.cluster;
-    let table = args.selection.table();
+    let table = cluster.explain("replay", client.table_number(args.selection.table()).await)?;
     let parts = cluster.explain("replay", args.star.resolve(client, table, &args.symbols).await)?;
     if args.follow && parts.len() > 1 {
         remark!("zepto-host: warning: only a prefix that stands alone covers later symbols");

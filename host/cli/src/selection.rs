@@ -3,6 +3,7 @@
 use clap::{Arg, Args};
 use jiff::tz::TimeZone;
 use thiserror::Error;
+use zepto_client::tables::TableRef;
 use zepto_console::argument::{
     ArgumentError, TableArgs, WrittenTime, parse_kinds, parse_time, parse_zone,
 };
@@ -65,8 +66,8 @@ pub struct SelectionArgs {
 }
 
 impl SelectionArgs {
-    pub fn table(&self) -> u16 {
-        self.table.table
+    pub fn table(&self) -> &TableRef {
+        &self.table.table
     }
 
     /// The zone of `--timezone`, or UTC.

@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use thiserror::Error;
 use zepto_abi::Kind;
 pub use zepto_client::query::show_kind;
-use zepto_core::limits::TABLES_MAX;
+use zepto_core::tables::TableRef;
 use zepto_store::query::{KIND_NAMES, KindSet};
 
 use zepto_core::time_unit::{self, NotNanoseconds};
@@ -74,16 +74,11 @@ pub fn addresses_in(list: &str) -> Vec<String> {
 }
 
 /// The table of the symbols.
-#[derive(Args, Clone, Copy, Debug)]
+#[derive(Args, Clone, Debug)]
 pub struct TableArgs {
-    /// Table of the symbol
-    #[arg(
-        long,
-        value_name = "N",
-        default_value_t = 0,
-        value_parser = clap::value_parser!(u16).range(..i64::from(TABLES_MAX))
-    )]
-    pub table: u16,
+    /// Table of the symbol: its name or its number
+    #[arg(long, value_name = "TABLE", default_value_t)]
+    pub table: TableRef,
 }
 
 /// A time as it was written.

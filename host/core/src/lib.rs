@@ -47,6 +47,7 @@ pub mod size;
 pub mod slot;
 pub mod snapshots;
 pub mod symbols;
+pub mod tables;
 pub mod text;
 pub mod time;
 pub mod time_unit;

@@ -92,6 +92,8 @@ pub const OLD_SYMBOL_NAME_BYTES_MAX: usize = 64;
 pub const INTERN_BATCH_MAX: usize = 4096;
 /// Tables (namespaces of symbols).
 pub const TABLES_MAX: u16 = 256;
+/// Bytes of the name of a table.
+pub const TABLE_NAME_BYTES_MAX: usize = 63;
 /// Feeds whose last position the control log keeps.
 pub const FEED_POSITIONS_MAX: usize = 4096;
 /// Mixed books that the control log keeps.
@@ -527,6 +529,7 @@ const _: () = {
         SYMBOLS_MAX as usize * (SYMBOL_NAME_BYTES_MAX + 1)
             + FEED_POSITIONS_MAX * 64
             + MIXTURES_MAX * 40
+            + TABLES_MAX as usize * (TABLE_NAME_BYTES_MAX + 3)
             + (1 << PARTITION_BITS_MAX) * (10 + 5 * COPIES_MAX + 256)
             + (FEED_NUMBERS_MAX + POSITION_NUMBERS_MAX) * 16
             + DELETION_WORDS_MAX * 16

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use zepto_arrow::{LateTimes, answers};
 use zepto_client::query;
 use zepto_client::scan::{self, ColumnSet};
+use zepto_client::tables::{TableName, TableRef};
 use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret, admin};
 use zepto_console::feed::SpareProducer;
 use zepto_core::version::Version;
@@ -175,6 +176,21 @@ impl Connection {
     fn symbols(&self, py: Python<'_>, pattern: &str) -> PyResult<Vec<String>> {
         let symbols = self.ask(py, |client| client.match_symbols(pattern))?;
         Ok(symbols.into_iter().map(|(_, name)| name).collect())
+    }
+
+    fn tables(&self, py: Python<'_>) -> PyResult<String> {
+        serde_json::to_string(&self.ask(py, Client::tables)?).map_err(failed)
+    }
+
+    fn table_number(&self, py: Python<'_>, table: &str) -> PyResult<u16> {
+        let table = table.parse::<TableRef>().map_err(invalid("table"))?;
+        self.ask(py, |client| client.table_number(&table))
+    }
+
+    fn create_table(&self, py: Python<'_>, name: &str, number: Option<u16>) -> PyResult<u16> {
+        let name = name.parse::<TableName>().map_err(invalid("name"))?;
+        self.reach(py)?;
+        Ok(call(py, self.client()?.create_table(&name, number))?.number)
     }
 
     fn ids(&self, py: Python<'_>, names: Vec<String>) -> PyResult<Vec<Option<u32>>> {

@@ -90,7 +90,10 @@ def check(db):
     """Runs a query, and compares its rows with those from a table of DuckDB."""
     copy = duckdb.connect().execute("set timezone = 'UTC'")
     copy.from_arrow(db.ticks(columns="all").to_arrow()).create("ticks")
-    for kind in ("trade", "bid", "ask"):
+    copy.from_arrow(db.ticks(kinds="trade", columns=["all", "side", "id"]).to_arrow()).create(
+        "trades"
+    )
+    for kind in ("bid", "ask"):
         copy.execute(f"create view {kind}s as from ticks where kind = '{kind}'")
 
     def compare(query, parameters=None):

@@ -21,6 +21,7 @@ Zone: TypeAlias = str | tzinfo
 Time: TypeAlias = "str | int | date | np.datetime64 | np.integer | None"
 Length: TypeAlias = "str | timedelta | np.timedelta64"
 Book: TypeAlias = Literal["top", "levels", "orders"]
+Table: TypeAlias = str | int
 Venue: TypeAlias = str | int | None
 
 SCHEMA = _native.schema()
@@ -79,7 +80,7 @@ def filter_of(
         start_ns,
         end_ns,
         None if kinds is None else str(kinds),
-        table_of(table),
+        table,
         star,
     )
 
@@ -101,10 +102,12 @@ def names(argument: str, value: Names) -> list[str]:
     return found
 
 
-def table_of(table: int) -> int:
+def table_of(table: int, argument: str = "table") -> int:
     """Checks the number of a table."""
     if table not in range(TABLES):
-        raise InputError(f"table={table!r}: give a number from 0 to {TABLES - 1}", argument="table")
+        raise InputError(
+            f"{argument}={table!r}: give a number from 0 to {TABLES - 1}", argument=argument
+        )
     return operator.index(table)
 
 

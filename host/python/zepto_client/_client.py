@@ -17,6 +17,7 @@ from ._arguments import (
     Length,
     Names,
     Star,
+    Table,
     Time,
     Venue,
     Zone,
@@ -91,7 +92,7 @@ class Client:
     * `timezone`: the zone of such a time if it has none.
     * `kinds`: `"trade"`, `"bid"`, `"ask"`, `"fill"`, `"clear"`, `"other"`, a number, a list of
       these, or `"all"`.
-    * `table`: one of the tables 0 to 255.
+    * `table`: the name of a table, or its number from 0 to 255.
     * `book`: whether bids and asks are best prices (`"top"`) or `"levels"`, or whether the book is
       built from `"orders"`. A call asks for it where its answer would depend on it.
     """
@@ -104,7 +105,7 @@ class Client:
         self,
         frame: object,
         *,
-        table: int = 0,
+        table: Table = 0,
         once: bool = False,
         again: bool = False,
         overlap: Overlap = "append",
@@ -131,7 +132,9 @@ class Client:
         >>> db.write(frame, symbol="X", columns={"time": "when"}, timezone="UTC", round=True).stored
         1
         """
-        settings = settings_of(options, table, overlap, once=once, again=again, complete=True)
+        settings = settings_of(
+            options, self._number(table), overlap, once=once, again=again, complete=True
+        )
         with _exit.delayed():
             rows = _frames.plain(_frames.to_arrow(frame))
             begin = partial(_native.Writing.of_frame, self._session.connection(), rows, settings)
@@ -141,7 +144,7 @@ class Client:
         self,
         path: Path | Iterable[Path],
         *,
-        table: int = 0,
+        table: Table = 0,
         again: bool = False,
         overlap: Overlap = "append",
         complete: bool = False,
@@ -160,7 +163,9 @@ class Client:
         paths = [os.path.expanduser(one) for one in given]
         if not paths:
             raise InputError("path: the list is empty; name a file or a folder", argument="path")
-        settings = settings_of(options, table, overlap, once=True, again=again, complete=complete)
+        settings = settings_of(
+            options, self._number(table), overlap, once=True, again=again, complete=complete
+        )
         begin = partial(_native.Writing.of_files, self._session.connection(), paths, settings)
         return _writing.run(begin, self._session.progress, "B")
 
@@ -173,7 +178,7 @@ class Client:
         kinds: Kinds | None = None,
         columns: Names | None = None,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
     ) -> Ticks:
         """The ticks that are stored now: those of a symbol together, by time and sequence.
@@ -187,7 +192,7 @@ class Client:
         0 2024-07-01 13:30:01+00:00  5500.25
         1 2024-07-01 13:31:00+00:00  5501.25
         """
-        selected = filter_of(symbols, start, end, kinds, timezone, table, star)
+        selected = self._filter(symbols, start, end, kinds, timezone, table, star)
         with self._session.reading(selected) as connection:
             split, position = connection.select(selected, None)
             return Ticks(self._session, split, columns_of(columns), position)
@@ -209,7 +214,7 @@ class Client:
         all_trades: bool = False,
         extended_hours: bool = False,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
     ) -> Rows:
         """Bars with symbol, start, open, high, low, close, volume, vwap and ticks.
@@ -233,7 +238,7 @@ class Client:
         0 2024-07-01 08:30:00-05:00  5500.25
         1 2024-07-01 08:31:00-05:00  5501.25
         """
-        selected = filter_of(symbol, start, end, kinds, timezone, table, star)
+        selected = self._filter(symbol, start, end, kinds, timezone, table, star)
         selected = selected.counting(venue, all_trades, extended_hours)
         intervals = intervals_of(interval, offset, session, timezone)
         with self._session.reading(selected) as connection:
@@ -248,7 +253,7 @@ class Client:
         book: Book | None = None,
         venue: Venue = None,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
     ) -> StoredRows:
         """The book from all ticks before `end`: the bids and then the asks, each the best first.
 
@@ -260,7 +265,7 @@ class Client:
          bid      1   5500    10    None
         (1 row)
         """
-        selected = filter_of(symbol, None, end, None, timezone, table).counting(venue)
+        selected = self._filter(symbol, None, end, None, timezone, table).counting(venue)
         levels = None if depth is None else count_of("depth", depth)
         with self._session.reading(selected) as connection:
             answer, position = _native.book(connection, selected, levels, book)
@@ -279,7 +284,7 @@ class Client:
         book: Book | None = None,
         venue: Venue = None,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
     ) -> Rows:
         """The `book` at the start of each interval, with symbol and time. It reads the ticks once.
@@ -290,7 +295,7 @@ class Client:
                                time side   price
         0 2024-07-01 13:31:00+00:00  bid  5500.0
         """
-        selected = filter_of(symbol, start, end, None, timezone, table, star).counting(venue)
+        selected = self._filter(symbol, start, end, None, timezone, table, star).counting(venue)
         intervals = intervals_of(interval, offset, session, timezone)
         levels = None if depth is None else count_of("depth", depth)
         with self._session.reading(selected) as connection:
@@ -308,7 +313,7 @@ class Client:
         book: Book | None = None,
         venue: Venue = None,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
     ) -> Rows:
         """The best bid and ask at each change: symbol, time, bid, bid_size, ask and ask_size.
@@ -319,7 +324,7 @@ class Client:
                                time     bid
         0 2024-07-01 13:31:00+00:00  5500.0
         """
-        selected = filter_of(symbol, start, end, None, timezone, table, star).counting(venue)
+        selected = self._filter(symbol, start, end, None, timezone, table, star).counting(venue)
         for name, value in {"offset": offset, "session": session}.items():
             if interval is None and value is not None:
                 raise InputError(f"{name} needs an interval", argument=name)
@@ -340,7 +345,7 @@ class Client:
         book: Book | None = None,
         venue: Venue = None,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
     ) -> StoredRows:
         """The trades: symbol, time, price, size, side and id.
@@ -355,7 +360,7 @@ class Client:
         0  5500.25  5500.0
         1  5501.25  5500.0
         """
-        selected = filter_of(symbol, start, end, None, timezone, table, star).counting(venue)
+        selected = self._filter(symbol, start, end, None, timezone, table, star).counting(venue)
         later = after if isinstance(after, Sequence) and not isinstance(after, str) else [after]
         if not with_quotes and (tolerance is not None or later or book):
             raise InputError(
@@ -378,14 +383,14 @@ class Client:
         all_trades: bool = False,
         extended_hours: bool = False,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
     ) -> Decimal | None:
         """The volume-weighted average price, rounded down to nine decimals; None without volume.
 
         >>> db.vwap("ES")
         Decimal('5500.500000000')
         """
-        selected = filter_of(symbol, start, end, kinds, timezone, table)
+        selected = self._filter(symbol, start, end, kinds, timezone, table)
         selected = selected.counting(venue, all_trades, extended_hours)
         with self._session.reading(selected) as connection:
             units = connection.vwap(selected)
@@ -402,7 +407,7 @@ class Client:
         all_trades: bool = False,
         extended_hours: bool = False,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         confirmed: bool = True,
     ) -> Tick | None:
         """The last tick of a symbol, if it has one.
@@ -413,7 +418,7 @@ class Client:
         >>> db.last("ES", end="2024-07-01 13:31").price
         Decimal('5500.250000000')
         """
-        selected = filter_of(symbol, start, end, kinds, timezone, table)
+        selected = self._filter(symbol, start, end, kinds, timezone, table)
         selected = selected.counting(venue, all_trades, extended_hours)
         with self._session.reading(selected) as connection:
             found = connection.last(selected, confirmed)
@@ -435,14 +440,14 @@ class Client:
         all_trades: bool = False,
         extended_hours: bool = False,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
     ) -> Rows:
         """Up to `count` last ticks of a symbol, the oldest first.
 
         >>> db.last_n("ES", 5).to_pandas()["price"].tolist()
         [5500.25, 5501.25]
         """
-        selected = filter_of(symbol, start, end, kinds, timezone, table)
+        selected = self._filter(symbol, start, end, kinds, timezone, table)
         selected = selected.counting(venue, all_trades, extended_hours)
         chosen = columns_of(columns)
         with self._session.reading(selected) as connection:
@@ -462,7 +467,7 @@ class Client:
         all_trades: bool = False,
         extended_hours: bool = False,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
     ) -> Rows:
         """The last tick of each symbol that has one, sorted by name.
@@ -473,7 +478,7 @@ class Client:
             NQ  19900.5
         (2 rows)
         """
-        selected = filter_of(symbols, start, end, kinds, timezone, table, star)
+        selected = self._filter(symbols, start, end, kinds, timezone, table, star)
         selected = selected.counting(venue, all_trades, extended_hours)
         with self._session.reading(selected) as connection:
             ticks, late = connection.last_ticks(selected)
@@ -491,7 +496,7 @@ class Client:
         all_trades: bool = False,
         extended_hours: bool = False,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
     ) -> Rows:
         """A row for each symbol, sorted by name: counts, the prices of its trades, and its times.
@@ -503,7 +508,7 @@ class Client:
         0     ES      3       2   5501.25
         1     NQ      1       1  19900.50
         """
-        selected = filter_of(symbols, start, end, None, timezone, table, star)
+        selected = self._filter(symbols, start, end, None, timezone, table, star)
         selected = selected.counting(venue, all_trades, extended_hours)
         with self._session.reading(selected) as connection:
             rows, late = connection.summary(selected)
@@ -518,6 +523,46 @@ class Client:
         """
         return self._session.connection().symbols(pattern)
 
+    def tables(self) -> list[dict[str, Any]]:
+        """The tables that have names, each with `number` and `name`.
+
+        >>> [table for table in db.tables() if table["name"] == "no_such_table"]
+        []
+        """
+        found: list[dict[str, Any]] = json.loads(self._session.connection().tables())
+        return found
+
+    def create_table(self, name: str, *, number: int | None = None) -> int:
+        """Gives a table a name for good, and returns its number.
+
+        A name has a-z, 0-9 and `_`. Without a `number`, the table is the highest one that has
+        neither a name nor ticks.
+
+        >>> db.create_table("simulated", number=200)
+        200
+        >>> len(db.ticks(table="simulated"))
+        0
+        """
+        chosen = None if number is None else table_of(number, "number")
+        return self._session.connection().create_table(name, chosen)
+
+    def _filter(
+        self,
+        symbols: Names | None,
+        start: Time,
+        end: Time,
+        kinds: Kinds | None,
+        zone: Zone,
+        table: Table,
+        star: Star = None,
+    ) -> Filter:
+        return filter_of(symbols, start, end, kinds, zone, self._number(table), star)
+
+    def _number(self, table: Table) -> int:
+        if isinstance(table, str):
+            return self._session.connection().table_number(table)
+        return table_of(table)
+
     def sql(
         self,
         query: str,
@@ -525,12 +570,13 @@ class Client:
         *,
         frames: Mapping[str, object] | None = None,
         book: Book | None = None,
-        table: int = 0,
+        table: Table = 0,
     ) -> SqlResult:
         """Has DuckDB run one statement on the views `ticks`, `trades`, `bids`, `asks`, `quotes`.
 
-        The first four show one moment, in UTC. `quotes` has the rows of the call `quotes`, with
-        this `book`. Conditions on symbol, time and kind reach the nodes.
+        The first four show one moment, in UTC, and `trades` also has `side` and `id`. `quotes` has
+        the rows of the call `quotes`, with this `book`. Conditions on symbol, time and kind reach
+        the nodes.
         `parameters` are the values of `?` or `$name`, and `frames` are more tables, by name.
 
         >>> db.sql("select sum(size) as volume from trades where symbol = ?", ["ES"])
@@ -543,7 +589,8 @@ class Client:
             from ._sql import Statement
 
             tables = {name: _frames.to_arrow(frame) for name, frame in (frames or {}).items()}
-            return Statement(query, parameters, tables, table_of(table), book).run(self._session)
+            statement = Statement(query, parameters, tables, self._number(table), book)
+            return statement.run(self._session)
 
     def subscribe(
         self,
@@ -554,7 +601,7 @@ class Client:
         columns: Names | None = None,
         create: bool = False,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
         position: str | None = None,
     ) -> Subscription:
@@ -571,7 +618,7 @@ class Client:
         [19900.5]
         """
         selected, chosen = (
-            filter_of(symbols, start, None, kinds, timezone, table, star),
+            self._filter(symbols, start, None, kinds, timezone, table, star),
             columns_of(columns),
         )
         check_has_symbols(selected)
@@ -591,7 +638,7 @@ class Client:
         kinds: Kinds | None = None,
         columns: Names | None = None,
         create: bool = False,
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
     ) -> LiveBooks:
         """As `subscribe`, and keeps each symbol's book of the stored ticks and the delivered ones.
@@ -602,7 +649,7 @@ class Client:
         ...     books.book("ES").to_pandas()["price"].tolist()
         [5500.0]
         """
-        selected = filter_of(symbols, None, None, kinds, "UTC", table, star).counting(venue)
+        selected = self._filter(symbols, None, None, kinds, "UTC", table, star).counting(venue)
         chosen = columns_of(columns)
         check_has_symbols(selected)
         with self._session.checking(selected) as connection:
@@ -622,7 +669,7 @@ class Client:
         columns: Names | None = None,
         speed: float | None = None,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
         position: str | None = None,
         follow: Literal[False] = False,
@@ -639,7 +686,7 @@ class Client:
         columns: Names | None = None,
         speed: float | None = None,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
         position: str | None = None,
         follow: Literal[True],
@@ -656,7 +703,7 @@ class Client:
         columns: Names | None = None,
         speed: float | None = None,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
         position: str | None = None,
         follow: bool,
@@ -672,7 +719,7 @@ class Client:
         columns: Names | None = None,
         speed: float | None = None,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
         star: Star = None,
         position: str | None = None,
         follow: bool = False,
@@ -686,7 +733,7 @@ class Client:
         >>> [name for batch in db.replay(kinds="trade") for name in batch.to_pandas()["symbol"]]
         ['ES', 'ES', 'NQ']
         """
-        selected = filter_of(symbols, start, end, kinds, timezone, table, star)
+        selected = self._filter(symbols, start, end, kinds, timezone, table, star)
         chosen = columns_of(columns)
         if follow:
             check_has_symbols(selected)
@@ -720,7 +767,7 @@ class Client:
         all_symbols: bool = False,
         dry_run: bool = False,
         timezone: Zone = "UTC",
-        table: int = 0,
+        table: Table = 0,
     ) -> int:
         """Deletes ticks for good, and returns their number. `dry_run` only counts them.
 
@@ -741,7 +788,7 @@ class Client:
                 f"trade_id={trade_id!r}: give the id of a stored trade, and no sequence",
                 argument="trade_id",
             )
-        selected = filter_of(symbols, start, end, kinds, timezone, table)
+        selected = self._filter(symbols, start, end, kinds, timezone, table)
         return self._session.connection().delete(selected, sequence, trade_id, dry_run)
 
     def status(self) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """Runs a statement in a DuckDB of its own, whose views read one cut."""
 
 import itertools
+import re
 import threading
 import traceback
 from collections.abc import Generator, Iterator, Mapping
@@ -14,7 +15,7 @@ import pyarrow as pa
 import pyarrow.dataset as ds
 
 from . import _exit, _native, _plans
-from ._arguments import QUOTES, SCHEMA, Filter
+from ._arguments import QUOTES, SCHEMA, Filter, schema_of
 from ._bounds import KINDS, Bounds, all_of, among, any_of
 from ._messages import PROGRESS_EVERY_MS, Progress, warn
 from ._rows import SqlResult, of_books
@@ -24,8 +25,8 @@ from ._ticks import Ticks
 from .errors import InputError, SqlError, ZeptoWarning
 
 _SETUP = """
-    create view ticks as from zepto_cut;
-    create view trades as from ticks where kind = 'trade';
+    create view ticks as select * exclude (side, id) from zepto_cut;
+    create view trades as from {trades} where kind = 'trade';
     create view bids as from ticks where kind = 'bid';
     create view asks as from ticks where kind = 'ask';
     -- DuckDB takes a source of unknown length for one row, and would join in quadratic time.
@@ -56,7 +57,7 @@ class _Scanner:
 class _Source(ds.Dataset):  # type: ignore[misc]
     """The ticks of a cut. DuckDB passes columns and conditions only to this class of pyarrow."""
 
-    view, schema = "zepto_cut", SCHEMA
+    view, schema = "zepto_cut", schema_of([*SCHEMA.names, "side", "id"])
 
     def __init__(self, session: Session, table: int) -> None:
         self.session, self.table, self.cut = session, table, session.connection().cut()
@@ -76,8 +77,8 @@ class _Source(ds.Dataset):  # type: ignore[misc]
     def _read(
         self, columns: list[str], condition: ds.Expression | None
     ) -> Generator[pa.RecordBatch, None, None]:
-        text = str(condition)
-        needed = [name for name in self.schema.names if name in columns or name in text]
+        named = {*columns, *re.findall(r"\w+", str(condition))}
+        needed = [name for name in self.schema.names if name in named]
         try:
             for batch in self._select(condition, needed):
                 with self.counting:
@@ -164,17 +165,27 @@ class Statement:
                 for database in opened:
                     database.interrupt()
 
-        @_exit.delayed(interrupt)
-        def execute() -> pa.Table:
+        def attempt(trades: str) -> pa.Table:
             # DuckDB takes the GIL when its objects are freed, so none may outlive this call.
             opened.append(duckdb.connect())
             try:
-                return self._execute(opened[0], sources)
+                return self._execute(opened[0], sources, trades)
             except BaseException as error:
                 traceback.clear_frames(error.__traceback__)
                 raise
             finally:
                 opened.pop().close()
+
+        @_exit.delayed(interrupt)
+        def execute() -> pa.Table:
+            try:
+                return attempt("zepto_cut")
+            except duckdb.BinderException:
+                # Earlier releases had no side and id in `trades`, and their statements may need
+                # that: a union with `ticks`, or a join with a frame that has such columns.
+                with suppress(duckdb.BinderException):
+                    return attempt("ticks")
+                raise
 
         def work() -> None:
             if result.set_running_or_notify_cancel():
@@ -209,7 +220,9 @@ class Statement:
             if not result.cancel() and not result.done():
                 threading.Thread(target=stop, name="zepto-sql", daemon=True).start()
 
-    def _execute(self, database: duckdb.DuckDBPyConnection, sources: list[_Source]) -> pa.Table:
+    def _execute(
+        self, database: duckdb.DuckDBPyConnection, sources: list[_Source], trades: str
+    ) -> pa.Table:
         statements = database.extract_statements(self.query)
         if len(statements) != 1:
             raise InputError(
@@ -224,7 +237,7 @@ class Statement:
             database.from_arrow(frame).create('"' + name.replace('"', '""') + '"')
         for source in sources:
             database.register(source.view, source)
-        database.execute(_SETUP + (_QUOTES if len(sources) > 1 else ""))
+        database.execute(_SETUP.format(trades=trades) + (_QUOTES if len(sources) > 1 else ""))
         parameters = _plain(self.parameters)
         if statements[0].type in _PLANNED and _plans.are_understood():
             for source in sources:

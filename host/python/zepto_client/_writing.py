@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Literal, TypedDict
 
 from . import _native
-from ._arguments import Names, Zone, names, table_of
+from ._arguments import Names, Zone, names
 from ._messages import PROGRESS_EVERY_MS, Progress, warn
 from ._results import Written
 from .errors import WriteError, WriteWarning
@@ -110,9 +110,7 @@ def settings_of(
     ]
     ignored = options.get("ignore")
     ignore = [] if ignored is None else names("ignore", ignored)
-    return Settings(
-        flags, columns, ignore, table_of(table), bool(once), bool(again), bool(complete)
-    )
+    return Settings(flags, columns, ignore, table, bool(once), bool(again), bool(complete))
 
 
 def run(begin: Callable[[], _native.Writing], shows_progress: bool | None, unit: str) -> Written:

@@ -170,6 +170,10 @@ fn journal_steps() -> Vec<Command> {
             holder: 7,
             step: WriterStep::Keep { position: 9, numbers: [(PartitionId(1), 3)].into() },
         },
+        Command::DefineTable(zepto_core::tables::Table {
+            number: 255,
+            name: "a".parse().expect("a name"),
+        }),
         Command::NoteMixtures {
             mixtures: vec![zepto_cluster::topology::mixtures::Mixture {
                 table: 1,

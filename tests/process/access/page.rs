@@ -155,7 +155,8 @@ fn page_refuses_bad_questions_and_a_book_that_would_fill_the_node() {
     for (route, code, text) in [
         ("book?symbol=ES&book=thick", 400, "thick"),
         ("bars?symbol=ES&interval=2d", 400, "1d or 1w"),
-        ("ticks?symbol=ES&table=256", 400, "table 256"),
+        ("ticks?symbol=ES&table=256", 400, "below 256"),
+        ("ticks?symbol=ES&table=nowhere", 400, "no table nowhere"),
         ("ticks?symbol=%ff", 404, "no symbol"),
         ("ticks", 400, "symbol"),
     ] {

@@ -24,7 +24,7 @@ const TABLE: [&str; 6] = [
      Retention Journal History.Status Balance Jobs Outlook Plugins Loads Snapshot.List Whoami \
      Activity News WaitingProducers History.Space Links Notices",
     "Query Intern Deletions DeletionsAfter Gaps.OfSeries Read.Ends Read.PartialEnds Read.Step \
-     Read.Subscribe Read.Find Read.Names Read.List ReadAt Mixtures Bundle",
+     Read.Subscribe Read.Find Read.Names Read.List ReadAt Mixtures Bundle Tables",
     "FeedPositions KeepFeedPosition Sync Writers Writer ProducerNames OpenLane.Producer \
      OpenLane.SyncedProducer NoteMixtures",
     "Delete DeleteBelow DecideAlone Verify MakePlan History.Keep History.Discard Deploy.Report \
@@ -32,7 +32,8 @@ const TABLE: [&str; 6] = [
      Operate.Pin Operate.Unpin Operate.Weight Operate.Zone Operate.Recover Operate.CancelDrain \
      Operate.Balance Operate.Apply Operate.CancelJob Operate.UndoJob Operate.LimitBalancing \
      Operate.CreateSnapshot Operate.CancelSnapshot Operate.Copies Operate.JournalOn \
-     Operate.ClearLosses Operate.NoteRestore Operate.HistoryOn Writer.HandOver",
+     Operate.ClearLosses Operate.NoteRestore Operate.HistoryOn Writer.HandOver \
+     Operate.DefineTable",
     "Plugin.Reload Plugin.Confirm Deploy.Upload Deploy.Begin Operate.SnapshotElsewhere",
     "Bootstrap Join Consensus HashAt SilenceOf SubQuery RestrictedStep OfferLane Copies SyncNode \
      Cut Fetch Contents NoteSecondCluster History.Tables Deploy.Fetch OpenLane.Replica \

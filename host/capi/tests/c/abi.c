@@ -866,6 +866,16 @@ static void test_symbols_and_last_ticks(void) {
   GIVES(ZEPTO_E_UNSUPPORTED, zepto_last_ticks(client, &selection, &last, &error));
 }
 
+/* A table is found by its number as text, and an unknown name writes nothing. */
+static void test_tables(void) {
+  uint16_t table = 0;
+  GIVES(ZEPTO_OK, zepto_table_find(client, str("7"), 0, &table, &error));
+  GIVES(ZEPTO_E_INVALID, zepto_table_find(client, str("unknown"), 0, &table, &error));
+  GIVES(ZEPTO_E_INVALID, zepto_table_find(client, str("256"), 0, &table, &error));
+  GIVES(ZEPTO_E_INVALID, zepto_table_find(client, str("7"), 0, NULL, &error));
+  EXPECT(table == 7);
+}
+
 /* The client of many symbols reads its cut, also after the client that it came from is freed. */
 static void test_many_symbols(void) {
   const zepto_str both[] = { str("cut:A"), str("cut:B") };
@@ -1229,6 +1239,7 @@ int main(int argc, char **argv) {
     test_subscription();
     test_symbols_and_last_ticks();
     test_many_symbols();
+    test_tables();
     test_scan();
     test_subscriber();
     test_forked_child();

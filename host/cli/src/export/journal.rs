@@ -50,10 +50,11 @@ pub struct JournalExportArgs {
 /// # Errors
 /// Not all ticks were read, or not all were written.
 pub async fn run(args: JournalExportArgs) -> Result<(), Failure> {
-    let (report, is_stream) = Signals::listen()?.unless_interrupted(export(&args)).await??;
+    let Exported { report, table, is_stream } =
+        Signals::listen()?.unless_interrupted(export(&args)).await??;
     let faults = report.faults();
     let OfflineReport { mut tables, other_generations, .. } = report;
-    let ticks = tables.remove(&args.table.table).unwrap_or(0);
+    let ticks = tables.remove(&table).unwrap_or(0);
     match args.file.path().map(|path| path.display().to_string()) {
         Some(path) if args.json => {
             format::print(&format!("{}\n", json!({"file": path, "ticks": ticks})))?
@@ -73,10 +74,19 @@ pub async fn run(args: JournalExportArgs) -> Result<(), Failure> {
     faults.map_or(Ok(()), |why| Err(Failure::failed(DOING, format!("it may be incomplete: {why}"))))
 }
 
-/// Writes the export. Returns what the journal had, and whether the output is a stream.
-async fn export(args: &JournalExportArgs) -> Result<(OfflineReport, bool), Failure> {
+/// A complete export.
+struct Exported {
+    /// What the journal had.
+    report: OfflineReport,
+    table: u16,
+    is_stream: bool,
+}
+
+async fn export(args: &JournalExportArgs) -> Result<Exported, Failure> {
     // The open journal keeps its folder locked until the export has ended.
     let journal = OfflineJournal::open(&args.dir).map_err(|why| Failure::failed(DOING, why))?;
+    let table =
+        journal.table_number(&args.table.table).map_err(|why| Failure::failed(DOING, why))?;
     let old = args.file.path().and_then(|path| path.canonicalize().ok());
     let own = [&args.dir, &journal.dir].map(|dir| dir.canonicalize().ok());
     if let Some(old) = old.filter(|old| own.iter().flatten().any(|dir| old.starts_with(dir))) {
@@ -90,25 +100,27 @@ async fn export(args: &JournalExportArgs) -> Result<(OfflineReport, bool), Failu
     let mut output = args.file.open().await?;
     let format = args.file.format(&output, args.json)?;
     let is_stream = output.is_stream();
-    let writing = args.file.write(&mut output, format, async |to, it| write(args, to, it).await);
+    let writing =
+        args.file.write(&mut output, format, async |to, it| write(args, table, to, it).await);
     let report = writing.await?;
     args.file.on_output(|| output.complete()).await?;
-    Ok((report, is_stream))
+    Ok(Exported { report, table, is_stream })
 }
 
 /// Writes all ticks. The outer error is one of reading.
 async fn write(
     args: &JournalExportArgs,
+    table: u16,
     output: &Output,
     format: Format,
 ) -> Result<Result<OfflineReport, ExportError>, Failure> {
     let file = output.file().map_err(|error| args.file.failure(error.into()))?;
     let mut writer = Writer::new(file, format, args.file.extras());
     let (sender, mut blocks) = mpsc::channel(1);
-    let JournalExportArgs { dir, table, generation, .. } = args.clone();
+    let JournalExportArgs { dir, generation, .. } = args.clone();
     let reading = tokio::task::spawn_blocking(move || {
         let take = |block| sender.blocking_send(block).map_err(|_| OfflineError::Stopped);
-        OfflineJournal::open(&dir)?.read(generation, table.table, take)
+        OfflineJournal::open(&dir)?.read(generation, table, take)
     });
     while let Some(block) = blocks.recv().await {
         if let Err(error) = writer.push(block).await {

@@ -113,7 +113,8 @@ async fn export(
     mut output: Output,
     format: Format,
 ) -> Result<u64, Failure> {
-    let table = args.selection.table();
+    let table =
+        args.cluster.explain("export", client.table_number(args.selection.table()).await)?;
     let kinds = args.kinds.selected();
     let parts =
         args.cluster.explain("export", args.star.resolve(client, table, &args.symbols).await)?;

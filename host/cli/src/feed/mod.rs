@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use zepto_client::Durability;
 use zepto_client::blocking::Blocking;
+use zepto_client::{Client, Durability};
 use zepto_console::remark;
 
 use crate::ucx::TransportArgs;
@@ -112,11 +112,18 @@ pub enum Level {
 }
 
 impl FeedArgs {
+    /// The number of the table, which a plan gets once the command has connected.
+    async fn table(&self, client: &Client, doing: &str) -> Result<u16, Failure> {
+        let number = client.table_number(&self.table.table).await;
+        number.map_err(|error| Failure::of_client(doing, &error))
+    }
+
     fn plan(&self) -> Result<Plan, Failure> {
         let may_grow = !self.complete;
         let plan = Plan::new(Choices {
             options: Options { keeps_first_word: true, may_grow, ..self.reading.options() },
-            table: self.table.table,
+            // Only a cluster knows the number of a name: see `Self::table`.
+            table: 0,
             overlap: self.overlap.overlap.unwrap_or_default(),
             replaced_times: self
                 .overlap
@@ -186,6 +193,8 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
     while let Some(input) = later.next() {
         let number = count - later.len();
         cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
+        // The name of the table may have come with that restore.
+        plan.choices.table = args.table(&client, &doing).await?;
         let bytes = input.length.unwrap_or(0);
         // The bar goes on where that of the last file has ended.
         let bar = progress::bar(total, progress::BYTES).with_position(done);

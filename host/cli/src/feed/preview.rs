@@ -49,7 +49,7 @@ pub(super) async fn run(
 /// Counts the ticks that the inputs would replace. A dry run works without a cluster, too, and
 /// gives `None` then.
 async fn count(
-    choices: Choices,
+    mut choices: Choices,
     inputs: &mut Vec<Input>,
     args: &FeedArgs,
 ) -> Result<Option<u64>, Failure> {
@@ -64,6 +64,7 @@ async fn count(
             return Ok(None);
         }
     };
+    choices.table = args.table(&client, &doing).await?;
     let lent = core::mem::take(inputs);
     let work = move |gauges: &Gauges| {
         let cluster = Blocking { client: &client, gauges };

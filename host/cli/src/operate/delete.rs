@@ -69,7 +69,6 @@ pub struct DeleteArgs {
 /// The range is empty, the deletion is refused, or no node answers.
 pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let cluster = &args.cluster;
-    let table = args.selection.table();
     let range = args.selection.nonempty_range("delete")?;
     let range = range.from_ns..range.to_ns;
     if args.sequence.or(args.trade_id).is_some() && args.symbols.len() > 1 {
@@ -78,6 +77,8 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
             "delete: {flag} belongs to one symbol; name only that"
         )));
     }
+    let given = args.selection.table();
+    let table = cluster.table("delete", given).await?;
     let symbols =
         if args.all_symbols { Symbols::all(table) } else { Symbols::named(table, args.symbols) };
     let symbols = symbols.of_kinds(args.kinds.selected());
@@ -99,12 +100,12 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
         warn_of_absent_nodes(cluster).await;
     }
     let which = format!(
-        "{} of {} in table {table}",
+        "{} of {} in table {given}",
         format::counted(ticks, "tick"),
         format::counted(symbols, "symbol")
     );
     let sentence = match (ticks, args.yes) {
-        (0, _) => format!("table {table} has no such ticks; nothing was deleted"),
+        (0, _) => format!("table {given} has no such ticks; nothing was deleted"),
         (_, true) => format!("deleted {which}"),
         (_, false) => format!("{which} would be deleted; add --yes to do it"),
     };

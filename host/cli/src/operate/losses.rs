@@ -44,11 +44,12 @@ pub struct LossesArgs {
 /// No node answers, or the cluster has an older version.
 pub async fn losses(LossesArgs { clear, table, cluster }: LossesArgs) -> Result<(), Failure> {
     let client = cluster.client()?.within(DECIDE_WITHIN);
+    let table = cluster.table(WHAT, &table.table).await?;
     let report = cluster.explain(WHAT, client.recovery().await)?;
     let mut objects = Vec::new();
     let mut lines = Vec::new();
     for Loss { is_shortened, nodes, partitions, at_ms, ticks, .. } in &report.losses {
-        let symbols = client.symbols_in(table.table, (partitions, report.bits)).await;
+        let symbols = client.symbols_in(table, (partitions, report.bits)).await;
         let symbols = cluster.explain(WHAT, symbols)?;
         // A count of 0 is not shown, because it may be from before the first tick.
         let ticks = ticks.filter(|ticks| *ticks > 0);
@@ -61,7 +62,7 @@ pub async fn losses(LossesArgs { clear, table, cluster }: LossesArgs) -> Result<
         };
         let at = time(Some(*at_ms));
         let number = counted(partitions.len() as u64, "partition");
-        lines.push(format!("{at}: {number} {what}; {}", in_words(&symbols, table.table)));
+        lines.push(format!("{at}: {number} {what}; {}", in_words(&symbols, table)));
         objects.push(json!({
             "at_ms": at_ms, "kind": kind, "node": nodes, "partitions": partitions.len(),
             "ticks": ticks, "symbols": symbols,

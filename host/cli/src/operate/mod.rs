@@ -102,11 +102,12 @@ pub struct PinArgs {
 /// # Errors
 /// The operation is refused, or no node answers.
 pub async fn pin(args: PinArgs) -> Result<(), Failure> {
-    let PinArgs { symbol, node, table: TableArgs { table }, cluster } = args;
+    let PinArgs { symbol, node, table: TableArgs { table: given }, cluster } = args;
+    let table = cluster.table("pin", &given).await?;
     let pin = Operation::Pin { table, symbol: symbol.clone(), node: node.clone() };
     let index = cluster.operate("pin", pin).await?;
     let sentence = format!(
-        "the partition of {symbol} in table {table} is pinned to {node} and moves there; \
+        "the partition of {symbol} in table {given} is pinned to {node} and moves there; \
          `zepto-host unpin` undoes it"
     );
     cluster.print_result(index, json!({"symbol": symbol, "table": table, "node": node}), &sentence)
@@ -131,10 +132,11 @@ pub struct UnpinArgs {
 /// # Errors
 /// The operation is refused, or no node answers.
 pub async fn unpin(args: UnpinArgs) -> Result<(), Failure> {
-    let UnpinArgs { symbol, table: TableArgs { table }, cluster } = args;
+    let UnpinArgs { symbol, table: TableArgs { table: given }, cluster } = args;
+    let table = cluster.table("unpin", &given).await?;
     let unpin = Operation::Unpin { table, symbol: symbol.clone() };
     let index = cluster.operate("unpin", unpin).await?;
-    let sentence = format!("the partition of {symbol} in table {table} may move again");
+    let sentence = format!("the partition of {symbol} in table {given} may move again");
     cluster.print_result(index, json!({"symbol": symbol, "table": table}), &sentence)
 }
 

@@ -11,6 +11,7 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 use zepto_client::admin::{Operation, Problem};
 use zepto_client::message::{RecoveryReport, Status};
+use zepto_client::tables::TableRef;
 use zepto_client::{Client, ClientError};
 use zepto_cluster::topology::MemberState;
 use zepto_console::remark;
@@ -57,8 +58,8 @@ pub struct RecoverArgs {
     #[arg(conflicts_with_all = ["partitions", "accept_loss"])]
     pub without: Vec<String>,
     /// The table whose symbols are named; all tables are recovered
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub show_table: u16,
+    #[arg(long, value_name = "TABLE", default_value_t)]
+    pub show_table: TableRef,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -79,7 +80,8 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
     let offline = cluster.explain("recover", cluster.client()?.offline().await)?;
     let has_journal = cluster.explain("recover", cluster.client()?.has_journal().await)?;
     if offline.partitions > 0 {
-        cluster.explain("recover", print_forecast(cluster.client()?, show_table).await)?;
+        let table = cluster.table("recover", &show_table).await?;
+        cluster.explain("recover", print_forecast(cluster.client()?, table).await)?;
     }
     if !accept_loss && offline.partitions > 0 {
         let first = if has_journal {

@@ -41,8 +41,7 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), Failure> {
 }
 
 impl Asked {
-    pub(super) async fn of(args: &QueryArgs, client: &Client) -> Result<Self, Failure> {
-        let table = args.selection.table();
+    pub(super) async fn of(args: &QueryArgs, client: &Client, table: u16) -> Result<Self, Failure> {
         let one = |symbol: &String| Series { table, symbol: symbol.clone(), kinds: args.kinds };
         match &args.symbols[..] {
             [] => return Ok(Self::All),
@@ -68,9 +67,9 @@ impl Asked {
 pub(super) async fn show(
     args: &QueryArgs,
     client: &Client,
+    table: u16,
     symbols: &Symbols,
 ) -> Result<(), Failure> {
-    let table = args.selection.table();
     let selection = Selection { table, times: args.times()?, ..Selection::of(symbols.clone()) };
     let many = client.many_symbols(selection).await.map_err(|error| args.failure(&error))?;
     if many.series().is_empty() {

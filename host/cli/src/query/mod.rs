@@ -189,11 +189,13 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     let client = args.cluster.client()?.within(args.timeout).at_venue(args.market.venue);
     let client = client.with_trades(args.market.trades());
     let client = if args.partial { client.partial() } else { client };
-    let asked = Asked::of(&args, &client).await?;
+    let table = client.table_number(args.selection.table()).await;
+    let table = table.map_err(|error| args.failure(&error))?;
+    let asked = Asked::of(&args, &client, table).await?;
     let answer = async {
         match &asked {
-            Asked::All => all_symbols(&args, &client).await,
-            Asked::Many(symbols) => many::show(&args, &client, symbols).await,
+            Asked::All => all_symbols(&args, &client, table).await,
+            Asked::Many(symbols) => many::show(&args, &client, table, symbols).await,
             Asked::One(series) => {
                 let series = series.clone();
                 one_symbol(&Subject { args: &args, client: &client, series, among: None }).await
@@ -240,8 +242,7 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
 }
 
 /// Queries a summary or a count of all symbols of the table.
-async fn all_symbols(args: &QueryArgs, client: &Client) -> Result<(), Failure> {
-    let table = args.selection.table();
+async fn all_symbols(args: &QueryArgs, client: &Client, table: u16) -> Result<(), Failure> {
     client.check_table(table).await.map_err(|error| args.failure(&error))?;
     let not_shown = |other: u16, symbols: u64| {
         if other != table && symbols > 0 {
@@ -278,7 +279,7 @@ async fn one_symbol(subject: &Subject<'_>) -> Result<(), Failure> {
     match args.query {
         QueryName::Summary => {
             let (summary, missing) = subject.result(client.summary(series, range).await)?;
-            let named = summary.map(|summary| (args.selection.table(), symbol.clone(), summary));
+            let named = summary.map(|summary| (subject.series.table, symbol.clone(), summary));
             summary::show(args, named.as_slice(), &missing)
         }
         QueryName::Count => {

@@ -21,6 +21,7 @@ const DEPTH_DEFAULT: u32 = 10;
 pub(super) async fn watch(
     args: &WatchArgs,
     client: &Client,
+    table: u16,
     selected: Vec<Symbols>,
     zone: &TimeZone,
 ) -> Result<(), Failure> {
@@ -30,7 +31,6 @@ pub(super) async fn watch(
     let client = &client.at_venue(args.venue);
     let mut subscribers = Vec::new();
     for symbols in selected {
-        let table = args.table.table;
         let options =
             SubscriberOptions { table, kinds: KindSet::NONE, ..SubscriberOptions::of(symbols) };
         let opened = client.live_books(options, args.book.flatten().map(Into::into)).await;

@@ -144,14 +144,14 @@ async fn watch(
     file: Option<&PositionFile>,
     stop: &Notify,
 ) -> Result<(), Failure> {
-    let table = args.table.table;
+    let table = args.cluster.explain("watch", client.table_number(&args.table.table).await)?;
     let kinds = args.kinds.selected();
     let selected =
         args.cluster.explain("watch", args.star.resolve(client, table, &args.symbols).await)?;
     let series = Series::only(table, &selected);
     let doing = args.cluster.doing("watch");
     if args.book.is_some() {
-        let shown = books::watch(args, client, selected, &zone);
+        let shown = books::watch(args, client, table, selected, &zone);
         return args.gaps.check(client, series.as_ref(), &doing, "book", shown).await;
     }
     let options = selected.into_iter().map(|symbols| {

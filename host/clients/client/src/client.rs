@@ -101,6 +101,8 @@ pub(crate) struct Inner {
     /// The number of symbol ids that are known to be issued.
     pub symbols: AtomicU32,
     pub ids: SymbolIds,
+    /// The names of tables in the last answer.
+    pub tables: Mutex<crate::tables::Tables>,
     pub direct: DirectConnections,
     /// Whether a node of another cluster has answered.
     pub has_met_other_cluster: AtomicBool,
@@ -165,6 +167,7 @@ impl Client {
             answered: Mutex::default(),
             symbols: AtomicU32::new(0),
             ids: SymbolIds::default(),
+            tables: Mutex::default(),
             direct: DirectConnections::default(),
             has_met_other_cluster: AtomicBool::new(false),
             forks: KnownForks::default(),

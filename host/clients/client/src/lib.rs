@@ -49,6 +49,7 @@ pub mod query;
 pub mod scan;
 pub mod subscriber;
 mod symbols;
+pub mod tables;
 mod task;
 
 pub use client::{Client, ClientOptions};

@@ -185,6 +185,10 @@ impl Topology {
             Command::NoteMixtures { mixtures } => {
                 Arc::make_mut(&mut self.mixtures).note(epoch, mixtures).map(|()| Vec::new())
             }
+            Command::DefineTable(table) => {
+                let defined = Arc::make_mut(&mut self.tables).define(table);
+                defined.map(|_| Vec::new()).map_err(|why| Refused::Invalid(why.to_string()))
+            }
             Command::Deploy(step) => {
                 Arc::make_mut(&mut self.deploys).apply(epoch.0, step, placement)
             }

@@ -220,6 +220,8 @@ pub enum Command {
         /// The books and their times.
         mixtures: Vec<super::mixtures::Mixture>,
     },
+    /// Gives a table its name. The same definition again changes nothing.
+    DefineTable(zepto_core::tables::Table),
 }
 
 /// Whether partitions and copies move to give every member its share. Replicas take over and are
@@ -253,7 +255,7 @@ impl Command {
             Self::Snapshot(_) => Version::SNAPSHOTS,
             Self::Writer { step, .. } => step.since(),
             Self::Claim { .. } => Version::ROLES,
-            Self::NoteMixtures { .. } => Version::CHECKS,
+            Self::NoteMixtures { .. } | Self::DefineTable(_) => Version::CHECKS,
             Self::AutoRestore(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
             Self::Recovery(step)
@@ -322,6 +324,7 @@ impl Command {
             Self::Intern { .. }
                 | Self::Claim { .. }
                 | Self::NoteMixtures { .. }
+                | Self::DefineTable(_)
                 | Self::KeepFeedPosition { .. }
                 | Self::EndJob { .. }
                 | Self::LimitBalancing { .. }

@@ -258,6 +258,8 @@ pub struct Topology {
     pub claims: claims::Claims,
     /// The books that feeds have mixed.
     pub mixtures: Arc<mixtures::Mixtures>,
+    /// The names of tables.
+    pub tables: Arc<zepto_core::tables::Tables>,
 }
 
 impl Placement {
@@ -331,6 +333,7 @@ impl Topology {
             writers: Writers::default(),
             claims: claims::Claims::default(),
             mixtures: Arc::default(),
+            tables: Arc::default(),
         }
     }
 }

@@ -154,6 +154,11 @@ impl Version {
         self >= Self::CHECKS
     }
 
+    /// Whether the log keeps the names of tables.
+    pub fn names_tables(self) -> bool {
+        self >= Self::CHECKS
+    }
+
     /// Whether the log keeps the books that feeds have mixed.
     pub fn keeps_mixtures(self) -> bool {
         self >= Self::CHECKS

@@ -125,6 +125,7 @@ impl Subject {
             | Command::Writer { .. }
             | Command::Claim { .. }
             | Command::NoteMixtures { .. }
+            | Command::DefineTable(_)
             | Command::Strategy(_) => Vec::new(),
             Command::Join { name, .. } => vec![match placement.member_named(name) {
                 Some(member) => Self::Member(member.id),

@@ -310,7 +310,7 @@ fn assemble(
     let links = Default::default();
     let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions, links };
     if let Some(access) = &local.access {
-        access.joined.get_or_init(|| joined.clone());
+        access.join(&joined);
     }
     storage.journal.start_workers(workers, local, &joined, &tasks.failure())?;
     let env = Arc::clone(&local.env);

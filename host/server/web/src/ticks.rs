@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use zepto_client::market::{BarOptions, BookError, BookKind, Level, MarketError, QuotePrice, word};
 use zepto_client::query::{Bar, Calendar, CalendarError, KindSet, Series, price_of, show_kind};
 use zepto_client::scan::TimeRange;
+use zepto_client::tables::TableRef;
 use zepto_client::{Client, ClientError, Kind, Tick};
 use zepto_feed::decimal::Units;
 
@@ -21,9 +22,12 @@ const BOOK_ENTRIES_MAX: usize = 500_000;
 pub struct SymbolQuery {
     /// The name.
     pub symbol: String,
-    /// The table.
-    #[serde(default)]
-    pub table: u16,
+    /// The table, as it was given.
+    #[serde(default, rename = "table")]
+    given: TableRef,
+    /// Its number, after [`Self::find_table`].
+    #[serde(skip)]
+    number: u16,
     interval: Option<String>,
     book: Option<BookName>,
 }
@@ -37,8 +41,17 @@ enum BookName {
 }
 
 impl SymbolQuery {
+    /// Looks up the table, and returns its number. Call it before any question.
+    ///
+    /// # Errors
+    /// No table has the name.
+    pub async fn find_table(&mut self, client: &Client) -> Result<u16, ClientError> {
+        self.number = client.table_number(&self.given).await?;
+        Ok(self.number)
+    }
+
     fn series(&self, kinds: Option<KindSet>) -> Series {
-        Series { table: self.table, symbol: self.symbol.clone(), kinds }
+        Series { table: self.number, symbol: self.symbol.clone(), kinds }
     }
 
     fn book_kind(&self) -> Option<BookKind> {

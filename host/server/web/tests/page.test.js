@@ -78,8 +78,9 @@ test("quotes that do not say what they are ask for the kind of book", async (t) 
   const quotes = ["bid,1.1", "ask,1.4", "bid,1.2"].map(
     (it, at) => `172316160${at}000000000,FX,${it},5\n`,
   );
+  await zepto("table create fx --number 2");
   await zepto("feed - --table 2", HEADER + quotes.join(""));
-  const page = await open(t, { hash: "#ticks?symbol=FX&table=2" });
+  const page = await open(t, { hash: "#ticks?symbol=FX&table=fx" });
   await sees(page, "#levels", "Choose the kind of book");
   await page.selectOption("#book", "top");
   await sees(page, "#bars", /Mid price.*close 1.30/);

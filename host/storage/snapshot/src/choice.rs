@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use zepto_core::PartitionId;
 use zepto_core::partitions::Partitions;
+use zepto_core::tables::Tables;
 
 /// What to read.
 #[derive(Debug)]
@@ -74,13 +75,26 @@ pub fn choose(directories: &[PathBuf], selection: &Selection) -> Result<Choice, 
     let feeds = oldest.map(|oldest| oldest.feeds.clone()).unwrap_or_default();
     let names = manifests().map(|manifest| manifest.name.clone()).collect();
     let follows_loss = manifests().any(|manifest| manifest.follows_loss);
+    let tables = latest_tables(manifests());
     Ok(Choice {
-        manifest: Manifest { feeds, follows_loss, ..manifest.clone() },
+        manifest: Manifest { feeds, follows_loss, tables, ..manifest.clone() },
         sources,
         names,
         damaged,
         missing,
     })
+}
+
+/// The names of tables in the directories of a snapshot. It passes over manifests that cannot be
+/// read, which [`choose`] reports.
+pub fn tables_in(directories: &[PathBuf]) -> Tables {
+    latest_tables(Vec::from_iter(directories.iter().flat_map(|it| Manifest::read(it))).iter())
+}
+
+/// Names are only added, so the manifest with the most has them all.
+fn latest_tables<'a>(manifests: impl Iterator<Item = &'a Manifest>) -> Tables {
+    let all = manifests.map(|manifest| &manifest.tables);
+    all.max_by_key(|tables| tables.iter().count()).cloned().unwrap_or_default()
 }
 
 /// Refuses two folders of different snapshots, or of different stops.

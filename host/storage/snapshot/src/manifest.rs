@@ -23,6 +23,7 @@ use zepto_core::feeds::{FeedNumbers, FeedPosition};
 use zepto_core::hash::digest;
 use zepto_core::partitions::Partitions;
 use zepto_core::snapshots::{Header, Writer, Written, round};
+use zepto_core::tables::Tables;
 use zepto_core::{NodeId, PartitionId};
 
 /// The newest format of the manifest and of the files. In format 1, a missing price is 0. Only
@@ -81,6 +82,9 @@ pub struct Manifest {
     /// Whether the cluster had a loss on record, so that acknowledged ticks may be missing.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub follows_loss: bool,
+    /// The tables that had names.
+    #[serde(default, skip_serializing_if = "Tables::is_empty")]
+    pub tables: Tables,
 }
 
 /// What one node has written.

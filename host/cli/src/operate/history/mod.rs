@@ -8,11 +8,11 @@ use clap::{Args, Subcommand};
 use core::time::Duration;
 use keep::Age;
 use serde_json::json;
+use zepto_client::tables::TableRef;
 use zepto_cluster::topology::MemberState;
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
-use zepto_core::limits::TABLES_MAX;
 
 pub(crate) use status::history_line;
 
@@ -62,9 +62,8 @@ pub enum HistoryCommand {
         #[arg(value_name = "AGE|forever")]
         age: Age,
         /// Only this table [default: all that have no age of their own]
-        #[arg(long, value_name = "N")]
-        #[arg(value_parser = clap::value_parser!(u16).range(..i64::from(TABLES_MAX)))]
-        table: Option<u16>,
+        #[arg(long, value_name = "TABLE")]
+        table: Option<TableRef>,
         /// How to do it
         #[command(flatten)]
         change: ChangeArgs,
@@ -100,7 +99,13 @@ pub async fn history(args: HistoryArgs) -> Result<(), Failure> {
     match args.command {
         HistoryCommand::On { keep, change } => switch_on(keep, &change).await,
         HistoryCommand::Status { cluster } => status::run(&cluster).await,
-        HistoryCommand::Keep { age, table, change } => keep::run(age, table, &change).await,
+        HistoryCommand::Keep { age, table, change } => {
+            let table = match &table {
+                Some(table) => Some(change.cluster.table("history keep", table).await?),
+                None => None,
+            };
+            keep::run(age, table, &change).await
+        }
         HistoryCommand::Verify { cluster } => super::verify::run(&cluster).await,
         HistoryCommand::Discard(change) => discard(&change).await,
     }

@@ -9,14 +9,17 @@ use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::Client;
+use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
 use zepto_client::lease::Lease;
 use zepto_client::message::Role;
 use zepto_client::sending::{Gauges, SendError};
+use zepto_client::tables::TableRef;
 use zepto_console::remark;
-use zepto_core::limits::TABLES_MAX;
 use zepto_load::overlap::{Counts, Overlap};
+use zepto_load::restore::tables::{self, NamingError};
 use zepto_load::restore::{Begin, Import, ImportError, RestoreError, Restored};
+use zepto_snapshot::choice::tables_in;
 use zepto_snapshot::choice::{Choice, choose};
 use zepto_snapshot::read::Selection;
 
@@ -46,10 +49,9 @@ pub struct RestoreArgs {
     /// Directories of the snapshot
     #[arg(required = true, value_name = "DIR")]
     pub directories: Vec<PathBuf>,
-    /// Restore only this table
-    #[arg(long, value_name = "N",
-        value_parser = clap::value_parser!(u16).range(..i64::from(TABLES_MAX)))]
-    pub table: Option<u16>,
+    /// Restore only this table: its name in the snapshot, or its number
+    #[arg(long, value_name = "TABLE")]
+    pub table: Option<TableRef>,
     /// Restore only this symbol; may be repeated
     #[arg(long, value_name = "NAME")]
     pub symbol: Vec<String>,
@@ -81,7 +83,18 @@ impl RestoreArgs {
         let range = TimeArgs { from: self.from, to: self.to }.nonempty_range(&TimeZone::UTC);
         let range = range.map_err(|why| Failure::Usage(format!("snapshot restore: {why}")))?;
         let symbols: BTreeSet<String> = self.symbol.iter().cloned().collect();
-        Ok(Selection { table: self.table, symbols, range })
+        let table = self.table.as_ref().map(|table| self.number_of(table)).transpose()?;
+        Ok(Selection { table, symbols, range })
+    }
+
+    fn number_of(&self, table: &TableRef) -> Result<u16, Failure> {
+        let all = tables_in(&self.directories);
+        all.number_of(table).map_err(|_| {
+            let names = Vec::from_iter(all.iter().map(|it| it.name.to_string())).join(", ");
+            let has = if all.is_empty() { "no names of tables" } else { &names };
+            let text = format!("the snapshot has no table {table}; it has {has}");
+            Failure::failed("snapshot restore", text)
+        })
     }
 }
 
@@ -98,7 +111,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let lease = if args.dry_run {
         Ok(None)
     } else {
-        signals.unless_interrupted(Lease::take(&client, args.table, waits)).await?
+        signals.unless_interrupted(Lease::take(&client, import.table(), waits)).await?
     };
     let lease = lease.map_err(|error| Failure::of_client(&doing, &error))?.map(Arc::new);
     let restored = restore_under_lease(args, asked, client, lease.clone(), import, signals).await;
@@ -152,6 +165,8 @@ async fn restore_under_lease(
         error => Failure::failed(&doing, error),
     };
     let mut begin = import.check(&client, asked, args.again).await.map_err(failure)?;
+    let named = import.tables();
+    let is_named = can_name(tables::lacking(&client, &named).await, &doing)?;
     if args.dry_run {
         let replaced = match begin.overlap {
             Overlap::Replace => count_replaced(client, Arc::clone(&import), &mut signals).await?,
@@ -171,6 +186,9 @@ async fn restore_under_lease(
     // The snapshot hook may veto the restore here. The cluster also records which copies are read.
     let announced = import.announce(&client, &args.directories[0].display().to_string()).await;
     announced.map_err(|error| Failure::of_client(&doing, &error))?;
+    if is_named {
+        tables::define(&client, &named).await.map_err(|error| Failure::failed(&doing, error))?;
+    }
     let ticks = import.totals.iter().map(|total| total.ticks).sum();
     let bar = progress::bar(Some(ticks), progress::COUNT);
     let inside = Arc::clone(&import);
@@ -199,6 +217,18 @@ async fn restore_under_lease(
     let kept = import.restore.keep_feeds(&client, DECIDE_WITHIN).await;
     kept.map_err(|error| Failure::of_client(&doing, &error))?;
     check_complete(&args, &import)
+}
+
+/// Whether the tables of the snapshot can get their names. An older cluster gets only the ticks.
+fn can_name<T>(checked: Result<T, NamingError>, doing: &str) -> Result<bool, Failure> {
+    match checked {
+        Ok(_) => Ok(true),
+        Err(NamingError::Cluster(ClientError::Unsupported(why))) => {
+            remark!("zepto-host: the tables get only their numbers, not their names: {why}");
+            Ok(false)
+        }
+        Err(error) => Err(Failure::failed(doing, error)),
+    }
 }
 
 /// Says which files are not used, and what the directories lack.

@@ -14,14 +14,17 @@ const IDS_MAX: usize = 1 << 18;
 pub(crate) struct SymbolIds(Mutex<BTreeMap<Box<str>, u32>>);
 
 impl Client {
-    /// The cluster's id of a name that was read before. Given addresses may lead to any cluster, so
-    /// only a client that follows one knows ids.
+    /// Whether what it has learned about names still holds. Given addresses may lead to any
+    /// cluster, so that needs a client that follows one.
+    pub(crate) fn knows_its_cluster(&self) -> bool {
+        self.given.is_none()
+            && !self.inner.has_met_other_cluster.load(Ordering::Acquire)
+            && !self.inner.forks.is_undone()
+    }
+
+    /// The cluster's id of a name that was read before.
     pub(crate) fn cached_id(&self, name: &str) -> Option<u32> {
-        let inner = &self.inner;
-        let is_valid = self.given.is_none()
-            && !inner.has_met_other_cluster.load(Ordering::Acquire)
-            && !inner.forks.is_undone();
-        inner.ids.0.locked().get(name).copied().filter(|_| is_valid)
+        self.inner.ids.0.locked().get(name).copied().filter(|_| self.knows_its_cluster())
     }
 
     pub(crate) fn cache_id(&self, name: &str, id: u32) {

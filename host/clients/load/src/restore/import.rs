@@ -14,6 +14,7 @@ use std::sync::Arc;
 use zepto_client::blocking::Blocking;
 use zepto_client::lease::Lease;
 use zepto_client::query::Summary;
+use zepto_client::tables::Tables;
 use zepto_client::{Client, ClientError, FeedPosition, scan};
 use zepto_cluster::view::View;
 use zepto_core::Epoch;
@@ -108,6 +109,18 @@ impl Import {
                 && !restore.selected_times(total).is_empty()
         });
         Ok(Self { choice, restore, totals, replaced_times: None, attempt })
+    }
+
+    /// The only table that is restored.
+    pub fn table(&self) -> Option<u16> {
+        self.restore.selection.table
+    }
+
+    /// The names that the restored tables have in the snapshot.
+    pub fn tables(&self) -> Tables {
+        let mut all = self.choice.manifest.tables.clone();
+        all.retain(|number| self.table().is_none_or(|only| only == number));
+        all
     }
 
     pub(super) fn ticks(&self) -> Result<Ticks, SnapshotError> {

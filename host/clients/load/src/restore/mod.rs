@@ -7,6 +7,7 @@
 mod attempt;
 mod import;
 mod resume;
+pub mod tables;
 
 pub use import::{Begin, Import, ImportError};
 

@@ -170,6 +170,7 @@ impl Request {
             | Self::Mixtures { .. }
             | Self::Query(_)
             | Self::Bundle(_)
+            | Self::Tables { .. }
             | Self::Read(_)
             | Self::ReadAt(..)
             | Self::Gaps { .. }
@@ -269,6 +270,7 @@ impl Operation {
             | Self::JournalOn
             | Self::ClearLosses { .. }
             | Self::NoteRestore
+            | Self::DefineTable(_)
             | Self::HistoryOn { .. } => Role::Operator,
             Self::NoteFork { .. } => Role::Node,
         }

@@ -273,6 +273,11 @@ pub enum Request {
     Notices,
     /// The requests of a small read.
     Bundle(Box<Bundle>),
+    /// The names of tables.
+    Tables {
+        /// Whether the node first catches up with the log, which needs a leader.
+        is_current: bool,
+    },
 }
 
 impl Request {
@@ -296,6 +301,7 @@ impl Request {
             | Self::Links
             | Self::Notices
             | Self::Bundle(_)
+            | Self::Tables { .. }
             | Self::WaitingProducers => Version::CHECKS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
@@ -536,4 +542,6 @@ pub enum Response {
     Notices(Notices),
     /// To [`Request::Bundle`].
     Bundle(Box<BundleAnswer>),
+    /// To [`Request::Tables`].
+    Tables(zepto_core::tables::Tables),
 }

@@ -124,6 +124,8 @@ pub enum Operation {
         /// Whether a node has had `[retention]`, so that the replicas must be filled again.
         after_retention: bool,
     },
+    /// Gives a table its name. The same definition again changes nothing.
+    DefineTable(zepto_core::tables::Table),
 }
 
 impl Operation {
@@ -146,6 +148,7 @@ impl Operation {
             Self::Copies { .. } => Version::COPIES,
             Self::JournalOn => Version::JOURNAL,
             Self::HistoryOn { .. } => Version::HISTORY,
+            Self::DefineTable(_) => Version::CHECKS,
             Self::ClearLosses { .. } | Self::NoteRestore | Self::NoteFork { .. } => Version::DISKS,
         }
     }

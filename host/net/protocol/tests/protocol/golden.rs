@@ -100,6 +100,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             cluster::of_links(),
             ticks::of_many_bars(),
             ticks::of_bundles(),
+            ticks::of_tables(),
         ])
         .collect()
 }
@@ -144,7 +145,7 @@ fn requests_keep_their_access() {
         "Activity Balance Bundle Commit Deletions DeletionsAfter DeployReport Emptied \
          FeedPositions Gaps HashAt HistorySpace HistoryStatus Jobs Journal Leader Links Loads \
          Mixtures News Notices Outlook Ping Placement PlacementNews Plugins ProducerNames Query \
-         Read ReadAt Recovery Retention SecondCluster SnapshotList Status Version \
+         Read ReadAt Recovery Retention SecondCluster SnapshotList Status Tables Version \
          WaitingProducers Whoami Writers"
     );
     assert_eq!(

@@ -145,6 +145,13 @@ fn every_command() -> Vec<(Command, &'static str)> {
             },
             "1b 21 01 01 02 03 ac02",
         ),
+        (
+            Command::DefineTable(zepto_core::tables::Table {
+                number: 255,
+                name: "a".parse().unwrap(),
+            }),
+            "1b 22 ff01 0161",
+        ),
     ]
 }
 
@@ -376,6 +383,7 @@ fn number(command: &Command) -> usize {
         Command::Writer { .. } => 31,
         Command::Claim { .. } => 32,
         Command::NoteMixtures { .. } => 33,
+        Command::DefineTable(_) => 34,
     }
 }
 
@@ -392,7 +400,7 @@ fn bytes_of_every_command_are_stable() {
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes).as_ref(), Ok(command));
     }
-    assert_eq!(commands.len(), 34);
+    assert_eq!(commands.len(), 35);
     let snapshots = snapshot_steps().into_iter();
     let snapshots = snapshots.map(|(step, pinned)| (Command::Snapshot(Box::new(step)), pinned));
     let auto_restores = auto_restore_steps().into_iter();

@@ -138,6 +138,7 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
         append(&mut bytes, &topology.writers.sessions)?;
         append(&mut bytes, &*topology.mixtures)?;
         append(&mut bytes, &placement.spaces)?;
+        append(&mut bytes, &*topology.tables)?;
     }
     Ok(bytes)
 }
@@ -335,6 +336,7 @@ fn take_without_names(body: &[u8], version: Version) -> Result<(Topology, &[u8])
         (topology.writers.sessions, body) = take(body)?;
         (*Arc::make_mut(&mut topology.mixtures), body) = take(body)?;
         (topology.placement.spaces, body) = take(body)?;
+        (*Arc::make_mut(&mut topology.tables), body) = take(body)?;
     }
     Ok((topology, body))
 }

@@ -3,9 +3,7 @@
 use super::file::FORMAT;
 use std::io;
 use std::path::PathBuf;
-use zepto_core::limits::{
-    ACCESS_FILE_BYTES_MAX, IDENTITY_NAME_BYTES_MAX, IDENTITY_SYMBOLS_MAX, TABLES_MAX,
-};
+use zepto_core::limits::{ACCESS_FILE_BYTES_MAX, IDENTITY_NAME_BYTES_MAX, IDENTITY_SYMBOLS_MAX};
 use zepto_core::symbols::SymbolError;
 use zepto_rpc::KeyId;
 use zepto_rpc::secure::SecureError;
@@ -57,8 +55,6 @@ pub enum IdentityError {
     RestrictedRole,
     #[error("only producers can have Unix users")]
     UnixUsersOfReader,
-    #[error("a table is a number below {TABLES_MAX}")]
-    InvalidTable,
     #[error("it may list {IDENTITY_SYMBOLS_MAX} symbols; use prefixes")]
     TooManySymbols,
     #[error("{word:?}: {source}")]

@@ -8,9 +8,9 @@ use std::io;
 use std::path::Path;
 use zepto_core::limits::{
     ACCESS_FILE_BYTES_MAX, IDENTITY_NAME_BYTES_MAX, IDENTITY_SYMBOLS_MAX, SECRET_KEYS_MAX,
-    TABLES_MAX,
 };
 use zepto_core::symbols::Symbols;
+use zepto_core::tables::{TableRef, Tables};
 use zepto_protocol::message::{Restriction, Role};
 use zepto_protocol::real::random_128;
 use zepto_rpc::secure::Key;
@@ -39,8 +39,8 @@ pub struct Entry {
     pub role: Role,
     /// As [`Restriction::symbols`].
     pub symbols: Option<Vec<String>>,
-    /// As [`Restriction::tables`].
-    pub tables: Option<Vec<u16>>,
+    /// As [`Restriction::tables`], also by name.
+    pub tables: Option<Vec<TableRef>>,
     /// When the identity expires, in RFC 3339.
     #[serde(default, deserialize_with = "time")]
     pub expires: Option<String>,
@@ -150,9 +150,11 @@ fn check_name(name: &str) -> Result<(), IdentityError> {
 }
 
 impl Entry {
-    /// The symbols and tables to which the identity is limited.
-    pub fn restriction(&self) -> Restriction {
-        Restriction { symbols: self.symbols.clone(), tables: self.tables.clone() }
+    /// The symbols and tables to which the identity is limited. A name that no table has yet
+    /// allows nothing.
+    pub fn restriction(&self, known: &Tables) -> Restriction {
+        let numbers = |all: &[TableRef]| all.iter().flat_map(|it| known.number_of(it)).collect();
+        Restriction { symbols: self.symbols.clone(), tables: self.tables.as_deref().map(numbers) }
     }
 
     /// Whether the identity has expired. An unreadable expiry time counts as expired.
@@ -194,13 +196,12 @@ impl Entry {
         let is_time = self.expires.iter().all(|end| end.parse::<Timestamp>().is_ok());
         rule(is_time, IdentityError::InvalidExpiry)?;
         rule(
-            self.restriction().is_none() || matches!(self.role, Role::Reader | Role::Producer),
+            self.restriction(&Tables::default()).is_none()
+                || matches!(self.role, Role::Reader | Role::Producer),
             IdentityError::RestrictedRole,
         )?;
         let may_send = self.role >= Role::Producer;
         rule(self.unix_users.is_empty() || may_send, IdentityError::UnixUsersOfReader)?;
-        let are_tables = self.tables.iter().flatten().all(|table| *table < TABLES_MAX);
-        rule(are_tables, IdentityError::InvalidTable)?;
         let words = self.symbols.as_deref().unwrap_or_default();
         rule(words.len() <= IDENTITY_SYMBOLS_MAX, IdentityError::TooManySymbols)?;
         words.iter().try_for_each(|word| {

@@ -69,6 +69,7 @@ impl Caller {
                 symbols.retain(|(_, name)| own.has_symbol(name));
             }
             Response::Mixtures(all) => all.retain(|it| has_id(&it.symbol)),
+            Response::Tables(all) => all.retain(|number| own.has_table(number)),
             Response::Notices(notices) => notices.expiries.clear(),
             Response::Deletions(known) => known.list.retain_mut(|(_, it)| concerns(it)),
             Response::DeletionsAfter(all) => all.retain_mut(|(_, it)| {

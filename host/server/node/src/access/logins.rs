@@ -5,6 +5,7 @@ use super::Access;
 use super::error::{AccessFileError, LoginError};
 use super::file::{AccessFile, NODE, comparable};
 use super::lanes::Shares;
+use crate::context::Joined;
 use jiff::Timestamp;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -73,6 +74,13 @@ pub(super) struct Login {
 pub(super) type Logins = Mutex<BTreeMap<Authentication, Arc<Login>>>;
 
 impl Access {
+    /// Takes note that the node is a member. Logins from before knew no names of tables, so they
+    /// end before the node serves any tick.
+    pub fn join(&self, joined: &Joined) {
+        self.joined.get_or_init(|| joined.clone());
+        self.end_logins();
+    }
+
     /// The login of a peer, or why it has none.
     pub(super) fn login(&self, proved: &Authentication) -> Result<Arc<Login>, LoginError> {
         if let Some(login) = self.logins.locked().get(proved) {
@@ -133,7 +141,9 @@ impl Access {
         if let Some(end) = entry.expires.as_ref().filter(|_| entry.has_expired(Timestamp::now())) {
             return Err(LoginError::Expired { name: name.clone(), at: end.clone() });
         }
-        let restriction = entry.restriction();
+        let state = self.joined.get().map(|joined| joined.log.state());
+        let tables = state.map(|state| state.with_topology(|it| Arc::clone(&it.tables)));
+        let restriction = entry.restriction(&tables.unwrap_or_default());
         let unix_users = entry.unix_users.clone();
         Ok(Identity { name: name.clone(), role: entry.role, restriction, unix_users })
     }

@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use zepto_control::LogError;
+use zepto_core::tables::{TableError, TableName};
 use zepto_journal::JournalError;
 use zepto_load::merge::MergeError;
 use zepto_store::reading::StepError;
@@ -75,6 +76,10 @@ pub(super) enum SwitchError {
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum OfflineError {
+    #[error(transparent)]
+    Table(#[from] TableError),
+    #[error("only a control log knows the table {name} ({source}); give its number")]
+    NoTables { name: TableName, source: Arc<LogError> },
     #[error("a node runs on {0}; stop it, or ask it with `zepto-host export`")]
     NodeRuns(PathBuf),
     #[error("cannot open {dir}: {source}")]

@@ -13,6 +13,7 @@ use zepto_control::LogError;
 use zepto_control::datadir::LOG_FILE;
 use zepto_control::raft::read_topology;
 use zepto_core::limits::BLOCK_ROWS_MAX;
+use zepto_core::tables::TableRef;
 use zepto_core::{Epoch, PartitionId, text};
 use zepto_journal::{Folder, Salvage, Source, placeholder_name};
 use zepto_store::query::{KindSet, TimeRange};
@@ -123,6 +124,22 @@ impl OfflineJournal {
             return Err(OfflineError::NoJournal(dir));
         }
         Ok(Self { dir, folder, salvage, control_log, topology: OnceCell::new() })
+    }
+
+    /// The number of a table. Only a name needs the control log.
+    ///
+    /// # Errors
+    /// The control log cannot be read, or lacks the name.
+    pub fn table_number(&self, table: &TableRef) -> Result<u16, OfflineError> {
+        let name = match table {
+            TableRef::Number(number) => return Ok(*number),
+            TableRef::Name(name) => name,
+        };
+        let unnamed = |why: &Arc<LogError>| OfflineError::NoTables {
+            name: name.clone(),
+            source: Arc::clone(why),
+        };
+        Ok(self.topology().map_err(unnamed)?.tables.number_of(table)?)
     }
 
     /// Passes the ticks of a table to `take`, until that fails. Without a `generation`, they are

@@ -12,6 +12,7 @@ pub(crate) mod placement;
 pub(crate) mod reading;
 pub(crate) mod refusal;
 pub(crate) mod symbols;
+mod tables;
 
 use crate::access::{self, Caller};
 use crate::balance::{Balancer, contents};
@@ -228,6 +229,7 @@ impl Service {
             Request::Mixtures { table, symbol, applied } => {
                 mixtures::of(log()?, table, symbol, applied, left).await?
             }
+            Request::Tables { is_current } => tables::known(log()?, is_current, left).await?,
             Request::Deletions => delete::known(log()?, left).await?,
             Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),

@@ -129,6 +129,7 @@ fn command_of(
             let member = leaving_member(placement, node)?;
             Command::Stay { node: member.id, incarnation: member.incarnation }
         }
+        Operation::DefineTable(table) => Command::DefineTable(table.clone()),
         Operation::Balance { balancing } => Command::Balance { balancing: *balancing },
         Operation::Remove { node } => Command::Remove { node: member(placement, node)?.id },
         Operation::Pin { table, symbol, node } => Command::Pin {

@@ -169,6 +169,7 @@ impl Snapshots {
             writer: Some(writer),
             numbers,
             follows_loss: !self.gaps(None).lost.is_empty(),
+            tables: self.tables(),
         };
         blocking(move || {
             let written = written.map_err(|stop| SnapshotError::Stopped(stop.into()));

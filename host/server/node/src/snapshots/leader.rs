@@ -261,7 +261,8 @@ async fn gather(
     }
     let partitions = placement.assignments.len() as u32;
     let manifest = Manifest::of(snapshot.header()?, snapshots.cluster, partitions, all, round)?;
-    Some(Manifest { follows_loss: !snapshots.gaps(None).lost.is_empty(), ..manifest })
+    let follows_loss = !snapshots.gaps(None).lost.is_empty();
+    Some(Manifest { follows_loss, tables: snapshots.tables(), ..manifest })
 }
 
 #[cfg(test)]

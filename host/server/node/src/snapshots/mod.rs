@@ -119,6 +119,11 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
+    /// The names of tables, for a manifest.
+    fn tables(&self) -> zepto_core::tables::Tables {
+        self.log.state().with_topology(|topology| (*topology.tables).clone())
+    }
+
     /// The snapshots of a node that has just started.
     pub(crate) fn new(
         config: &Config,

@@ -236,6 +236,13 @@ pub fn of_bundles() -> (Vec<Request>, Vec<Response>) {
     (vec![Request::Bundle(Box::new(asked))], vec![Response::Bundle(Box::new(answer))])
 }
 
+pub fn of_tables() -> (Vec<Request>, Vec<Response>) {
+    let table = zepto_core::tables::Table { number: 255, name: "a".parse().expect("a name") };
+    let define = zepto_protocol::message::Operation::DefineTable(table.clone());
+    let all = Response::Tables(vec![table].try_into().expect("one table"));
+    (vec![Request::Tables { is_current: true }, Request::Operate(define)], vec![all])
+}
+
 pub fn of_mixtures() -> (Vec<Request>, Vec<Response>) {
     use zepto_cluster::topology::mixtures::Mixture;
     let all = vec![Mixture { table: 1, symbol: 2, first_ns: 3, last_ns: 300 }];

@@ -167,6 +167,14 @@ fn claims_are_read_back() {
 }
 
 #[test]
+fn names_of_tables_are_read_back() {
+    let table = zepto_core::tables::Table { number: 255, name: "live".parse().unwrap() };
+    let define = Command::DefineTable(table.clone());
+    let named = after(topology(), [Command::Upgrade { version: Version::CHECKS }, define]);
+    assert!(decode(&encode(&named).unwrap()).unwrap().tables.iter().eq([&table]));
+}
+
+#[test]
 fn mixtures_are_read_back() {
     let mixture =
         zepto_cluster::topology::mixtures::Mixture { table: 1, symbol: 2, first_ns: 3, last_ns: 4 };

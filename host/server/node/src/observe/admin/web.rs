@@ -122,19 +122,30 @@ async fn symbols(State(web): State<Arc<Web>>, reader: Reader, query: Query<Searc
     Ok(json(Ok(search.answer())))
 }
 
+/// A query whose table is known, and whose series the reader may see.
+async fn allowed(
+    web: &Web,
+    reader: &Reader,
+    Query(mut query): Query<SymbolQuery>,
+) -> Result<SymbolQuery, Response> {
+    let table = query.find_table(&web.client).await.map_err(|error| json(Err(error)))?;
+    reader.check(table, &query.symbol).map_err(forbidden)?;
+    Ok(query)
+}
+
 async fn ticks(State(web): State<Arc<Web>>, reader: Reader, query: Query<SymbolQuery>) -> Answer {
-    reader.check(query.table, &query.symbol).map_err(forbidden)?;
+    let query = allowed(&web, &reader, query).await?;
     Ok(json(query.ticks(&web.client).await))
 }
 
 async fn bars(State(web): State<Arc<Web>>, reader: Reader, query: Query<SymbolQuery>) -> Answer {
-    reader.check(query.table, &query.symbol).map_err(forbidden)?;
+    let query = allowed(&web, &reader, query).await?;
     let calendar = query.calendar().map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
     Ok(json(query.bars(&web.client, calendar).await))
 }
 
 async fn book(State(web): State<Arc<Web>>, reader: Reader, query: Query<SymbolQuery>) -> Answer {
-    reader.check(query.table, &query.symbol).map_err(forbidden)?;
+    let query = allowed(&web, &reader, query).await?;
     let _permit = web.books.acquire().await.map_err(unavailable)?;
     Ok(json(query.book(&web.client).await))
 }

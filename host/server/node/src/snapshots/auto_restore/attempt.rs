@@ -13,6 +13,7 @@ use zepto_control::ControlLog;
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::{ProducerId, Refusal};
+use zepto_load::restore::tables::{self, NamingError};
 use zepto_load::restore::{Restore, RestoreError, Restored};
 use zepto_rpc::HandlerError;
 use zepto_snapshot::manifest::{Manifest, Source};
@@ -21,6 +22,8 @@ use zepto_snapshot::{SnapshotError, verify};
 
 /// Time to connect to this node's cluster.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+/// Time for the tables to get their names. A new cluster may first have to raise its version.
+const NAME_WITHIN: Duration = Duration::from_mins(1);
 /// Longest time between two checks whether the ticks are still wanted.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
@@ -114,6 +117,14 @@ impl Attempt<'_> {
         let secret = snapshots.secret.clone();
         let options = ClientOptions { name, secret, ..ClientOptions::new([&snapshots.address]) };
         let client = Client::connect(options, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?;
+        match tables::define(&client.within(NAME_WITHIN), &checked.manifest.tables).await {
+            Ok(()) => {}
+            Err(NamingError::Cluster(error)) if state.version().names_tables() => {
+                return Err(cluster(&error));
+            }
+            // Nobody is there to choose, and the ticks matter more than their names.
+            Err(error) => tracing::warn!(%error, "ticks return without the names of their tables"),
+        }
         let restore =
             Restore::new(&checked.manifest, checked.sources.clone(), Selection::default());
         let restore = restore.without(self.deleted_since(&checked.manifest).unwrap_or_default());
