@@ -138,12 +138,47 @@ fn restore_names_the_tables_or_sends_nothing() {
     for definition in ["signals --number 255", "sim --number 7"] {
         let other = Shop::new();
         other.run(&format!("table create {definition}")).code(0);
-        other.run(&restore).code(1).reports(&["table 255 of the snapshot is called sim"]);
+        other.run(&restore).code(1).reports(&["table 255 of these files is called sim"]);
         assert_eq!([other.ticks("255"), other.ticks("254")], [0, 0]);
         other.run(&format!("{restore} --table signals")).code(1).reports(&["it has live, sim"]);
         other.run(&format!("{restore} --table live")).code(0);
         assert_eq!([other.ticks("255"), other.ticks("live")], [0, 2]);
     }
+}
+
+#[test]
+fn restore_says_where_only_one_side_has_a_name() {
+    let source = Shop::new();
+    source.run("table create sim --number 5").code(0);
+    for table in ["sim", "255"] {
+        source.feed(&format!("--table {table}")).code(0);
+    }
+    let other = Shop::new();
+    for name in ["mine", "unused"] {
+        other.run(&format!("table create {name}")).code(0);
+    }
+    let said =
+        other.run(&format!("snapshot restore {} --dry-run", source.back_up())).code(0).stderr;
+    assert!(said.contains("gives table 5 the name sim"), "{said}");
+    assert!(said.contains("go to the cluster's table mine") && !said.contains("unused"), "{said}");
+}
+
+#[test]
+fn journal_of_another_cluster_names_the_tables_or_sends_nothing() {
+    let mut source = Shop::new();
+    source.run("table create sim").code(0);
+    source.feed("--table sim").code(0);
+    source.0.take("a").kill();
+    let restore = format!("journal restore --all {}", source.0.data_dir("a").display());
+
+    let other = Shop::new();
+    other.run("table create live").code(0);
+    other.run(&restore).code(1).reports(&["table 255 of these files is called sim"]);
+    assert_eq!(other.ticks("live"), 0);
+
+    let empty = Shop::new();
+    empty.run(&restore).code(0);
+    assert_eq!(empty.ticks("sim"), 2);
 }
 
 #[test]
@@ -182,7 +217,7 @@ fn released_programs_keep_to_the_numbers() {
     node.run(&["query", "count", "--table", "sim"]).code(1);
     let restored = node.run(&["snapshot", "restore", &snapshot]).code(0);
     assert!(restored.stderr.contains("only their numbers"), "{}", restored.stderr);
-    assert_eq!(node.run(&["query", "count", "--table", "255", "--json"]).json()["ticks"], 2);
+    assert_eq!(node.run(&["table", "show", "255", "--json"]).code(0).json()["ticks"], 2);
     let verified = Command::new(&old).args(["snapshot", "verify", &snapshot]).output();
     assert!(verified.expect("a program").status.success());
 }

@@ -2,7 +2,8 @@
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use zepto_client::tables::{TableName, TableRef};
+use zepto_client::ClientError;
+use zepto_client::tables::{TableName, TableRef, Tables};
 use zepto_console::failure::Failure;
 use zepto_console::format::counted;
 use zepto_console::table::Table;
@@ -78,7 +79,9 @@ async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     let all = cluster.explain("table list", cluster.client()?.tables().await)?;
     let rows = Table::of(all.iter()).right("NUMBER", |it| it.number).left("NAME", |it| &it.name);
     let text = match all.is_empty() {
-        true => "no table has a name; `zepto-host table create NAME` gives one".into(),
+        true => {
+            "no table that you may use has a name; `zepto-host table create NAME` gives one".into()
+        }
         false => rows.text(),
     };
     cluster.print(&json!({"tables": all}), text.trim_end())
@@ -89,7 +92,10 @@ async fn show(table: &TableRef, cluster: &ClusterArgs) -> Result<(), Failure> {
     let client = cluster.client()?.within(DECIDE_WITHIN);
     let number = cluster.table(WHAT, table).await?;
     cluster.explain(WHAT, client.check_table(number).await)?;
-    let all = cluster.explain(WHAT, client.tables().await)?;
+    let all = match client.tables().await {
+        Err(ClientError::Unsupported(_)) => Tables::default(),
+        all => cluster.explain(WHAT, all)?,
+    };
     let name = all.numbered(number).map(|it| &it.name);
     let totals = cluster.explain(WHAT, client.totals().await)?;
     let count = totals.tables.get(&number).copied().unwrap_or_default();

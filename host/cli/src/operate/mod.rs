@@ -13,6 +13,7 @@ mod rebalance;
 mod recover;
 mod restore;
 mod snapshot;
+mod table_names;
 mod verify;
 
 use clap::Args;

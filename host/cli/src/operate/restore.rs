@@ -14,6 +14,7 @@ use zepto_console::signal::Signals;
 use zepto_load::merge::{Merge, Merged};
 use zepto_node::{OfflineJournal, RestoreScope};
 
+use super::table_names::{self, Files};
 use crate::cluster::{self, ClusterArgs};
 
 const WHAT: &str = "journal restore";
@@ -62,6 +63,15 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
         return Err(Failure::failed(&doing, text));
     }
     cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
+    if all {
+        let files = Files {
+            names: journal.tables(),
+            may_have_ticks: &|_| !is_own,
+            advice: "write each table to a file with `zepto-host journal export`, and feed it",
+        };
+        let naming = table_names::check(&client, files, &doing).await?;
+        cluster.explain(WHAT, naming.define(&client).await)?;
+    }
     let deletions = if with_deleted { Ok(None) } else { client.deletions().await.map(Some) };
     let deletions = cluster.explain(WHAT, deletions)?;
     let scope = RestoreScope { has_current: all, is_own, has_unnamed: with_unnamed };

@@ -18,7 +18,9 @@ use crate::{Client, ClientError};
 use zepto_core::limits::TABLES_MAX;
 use zepto_core::lock::Lock;
 
-fn refused(error: &TableError) -> ClientError {
+/// The error of a client for a name that gives no table.
+#[doc(hidden)]
+pub fn refused(error: &TableError) -> ClientError {
     impossible(error.to_string())
 }
 
@@ -32,6 +34,12 @@ impl Client {
         self.ask_for_tables(true).await
     }
 
+    /// As [`Self::tables`], but without a leader, so the newest may be missing.
+    #[doc(hidden)]
+    pub async fn tables_at_node(&self) -> Result<Tables, ClientError> {
+        self.ask_for_tables(false).await
+    }
+
     /// The number of a table. A number needs no request, nor does a name that a connected
     /// client knows. Only an unknown name needs a leader.
     ///
@@ -43,7 +51,7 @@ impl Client {
         if let Some(number) = cached.filter(|_| is_number || self.knows_its_cluster()) {
             return Ok(number);
         }
-        match self.ask_for_tables(false).await?.number_of(table) {
+        match self.tables_at_node().await?.number_of(table) {
             Ok(number) => Ok(number),
             Err(_) => self.tables().await?.number_of(table).map_err(|why| refused(&why)),
         }

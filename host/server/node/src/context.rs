@@ -58,6 +58,7 @@ impl Local {
 #[derive(Clone)]
 pub(crate) struct Joined {
     pub node: NodeId,
+    pub incarnation: Incarnation,
     pub cluster: u128,
     pub log: Log,
     pub shards: Vec<ShardPort>,

@@ -308,9 +308,11 @@ fn assemble(
     let store_limit_bytes = config.memory.0;
     let opinions = Default::default();
     let links = Default::default();
-    let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions, links };
+    let incarnation = local.incarnation;
+    let joined =
+        Joined { node, incarnation, cluster, log, shards, store_limit_bytes, opinions, links };
     if let Some(access) = &local.access {
-        access.join(&joined);
+        access.joined.get_or_init(|| joined.clone());
     }
     storage.journal.start_workers(workers, local, &joined, &tasks.failure())?;
     let env = Arc::clone(&local.env);

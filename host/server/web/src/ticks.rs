@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use zepto_client::market::{BarOptions, BookError, BookKind, Level, MarketError, QuotePrice, word};
 use zepto_client::query::{Bar, Calendar, CalendarError, KindSet, Series, price_of, show_kind};
 use zepto_client::scan::TimeRange;
-use zepto_client::tables::TableRef;
+use zepto_client::tables::{TableError, TableRef, refused};
 use zepto_client::{Client, ClientError, Kind, Tick};
 use zepto_feed::decimal::Units;
 
@@ -44,10 +44,19 @@ impl SymbolQuery {
     /// Looks up the table, and returns its number. Call it before any question.
     ///
     /// # Errors
-    /// No table has the name.
-    pub async fn find_table(&mut self, client: &Client) -> Result<u16, ClientError> {
+    /// No table has the name. One that the reader may not see gives the same error.
+    pub async fn find_table(
+        &mut self,
+        client: &Client,
+        may_see: impl Fn(u16) -> bool,
+    ) -> Result<u16, ClientError> {
         self.number = client.table_number(&self.given).await?;
-        Ok(self.number)
+        match &self.given {
+            TableRef::Name(name) if !may_see(self.number) => {
+                Err(refused(&TableError::Unknown(name.clone())))
+            }
+            _ => Ok(self.number),
+        }
     }
 
     fn series(&self, kinds: Option<KindSet>) -> Series {

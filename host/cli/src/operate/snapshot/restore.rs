@@ -9,7 +9,6 @@ use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::Client;
-use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
 use zepto_client::lease::Lease;
 use zepto_client::message::Role;
@@ -17,13 +16,13 @@ use zepto_client::sending::{Gauges, SendError};
 use zepto_client::tables::TableRef;
 use zepto_console::remark;
 use zepto_load::overlap::{Counts, Overlap};
-use zepto_load::restore::tables::{self, NamingError};
 use zepto_load::restore::{Begin, Import, ImportError, RestoreError, Restored};
 use zepto_snapshot::choice::tables_in;
 use zepto_snapshot::choice::{Choice, choose};
 use zepto_snapshot::read::Selection;
 
 use crate::cluster::{self, ClusterArgs, DECIDE_WITHIN};
+use crate::operate::table_names::{self, Files};
 use crate::progress;
 use crate::selection::TimeArgs;
 use zepto_console::argument::{WrittenTime, parse_time};
@@ -165,8 +164,12 @@ async fn restore_under_lease(
         error => Failure::failed(&doing, error),
     };
     let mut begin = import.check(&client, asked, args.again).await.map_err(failure)?;
-    let named = import.tables();
-    let is_named = can_name(tables::lacking(&client, &named).await, &doing)?;
+    let files = Files {
+        names: import.tables(),
+        may_have_ticks: &|number| import.totals.iter().any(|total| total.table == number),
+        advice: "restore the other tables with --table, or restore into another cluster",
+    };
+    let naming = table_names::check(&client, files, &doing).await?;
     if args.dry_run {
         let replaced = match begin.overlap {
             Overlap::Replace => count_replaced(client, Arc::clone(&import), &mut signals).await?,
@@ -186,9 +189,7 @@ async fn restore_under_lease(
     // The snapshot hook may veto the restore here. The cluster also records which copies are read.
     let announced = import.announce(&client, &args.directories[0].display().to_string()).await;
     announced.map_err(|error| Failure::of_client(&doing, &error))?;
-    if is_named {
-        tables::define(&client, &named).await.map_err(|error| Failure::failed(&doing, error))?;
-    }
+    naming.define(&client).await.map_err(|error| Failure::of_client(&doing, &error))?;
     let ticks = import.totals.iter().map(|total| total.ticks).sum();
     let bar = progress::bar(Some(ticks), progress::COUNT);
     let inside = Arc::clone(&import);
@@ -217,18 +218,6 @@ async fn restore_under_lease(
     let kept = import.restore.keep_feeds(&client, DECIDE_WITHIN).await;
     kept.map_err(|error| Failure::of_client(&doing, &error))?;
     check_complete(&args, &import)
-}
-
-/// Whether the tables of the snapshot can get their names. An older cluster gets only the ticks.
-fn can_name<T>(checked: Result<T, NamingError>, doing: &str) -> Result<bool, Failure> {
-    match checked {
-        Ok(_) => Ok(true),
-        Err(NamingError::Cluster(ClientError::Unsupported(why))) => {
-            remark!("zepto-host: the tables get only their numbers, not their names: {why}");
-            Ok(false)
-        }
-        Err(error) => Err(Failure::failed(doing, error)),
-    }
 }
 
 /// Says which files are not used, and what the directories lack.

@@ -1,9 +1,9 @@
-//! Gives the tables of a snapshot their names in the cluster that it is restored into.
+//! Gives the tables of a snapshot or a journal their names in the cluster that gets the ticks.
 
 use zepto_client::tables::{Table, TableError, Tables};
 use zepto_client::{Client, ClientError};
 
-/// Why the tables of a snapshot do not get their names.
+/// Why tables do not get their names.
 #[derive(Debug, thiserror::Error)]
 pub enum NamingError {
     /// The cluster does not answer, or refuses.
@@ -11,43 +11,58 @@ pub enum NamingError {
     Cluster(#[from] ClientError),
     /// The cluster has another definition. Ticks keep their number, so they would get another name.
     #[error(
-        "table {} of the snapshot is called {}, but in the cluster {why}; restore its other tables \
-         with --table, or restore it into another cluster",
+        "table {} of these files is called {}, but in the cluster {why}",
         .table.number,
         .table.name
     )]
     Differs {
-        /// The definition in the snapshot.
+        /// The definition in the files.
         table: Table,
         /// What the cluster has.
         why: TableError,
     },
 }
 
-/// The definitions that a cluster lacks.
-///
-/// # Errors
-/// One of them contradicts the cluster's, or a node of it knows no names.
-pub async fn lacking(client: &Client, wanted: &Tables) -> Result<Vec<Table>, NamingError> {
-    let mut lacking = Vec::new();
-    if wanted.is_empty() {
-        return Ok(lacking);
-    }
-    let mut known = client.tables().await?;
-    for table in wanted.iter() {
-        let differs = |why| NamingError::Differs { table: table.clone(), why };
-        lacking.extend(known.define(table).map_err(differs)?.then(|| table.clone()));
-    }
-    Ok(lacking)
+/// What a restore does to the names of tables.
+#[derive(Debug, Default)]
+pub struct Naming {
+    /// The definitions of the files that the cluster lacks.
+    pub new: Vec<Table>,
+    /// The definitions of the cluster that the files lack.
+    pub only_in_cluster: Vec<Table>,
 }
 
-/// Has a cluster keep the definitions that it lacks, or none if one contradicts its own.
-///
-/// # Errors
-/// As for [`lacking`], or the control log cannot decide.
-pub async fn define(client: &Client, wanted: &Tables) -> Result<(), NamingError> {
-    for table in lacking(client, wanted).await? {
-        client.define_table(&table).await?;
+impl Naming {
+    /// Compares the names in the files with those of a cluster. Changes nothing.
+    ///
+    /// # Errors
+    /// They contradict each other, or the files have names and a node knows none.
+    pub async fn compare(client: &Client, wanted: &Tables) -> Result<Self, NamingError> {
+        let mut known = match wanted.is_empty() {
+            // Files without names must not wait for a cluster to reach a newer version.
+            true => match client.tables_at_node().await {
+                Err(ClientError::Unsupported(_)) => Tables::default(),
+                known => known?,
+            },
+            false => client.tables().await?,
+        };
+        let mut new = Vec::new();
+        for table in wanted.iter() {
+            let differs = |why| NamingError::Differs { table: table.clone(), why };
+            new.extend(known.define(table).map_err(differs)?.then(|| table.clone()));
+        }
+        known.retain(|number| wanted.numbered(number).is_none());
+        Ok(Self { new, only_in_cluster: known.iter().cloned().collect() })
     }
-    Ok(())
+
+    /// Has the cluster keep the new definitions.
+    ///
+    /// # Errors
+    /// The control log cannot decide, or has got another definition meanwhile.
+    pub async fn define(&self, client: &Client) -> Result<(), ClientError> {
+        for table in &self.new {
+            client.define_table(table).await?;
+        }
+        Ok(())
+    }
 }

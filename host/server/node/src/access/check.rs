@@ -8,6 +8,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use zepto_cluster::topology::writers::{Scope, WriterStep};
 use zepto_control::State;
+use zepto_core::Refusal;
 use zepto_core::limits::SYMBOL_NAME_BYTES_MAX;
 use zepto_protocol::lane::ucx::Wanted;
 use zepto_protocol::message::{
@@ -27,6 +28,7 @@ impl Caller {
         answer: impl FnOnce(Request) -> F,
     ) -> Result<Vec<u8>, HandlerError> {
         self.need(request.role(), || name_of(&request))?;
+        self.need_names()?;
         if let Some(right) = self.restriction().and_then(|own| lacking(own, &request, self.state()))
         {
             return Err(self.deny(&name_of(&request), &right).into());
@@ -57,6 +59,7 @@ impl Caller {
 
     /// Denies a series that the caller may not read. For requests outside RPC, such as HTTP.
     pub fn check_series(&self, request: &str, table: u16, symbol: &str) -> Result<(), Rejection> {
+        self.need_names()?;
         let lacks = |own| lacking_table(own, table).or_else(|| lacking_symbol(own, symbol));
         self.restriction().and_then(lacks).map_or(Ok(()), |right| Err(self.deny(request, &right)))
     }
@@ -71,7 +74,17 @@ impl Caller {
                 lane.purpose.role()
             }
         };
-        self.need(role, || "open-lane".into())
+        self.need(role, || "open-lane".into())?;
+        self.need_names()
+    }
+
+    /// Refuses for now if the node cannot tell yet which tables the caller has.
+    fn need_names(&self) -> Result<(), Rejection> {
+        if self.identity().awaits_names {
+            let why = "the node is starting, and does not know the names of tables yet";
+            return Err(Rejection::new(Refusal::NotReady, why));
+        }
+        Ok(())
     }
 
     /// Writes the caller's authenticated name into the `asked_by` field of a request.

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::SetOnce;
 use zepto_control::ControlLog;
 use zepto_core::lock::Lock;
+use zepto_core::tables::{TableRef, Tables};
 use zepto_protocol::message::{Restriction, Role};
 use zepto_rpc::secure::{Chain, Key};
 use zepto_rpc::{Authentication, KeyId};
@@ -54,6 +55,9 @@ pub(super) struct Identity {
     pub role: Role,
     pub restriction: Restriction,
     pub unix_users: Vec<u32>,
+    /// Whether it names a table, and the node has not read the names yet. Its restriction is then
+    /// too narrow, so it must be neither served nor denied.
+    pub awaits_names: bool,
 }
 
 impl Identity {
@@ -73,14 +77,16 @@ pub(super) struct Login {
 
 pub(super) type Logins = Mutex<BTreeMap<Authentication, Arc<Login>>>;
 
-impl Access {
-    /// Takes note that the node is a member. Logins from before knew no names of tables, so they
-    /// end before the node serves any tick.
-    pub fn join(&self, joined: &Joined) {
-        self.joined.get_or_init(|| joined.clone());
-        self.end_logins();
-    }
+/// The names of tables, once the node has applied the control log up to its own start. After a
+/// crash it begins with an older state.
+fn tables_since_start(joined: &Joined) -> Option<Arc<Tables>> {
+    joined.log.state().with_topology(|topology| {
+        let own = topology.placement.member(joined.node)?;
+        (own.incarnation == joined.incarnation).then(|| Arc::clone(&topology.tables))
+    })
+}
 
+impl Access {
     /// The login of a peer, or why it has none.
     pub(super) fn login(&self, proved: &Authentication) -> Result<Arc<Login>, LoginError> {
         if let Some(login) = self.logins.locked().get(proved) {
@@ -130,6 +136,7 @@ impl Access {
                     role: Role::Node,
                     restriction: Restriction::default(),
                     unix_users: Vec::new(),
+                    awaits_names: false,
                 });
             }
             Authentication::Key(id) => {
@@ -141,11 +148,15 @@ impl Access {
         if let Some(end) = entry.expires.as_ref().filter(|_| entry.has_expired(Timestamp::now())) {
             return Err(LoginError::Expired { name: name.clone(), at: end.clone() });
         }
-        let state = self.joined.get().map(|joined| joined.log.state());
-        let tables = state.map(|state| state.with_topology(|it| Arc::clone(&it.tables)));
-        let restriction = entry.restriction(&tables.unwrap_or_default());
-        let unix_users = entry.unix_users.clone();
-        Ok(Identity { name: name.clone(), role: entry.role, restriction, unix_users })
+        let tables = self.joined.get().and_then(tables_since_start);
+        let has_names = entry.tables.iter().flatten().any(|it| matches!(it, TableRef::Name(_)));
+        Ok(Identity {
+            name: name.clone(),
+            role: entry.role,
+            awaits_names: has_names && tables.is_none(),
+            restriction: entry.restriction(&tables.unwrap_or_default()),
+            unix_users: entry.unix_users.clone(),
+        })
     }
 
     /// Finds the first name in a certificate that belongs to an identity, and returns that

@@ -13,7 +13,7 @@ use zepto_control::LogError;
 use zepto_control::datadir::LOG_FILE;
 use zepto_control::raft::read_topology;
 use zepto_core::limits::BLOCK_ROWS_MAX;
-use zepto_core::tables::TableRef;
+use zepto_core::tables::{TableRef, Tables};
 use zepto_core::{Epoch, PartitionId, text};
 use zepto_journal::{Folder, Salvage, Source, placeholder_name};
 use zepto_store::query::{KindSet, TimeRange};
@@ -30,7 +30,7 @@ pub struct OfflineJournal {
     pub(super) folder: Arc<Folder>,
     pub(super) salvage: Salvage,
     control_log: PathBuf,
-    /// The state in `control_log`. It is read only if the journal lacks names or partitions.
+    /// The state in `control_log`. It is read only when it is needed.
     topology: OnceCell<Result<Topology, Arc<LogError>>>,
 }
 
@@ -124,6 +124,12 @@ impl OfflineJournal {
             return Err(OfflineError::NoJournal(dir));
         }
         Ok(Self { dir, folder, salvage, control_log, topology: OnceCell::new() })
+    }
+
+    /// The names of the tables. There are none without a readable control log of this journal.
+    pub fn tables(&self) -> Tables {
+        let own = self.topology().ok().filter(|topology| self.is_of(topology));
+        own.map(|topology| Tables::clone(&topology.tables)).unwrap_or_default()
     }
 
     /// The number of a table. Only a name needs the control log.
@@ -251,16 +257,21 @@ impl OfflineJournal {
         self.topology.get_or_init(read).as_ref()
     }
 
+    /// Whether a control log is of the journal's cluster, as far as the journal tells.
+    fn is_of(&self, topology: &Topology) -> bool {
+        self.cluster().is_none_or(|id| id == topology.placement.cluster)
+    }
+
     fn symbol_name(&mut self, id: u32) -> Option<String> {
         let has_placeholder = match self.salvage.symbol_name(id) {
             Some(name) if name != placeholder_name(id) => return Some(name.into()),
             other => other.is_some(),
         };
-        let Topology { placement, symbols, .. } = self.topology().ok()?;
-        let is_same = self.salvage.cluster().is_none_or(|(id, _)| id == placement.cluster);
+        let Topology { placement, symbols, .. } =
+            self.topology().ok().filter(|topology| self.is_of(topology))?;
         let may_be_reused =
             has_placeholder && placement.recovery.forks.iter().any(|fork| fork.symbols <= id);
-        symbols.name(id).filter(|_| is_same && !may_be_reused).map(Into::into)
+        symbols.name(id).filter(|_| !may_be_reused).map(Into::into)
     }
 }
 

@@ -106,6 +106,10 @@ impl Reader {
         self.0.as_ref().and_then(Caller::restriction).is_none_or(|own| own.has_symbol(name))
     }
 
+    pub fn has_table(&self, number: u16) -> bool {
+        self.0.as_ref().and_then(Caller::restriction).is_none_or(|own| own.has_table(number))
+    }
+
     /// Denies a series that the reader may not read.
     pub fn check(&self, table: u16, symbol: &str) -> Result<(), Rejection> {
         let checked = self.0.as_ref().map(|caller| caller.check_series("http", table, symbol));

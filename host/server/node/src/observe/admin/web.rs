@@ -128,7 +128,8 @@ async fn allowed(
     reader: &Reader,
     Query(mut query): Query<SymbolQuery>,
 ) -> Result<SymbolQuery, Response> {
-    let table = query.find_table(&web.client).await.map_err(|error| json(Err(error)))?;
+    let found = query.find_table(&web.client, |number| reader.has_table(number)).await;
+    let table = found.map_err(|error| json(Err(error)))?;
     reader.check(table, &query.symbol).map_err(forbidden)?;
     Ok(query)
 }

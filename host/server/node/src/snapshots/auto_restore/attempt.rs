@@ -13,7 +13,7 @@ use zepto_control::ControlLog;
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::{ProducerId, Refusal};
-use zepto_load::restore::tables::{self, NamingError};
+use zepto_load::restore::tables::{Naming, NamingError};
 use zepto_load::restore::{Restore, RestoreError, Restored};
 use zepto_rpc::HandlerError;
 use zepto_snapshot::manifest::{Manifest, Source};
@@ -117,7 +117,7 @@ impl Attempt<'_> {
         let secret = snapshots.secret.clone();
         let options = ClientOptions { name, secret, ..ClientOptions::new([&snapshots.address]) };
         let client = Client::connect(options, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?;
-        match tables::define(&client.within(NAME_WITHIN), &checked.manifest.tables).await {
+        match name_tables(&client.within(NAME_WITHIN), &checked.manifest).await {
             Ok(()) => {}
             Err(NamingError::Cluster(error)) if state.version().names_tables() => {
                 return Err(cluster(&error));
@@ -189,4 +189,8 @@ fn check(directory: &Path, partitions: &Partitions) -> Result<Checked, Obstacle>
         verify::check(source).map_err(|error| obstacle(error, &source.partitions))?;
     }
     Ok(Checked { manifest, sources })
+}
+
+async fn name_tables(client: &Client, manifest: &Manifest) -> Result<(), NamingError> {
+    Ok(Naming::compare(client, &manifest.tables).await?.define(client).await?)
 }
