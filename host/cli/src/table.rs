@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use zepto_client::ClientError;
-use zepto_client::tables::{TableName, TableRef, Tables};
+use zepto_client::if_supported;
+use zepto_client::tables::{TableName, TableRef};
 use zepto_console::failure::Failure;
 use zepto_console::format::counted;
 use zepto_console::table::Table;
@@ -92,10 +92,7 @@ async fn show(table: &TableRef, cluster: &ClusterArgs) -> Result<(), Failure> {
     let client = cluster.client()?.within(DECIDE_WITHIN);
     let number = cluster.table(WHAT, table).await?;
     cluster.explain(WHAT, client.check_table(number).await)?;
-    let all = match client.tables().await {
-        Err(ClientError::Unsupported(_)) => Tables::default(),
-        all => cluster.explain(WHAT, all)?,
-    };
+    let all = cluster.explain(WHAT, if_supported(client.tables().await))?.unwrap_or_default();
     let name = all.numbered(number).map(|it| &it.name);
     let totals = cluster.explain(WHAT, client.totals().await)?;
     let count = totals.tables.get(&number).copied().unwrap_or_default();

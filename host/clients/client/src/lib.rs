@@ -53,6 +53,8 @@ pub mod tables;
 mod task;
 
 pub use client::{Client, ClientOptions};
+#[doc(hidden)]
+pub use connection::ask::if_supported;
 pub use connection::placement::NodeChange;
 pub use producer::connect::Connector;
 pub use producer::durability::Durability;

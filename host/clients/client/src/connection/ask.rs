@@ -56,7 +56,7 @@ pub(crate) fn impossible(text: String) -> ClientError {
 }
 
 /// `None` instead of the error of a member whose program is too old for a request.
-pub(crate) fn if_supported<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+pub fn if_supported<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match result {
         Err(ClientError::Unsupported(_)) => Ok(None),
         result => result.map(Some),

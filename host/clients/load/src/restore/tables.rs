@@ -1,7 +1,7 @@
 //! Gives the tables of a snapshot or a journal their names in the cluster that gets the ticks.
 
 use zepto_client::tables::{Table, TableError, Tables};
-use zepto_client::{Client, ClientError};
+use zepto_client::{Client, ClientError, if_supported};
 
 /// Why tables do not get their names.
 #[derive(Debug, thiserror::Error)]
@@ -40,10 +40,7 @@ impl Naming {
     pub async fn compare(client: &Client, wanted: &Tables) -> Result<Self, NamingError> {
         let mut known = match wanted.is_empty() {
             // Files without names must not wait for a cluster to reach a newer version.
-            true => match client.tables_at_node().await {
-                Err(ClientError::Unsupported(_)) => Tables::default(),
-                known => known?,
-            },
+            true => if_supported(client.tables_at_node().await)?.unwrap_or_default(),
             false => client.tables().await?,
         };
         let mut new = Vec::new();

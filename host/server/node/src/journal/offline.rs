@@ -145,7 +145,8 @@ impl OfflineJournal {
             name: name.clone(),
             source: Arc::clone(why),
         };
-        Ok(self.topology().map_err(unnamed)?.tables.number_of(table)?)
+        self.topology().map_err(unnamed)?;
+        Ok(self.tables().number_of(table)?)
     }
 
     /// Passes the ticks of a table to `take`, until that fails. Without a `generation`, they are

@@ -122,13 +122,20 @@ impl Look {
     }
 }
 
+/// The last walk through the files.
+#[derive(Clone, Copy)]
+struct Tidied {
+    /// The last deletion that they were checked for.
+    deletion: u64,
+    at: Instant,
+}
+
 struct Writer {
     queries: Arc<Queries>,
     owner: Arc<Owner>,
     /// By partition.
     looked: Vec<Look>,
-    /// The last deletion that the files were checked for, and when that happened.
-    tidied: Option<(u64, Instant)>,
+    tidied: Option<Tidied>,
     has_warned: bool,
 }
 
@@ -191,12 +198,13 @@ impl Writer {
 
     /// Removes the files that are of no use any more, if that is due.
     async fn tidy(&mut self, deletion: u64) -> Result<(), Failure> {
-        if self.tidied.is_some_and(|(last, at)| last == deletion && at.elapsed() < TIDY_EVERY) {
+        if self.tidied.is_some_and(|it| it.deletion == deletion && it.at.elapsed() < TIDY_EVERY) {
             return Ok(());
         }
-        let (me, since) = (self.owner.me, self.tidied.map_or(0, |(last, _)| last));
+        let me = self.owner.me;
+        let since = self.tidied.map_or(0, |it| it.deletion);
         self.turn(me, move |turn| Ok(turn.files.tidy(turn.view, me, since)?)).await?;
-        self.tidied = Some((deletion, Instant::now()));
+        self.tidied = Some(Tidied { deletion, at: Instant::now() });
         Ok(())
     }
 
