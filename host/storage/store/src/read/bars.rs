@@ -52,7 +52,7 @@ pub(crate) fn bars(
             }
         }
     }
-    for rows in view.segments(range.from_ns, last_ns) {
+    for rows in view.segments_to_read(range.from_ns, last_ns) {
         if first.is_beyond(rows.time_bounds().0) {
             if view.ordered {
                 break;

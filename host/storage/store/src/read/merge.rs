@@ -97,7 +97,7 @@ fn in_memory<B>(
         give(Piece::Rows(rows))
     };
     if view.ordered {
-        for rows in view.segments(window.after.time_ns, window.last_ns) {
+        for rows in view.segments_to_read(window.after.time_ns, window.last_ns) {
             let inside = window.of_ordered(rows);
             if !inside.is_empty() {
                 give_rows(rows.slice(inside.start, inside.end))?;

@@ -3,7 +3,7 @@
 
 use crate::StoreError;
 use crate::series::Series;
-use crate::series::segment::prefetch;
+use crate::series::prefetch;
 use crate::series::staging::{Row, Slot, Slots, StagedRows};
 use std::ptr::NonNull;
 use std::sync::Arc;
@@ -84,7 +84,7 @@ impl Cursor {
     #[inline(always)]
     pub(crate) fn prefetch(&self) {
         if let Some(rows) = self.rows() {
-            prefetch(&raw const rows[self.staged as usize % STAGED_ROWS]);
+            prefetch::to_write(&raw const rows[self.staged as usize % STAGED_ROWS]);
         }
     }
 
@@ -92,8 +92,8 @@ impl Cursor {
     #[inline(always)]
     pub(crate) fn prefetch_all(&self) {
         if let (Some(series), Some(rows)) = (&self.series, self.rows()) {
-            prefetch(rows);
-            prefetch(&raw const series.staging);
+            prefetch::to_write(rows);
+            prefetch::to_write(&raw const series.staging);
         }
     }
 }

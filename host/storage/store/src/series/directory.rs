@@ -16,11 +16,29 @@ use zepto_core::limits::GROUP_SEGMENTS_MAX;
 use crate::cold::TimeBounds;
 use crate::query::{KindSet, Summary};
 use crate::series::kinds::{KeptKinds, KindBits};
+use crate::series::prefetch;
 use crate::series::segment::Segment;
 
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
-    groups: Vec<Arc<Group>>,
+    groups: Vec<Listed>,
+}
+
+/// A group in a directory.
+#[derive(Clone, Debug)]
+struct Listed {
+    /// The event time of its first row, if the series is in order of time. With it, a bisection
+    /// waits for no cache line of a group or a segment.
+    first_ns: u64,
+    group: Arc<Group>,
+}
+
+impl Listed {
+    fn new(segments: impl IntoIterator<Item = Arc<Segment>>, places: usize) -> Self {
+        let group = Arc::new(Group::new(segments, places));
+        let first_ns = group.segments().next().map_or(0, |first| first.time_bounds().0);
+        Self { first_ns, group }
+    }
 }
 
 /// Segments in order. Filled places come first, and at least one place is filled.
@@ -43,7 +61,7 @@ impl Directory {
     /// directory that the caller must publish instead.
     pub(crate) fn push(&self, segment: Arc<Segment>) -> Option<Self> {
         let mut segment = segment;
-        if let Some(group) = self.groups.last()
+        if let Some(group) = self.last()
             && let Some(place) = group.places.get(group.filled().len())
         {
             match place.set(segment) {
@@ -51,10 +69,10 @@ impl Directory {
                 Err(refused) => segment = refused,
             }
         }
-        let places = self.groups.last().map_or(FIRST_GROUP_SEGMENTS, |last| 2 * last.places.len());
+        let places = self.last().map_or(FIRST_GROUP_SEGMENTS, |last| 2 * last.places.len());
         let mut groups = Vec::with_capacity(self.groups.len() + 1);
         groups.extend(self.groups.iter().cloned());
-        groups.push(Arc::new(Group::new([segment], places.min(GROUP_SEGMENTS_MAX))));
+        groups.push(Listed::new([segment], places.min(GROUP_SEGMENTS_MAX)));
         Some(Self { groups })
     }
 
@@ -62,13 +80,13 @@ impl Directory {
     pub(crate) fn without_oldest(&self, count: usize) -> Self {
         let mut groups = Vec::with_capacity(self.groups.len());
         let mut left = count;
-        for group in &self.groups {
+        for listed @ Listed { group, .. } in &self.groups {
             let filled = group.filled();
             if left == 0 {
-                groups.push(group.clone());
+                groups.push(listed.clone());
             } else if left < filled.len() {
                 let kept = filled[left..].iter().filter_map(OnceLock::get).cloned();
-                groups.push(Arc::new(Group::new(kept, group.places.len())));
+                groups.push(Listed::new(kept, group.places.len()));
                 left = 0;
             } else {
                 left -= filled.len();
@@ -79,23 +97,24 @@ impl Directory {
 
     /// Puts a segment in the place of the oldest one.
     pub(crate) fn replace_oldest(&mut self, segment: Arc<Segment>) {
-        if let Some(group) = self.groups.first_mut() {
+        if let Some(listed) = self.groups.first_mut() {
+            let group = &listed.group;
             let segments = [segment].into_iter().chain(group.segments().skip(1).cloned());
-            *group = Arc::new(Group::new(segments, group.places.len()));
+            *listed = Listed::new(segments, group.places.len());
         }
     }
 
     /// All segments, oldest first.
     pub(crate) fn segments(&self) -> impl DoubleEndedIterator<Item = &Arc<Segment>> {
-        self.groups.iter().flat_map(|group| group.segments())
+        self.groups.iter().flat_map(|it| it.group.segments())
     }
 
     /// The segments that have rows with this sequence or a higher one, oldest first.
     pub(crate) fn since(&self, from: u64) -> impl Iterator<Item = &Arc<Segment>> {
         let is_older = move |segment: &&Arc<Segment>| segment.end_sequence() <= from;
-        let ends = |group: &Arc<Group>| group.segments().next_back().as_ref().is_some_and(is_older);
+        let ends = |it: &Listed| it.group.segments().next_back().as_ref().is_some_and(is_older);
         let groups = &self.groups[self.groups.partition_point(ends)..];
-        groups.iter().flat_map(|group| group.segments()).skip_while(is_older)
+        groups.iter().flat_map(|it| it.group.segments()).skip_while(is_older)
     }
 
     /// The groups that may have event times from `from_ns` to `last_ns`, oldest first, each with a
@@ -108,16 +127,12 @@ impl Directory {
     ) -> impl DoubleEndedIterator<Item = (&Group, u64)> {
         let mut groups = &self.groups[..];
         if ordered {
-            let ends = |group: &Arc<Group>| {
-                group.segments().next_back().is_some_and(|last| last.time_bounds().1 < from_ns)
-            };
-            groups = &groups[groups.partition_point(ends)..];
-            let begins = |group: &Arc<Group>| {
-                group.segments().next().is_some_and(|first| first.time_bounds().0 <= last_ns)
-            };
-            groups = &groups[..groups.partition_point(begins)];
+            // A group ends no later than the next one begins.
+            let earlier = groups.partition_point(|it| it.first_ns < from_ns);
+            groups = &groups[earlier.saturating_sub(1)..];
+            groups = &groups[..groups.partition_point(|it| it.first_ns <= last_ns)];
         }
-        groups.iter().filter_map(move |group| {
+        groups.iter().filter_map(move |Listed { group, .. }| {
             let is_last = self.is_last(group);
             let (min, max) = if ordered || is_last { (0, u64::MAX) } else { group.time_bounds() };
             (min <= last_ns && from_ns <= max).then_some((&**group, min))
@@ -149,7 +164,11 @@ impl Directory {
 
     /// Only the last group gets more rows.
     fn is_last(&self, group: &Group) -> bool {
-        self.groups.last().is_some_and(|last| core::ptr::eq(&**last, group))
+        self.last().is_some_and(|last| core::ptr::eq(last, group))
+    }
+
+    fn last(&self) -> Option<&Group> {
+        self.groups.last().map(|last| &*last.group)
     }
 }
 
@@ -176,6 +195,11 @@ impl Group {
             let (min, max) = segment.time_bounds();
             min <= last_ns && from_ns <= max
         })
+    }
+
+    /// Prefetches its segments, without their rows.
+    pub(crate) fn prefetch_segments(&self) {
+        self.segments().for_each(|segment| prefetch::to_read::<Segment>(segment));
     }
 
     /// Earliest and latest event time of a group whose segments get no more rows.

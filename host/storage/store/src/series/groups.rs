@@ -38,6 +38,26 @@ impl ReadView {
         })
     }
 
+    /// Like [`Self::segments`], for a reader of all their rows. A quiet series has many short
+    /// segments far apart in memory, so each is prefetched while the one before it is read.
+    pub(crate) fn segments_to_read(
+        &self,
+        from_ns: u64,
+        last_ns: u64,
+    ) -> impl Iterator<Item = Rows<'_>> {
+        let segments =
+            self.groups(from_ns, last_ns).flat_map(move |GroupView { group, .. }| {
+                group.prefetch_segments();
+                group.overlapping(from_ns, last_ns)
+            });
+        let mut segments = segments.inspect(|segment| segment.prefetch_rows()).peekable();
+        core::iter::from_fn(move || {
+            let segment = segments.next()?;
+            segments.peek();
+            Some(segment.rows(self.below, self.ordered))
+        })
+    }
+
     /// Like [`Self::segments`], but skips the groups that lack these kinds. The first call reads
     /// the kinds of all rows in the groups that it reaches.
     pub(crate) fn segments_with(

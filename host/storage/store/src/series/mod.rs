@@ -9,6 +9,8 @@ pub(crate) mod cursor;
 pub(crate) mod directory;
 mod groups;
 pub(crate) mod kinds;
+#[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "an instruction of the processor"))]
+pub(crate) mod prefetch;
 pub(crate) mod row;
 pub(crate) mod rows;
 #[expect(unsafe_code, reason = "columns that one thread writes and others read")]

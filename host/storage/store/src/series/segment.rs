@@ -28,6 +28,7 @@ use crate::memory::arena::Block;
 use crate::memory::budget::Budget;
 use crate::query::Summary;
 use crate::series::kinds::{KeptKinds, KindBits};
+use crate::series::prefetch;
 use crate::series::row::{
     KIND_FLAGS, LONG_BITS, PRICE, RECEIVE_TIME, SEQUENCE, SIZE, TIME, USER, is_long,
 };
@@ -44,7 +45,8 @@ const SIZES: Column<u64> = Column(16, PhantomData);
 const OFFSETS: Column<u32> = Column(24, PhantomData);
 const KINDS: Column<u8> = Column(28, PhantomData);
 const BLOCK_ROW_BYTES: usize = 29;
-const LINE_BYTES: usize = 64;
+/// The rows of a segment that a reader prefetches. The processor follows longer columns by itself.
+const PREFETCHED_ROWS: usize = 128;
 
 /// The words with an optional column. Flags have an optional column of bytes.
 const OPTIONAL_WORDS: [usize; 3] = [RECEIVE_TIME, USER[0], USER[1]];
@@ -342,15 +344,15 @@ impl SegmentWriter {
         let start = self.start;
         let rows_max = self.rows_max;
         let len = self.len as usize;
-        prefetch(TIMES.start(start, rows_max).wrapping_add(len));
-        prefetch(PRICES.start(start, rows_max).wrapping_add(len));
-        prefetch(SIZES.start(start, rows_max).wrapping_add(len));
-        prefetch(OFFSETS.start(start, rows_max).wrapping_add(len));
-        prefetch(KINDS.start(start, rows_max).wrapping_add(len));
-        prefetch(&raw const self.segment.len);
+        prefetch::to_write(TIMES.start(start, rows_max).wrapping_add(len));
+        prefetch::to_write(PRICES.start(start, rows_max).wrapping_add(len));
+        prefetch::to_write(SIZES.start(start, rows_max).wrapping_add(len));
+        prefetch::to_write(OFFSETS.start(start, rows_max).wrapping_add(len));
+        prefetch::to_write(KINDS.start(start, rows_max).wrapping_add(len));
+        prefetch::to_write(&raw const self.segment.len);
         for start in self.words {
             if !start.is_null() {
-                prefetch(start.wrapping_add(len));
+                prefetch::to_write(start.wrapping_add(len));
             }
         }
     }
@@ -428,6 +430,18 @@ impl Segment {
             offsets: &offsets[..len],
             kinds: &self.filled(&KINDS)[..len],
         }
+    }
+
+    /// Prefetches what [`Self::rows`] reads, and the first of these rows.
+    pub(crate) fn prefetch_rows(&self) {
+        let offsets = self.filled(&OFFSETS);
+        let rows = offsets.len().min(PREFETCHED_ROWS);
+        prefetch::to_read(&offsets[offsets.len().saturating_sub(1)..]);
+        prefetch::to_read(&self.filled(&KINDS)[..rows]);
+        prefetch::to_read(&self.filled(&TIMES)[..rows]);
+        prefetch::to_read(&self.filled(&PRICES)[..rows]);
+        prefetch::to_read(&self.filled(&SIZES)[..rows]);
+        prefetch::to_read(&offsets[..rows]);
     }
 
     /// Bytes charged for the segment. They grow only while it is being filled, by optional columns.
@@ -566,21 +580,5 @@ fn write<T, const ALL: bool>(
     }
     for (cell, row) in cells.iter_mut().zip(rows) {
         cell.write(value(row));
-    }
-}
-
-/// Prefetches the cache lines of a value that is about to be written.
-#[inline(always)]
-pub(crate) fn prefetch<T>(value: *const T) {
-    for line in 0..size_of::<T>().div_ceil(LINE_BYTES) {
-        #[cfg(target_arch = "x86_64")]
-        {
-            use std::arch::x86_64::{_MM_HINT_ET0, _mm_prefetch};
-            let address = value.cast::<i8>().wrapping_add(line * LINE_BYTES);
-            // SAFETY: this is a hint, valid for any address.
-            unsafe { _mm_prefetch::<_MM_HINT_ET0>(address) };
-        }
-        #[cfg(not(target_arch = "x86_64"))]
-        let _ = (value, line);
     }
 }

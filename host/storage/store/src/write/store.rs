@@ -17,8 +17,9 @@ use crate::history::History;
 use crate::memory::budget::Budget;
 use crate::partition::Partition;
 use crate::retention::Expiry;
+use crate::series::prefetch;
 use crate::series::row::pack;
-use crate::series::segment::{most_bytes, prefetch};
+use crate::series::segment::most_bytes;
 use crate::series::tail::Tail;
 use crate::shared::Shared;
 use crate::write::index::{NO_SERIES, SymbolIndex};
@@ -188,7 +189,7 @@ impl Store {
     /// Prefetches what [`prefetch`](Self::prefetch) reads.
     #[inline(always)]
     pub fn prefetch_cursor(&self, series: SeriesIndex) {
-        prefetch(self.cursors.as_ptr().wrapping_add(series.0 as usize));
+        prefetch::to_write(self.cursors.as_ptr().wrapping_add(series.0 as usize));
     }
 
     /// Appends a tick to a series and returns the sequence that its partition gave it. Ignores the
@@ -273,7 +274,7 @@ impl Store {
     pub(crate) fn move_soon(&mut self, index: u32) {
         let [before, ready] = self.full;
         self.full = [index, before];
-        prefetch(&raw const self.tails[index as usize]);
+        prefetch::to_write(&raw const self.tails[index as usize]);
         if let Some(tail) = self.tails.get(before as usize) {
             tail.prefetch();
             self.cursors[before as usize].prefetch_all();
