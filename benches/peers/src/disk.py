@@ -64,12 +64,20 @@ def start(stack: ExitStack, folder: str, name: str, more: list[str]) -> Node:
     return Node(node.pid, announced["address"], announced["admin"])
 
 
+def is_balanced(nodes: list[Node]) -> bool:
+    """Whether each node has its share. Nothing moves between two steps of a plan, either."""
+    status = json.loads(host("status", "--json", "--at", nodes[0].address))
+    owned = [member["partitions"] for member in status["members"]]
+    is_even = len(owned) == len(nodes) and max(owned) - min(owned) <= 1
+    return is_even and not status["short_of_copies"] and not status["moving"]
+
+
 def at_rest(nodes: list[Node]) -> Counter[str]:
-    """The counts of all nodes, once no partition moves and no checkpoint is written."""
+    """The counts of all nodes, once they are balanced and no checkpoint is written."""
     before = None
     while True:
         now = sum((node.counts() for node in nodes), Counter[str]())
-        is_calm = "0 short of copies, 0 moving" in host("status", "--at", nodes[0].address)
+        is_calm = is_balanced(nodes)
         if is_calm and now["save"] == before:
             return now
         before = now["save"] if is_calm else None
