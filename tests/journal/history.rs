@@ -7,7 +7,7 @@ use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_journal::Grain;
 use zepto_sim::rng::Rng;
 use zepto_store::query::{KindSet, TimeRange};
-use zepto_store::reading::{self, ColumnSet, Count, End, Part, Question, Step, Wanted};
+use zepto_store::reading::{self, ColumnSet, Count, End, Flagged, Part, Question, Step, Wanted};
 use zepto_store::{Gathered, HeldPartition, Mask, ReadError, RowFilter, StoreReader};
 
 pub const P: PartitionId = PartitionId(0);
@@ -160,6 +160,7 @@ fn answers(
         symbols: named,
     };
     let some = ColumnSet(rng.below(256) as u8);
+    let flagged = Flagged { flags: some.0, from_sequence: end / 2, from_ns: times.from_ns };
     for wanted in [
         Wanted::Ticks(ColumnSet::ALL),
         Wanted::Chunks(ColumnSet::ALL),
@@ -169,6 +170,7 @@ fn answers(
         Wanted::PresentSummaries,
         Wanted::Count,
         Wanted::Spans,
+        Wanted::First(flagged),
         Wanted::Tail(limit as u32),
         Wanted::Bars {
             interval_ns: core::num::NonZeroU64::MIN.saturating_add(limit as u64),

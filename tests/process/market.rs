@@ -217,6 +217,15 @@ fn book_has_the_orders_of_a_snapshot_that_are_older_than_its_clear() {
     desk.feed_text("cleared.csv", &text, "--table 1 --order forward");
     assert_eq!(desk.rows("query book A --table 1"), ["bid,1,5,1,1"]);
     assert_eq!(desk.rows("query quotes A --table 1 --from @00:05"), ["00:06,5,1,,"]);
+    // The clear lacks the flag of its snapshot, or says that the snapshot has ended.
+    for (table, flags) in [(2, 0), (3, 32 | 128)] {
+        let rows = row(6, "clear", flags, b"RN0") + &row(1, "other", 32, b"AB2");
+        let text = csv("kind,price,size,flags,received,user_0,user_1", &rows);
+        desk.feed_text("odd.csv", &text, &format!("--table {table} --order forward"));
+        assert_eq!(desk.rows(&format!("query book A --table {table}")), ["bid,1,5,1,1"]);
+        let depth = desk.rows(&format!("query depth A --table {table} --interval 1m --from @01"));
+        assert!(matches!(&depth[..], [row] if row.ends_with("bid,1,5,1,1")), "{depth:?}");
+    }
 }
 
 #[test]

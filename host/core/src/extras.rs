@@ -200,18 +200,3 @@ fn has_extras([first, second]: [u64; 2], key: u64) -> bool {
 pub fn has_conditions(user: [u64; 2]) -> bool {
     has_extras(user, KEY_WITH_CONDITIONS)
 }
-
-/// The difference between the running numbers of two ticks that one feed has made for a book,
-/// unless that is too large for the bits that they keep.
-pub fn numbers_between(first: &Tick, later: &Tick) -> u64 {
-    let mut mask = u64::MAX;
-    let [first, later] = [first, later].map(|tick| {
-        if has_extras(tick.user, KEY) {
-            mask &= Extras::of(tick).number_mask();
-            tick.user[0] >> NUMBER_SHIFT
-        } else {
-            tick.user[0]
-        }
-    });
-    later.wrapping_sub(first) & mask
-}

@@ -11,7 +11,7 @@ use zepto_core::limits::BARS_MAX;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{
-    self, ColumnSet, End, PackedBars, Page, Part, Question, Step, StepError, Wanted,
+    self, ColumnSet, End, Flagged, PackedBars, Page, Part, Question, Step, StepError, Wanted,
 };
 use zepto_store::subscription::{Cursor, Interest, ShardRequest};
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
@@ -122,6 +122,7 @@ pub(crate) fn steps() -> Vec<(Step, Page)> {
         Wanted::PresentSummaries,
         Wanted::Count,
         Wanted::Spans,
+        Wanted::First(Flagged { flags: u8::MAX, from_sequence: 2, from_ns: 10 }),
         Wanted::Tail(3),
         Wanted::Bars { interval_ns: NonZeroU64::MIN, limit: 3, counting: Counting::default() },
     ] {

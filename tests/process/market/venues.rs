@@ -68,13 +68,63 @@ fn side_stands_while_its_venue_quotes_only_the_other_one() {
 }
 
 #[test]
-fn feed_says_that_plain_bids_lose_their_venues() {
+fn plain_bids_and_clears_keep_their_venues() {
+    let rows = "00:00,clear,,, 00:01,bid,8,1,K 40:00,bid,9,5,N 40:01,bid,9,2,P 40:02,bid,7,1,N 40:03,clear,,,P";
+    let desk = Desk::with(&csv("kind,price,size,exchange", rows));
+    assert_eq!(
+        desk.rows("query book A --book top --to @40:03"),
+        ["bid,1,9,2,", "bid,2,8,1,", "bid,3,7,1,"]
+    );
+    assert_eq!(desk.rows("query book A --book levels --to @40:02"), ["bid,1,9,7,", "bid,2,8,1,"]);
+    assert_eq!(desk.rows("query book A --book levels"), ["bid,1,9,5,", "bid,2,8,1,", "bid,3,7,1,"]);
+    assert_eq!(desk.rows("query book A --book top --venue N"), ["bid,1,7,1,"]);
+}
+
+#[test]
+fn feed_says_that_bids_lose_an_exchange_which_is_no_venue() {
     let desk = desk();
-    let rows = csv("kind,price,size,exchange", "40:00,bid,9,5,N 40:01,bid,9,0,N 40:02,trade,9,1,N");
-    fs::write(desk.path("plain.csv"), rows).expect("a file");
+    let rows = "40:00,bid,9,5,896 40:01,bid,9,0,5000 40:02,bid,9,1,895";
+    fs::write(desk.path("plain.csv"), csv("kind,price,size,exchange", rows)).expect("a file");
     let said = desk.feeding(&desk.path("plain.csv"), "--table 1").code(0).stderr.clone();
-    let note = said.lines().find(|line| line.contains("stored without its venue"));
+    let note = said.lines().find(|line| line.contains("stored without its exchange"));
     assert!(note.is_some_and(|it| it.contains('2') && it.contains("exchange+symbol")), "{said}");
+}
+
+#[test]
+fn venue_has_all_its_levels_again_after_a_night() {
+    let level = |at| format!("bid_px_0{at},bid_sz_0{at},ask_px_0{at},ask_sz_0{at}");
+    let rows = [
+        "2024-08-08T20:00:00,P,10,1,11,5,7,1,12,5",
+        "2024-08-09T13:30:00,N,9,2,13,1,8,1,14,1",
+        "2024-08-09T13:30:01,P,10,2,11,5,7,1,12,5",
+    ];
+    let text = format!("time,exchange,{},{}\n{}\n", level(0), level(1), rows.join("\n"));
+    let desk = desk();
+    desk.feed_text("wide.csv", &text, "--symbol B --depth");
+    assert_eq!(desk.rows("query book B --depth 1"), ["bid,1,10,2,", "ask,1,11,5,"]);
+}
+
+#[test]
+fn best_price_without_a_venue_replaces_only_its_side() {
+    let rows = "00:00,ask,14,1,P 00:01,bid,5,1,P 00:02,bid,6,1,";
+    let desk = Desk::with(&csv("kind,price,size,exchange", rows));
+    let book = desk.run("query book A --book top --json").code(0).json();
+    let quotes = desk.run("query quotes A --book top --csv").code(0).stdout.clone();
+    assert_eq!(book["venues"], json!(["P"]));
+    assert!(quotes.trim_end().ends_with(",6,1,14,1"), "{quotes}");
+}
+
+#[test]
+fn later_tick_that_changes_no_book_ends_no_venue() {
+    let desk = desk();
+    let book = desk.rows("query book A");
+    desk.feed_text(
+        "other.csv",
+        "symbol,time,kind,price,size\nA,2024-08-09T23:00:00,other,1,1\n",
+        "--json",
+    );
+    assert_eq!(desk.rows("query book A --book top"), book);
+    assert_eq!(desk.rows("query book A"), book);
 }
 
 #[test]

@@ -238,8 +238,11 @@ impl Book {
             let History { lacks_beginning, has_gap, .. } = other.history();
             all.lacks_beginning |= lacks_beginning;
             all.has_gap |= has_gap;
-            all.mixes_sources |= other.venue.is_some() != self.current.venue.is_some();
         }
+        // Beside marked prices a reader begins some hours back, and may miss a side of plain ones.
+        all.lacks_beginning |=
+            self.all().any(VenueBook::has_one_plain_side) && self.all().any(VenueBook::is_marked);
+        all.mixes_sources = self.of_venue(None).is_some_and(|it| !it.is_blank());
         all
     }
 
@@ -323,11 +326,28 @@ impl Book {
         extras: Extras,
         time_ns: u64,
     ) -> Result<(), BookError> {
-        if extras.venue != self.current.venue || !self.others.is_empty() {
+        let has_venues = extras.venue != self.current.venue || !self.others.is_empty();
+        if has_venues {
             self.turn_to(extras.venue, time_ns);
         }
         self.changed_ns = self.changed_ns.max(Some(time_ns));
-        self.current.apply(change, tick, extras, time_ns)
+        self.current.apply(change, tick, extras, time_ns)?;
+        if has_venues && extras.venue.is_none() {
+            self.replace_venues(change);
+        }
+        Ok(())
+    }
+
+    /// After a tick without a venue. A clear or a best price of that sort is about the whole
+    /// market. A reader may begin there, and so knows nothing of what it replaces.
+    #[inline(never)]
+    fn replace_venues(&mut self, Change { action, side, .. }: Change) {
+        if action == Action::Clear {
+            self.others.clear();
+        } else if self.current.prices == Some(BookKind::Top) {
+            self.others.iter_mut().for_each(|book| book.forget(side));
+            self.others.retain(|book| book.quote().present().is_some());
+        }
     }
 
     /// Makes a venue the current one, and drops those that have lapsed.
@@ -337,11 +357,14 @@ impl Book {
             if let Some(known) = self.others.iter_mut().find(|book| book.venue == venue) {
                 core::mem::swap(known, &mut self.current);
             } else {
-                let new = VenueBook::new(self.current.wanted, venue);
+                let mut new = VenueBook::new(self.current.wanted, venue);
+                if self.of_venue(None).is_some_and(|all| all.is_blank() && all.has_beginning()) {
+                    new.clear(None);
+                }
                 self.others.push(core::mem::replace(&mut self.current, new));
             }
         }
         let since_ns = time_ns.saturating_sub(VENUE_LAPSES_AFTER_NS);
-        self.others.retain(|book| book.changed_ns >= Some(since_ns));
+        self.others.retain(|book| book.changed_ns.is_some() && book.active_ns >= since_ns);
     }
 }

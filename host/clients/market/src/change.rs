@@ -1,16 +1,15 @@
 //! What a tick does to a book.
 
+use crate::BookKind;
 use crate::word::{self, mark, side};
-use crate::{BookKind, Venue};
 use core::hint::select_unpredictable;
 use serde::{Deserialize, Serialize};
 use zepto_abi::{Kind, Tick};
-use zepto_core::extras::numbers_between;
 
 /// The flag of an order that stands for a whole side.
 const TOP_OF_BOOK: u8 = 64;
 /// The flag of a tick that belongs to a book snapshot.
-const SNAPSHOT: u8 = 32;
+pub(crate) const SNAPSHOT: u8 = 32;
 /// The flag of the last tick of an event, such as a snapshot.
 pub const LAST: u8 = 128;
 
@@ -116,42 +115,5 @@ pub fn effective_ns(tick: &Tick) -> u64 {
         tick.event_time_ns.max(tick.receive_time_ns)
     } else {
         tick.event_time_ns
-    }
-}
-
-/// Checks whether all orders of a snapshot were seen. A feed stores row numbers in the first user
-/// word, and the last order has the flag `LAST`. So the distance in rows from the clear to that
-/// order is the expected count.
-#[derive(Debug)]
-pub struct SnapshotCount {
-    clear: Tick,
-    orders: u64,
-    /// How many rows after the clear the last order is.
-    last: Option<u64>,
-}
-
-impl SnapshotCount {
-    /// Begins with the clear of a snapshot.
-    pub fn new(clear: Tick) -> Self {
-        Self { clear, orders: 0, last: (clear.flags & LAST != 0).then_some(0) }
-    }
-
-    /// Takes any tick.
-    pub fn add(&mut self, tick: &Tick) {
-        let is_own = is_of_snapshot(tick)
-            && tick.sequence > self.clear.sequence
-            && effective_ns(tick) == effective_ns(&self.clear)
-            && Venue::of(tick) == Venue::of(&self.clear);
-        if is_own {
-            self.orders += 1;
-            if tick.flags & LAST != 0 {
-                self.last = self.last.max(Some(numbers_between(&self.clear, tick)));
-            }
-        }
-    }
-
-    /// Whether no order is missing.
-    pub fn is_whole(&self) -> bool {
-        self.last == Some(self.orders)
     }
 }

@@ -29,6 +29,15 @@ fn is_by_receipt(tick: &Tick) -> bool {
     tick.event_time_ns == tick.receive_time_ns && (tick.kind == Kind::OTHER || is_reset())
 }
 
+/// Whether a change may wait for the end of its event. A reader may begin at a clear, so that waits
+/// for nothing, and ends all events.
+pub(crate) fn may_be_held(tick: &Tick) -> bool {
+    is_by_receipt(tick)
+        && tick.kind == Kind::OTHER
+        && tick.flags & LAST == 0
+        && !is_of_snapshot(tick)
+}
+
 impl OpenEvents {
     /// Whether changes wait for the end of their event.
     pub fn holds_ticks(&self) -> bool {
@@ -38,7 +47,7 @@ impl OpenEvents {
     /// Whether a tick has to go through [`Self::take`].
     #[inline(always)]
     pub fn concern(&self, tick: &Tick) -> bool {
-        is_by_receipt(tick) || !self.held.is_empty()
+        is_by_receipt(tick) || !self.held.is_empty() || self.has_ends && tick.kind == Kind::CLEAR
     }
 
     /// Whether this trade is a record of the book's source, and so follows the events before it.
@@ -50,15 +59,14 @@ impl OpenEvents {
     /// Takes a tick, and appends those that take effect now.
     pub fn take(&mut self, tick: &Tick, is_change: bool, due: &mut Vec<Tick>) {
         let is_last = is_by_receipt(tick) && tick.flags & LAST != 0;
-        // A reader may begin at a clear, so that waits for nothing.
-        let may_wait = is_by_receipt(tick) && tick.kind == Kind::OTHER && !is_of_snapshot(tick);
         if !(is_change || is_last && word::parts(tick.user[1]).0 == mark::NO_ACTION) {
             return;
         }
         let since_ns = self.held.first().unwrap_or(tick).event_time_ns;
         let is_overdue = tick.event_time_ns.saturating_sub(since_ns) > OPEN_NS_MAX
+            || tick.kind == Kind::CLEAR
             || self.held.len() == HELD_TICKS_MAX;
-        if may_wait && !is_last && self.has_ends && !is_overdue {
+        if may_be_held(tick) && self.has_ends && !is_overdue {
             return self.held.push(*tick);
         }
         self.has_ends = is_last;

@@ -64,11 +64,12 @@ impl Follower {
     }
 
     /// The earliest time at which a tick of a venue is in order. Venues do not depend on each
-    /// other, unless one of them has lapsed.
+    /// other, unless one of them has lapsed. A tick without a venue may concern all.
     #[inline]
     fn earliest_ns(&self, venue: Option<Venue>) -> u64 {
         let book = self.book();
-        let own_ns = book.of_venue(venue).and_then(|own| own.changed_ns).unwrap_or(0);
+        let related = book.all().filter(|it| venue.zip(it.venue).is_none_or(|(a, b)| a == b));
+        let own_ns = related.filter_map(|it| it.changed_ns).max().unwrap_or(0);
         own_ns.max(book.changed_ns().unwrap_or(0).saturating_sub(VENUE_LAPSES_AFTER_NS))
     }
 }

@@ -32,7 +32,7 @@ pub mod word;
 
 pub use book::{Book, BookError, BookKind, Quote, SIDE_REPEATS_AFTER_NS, VENUE_LAPSES_AFTER_NS};
 pub use builder::Builder;
-pub use change::{LAST, SnapshotCount, effective_ns, is_of_snapshot};
+pub use change::{LAST, effective_ns, is_of_snapshot};
 pub use conditions::{Digits, sale_of_text};
 pub use flaws::Flaws;
 pub use follower::{Arrival, Follower};

@@ -1,14 +1,19 @@
 //! The search for the first tick that a book needs. An owner runs it on its store, and a client on
 //! the answers of owners.
+//!
+//! Invariant: from the time of the search on, the ticks from the beginning give the same books as
+//! all ticks do. So a book does not depend on where a query starts. The search relies on one thing:
+//! an order of a snapshot is stored after the clear that was last received before it.
 
 use crate::book::{SIDE_REPEATS_AFTER_NS, VENUE_LAPSES_AFTER_NS};
-use crate::change::{SnapshotCount, effective_ns, is_of_snapshot};
+use crate::change::{Change, SNAPSHOT, effective_ns};
+use crate::events::may_be_held;
 use crate::{BookKind, Extras, Venue};
-use core::ops::ControlFlow;
+use core::cmp::Reverse;
 use std::collections::BTreeMap;
 use zepto_abi::{Kind, Tick};
 use zepto_store::query::{KindSet, TimeRange};
-use zepto_store::reading::Block;
+use zepto_store::reading::Flagged;
 
 /// A venue whose last clear is this much older than another one's has most likely gone, and must
 /// not make every later query read from there on. If it has not, its book lacks its beginning.
@@ -33,13 +38,20 @@ pub trait SeriesTicks {
         to_ns: u64,
     ) -> impl Future<Output = Result<Option<Tick>, Self::Error>>;
 
-    /// Gives the ticks of a kind, one block after another, until `take` breaks off.
-    fn each(
+    /// Gives the clears at some times.
+    fn each_clear(
         &self,
-        kind: u8,
         times: TimeRange,
-        take: impl FnMut(&Block) -> ControlFlow<()>,
+        take: impl FnMut(Tick),
     ) -> impl Future<Output = Result<(), Self::Error>>;
+
+    /// The event time of the first of some ticks, or an earlier time. `None` if there is none.
+    fn first_ns(
+        &self,
+        kinds: KindSet,
+        times: TimeRange,
+        flagged: Flagged,
+    ) -> impl Future<Output = Result<Option<u64>, Self::Error>>;
 }
 
 /// Where the ticks of a book begin. Starting earlier gives the same book.
@@ -109,7 +121,11 @@ impl<T: SeriesTicks> Search<'_, T> {
         let times = || both.iter().map(|tick| tick.event_time_ns);
         found.first_ns = times().min().filter(|_| is_top).unwrap_or(0);
         if self.has_venues(&both) {
-            found = self.with_venues(found, to_ns).await?;
+            // A feed repeats the sides of a venue only if it knows that they are best prices.
+            if both.iter().any(|tick| BookKind::of(tick).is_none()) {
+                found.first_ns = 0;
+            }
+            found = self.back_to(found, lapse_ns(times().max().unwrap_or(0))).await?;
         }
         if times().all(|time_ns| time_ns - found.first_ns <= SIDES_NEAR_NS) {
             found.distance = Distance::Near;
@@ -145,17 +161,43 @@ impl<T: SeriesTicks> Search<'_, T> {
         kind: Option<BookKind>,
     ) -> Result<Beginning, T::Error> {
         let at = |first_ns| Beginning { kind, first_ns, distance: Distance::Any };
-        match (kind, BookKind::of(&clear)) {
-            _ if Extras::of(&clear).is_restated => Ok(at(0)),
-            (Some(kind), Some(said)) if kind != said => Ok(at(0)),
-            (_, Some(said)) if self.has_venues(&[clear]) => {
-                self.with_venues(at(self.first_of_clears_ns(to_ns, said).await?), to_ns).await
-            }
-            (_, Some(BookKind::Orders)) => {
-                Ok(at(self.first_of_clears_ns(to_ns, BookKind::Orders).await?))
-            }
-            _ => Ok(at(clear.event_time_ns)),
+        let said = BookKind::of(&clear);
+        if Extras::of(&clear).is_restated || kind.zip(said).is_some_and(|(a, b)| a != b) {
+            return Ok(at(0));
         }
+        let book = said.or(kind);
+        let has_venues = self.has_venues(&[clear]);
+        let has_orders = match book {
+            Some(book) => book == BookKind::Orders,
+            None => self.last(KindSet::of(Kind::OTHER), TimeRange::NO_END).await?.is_some(),
+        };
+        if !has_venues && !has_orders {
+            return Ok(at(clear.event_time_ns));
+        }
+        let clears = self.last_clears(to_ns, book).await?;
+        let mut found = at(clears.iter().map(|it| it.event_time_ns).min().unwrap_or(0));
+        // What takes effect before this time is cleared, or has lapsed.
+        let mut lasting_ns = clears.iter().map(effective_ns).min().unwrap_or(0);
+        let last_ns = clears.iter().map(|it| it.event_time_ns).max().unwrap_or(0);
+        if has_venues {
+            let last = self.last(BookKind::changes(book), to_ns).await?;
+            let last = last.filter(|tick| has_changed(book, tick, to_ns));
+            let lapse_ns = lapse_ns(last.map_or(0, |it| it.event_time_ns).max(last_ns));
+            found = self.back_to(found, lapse_ns).await?;
+            lasting_ns = lasting_ns.min(lapse_ns);
+        }
+        if has_orders
+            && found.first_ns > 0
+            && let Some(oldest_ns) = self.oldest_order_ns(lasting_ns, last_ns + 1).await?
+        {
+            // Such a clear may wait for a snapshot, and then has not yet taken effect.
+            let may_wait = |it: &Tick| oldest_ns <= it.event_time_ns && it.receive_time_ns >= to_ns;
+            // A deletion may have taken still older orders, and a reader must learn of that.
+            if oldest_ns < found.first_ns || clears.iter().any(may_wait) {
+                return Ok(at(0));
+            }
+        }
+        Ok(found)
     }
 
     /// Whether other venues than those of these ticks may count.
@@ -163,17 +205,12 @@ impl<T: SeriesTicks> Search<'_, T> {
         self.venue.is_none() && ticks.iter().any(|tick| Venue::of(tick).is_some())
     }
 
-    /// Moves a beginning back to a time after which each venue that has not lapsed has a tick, and
-    /// both of its best prices.
-    async fn with_venues(&self, found: Beginning, to_ns: u64) -> Result<Beginning, T::Error> {
-        let kinds = BookKind::needs(found.kind);
-        let last_ns = self.last(kinds, to_ns).await?.map_or(to_ns, |tick| tick.event_time_ns);
-        let lapse_ns = last_ns.saturating_sub(VENUE_LAPSES_AFTER_NS + SIDE_REPEATS_AFTER_NS);
-        let first_ns = lapse_ns - lapse_ns % VENUES_BEGIN_EVERY_NS;
+    /// Moves a beginning back to the time where venues lapse.
+    async fn back_to(&self, found: Beginning, first_ns: u64) -> Result<Beginning, T::Error> {
         // After a night without ticks, a morning's snapshots are the beginning.
         let is_earlier = first_ns < found.first_ns
             && self
-                .last(kinds, found.first_ns)
+                .last(BookKind::needs(found.kind), found.first_ns)
                 .await?
                 .is_some_and(|it| it.event_time_ns >= first_ns);
         Ok(if is_earlier {
@@ -183,57 +220,63 @@ impl<T: SeriesTicks> Search<'_, T> {
         })
     }
 
-    /// The earliest among the last clears of all venues. Snapshots of orders take effect in another
-    /// order than that of their event times, so each clear is examined.
-    async fn first_of_clears_ns(&self, to_ns: u64, kind: BookKind) -> Result<u64, T::Error> {
-        let times = TimeRange { from_ns: 0, to_ns };
+    /// For each venue, the last clear that empties a kind of book before a time. Snapshots take
+    /// effect in another order than that of their event times, so each clear is examined.
+    async fn last_clears(&self, to_ns: u64, kind: Option<BookKind>) -> Result<Vec<Tick>, T::Error> {
         let mut last = BTreeMap::<Option<Venue>, Tick>::new();
-        let mut first_ns = u64::MAX;
         let counts = |clear: &Tick| {
-            BookKind::of(clear) == Some(kind)
+            effective_ns(clear) < to_ns
+                && kind.zip(BookKind::of(clear)).is_none_or(|(kind, said)| kind == said)
                 && !Extras::of(clear).is_restated
                 && Venue::admits(self.venue, clear.user)
         };
-        let take = |block: &Block| {
-            for clear in block.ticks().map(|(_, clear)| clear).filter(counts) {
-                if times.contains(effective_ns(&clear)) {
-                    let last = last.entry(Venue::of(&clear)).or_insert(clear);
-                    *last = core::cmp::max_by_key(*last, clear, effective_ns);
-                } else {
-                    first_ns = first_ns.min(clear.event_time_ns);
-                }
+        let take = |clear: Tick| {
+            if counts(&clear) {
+                let last = last.entry(Venue::of(&clear)).or_insert(clear);
+                *last = core::cmp::max_by_key(*last, clear, |it| (effective_ns(it), it.sequence));
             }
-            ControlFlow::Continue(())
         };
-        self.ticks.each(Kind::CLEAR, times, take).await?;
-        let Some(newest_ns) = last.values().map(effective_ns).max() else { return Ok(0) };
-        for clear in last.into_values() {
-            if newest_ns - effective_ns(&clear) > CLEARS_APART_NS_MAX {
-                continue;
-            }
-            if !self.precedes_its_orders(clear).await? {
-                return Ok(0);
-            }
-            first_ns = first_ns.min(clear.event_time_ns);
-        }
-        Ok(first_ns)
+        self.ticks.each_clear(TimeRange { from_ns: 0, to_ns }, take).await?;
+        let newest_ns = last.values().map(effective_ns).max().unwrap_or(0);
+        let is_recent = |clear: &Tick| newest_ns - effective_ns(clear) <= CLEARS_APART_NS_MAX;
+        Ok(last.into_values().filter(is_recent).collect())
     }
 
-    /// Whether no order of a snapshot is older than its clear, as in Databento's files.
-    async fn precedes_its_orders(&self, clear: Tick) -> Result<bool, T::Error> {
-        if !is_of_snapshot(&clear) {
-            return Ok(true);
-        }
-        let to_ns = effective_ns(&clear).saturating_add(1);
-        let mut count = SnapshotCount::new(clear);
-        if !count.is_whole() {
-            let take = |block: &Block| {
-                block.ticks().for_each(|(_, tick)| count.add(&tick));
-                if count.is_whole() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            };
-            let times = TimeRange { from_ns: clear.event_time_ns, to_ns };
-            self.ticks.each(Kind::OTHER, times, take).await?;
-        }
-        Ok(count.is_whole())
+    /// Among the snapshots that take effect from one time on: their earliest event time before
+    /// another. They are stored after the last clear that was received earlier, or a later one.
+    async fn oldest_order_ns(&self, from_ns: u64, to_ns: u64) -> Result<Option<u64>, T::Error> {
+        let mut earlier = None::<Tick>;
+        let mut later_sequence = u64::MAX;
+        let take = |clear: Tick| {
+            if received_ns(&clear) >= from_ns {
+                later_sequence = later_sequence.min(clear.sequence);
+            } else if Venue::admits(self.venue, clear.user) {
+                let both = earlier.into_iter().chain([clear]);
+                earlier = both.max_by_key(|it| (received_ns(it), Reverse(it.sequence)));
+            }
+        };
+        self.ticks.each_clear(TimeRange::ALL, take).await?;
+        let from_sequence = earlier.map_or(0, |clear| clear.sequence).min(later_sequence);
+        let snapshots = Flagged { flags: SNAPSHOT, from_sequence, from_ns };
+        let kinds = BookKind::needs(Some(BookKind::Orders));
+        self.ticks.first_ns(kinds, TimeRange { from_ns: 0, to_ns }, snapshots).await
     }
+}
+
+fn received_ns(tick: &Tick) -> u64 {
+    tick.event_time_ns.max(tick.receive_time_ns)
+}
+
+/// Whether a tick has certainly changed a kind of book before a time, so that venues lapse by it.
+fn has_changed(book: Option<BookKind>, tick: &Tick, to_ns: u64) -> bool {
+    let is_change = Change::of(tick).is_some_and(|it| it.said.is_none() || it.said == book);
+    let may_wait = tick.kind == Kind::OTHER && (received_ns(tick) >= to_ns || may_be_held(tick));
+    is_change && !may_wait && !Extras::of(tick).is_restated
+}
+
+/// After a change of the book: a time from which on each venue that has not lapsed has a tick, and
+/// both of its best prices.
+fn lapse_ns(changed_ns: u64) -> u64 {
+    let lapse_ns = changed_ns.saturating_sub(VENUE_LAPSES_AFTER_NS + SIDE_REPEATS_AFTER_NS);
+    lapse_ns - lapse_ns % VENUES_BEGIN_EVERY_NS
 }

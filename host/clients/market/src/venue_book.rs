@@ -1,6 +1,6 @@
 //! The book of one venue, and what each tick does to it.
 
-use crate::change::{Action, Change, Side};
+use crate::change::{Action, Change, Side, effective_ns};
 use crate::flaws::History;
 use crate::levels::{Level, Levels, clear_map};
 use crate::word::order_id;
@@ -56,6 +56,9 @@ pub(crate) struct VenueBook {
     /// Whether it has lost its beginning because the source has lost changes.
     has_gap: bool,
     pub changed_ns: Option<u64>,
+    /// The time by which it lapses. Unlike `changed_ns`, it does not count how long a tick
+    /// has waited for the end of its event, because a reader may begin in between.
+    pub active_ns: u64,
 }
 
 impl VenueBook {
@@ -73,6 +76,7 @@ impl VenueBook {
             may_lack_side: wanted == Some(BookKind::Top),
             has_gap: false,
             changed_ns: None,
+            active_ns: 0,
         }
     }
 
@@ -146,6 +150,28 @@ impl VenueBook {
         self.is_known == [true; 2] || self.may_lack_side
     }
 
+    /// Whether its last tick, if it has had any, was a clear.
+    pub fn is_blank(&self) -> bool {
+        !self.has_prices && !self.has_orders
+    }
+
+    /// Whether it has plain best prices, and only those of one side.
+    pub fn has_one_plain_side(&self) -> bool {
+        self.may_lack_side && self.is_known != [true; 2]
+    }
+
+    /// Whether its best prices say what they are.
+    pub fn is_marked(&self) -> bool {
+        self.has_prices && !self.may_lack_side
+    }
+
+    /// Makes a side as it is before its first tick.
+    pub fn forget(&mut self, side: Side) {
+        self.best[side as usize] = None;
+        self.sides[side as usize].clear();
+        self.is_known[side as usize] = false;
+    }
+
     pub fn entries(&self) -> usize {
         self.orders.len() + self.sides.iter().map(Levels::len).sum::<usize>()
     }
@@ -175,6 +201,7 @@ impl VenueBook {
             }
         }
         self.changed_ns = Some(time_ns);
+        self.active_ns = self.active_ns.max(effective_ns(tick));
         if extras.follows_gap {
             self.lose_beginning();
             self.has_gap = true;
@@ -182,10 +209,9 @@ impl VenueBook {
         if self.has_prices && self.has_orders { Err(BookError::Mixed) } else { Ok(()) }
     }
 
-    fn clear(&mut self, said: Option<BookKind>) {
-        // Unless the caller chose a kind of book, a clear also resets the inferred kind.
-        let kept = self.prices.filter(|_| self.wanted.is_some());
-        let prices = said.filter(|kind| *kind != BookKind::Orders).or(kept);
+    pub fn clear(&mut self, said: Option<BookKind>) {
+        // A reader may begin here, so nothing stays of the book, not even its kind.
+        let prices = said.filter(|kind| *kind != BookKind::Orders);
         let mut sides = core::mem::take(&mut self.sides);
         let mut orders = core::mem::take(&mut self.orders);
         sides.iter_mut().for_each(Levels::clear);

@@ -47,6 +47,9 @@ pub mod mark {
     pub const BEST_AMONG_TRADES: u8 = b'S';
     /// A level, or the clear of a book of levels.
     pub const LEVEL: u8 = b'L';
+    /// A bid, an ask or a clear that does not say its kind of book. It has a mark only to have a
+    /// venue.
+    pub const PLAIN: u8 = b'U';
 }
 
 /// The side of a trade's taker, or of an order.

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use std::collections::BTreeMap;
 use zepto_abi::{Kind, Tick};
 use zepto_market::word::{self, mark};
-use zepto_market::{Arrival, Follower, Hole, SnapshotCount, TradePage};
+use zepto_market::{Arrival, Follower, Hole, TradePage};
 use zepto_market::{Book, BookError, BookKind, Builder, Join, JoinOptions, Level, Quote};
 use zepto_store::query::{KindSet, NO_PRICE, TimeRange};
 
@@ -282,21 +282,6 @@ fn kind_chooses_among_the_books_of_a_symbol() {
     let all = [BookKind::Top, BookKind::Levels, BookKind::Orders].map(prices);
     assert_eq!(all, [vec![5, 6], vec![4, 2], vec![9]]);
     assert_eq!(build(None, &ticks).err(), Some(BookError::Mixed));
-}
-
-#[test]
-fn snapshot_is_whole_only_with_each_row_up_to_its_last() {
-    let row = |number: u64, flags, tick: Tick| {
-        let user = [70 + number, tick.user[1]];
-        Tick { sequence: 5 * number, receive_time_ns: 9, flags, user, ..tick }
-    };
-    let add = order(1, *b"AB", 1, 5, 1);
-    let orders = [row(1, 32, add), row(2, 32, add), row(3, 160, add), row(4, 128, add)];
-    for missing in 0..4 {
-        let mut count = SnapshotCount::new(row(0, 32, order(1, *b"RN", 0, 0, 0)));
-        (0..4).filter(|at| *at != missing).for_each(|at| count.add(&orders[at]));
-        assert_eq!(count.is_whole(), missing == 3);
-    }
 }
 
 #[test]

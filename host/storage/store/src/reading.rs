@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use zepto_abi::{Epoch, PartitionId};
 use zepto_core::counting::Counting;
 use zepto_core::defect::Defect;
-use zepto_core::extras::Venue;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::{BARS_MAX, BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 
@@ -22,6 +21,8 @@ use crate::query::{Filter, KindSet, Position, Summary, TimeRange};
 use crate::read::bars;
 use crate::read::block::BlockBuilder;
 pub use crate::read::block::{Block, BlockSeries, ColumnSet, StoredChunk};
+pub use crate::read::books::{BookImage, BookQuestion, BookStart};
+pub use crate::read::flagged::Flagged;
 use crate::read::merge::{self, Piece, Sink};
 pub use crate::read::packed_bars::PackedBars;
 use crate::read::range;
@@ -76,19 +77,8 @@ pub enum Wanted {
     Tail(u32),
     /// As [`Self::PresentSummaries`], with only the first and the last time. No tick is summed.
     Spans,
-}
-
-/// Which book a reader wants to build.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BookQuestion {
-    /// The format of images that the reader knows.
-    pub format: u8,
-    /// The code of the kind of book.
-    pub kind: u8,
-    /// The only venue of the book.
-    pub venue: Option<Venue>,
-    /// Whether the reader can continue an image.
-    pub takes_image: bool,
+    /// Its earliest tick that has some flags, among those that were stored and received late.
+    First(Flagged),
 }
 
 impl Wanted {
@@ -196,34 +186,6 @@ pub struct SeriesBars {
     pub symbol: u32,
     /// At least one bar.
     pub bars: PackedBars,
-}
-
-/// From where a reader builds a book.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BookStart {
-    /// The code of the kind that was asked for, unless the series has no ticks for it.
-    pub kind: u8,
-    /// The event time from which the book needs ticks.
-    pub first_ns: u64,
-    /// The latest image of these ticks.
-    pub image: Option<BookImage>,
-}
-
-impl BookStart {
-    /// The event time from which the reader scans.
-    pub fn from_ns(&self) -> u64 {
-        self.image.as_ref().map_or(self.first_ns, |image| image.to_ns)
-    }
-}
-
-/// A book as bytes, from which a reader continues.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BookImage {
-    /// It has the ticks before this time.
-    pub to_ns: u64,
-    /// The state of its builder.
-    #[serde(with = "crate::read::block::column")]
-    pub bytes: Vec<u8>,
 }
 
 /// The answer to a [`Step`]. It may be empty, but it always advances. The store leaves the names of
@@ -553,6 +515,10 @@ impl Reading {
                     page.bars.push(SeriesBars { symbol: view.symbol, bars: PackedBars::of(&bars) });
                 }
                 ticks
+            }
+            Wanted::First(flagged) => {
+                flagged.first(view, times, kinds)?.inspect(|tick| self.block.add_tick(tick));
+                0
             }
             Wanted::Book(_) => 0,
         };

@@ -2,10 +2,11 @@
 
 use super::{BookKind, Venue};
 use crate::query::{KindSet, Series, time_range};
-use crate::scan::{Block, Selection, TimeRange};
+use crate::scan::{Selection, TimeRange};
 use crate::{Client, ClientError, Tick};
-use core::ops::ControlFlow;
+use zepto_core::Kind;
 use zepto_market::{Beginning, Builder, Hole, Search, SeriesTicks, is_of_snapshot};
+use zepto_store::reading::Flagged;
 
 /// A series at the cut of a client.
 pub(super) struct Remote<'a> {
@@ -60,21 +61,28 @@ impl SeriesTicks for Remote<'_> {
         self.client.at_venue(venue).last(series, ..to_ns).await
     }
 
-    async fn each(
+    async fn each_clear(
         &self,
-        kind: u8,
         times: TimeRange,
-        mut take: impl FnMut(&Block) -> ControlFlow<()>,
+        mut take: impl FnMut(Tick),
     ) -> Result<(), ClientError> {
-        let selection = self.selection(KindSet::of(kind), times);
+        let selection = self.selection(KindSet::of(Kind::CLEAR), times);
         let mut scan = self.client.uncounted_scan(None, selection).await?;
         while let Some(block) = scan.next_block().await? {
-            let taken = take(&block);
+            block.ticks().for_each(|(_, clear)| take(clear));
             block.recycle();
-            if taken.is_break() {
-                break;
-            }
         }
         Ok(())
+    }
+
+    /// An owner of this release finds the beginning of such a book itself. Earlier ones cannot
+    /// search for flags, so their books of orders are read from the first tick on.
+    async fn first_ns(
+        &self,
+        _: KindSet,
+        times: TimeRange,
+        _: Flagged,
+    ) -> Result<Option<u64>, ClientError> {
+        Ok(Some(times.from_ns))
     }
 }

@@ -117,7 +117,7 @@ impl Progress {
             Wanted::Ticks(columns) => page.block.has_columns(columns),
             // The columns of chunks are checked when they are decoded.
             Wanted::Chunks(columns) => !page.chunks.is_empty() || page.block.has_columns(columns),
-            Wanted::Last | Wanted::CountedLast(_) | Wanted::Tail(_) => {
+            Wanted::Last | Wanted::CountedLast(_) | Wanted::Tail(_) | Wanted::First(_) => {
                 page.block.has_columns(super::ColumnSet::ALL)
             }
             Wanted::Summaries

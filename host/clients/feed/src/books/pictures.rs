@@ -8,6 +8,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use zepto_market::VENUE_LAPSES_AFTER_NS;
 use zepto_market::word::{self, mark};
 
 use super::withheld::{Link, Withheld};
@@ -37,6 +38,8 @@ pub(super) struct Shown {
     /// The latest picture, and its time.
     latest: Option<(Arc<[Offer]>, u64)>,
     first_ns: u64,
+    /// The latest time of its levels' ticks.
+    stored_ns: u64,
     /// Leads to the remembered pictures of this book.
     withheld: Link,
 }
@@ -86,12 +89,20 @@ impl Pictures {
             (later, is_exact) = withheld.take_after(&mut shown.withheld, time_ns);
             later.iter().for_each(|(row, picture)| show(row, None, picture, out));
         }
-        let before = shown.latest.as_ref().filter(|_| !is_late).map(|(before, _)| &**before);
+        // Readers may have dropped the book of a quiet venue, so that begins again.
+        let may_have_lapsed = row.extras.venue.is_some()
+            && time_ns.saturating_sub(shown.stored_ns) >= VENUE_LAPSES_AFTER_NS;
+        let before = shown.latest.as_ref().filter(|_| !is_late && !may_have_lapsed);
+        let before = before.map(|(before, _)| &**before);
+        let rows_before = out.len();
         let is_later = shown.latest.as_ref().is_some_and(|(_, last_ns)| time_ns > *last_ns);
         if confirms && is_later && before == Some(&picture) {
             show(&row, Some(&[]), &picture[..picture.len().min(1)], out);
         }
         show(&row, before, &picture, out);
+        if out.len() > rows_before {
+            shown.stored_ns = shown.stored_ns.max(time_ns);
+        }
         if !is_late || shown.withheld.is_at(time_ns) {
             withheld.push(&mut shown.withheld, time_ns, (row, Arc::clone(&picture)));
         }

@@ -4,8 +4,8 @@ use std::io;
 use std::sync::LazyLock;
 
 use zepto_abi::Kind;
-use zepto_market::Venue;
-use zepto_market::word::{self, side};
+use zepto_market::word::{self, mark, side};
+use zepto_market::{UnknownVenue, Venue};
 use zepto_store::query::NO_PRICE;
 
 use super::calendar::{self, Zone};
@@ -523,18 +523,23 @@ fn set_venue(entry: &mut Entry, code: &[u8], notes: &mut Notes) -> bool {
     let row = &mut entry.row;
     row.extras.venue = Venue::of_code(code).or(row.extras.venue);
     // Only a tick with a mark has extras.
-    if row.extras.venue.is_some() && row.kind == Kind::TRADE && row.word == 0 {
-        row.word = kinds::trade(side::UNKNOWN);
+    if row.extras.venue.is_some() && word::parts(row.word).0 == 0 {
+        match row.kind {
+            Kind::TRADE if row.word == 0 => row.word = kinds::trade(side::UNKNOWN),
+            Kind::BID | Kind::ASK | Kind::CLEAR => row.word |= word::of(mark::PLAIN, 0, 0),
+            _ => {}
+        }
     }
-    let is_lost = entry.has_event
-        && row.extras.venue.is_some()
+    let is_lost = row.extras.venue.is_none()
+        && entry.has_event
         && matches!(row.kind, Kind::BID | Kind::ASK)
-        && word::parts(row.word).0 == 0;
+        && code.len() > 1
+        && code.iter().all(u8::is_ascii_digit);
     if is_lost {
         static NOTE: LazyLock<String> = LazyLock::new(|| {
             format!(
-                "bid or ask that is stored without its venue, so all venues share one book; to \
-                 keep them apart, feed with {}",
+                "bid or ask that is stored without its exchange, because {UnknownVenue}; to keep \
+                 exchanges apart, feed with {}",
                 Flag::With("columns", "symbol=exchange+symbol")
             )
         });

@@ -45,6 +45,7 @@ impl ReadRequest {
                 | Wanted::CountedSummaries(_)
                 | Wanted::PresentSummaries
                 | Wanted::Spans
+                | Wanted::First(_)
                 | Wanted::Bars { .. }
                 | Wanted::Book(_)
                 | Wanted::Tail(_) => Version::CHECKS,

@@ -2,8 +2,10 @@
 
 pub(crate) mod bars;
 pub(crate) mod block;
+pub(crate) mod books;
 pub(crate) mod extent;
 pub(crate) mod filter;
+pub(crate) mod flagged;
 pub(crate) mod load;
 pub(crate) mod merge;
 pub(crate) mod packed_bars;

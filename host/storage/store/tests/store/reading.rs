@@ -5,7 +5,9 @@ use zepto_abi::{Epoch, Kind, PartitionId, Tick};
 use zepto_core::hash::partition_of;
 use zepto_core::slot;
 use zepto_store::query::{KindSet, TimeRange};
-use zepto_store::reading::{ColumnSet, End, Part, Question, Step, StepError, Wanted, read};
+use zepto_store::reading::{
+    ColumnSet, End, Flagged, Part, Question, Step, StepError, Wanted, read,
+};
 use zepto_store::subscription::{ControlRecord, Cursor, Interest};
 use zepto_store::{Retention, Store, StoreConfig, StoreReader, open};
 
@@ -133,6 +135,28 @@ proptest! {
         while filled.read(&mut step, &mut read).unwrap() {
             filled.append([(0, 400 + filled.ticks.len() as u64 / 3), (3, 500)]);
         }
+        prop_assert_eq!(read, expected);
+    }
+
+    #[test]
+    fn first_flagged_tick_is_the_earliest_of_its_series(
+        ticks in ticks(),
+        kinds in kinds(),
+        (from_ns, length) in (0..900u64, 0..3_000u64),
+        (flags, from_sequence, late_ns) in (any::<u8>(), 0..2_000u64, 0..1_500u64),
+    ) {
+        let mut filled = Filled::new(Retention::default());
+        filled.append(ticks);
+        let times = TimeRange { from_ns, to_ns: from_ns + length };
+        let mut expected = filled.ticks.clone();
+        expected.retain(|tick| times.contains(tick.event_time_ns) && kinds.contains(tick.kind));
+        expected.retain(|tick| tick.flags & flags != 0 && tick.sequence >= from_sequence);
+        expected.retain(|tick| tick.event_time_ns >= late_ns || tick.receive_time_ns >= late_ns);
+        expected.sort_by_key(|tick| (tick.symbol, tick.event_time_ns));
+        expected.dedup_by_key(|tick| tick.symbol);
+        let (mut step, mut read) = (filled.first_step(times, kinds, 100), Vec::new());
+        step.question.wanted = Wanted::First(Flagged { flags, from_sequence, from_ns: late_ns });
+        prop_assert_eq!(filled.read(&mut step, &mut read), Ok(false));
         prop_assert_eq!(read, expected);
     }
 

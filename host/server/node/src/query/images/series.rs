@@ -1,6 +1,5 @@
 //! The ticks of one series at one cut, as its owner reads them.
 
-use core::ops::ControlFlow;
 use futures_util::FutureExt as _;
 use zepto_core::counting::Counting;
 use zepto_core::fetch::SeriesKey;
@@ -10,7 +9,7 @@ use zepto_market::{Beginning, BookKind, Search, SeriesTicks, Venue};
 use zepto_store::ReadError;
 use zepto_store::query::{KindSet, Position, TimeRange};
 use zepto_store::reading::{
-    Block, ColumnSet, Cursor, End, Page, Part, Question, Step, StepError, Wanted,
+    ColumnSet, Cursor, End, Flagged, Page, Part, Question, Step, StepError, Wanted,
 };
 
 /// The kinds that an image counts. Summaries tell only trades apart from the rare kinds.
@@ -123,22 +122,27 @@ impl SeriesTicks for Series<'_> {
         self.last_before(venue, kinds, to_ns)
     }
 
-    async fn each(
-        &self,
-        kind: u8,
-        times: TimeRange,
-        mut take: impl FnMut(&Block) -> ControlFlow<()>,
-    ) -> Result<(), Unread> {
+    async fn each_clear(&self, times: TimeRange, mut take: impl FnMut(Tick)) -> Result<(), Unread> {
+        let clears = KindSet::of(Kind::CLEAR);
         let mut cursor = None;
         loop {
-            let page =
-                self.page(times, KindSet::of(kind), Wanted::Ticks(ColumnSet::ALL), cursor)?;
-            let taken = take(&page.block);
+            let page = self.page(times, clears, Wanted::Ticks(ColumnSet::ALL), cursor)?;
+            page.block.ticks().for_each(|(_, clear)| take(clear));
             page.block.recycle();
             cursor = page.cursor;
-            if taken.is_break() || cursor.is_none() {
+            if cursor.is_none() {
                 return Ok(());
             }
         }
+    }
+
+    async fn first_ns(
+        &self,
+        kinds: KindSet,
+        times: TimeRange,
+        flagged: Flagged,
+    ) -> Result<Option<u64>, Unread> {
+        let page = self.page(times, kinds, Wanted::First(flagged), None)?;
+        Ok(page.block.event_times_ns.first().copied())
     }
 }
