@@ -69,7 +69,8 @@ fn side_stands_while_its_venue_quotes_only_the_other_one() {
 
 #[test]
 fn plain_bids_and_clears_keep_their_venues() {
-    let rows = "00:00,clear,,, 00:01,bid,8,1,K 40:00,bid,9,5,N 40:01,bid,9,2,P 40:02,bid,7,1,N 40:03,clear,,,P";
+    let rows = "00:00,clear,,, 00:01,bid,8,1,K 40:00,bid,9,5,N 40:01,bid,9,2,P \
+                40:02,bid,7,1,N 40:03,clear,,,P";
     let desk = Desk::with(&csv("kind,price,size,exchange", rows));
     assert_eq!(
         desk.rows("query book A --book top --to @40:03"),
@@ -88,6 +89,16 @@ fn feed_says_that_bids_lose_an_exchange_which_is_no_venue() {
     let said = desk.feeding(&desk.path("plain.csv"), "--table 1").code(0).stderr.clone();
     let note = said.lines().find(|line| line.contains("stored without its exchange"));
     assert!(note.is_some_and(|it| it.contains('2') && it.contains("exchange+symbol")), "{said}");
+}
+
+#[test]
+fn quotes_of_a_venue_and_of_an_exchange_that_is_none_are_refused() {
+    let desk = desk();
+    for rows in ["40:00,12,9,1,11,1 40:01,900,8,1,12,1", "40:00,900,9,1,11,1 40:01,12,8,1,12,1"] {
+        fs::write(desk.path("both.csv"), csv(QUOTES, rows)).expect("a file");
+        let said = desk.feeding(&desk.path("both.csv"), "--dry-run").code(1).stderr.clone();
+        assert!(["12", "900", "exchange+symbol"].iter().all(|it| said.contains(it)), "{said}");
+    }
 }
 
 #[test]

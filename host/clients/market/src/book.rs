@@ -358,7 +358,7 @@ impl Book {
                 core::mem::swap(known, &mut self.current);
             } else {
                 let mut new = VenueBook::new(self.current.wanted, venue);
-                if self.of_venue(None).is_some_and(|all| all.is_blank() && all.has_beginning()) {
+                if self.of_venue(None).is_some_and(VenueBook::is_cleared) {
                     new.clear(None);
                 }
                 self.others.push(core::mem::replace(&mut self.current, new));

@@ -155,6 +155,11 @@ impl VenueBook {
         !self.has_prices && !self.has_orders
     }
 
+    /// Whether its last tick was a clear, and none is missing since.
+    pub fn is_cleared(&self) -> bool {
+        self.is_blank() && self.is_known == [true; 2]
+    }
+
     /// Whether it has plain best prices, and only those of one side.
     pub fn has_one_plain_side(&self) -> bool {
         self.may_lack_side && self.is_known != [true; 2]

@@ -208,6 +208,20 @@ fn clear_without_a_venue_is_the_beginning_of_all_venues() {
 }
 
 #[test]
+fn venue_with_one_side_lacks_its_beginning_unless_all_prices_are_plain() {
+    let has_beginning = |first, second| {
+        let prices = [(1, Kind::BID, first), (2, Kind::BID, second), (2, Kind::ASK, second)];
+        let ticks = prices.map(|(venue, kind, mark)| {
+            at_venue(venue, Tick { kind, user: [0, word::of(mark, 0, 0)], ..Tick::default() })
+        });
+        Stored::of([&ticks[..]]).book(TimeRange::ALL, Some(BookKind::Top), None).has_beginning
+    };
+    assert!(has_beginning(mark::PLAIN, mark::PLAIN));
+    assert!(!has_beginning(mark::PLAIN, mark::BEST));
+    assert!(!has_beginning(mark::BEST, mark::BEST));
+}
+
+#[test]
 fn book_of_orders_begins_at_a_clear_that_precedes_its_orders() {
     let tick = |kind, mark, event: u64, received: u64| Tick {
         kind,

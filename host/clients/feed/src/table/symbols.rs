@@ -48,6 +48,8 @@ pub(super) struct Symbols {
     /// Whether the records have quotes, of which each exchange has its own.
     has_quotes: bool,
     has_venues: bool,
+    /// By symbol: a venue of its quotes. An exchange that is none would replace their prices.
+    venues: Vec<Option<Venue>>,
     contract: Vec<ContractColumn>,
     /// The column with the table of an export, and its first value.
     table: Option<(usize, Option<u64>)>,
@@ -99,6 +101,7 @@ impl Symbols {
             exchange,
             has_quotes: quote.is_some(),
             has_venues: options.rules == Rules::Current,
+            venues: Vec::new(),
             contract: layout
                 .contract
                 .iter()
@@ -195,23 +198,32 @@ impl Symbols {
 
     #[inline]
     fn check_exchange(
-        &self,
+        &mut self,
         record: &impl Record,
         exchange: &[u8],
         symbol: u32,
         account: &mut Account,
     ) -> Result<(), FeedError> {
         let is_code = exchange.len() <= 1 || exchange.iter().all(u8::is_ascii_digit);
-        let is_venue = || self.has_venues && Venue::of_code(exchange).is_some();
-        if exchange.is_empty() || is_code && (!self.has_quotes || is_venue()) {
+        if exchange.is_empty() || is_code && !self.has_quotes {
             return Ok(());
         }
         let Account { exchanges, names, .. } = &mut *account;
         let symbol = symbol as usize;
-        if exchanges.keep(symbol, exchange) {
+        if let Some(venue) = Venue::of_code(exchange).filter(|_| is_code && self.has_venues) {
+            self.venues.resize(self.venues.len().max(symbol + 1), None);
+            self.venues[symbol] = Some(venue);
+            if exchanges.of(symbol).is_none() {
+                return Ok(());
+            }
+        }
+        let venue = self.venues.get(symbol).copied().flatten();
+        if venue.is_none() && exchanges.keep(symbol, exchange) {
             return Ok(());
         }
-        let reason = exchanges.conflict(&names.as_slice()[symbol], exchange, exchanges.of(symbol));
+        let venue = venue.map(|venue| venue.to_string());
+        let earlier = exchanges.of(symbol).or(venue.as_deref().map(str::as_bytes));
+        let reason = exchanges.conflict(&names.as_slice()[symbol], exchange, earlier);
         Err(account.unclear(record.place(), reason))
     }
 }
