@@ -211,7 +211,13 @@ impl Book {
     /// entries that have not been updated since the gap may be wrong or missing.
     #[inline]
     pub fn has_beginning(&self) -> bool {
-        self.all().all(VenueBook::has_beginning)
+        self.all().all(VenueBook::has_beginning) && !self.may_miss_plain_side()
+    }
+
+    /// Beside marked prices a reader begins some hours back, and may miss a side of plain ones.
+    #[inline]
+    fn may_miss_plain_side(&self) -> bool {
+        self.all().any(VenueBook::has_one_plain_side) && self.all().any(VenueBook::is_marked)
     }
 
     /// Why the book may be wrong. One without any tick has no flaws.
@@ -239,9 +245,7 @@ impl Book {
             all.lacks_beginning |= lacks_beginning;
             all.has_gap |= has_gap;
         }
-        // Beside marked prices a reader begins some hours back, and may miss a side of plain ones.
-        all.lacks_beginning |=
-            self.all().any(VenueBook::has_one_plain_side) && self.all().any(VenueBook::is_marked);
+        all.lacks_beginning |= self.may_miss_plain_side();
         all.mixes_sources = self.of_venue(None).is_some_and(|it| !it.is_blank());
         all
     }
