@@ -22,13 +22,12 @@ fn lines<const WRITES: bool>(start: *const i8, bytes: usize) {
     for line in 0..bytes.div_ceil(LINE_BYTES) {
         let address = start.wrapping_add(line * LINE_BYTES);
         #[cfg(target_arch = "x86_64")]
-        // SAFETY: this is a hint, valid for any address.
-        unsafe {
-            if WRITES {
-                _mm_prefetch::<_MM_HINT_ET0>(address);
-            } else {
-                _mm_prefetch::<_MM_HINT_T0>(address);
-            }
+        if WRITES {
+            // SAFETY: this is a hint, valid for any address.
+            unsafe { _mm_prefetch::<_MM_HINT_ET0>(address) };
+        } else {
+            // SAFETY: as above.
+            unsafe { _mm_prefetch::<_MM_HINT_T0>(address) };
         }
         #[cfg(not(target_arch = "x86_64"))]
         let _ = address;
