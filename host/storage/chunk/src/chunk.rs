@@ -9,7 +9,7 @@ use zepto_core::defect::Defect;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::CHUNK_TICKS_MAX;
 use zepto_store::SequencedColumns;
-use zepto_store::cold::{Decoded, DecodedSeries};
+use zepto_store::cold::Decoded;
 use zepto_store::reading::ColumnSet;
 
 const COLUMNS: usize = 10;
@@ -134,21 +134,21 @@ impl Chunk {
     /// They are out of order, or their sequences are too far apart.
     pub fn decoded(&self) -> Result<Decoded, ChunkError> {
         let [keys, sequences, times, received, kinds, flags, prices, sizes, a, b] = &self.columns;
-        let mut series = Vec::<DecodedSeries>::new();
+        let mut series = Vec::new();
         let mut start = 0;
         let mut base = u64::MAX;
         let mut last = 0;
         for run in keys.chunk_by(|a, b| a == b) {
             let key = series_of(run[0]);
             let rows = start..start + run.len();
-            let is_next = series.last().is_none_or(|before| before.key < key);
+            let is_next = series.last().is_none_or(|(before, _)| *before < key);
             if !is_next || !sequences[rows.clone()].is_sorted_by(|a, b| a < b) {
                 return Err(ChunkError::Malformed);
             }
             base = base.min(sequences[start]);
             last = last.max(sequences[rows.end - 1]);
             start = rows.end;
-            series.push(DecodedSeries::new(key, rows, times));
+            series.push((key, rows));
         }
         u32::try_from(last.saturating_sub(base)).or(Err(ChunkError::Malformed))?;
         let is_used = |column: &&Vec<u64>| column.iter().fold(0, |a, b| a | b) != 0;

@@ -7,10 +7,10 @@ use crate::slices::slice::{Part, Slice};
 use crate::slices::unindexed::Unindexed;
 use core::cell::RefCell;
 use core::fmt;
-use foldhash::fast::FixedState;
 use quick_cache::Weighter;
 use quick_cache::unsync::{Cache, DefaultLifecycle};
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::io::ErrorKind::NotFound;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use zepto_chunk::Chunk;
@@ -31,7 +31,7 @@ static CHUNK: RefCell<Chunk> = RefCell::default();
 }
 
 /// Pages and chunks by address. An address includes the checksum, so the key needs no file name.
-type Cached = Cache<[u64; 2], Opened, ByBytes, FixedState>;
+type Cached = Cache<[u64; 2], Opened, ByBytes, BuildHasherDefault<DefaultHasher>>;
 
 struct ByBytes;
 

@@ -16,8 +16,8 @@ const _: () = assert!(CHUNK_TICKS_MAX <= SEGMENT_ROWS_MAX, "sums over a chunk ca
 /// The ticks of a chunk, in order of table, symbol and sequence.
 #[derive(Debug, Default)]
 pub struct Decoded {
-    /// Its series, in order.
-    pub series: Vec<DecodedSeries>,
+    /// Each series with its rows.
+    pub series: Vec<(SeriesKey, Range<usize>)>,
     /// The sequence of a row is this plus its offset.
     pub base: u64,
     /// The offsets.
@@ -36,34 +36,6 @@ pub struct Decoded {
     pub words: [Option<Vec<u64>>; 3],
 }
 
-/// The rows of one series in a chunk. A cached chunk is opened again and again, so what its readers
-/// need to know of these rows is found out only once.
-#[derive(Clone, Debug)]
-pub struct DecodedSeries {
-    /// The table and the symbol.
-    pub key: SeriesKey,
-    /// At least one row.
-    pub rows: Range<usize>,
-    /// The earliest and the latest event time.
-    times: TimeBounds,
-    /// Whether the rows are in order of time.
-    ordered: bool,
-}
-
-impl DecodedSeries {
-    /// The series with some rows of a chunk, whose event times these are.
-    #[inline]
-    pub fn new(key: SeriesKey, rows: Range<usize>, chunk_times: &[u64]) -> Self {
-        let all = &chunk_times[rows.clone()];
-        let ordered = all.is_sorted();
-        let times = match all {
-            [first, .., last] if ordered => (*first, *last),
-            _ => all.iter().fold((u64::MAX, 0), |(min, max), it| (min.min(*it), max.max(*it))),
-        };
-        Self { key, rows, times, ordered }
-    }
-}
-
 impl Decoded {
     /// The columns of ticks sorted by table, symbol and sequence, whose sequences differ by less
     /// than 2³².
@@ -75,17 +47,16 @@ impl Decoded {
                 .then(|| ticks.iter().map(of).collect())
         }
         let base = ticks.iter().map(|tick| tick.sequence).min().unwrap_or(0);
-        let times = Vec::from_iter(ticks.iter().map(|tick| tick.event_time_ns));
         let mut end = 0;
         let series = ticks.chunk_by(|a, b| (a.table, a.symbol) == (b.table, b.symbol)).map(|run| {
             end += run.len();
-            DecodedSeries::new((run[0].table, run[0].symbol), end - run.len()..end, &times)
+            ((run[0].table, run[0].symbol), end - run.len()..end)
         });
         Self {
             series: series.collect(),
             base,
             offsets: ticks.iter().map(|tick| (tick.sequence - base) as u32).collect(),
-            times,
+            times: ticks.iter().map(|tick| tick.event_time_ns).collect(),
             prices: ticks.iter().map(|tick| tick.price).collect(),
             sizes: ticks.iter().map(|tick| tick.size).collect(),
             kinds: ticks.iter().map(|tick| tick.kind).collect(),
@@ -119,7 +90,13 @@ pub(crate) struct ColdRows {
 impl ColdRows {
     /// The rows of the series with index `place` in the chunk.
     pub(crate) fn new(chunk: &Arc<Decoded>, place: usize) -> Self {
-        let DecodedSeries { key, rows, times, ordered } = chunk.series[place].clone();
+        let (key, rows) = chunk.series[place].clone();
+        let all = &chunk.times[rows.clone()];
+        let ordered = all.is_sorted();
+        let times = match all {
+            [first, .., last] if ordered => (*first, *last),
+            _ => all.iter().fold((u64::MAX, 0), |(min, max), it| (min.min(*it), max.max(*it))),
+        };
         Self { key, times, chunk: chunk.clone(), rows, ordered }
     }
 

@@ -20,7 +20,7 @@ use core::fmt::Debug;
 use std::sync::Arc;
 
 pub(crate) use decoded::ColdRows;
-pub use decoded::{Decoded, DecodedSeries};
+pub use decoded::Decoded;
 pub use outline::{Bounds, MinMax, Outline, SeriesBounds, TimeBounds};
 pub use slice_bounds::SliceBounds;
 

@@ -266,9 +266,8 @@ impl<'a> Walk<'a> {
             }
         };
         let masks = Vec::from_iter(view.masks().filter(|mask| mask.touches(node.bounds())));
-        let has_all = view.has_sequences(node.bounds().sequences);
         let visible = |rows: ColdRows| {
-            if masks.is_empty() && (has_all || view.has_sequences(rows.sequences())) {
+            if masks.is_empty() && view.has_sequences(rows.sequences()) {
                 Some(rows)
             } else {
                 rows.filter(|tick| {
@@ -277,13 +276,13 @@ impl<'a> Walk<'a> {
                 })
             }
         };
-        let places = chunk.series.partition_point(|it| it.key < view.series.0)
-            ..chunk.series.partition_point(|it| it.key <= view.series.1);
+        let places = chunk.series.partition_point(|(key, _)| *key < view.series.0)
+            ..chunk.series.partition_point(|(key, _)| *key <= view.series.1);
         let times = self.times.0..=self.times.1;
         let are_all_due = places.len() == 1 || self.has_times(node);
         let is_due = |place: &usize| {
-            let rows = chunk.series[*place].rows.clone();
-            are_all_due || chunk.times[rows].iter().any(|time| times.contains(time))
+            let (_, rows) = &chunk.series[*place];
+            are_all_due || chunk.times[rows.clone()].iter().any(|time| times.contains(time))
         };
         Ok(places.filter(is_due).filter_map(|it| visible(ColdRows::new(&chunk, it))).collect())
     }
