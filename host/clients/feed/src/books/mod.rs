@@ -166,7 +166,7 @@ impl Books {
             if is_quote || entry.instrument.is_some() || source::is_change(&entry.row) {
                 self.emit_of_source(entry, out, notes);
             } else if entry.has_event {
-                out.push(entry.row);
+                self.emit_plain(entry.row, out, notes);
             }
             if self.drops_extras {
                 out[first..].iter_mut().for_each(|row| row.extras = Extras::default());

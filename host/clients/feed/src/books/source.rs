@@ -9,13 +9,15 @@
 //! | adds a bid | 5 | the bid at 5 |
 //! | removes it | 3 | the removal at 3, [restated](Extras::is_restated) at 5 |
 
+use std::sync::LazyLock;
+
 use zepto_abi::Kind;
 use zepto_market::word::{self, mark, side};
 use zepto_market::{BookKind, Extras, LAST, is_of_snapshot};
 use zepto_store::query::NO_PRICE;
 
 use super::{Book, Books, Entry, quote};
-use crate::{Notes, Row};
+use crate::{Flag, Notes, Row};
 
 /// Databento's flag after a gap that it could not repair.
 const MAYBE_BAD_BOOK: u8 = 4;
@@ -26,9 +28,9 @@ const CLOCK_AHEAD_NS_MAX: u64 = 60_000_000_000;
 #[derive(Default)]
 pub(super) struct Source {
     instrument: Option<u32>,
-    /// The receive time of the last change, and the time at which that took effect.
-    received_ns: u64,
-    effective_ns: u64,
+    changes: Arrivals,
+    /// The same for plain bids, asks and clears, which are only counted if they step back.
+    plain: Arrivals,
     /// Whether the book's next tick follows a gap.
     has_gap: bool,
     has_orders: bool,
@@ -42,7 +44,14 @@ pub(super) fn is_change(row: &Row) -> bool {
     row.kind != Kind::TRADE && BookKind::of(&row.tick(0)).is_some()
 }
 
-impl Source {
+/// The receive time of the last row, and the time at which that took effect.
+#[derive(Clone, Copy, Default)]
+struct Arrivals {
+    received_ns: u64,
+    effective_ns: u64,
+}
+
+impl Arrivals {
     /// The time at which a change takes effect. Only receive times prove that a row came after the
     /// one before: without them, the file may just be unsorted.
     #[inline(always)]
@@ -57,7 +66,9 @@ impl Source {
         }
         effective_ns
     }
+}
 
+impl Source {
     /// Takes a record of an order book that is stored by its receive time. Readers of books do not
     /// get trades and fills, so if one of those ends an event, a further tick has to say that.
     #[inline]
@@ -79,6 +90,34 @@ fn bare(&Row { event_time_ns, receive_time_ns, symbol, extras, .. }: &Row) -> Ro
 }
 
 impl Books {
+    /// Appends a row that does not say that it changes a book. A restatement would double such a
+    /// tick for those who read no book, so a note counts the ones that a book would misplace.
+    #[inline(always)]
+    pub(crate) fn emit_plain(&mut self, row: Row, out: &mut Vec<Row>, notes: &mut Notes) {
+        if row.receive_time_ns != 0 && matches!(row.kind, Kind::BID | Kind::ASK | Kind::CLEAR) {
+            self.note_step_back(&row, notes);
+        }
+        out.push(row);
+    }
+
+    #[inline]
+    fn note_step_back(&mut self, row: &Row, notes: &mut Notes) {
+        static NOTE: LazyLock<String> = LazyLock::new(|| {
+            format!(
+                "bid, ask or clear that was received after one with a later time; books apply it \
+                 before that one, unless the file is fed with {}",
+                Flag::With("time", "recv")
+            )
+        });
+        // The changes in an export have their restatements already.
+        if !is_change(row) {
+            let index = self.find(row);
+            if self.all[index].source.plain.place(row) != row.event_time_ns {
+                notes.count(NOTE.as_str());
+            }
+        }
+    }
+
     /// Appends the ticks of an entry that may concern a book.
     #[inline]
     pub(super) fn emit_of_source(&mut self, entry: &Entry, out: &mut Vec<Row>, notes: &mut Notes) {
@@ -99,7 +138,7 @@ impl Books {
         source.has_orders |= is_record && is_change;
         // A snapshot of orders has its own rule: it takes effect when it was received.
         let is_ordered = is_quote || is_change && !is_of_snapshot(&row.tick(0));
-        let effective_ns = if is_ordered { source.place(row) } else { row.event_time_ns };
+        let effective_ns = if is_ordered { source.changes.place(row) } else { row.event_time_ns };
 
         let first = out.len();
         if effective_ns == row.event_time_ns {
@@ -164,12 +203,12 @@ impl Book {
     /// Forgets the book of another instrument. The first quote or picture then replaces all of it.
     #[cold]
     fn begin_again(&mut self, row: &Row, out: &mut Vec<Row>, notes: &mut Notes) {
-        let Source { instrument, received_ns, effective_ns, has_orders, .. } = self.source;
-        let source = Source { instrument, received_ns, effective_ns, ..Source::default() };
+        let Source { instrument, changes, has_orders, .. } = self.source;
+        let source = Source { instrument, changes, ..Source::default() };
         if has_orders && row.kind != Kind::CLEAR {
             notes.count("further tick that clears the book of a symbol's former instrument");
             out.push(Row {
-                event_time_ns: row.event_time_ns.max(effective_ns),
+                event_time_ns: row.event_time_ns.max(changes.effective_ns),
                 kind: Kind::CLEAR,
                 flags: NO_PRICE,
                 word: word::of(mark::RESET, side::UNKNOWN, 0),

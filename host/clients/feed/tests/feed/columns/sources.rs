@@ -450,3 +450,29 @@ fn earlier_rules_give_no_extras_and_no_further_ticks() {
     let rows = rows(&mut *open(made.text, &options).unwrap()).unwrap();
     assert_eq!(Vec::from_iter(rows.iter().map(|row| row.tick(5).user[0])), [5; 3]);
 }
+
+#[test]
+fn plain_bids_whose_times_step_back_are_counted_in_csv_and_parquet() {
+    // The second bid of A was received after the first, and has an earlier time.
+    let rows = [(5, 10, "A"), (6, 11, "B"), (3, 12, "A"), (7, 13, "A")].repeat(3000);
+    let row = |(turn, (time, received, symbol)): (u64, (u64, u64, &str))| {
+        let [time, received] =
+            [time, received].map(|ns| (super::TIME_NS + turn / 4 * 20 + ns).to_string());
+        vec![time, received, symbol.into(), "bid".into(), "10".into(), "1".into()]
+    };
+    let rows = Vec::from_iter((0..).zip(rows).map(row));
+    let lines = String::from_iter(rows.iter().map(|row| row.join(",") + "\n"));
+    let csv = format!("time,received,symbol,kind,price,size\n{lines}").into_bytes();
+    let types = "int64 time,int64 received,binary symbol (STRING),binary kind (STRING),int64 price,\
+                 int64 size";
+    let parquet = super::parquet::written(&Vec::from_iter(types.split(',')), &rows, 0);
+    for input in [csv, parquet] {
+        for (clock, count) in [(zepto_feed::Clock::Event, 3000), (zepto_feed::Clock::Receive, 0)] {
+            let mut feed = super::open(&input, &Options { clock, ..Options::default() }).unwrap();
+            assert_eq!(super::rows(&mut *feed).unwrap().len(), rows.len());
+            let notes = feed.notes().counts().iter();
+            let advised = notes.filter(|(note, _)| note.contains("--time recv"));
+            assert_eq!(advised.map(|(_, count)| count).sum::<u64>(), count);
+        }
+    }
+}
