@@ -12,11 +12,13 @@ use zepto_store::query::NO_PRICE;
 use crate::{Notes, Options, Row, Rules};
 use best::Best;
 use pictures::{Pictures, Shown};
+use plain::PlainRows;
 use source::Source;
 use withheld::Withheld;
 
 mod best;
 mod pictures;
+mod plain;
 mod source;
 mod withheld;
 
@@ -78,6 +80,7 @@ pub(crate) struct Books {
     of_symbols: Vec<Option<u32>>,
     withheld: Withheld<Row>,
     pictures: Pictures,
+    pub(crate) plain: PlainRows,
     pub(crate) rules: Rules,
     marks_repeats: bool,
     drops_extras: bool,
@@ -121,6 +124,7 @@ impl Books {
             of_symbols: Vec::new(),
             withheld: Withheld::new(WITHHELD_SIDES),
             pictures: Pictures::default(),
+            plain: PlainRows::default(),
             rules: options.rules,
             marks_repeats: options.marks_repeats,
             drops_extras: options.drops_extras,
@@ -166,7 +170,7 @@ impl Books {
             if is_quote || entry.instrument.is_some() || source::is_change(&entry.row) {
                 self.emit_of_source(entry, out, notes);
             } else if entry.has_event {
-                self.emit_plain(entry.row, out, notes);
+                self.plain.emit(entry.row, out, notes);
             }
             if self.drops_extras {
                 out[first..].iter_mut().for_each(|row| row.extras = Extras::default());
@@ -180,7 +184,7 @@ impl Books {
         if index < self.all.len() {
             self.emit_changes(index, entry, out, notes);
         } else if entry.has_event {
-            out.push(entry.row);
+            self.plain.emit(entry.row, out, notes);
         }
     }
 

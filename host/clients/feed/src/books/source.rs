@@ -9,15 +9,13 @@
 //! | adds a bid | 5 | the bid at 5 |
 //! | removes it | 3 | the removal at 3, [restated](Extras::is_restated) at 5 |
 
-use std::sync::LazyLock;
-
 use zepto_abi::Kind;
 use zepto_market::word::{self, mark, side};
 use zepto_market::{BookKind, Extras, LAST, is_of_snapshot};
 use zepto_store::query::NO_PRICE;
 
 use super::{Book, Books, Entry, quote};
-use crate::{Flag, Notes, Row};
+use crate::{Notes, Row};
 
 /// Databento's flag after a gap that it could not repair.
 const MAYBE_BAD_BOOK: u8 = 4;
@@ -29,8 +27,6 @@ const CLOCK_AHEAD_NS_MAX: u64 = 60_000_000_000;
 pub(super) struct Source {
     instrument: Option<u32>,
     changes: Arrivals,
-    /// The same for plain bids, asks and clears, which are only counted if they step back.
-    plain: Arrivals,
     /// Whether the book's next tick follows a gap.
     has_gap: bool,
     has_orders: bool,
@@ -46,7 +42,7 @@ pub(super) fn is_change(row: &Row) -> bool {
 
 /// The receive time of the last row, and the time at which that took effect.
 #[derive(Clone, Copy, Default)]
-struct Arrivals {
+pub(super) struct Arrivals {
     received_ns: u64,
     effective_ns: u64,
 }
@@ -55,7 +51,7 @@ impl Arrivals {
     /// The time at which a change takes effect. Only receive times prove that a row came after the
     /// one before: without them, the file may just be unsorted.
     #[inline(always)]
-    fn place(&mut self, &Row { event_time_ns, receive_time_ns, .. }: &Row) -> u64 {
+    pub(super) fn place(&mut self, &Row { event_time_ns, receive_time_ns, .. }: &Row) -> u64 {
         if !(1..=receive_time_ns).contains(&self.received_ns) {
             self.effective_ns = 0;
         }
@@ -90,34 +86,6 @@ fn bare(&Row { event_time_ns, receive_time_ns, symbol, extras, .. }: &Row) -> Ro
 }
 
 impl Books {
-    /// Appends a row that does not say that it changes a book. A restatement would double such a
-    /// tick for those who read no book, so a note counts the ones that a book would misplace.
-    #[inline(always)]
-    pub(crate) fn emit_plain(&mut self, row: Row, out: &mut Vec<Row>, notes: &mut Notes) {
-        if row.receive_time_ns != 0 && matches!(row.kind, Kind::BID | Kind::ASK | Kind::CLEAR) {
-            self.note_step_back(&row, notes);
-        }
-        out.push(row);
-    }
-
-    #[inline]
-    fn note_step_back(&mut self, row: &Row, notes: &mut Notes) {
-        static NOTE: LazyLock<String> = LazyLock::new(|| {
-            format!(
-                "bid, ask or clear that was received after one with a later time; books apply it \
-                 before that one, unless the file is fed with {}",
-                Flag::With("time", "recv")
-            )
-        });
-        // The changes in an export have their restatements already.
-        if !is_change(row) {
-            let index = self.find(row);
-            if self.all[index].source.plain.place(row) != row.event_time_ns {
-                notes.count(NOTE.as_str());
-            }
-        }
-    }
-
     /// Appends the ticks of an entry that may concern a book.
     #[inline]
     pub(super) fn emit_of_source(&mut self, entry: &Entry, out: &mut Vec<Row>, notes: &mut Notes) {

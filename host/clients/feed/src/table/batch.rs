@@ -186,7 +186,7 @@ impl Batch {
                 }
                 let row = Row { price, size, ..row };
                 if is_plain {
-                    rows.books.emit_plain(row, out, &mut rows.account.notes);
+                    rows.books.plain.emit(row, out, &mut rows.account.notes);
                 } else {
                     let record = Cells { columns, row: at, before: self.before };
                     let Rows { books, updates, account, .. } = rows;
