@@ -472,6 +472,18 @@
 // Add a column with the name of the symbol, `symbol_name`, after the others. It is a dictionary.
 #define ZEPTO_ARROW_NAMES 2
 
+// The most ticks of a row. One with up to five fields is one tick. Since 1.17.
+#define ZEPTO_ROW_CAPACITY 64
+
+// The field stays empty. Since 1.17.
+#define ZEPTO_VALUE_EMPTY 0
+
+// The value is `units` with `decimals`: 1.25 has 125 and 2. Since 1.17.
+#define ZEPTO_VALUE_DECIMAL 1
+
+// The value is `real`. A field of decimals takes it if its shortest text fits. Since 1.17.
+#define ZEPTO_VALUE_FLOAT 2
+
 // It is the book of all ticks so far. Since 1.17.
 #define ZEPTO_LIVE_COMPLETE 1
 
@@ -539,6 +551,9 @@ typedef struct zepto_producer_names zepto_producer_names;
 
 // Quotes in order of time. Free them with `zepto_quotes_free`.
 typedef struct zepto_quotes zepto_quotes;
+
+// Makes the ticks of one table's rows. Free it with `zepto_row_encoder_free`.
+typedef struct zepto_row_encoder zepto_row_encoder;
 
 // A scan in progress. Free it with `zepto_scanner_free`.
 typedef struct zepto_scanner zepto_scanner;
@@ -1014,6 +1029,18 @@ typedef struct ArrowArrayStream {
 } ArrowArrayStream;
 
 #endif  // ARROW_C_STREAM_INTERFACE
+
+// The value of a field. All zeros are an empty one. Since 1.17.
+typedef struct zepto_value {
+  // `ZEPTO_VALUE_*`.
+  uint32_t form;
+  // The digits of `units` that are behind the point.
+  uint32_t decimals;
+  // A decimal without its point.
+  int64_t units;
+  // A float.
+  double real;
+} zepto_value;
 
 // The ticks to delete. Zero the struct and set the fields you need. Since 1.7.
 typedef struct zepto_deletion {
@@ -2310,6 +2337,71 @@ ZEPTO_API uint64_t zepto_scanner_missed(const struct zepto_scanner *scanner);
 // Requirements:
 // `scanner` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API zepto_status zepto_scanner_free(struct zepto_scanner *scanner);
+
+// Reads the fields of a table, for `zepto_row_encode`. `table` is as in `zepto_table_find`. A
+// table without fields gives ZEPTO_E_INVALID. The encoder outlives `client`. Since 1.17.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `table` readable, `out` writable, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_row_encoder_open(const struct zepto_client *client,
+                                    struct zepto_str table,
+                                    uint64_t timeout_ns,
+                                    struct zepto_row_encoder **out,
+                                    struct zepto_error **error);
+
+// Finds the field with a name. `index` receives its place among the values of a row. `decimals`
+// receives those of the field, or -1 for floats. An unknown name gives ZEPTO_E_NOT_FOUND.
+// Since 1.17. [one thread at a time] [callback-safe]
+//
+// Requirements:
+// `encoder` must be a valid handle, `name` readable, `index` writable, `decimals` and `error` NULL
+// or writable.
+ZEPTO_API
+zepto_status zepto_row_encoder_field(const struct zepto_row_encoder *encoder,
+                                     struct zepto_str name,
+                                     size_t *index,
+                                     int32_t *decimals,
+                                     struct zepto_error **error);
+
+// Writes the ticks of a row to `ticks`, and their number to `count`. Send them in that order, as
+// with `zepto_ingest_batch`; readers get the row once all are stored. `values` are those of the
+// first fields, and the others are empty. A value that does not fit gives ZEPTO_E_INVALID. It
+// allocates only for an error. Since 1.17. [one thread at a time] [callback-safe]
+//
+// Requirements:
+// `encoder` must be a valid handle, `values` readable for `values_len` elements, `ticks` writable
+// for `ZEPTO_ROW_CAPACITY` elements, `count` writable, `error` NULL or writable.
+ZEPTO_API
+ZEPTO_MUST_USE
+zepto_status zepto_row_encode(struct zepto_row_encoder *encoder,
+                              uint32_t symbol,
+                              uint64_t time_ns,
+                              const struct zepto_value *values,
+                              size_t values_len,
+                              struct zepto_tick *ticks,
+                              size_t *count,
+                              struct zepto_error **error);
+
+// Frees an encoder. Since 1.17. [any thread] [callback-safe]
+//
+// Requirements:
+// `encoder` must be NULL or a valid handle, and must not be used afterwards.
+ZEPTO_API void zepto_row_encoder_free(struct zepto_row_encoder *encoder);
+
+// Like `zepto_scan`, for the whole rows of a table with fields. The batches have `symbol`, `time`
+// and a column for each field: decimal128(19, decimals), int64 if there are no decimals, or
+// float64. The selection has neither kinds nor columns. Since 1.17.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_scan`.
+ZEPTO_API
+zepto_status zepto_scan_rows(const struct zepto_client *client,
+                             const struct zepto_selection *selection,
+                             struct ArrowArrayStream *out,
+                             struct zepto_error **error);
 
 // Returns the position after the whole scan, however much of it is read. A subscriber of the same
 // symbols and table continues there without a gap or a double. Free the text with

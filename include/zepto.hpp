@@ -28,6 +28,7 @@
 #include <cstdint>
 #include <exception>
 #include <functional>
+#include <initializer_list>
 #include <iterator>
 #include <memory>
 #include <optional>
@@ -554,6 +555,64 @@ struct named_tick {
   zepto_tick tick;
 };
 
+// The value of a field: empty, a whole number, a double, or decimal(125, 2) for 1.25.
+struct value : zepto_value {
+  value() noexcept : zepto_value{} {}
+  value(std::nullopt_t) noexcept : value() {}
+  value(double number) noexcept : zepto_value{ZEPTO_VALUE_FLOAT, 0, 0, number} {}
+  // An unsigned number of 64 bits might not fit, so it needs a cast.
+  template <class Whole, std::enable_if_t<std::is_integral_v<Whole> &&
+                                              (std::is_signed_v<Whole> || sizeof(Whole) < 8),
+                                          int> = 0>
+  value(Whole number) noexcept : zepto_value{ZEPTO_VALUE_DECIMAL, 0, number, 0} {}
+  template <class Whole, std::enable_if_t<std::is_unsigned_v<Whole> && sizeof(Whole) == 8, long> = 0>
+  value(Whole number) = delete;
+};
+static_assert(sizeof(value) == sizeof(zepto_value));
+
+inline value decimal(int64_t units, uint32_t decimals) noexcept {
+  value made(units);
+  made.decimals = decimals;
+  return made;
+}
+
+// Makes the ticks of one table's rows, without an allocation.  One thread at a time may use it.
+//   for (const zepto::tick &t : bars.ticks(es, start_ns, {10.25, 11.0, 10.0, 10.5, 300})) ...
+class row_encoder {
+ public:
+  // The ticks of a row, to be sent in this order.  They are valid until the next row.
+  struct row_ticks {
+    const tick *data;
+    size_t size;
+    const tick *begin() const noexcept { return data; }
+    const tick *end() const noexcept { return data + size; }
+  };
+  row_encoder() = default;
+  explicit row_encoder(zepto_row_encoder *handle) : handle_(handle), ticks_(ZEPTO_ROW_CAPACITY) {}
+  // The place of a field among the values of a row.
+  [[nodiscard]] size_t field(std::string_view name) const {
+    size_t index = 0;
+    detail::call(zepto_row_encoder_field, handle_.get(), detail::str(name), &index, nullptr);
+    return index;
+  }
+  // The values are those of the first fields.  It throws if one does not fit.
+  [[nodiscard]] row_ticks ticks(uint32_t symbol, uint64_t time_ns, const value *values,
+                                size_t count) {
+    size_t made = 0;
+    detail::call(zepto_row_encode, handle_.get(), symbol, time_ns, values, count, ticks_.data(),
+                 &made);
+    return {ticks_.data(), made};
+  }
+  [[nodiscard]] row_ticks ticks(uint32_t symbol, uint64_t time_ns,
+                                std::initializer_list<value> values) {
+    return ticks(symbol, time_ns, values.begin(), values.size());
+  }
+
+ private:
+  detail::owned<zepto_row_encoder, zepto_row_encoder_free> handle_;
+  std::vector<tick> ticks_;
+};
+
 // The batches of a scan.  Pass raw() to an importer, such as arrow::ImportRecordBatchReader, which
 // takes the stream over, or call next().
 class arrow_stream {
@@ -1033,6 +1092,20 @@ class client {
     stream.stream_.reset(new ArrowArrayStream{});
     detail::select(zepto_scan, raw(), which, stream.raw());
     return stream;
+  }
+  // Reads the rows of a table with fields as Arrow batches, symbol by symbol.
+  [[nodiscard]] arrow_stream scan_rows(const selection &which) const {
+    arrow_stream stream;
+    stream.stream_.reset(new ArrowArrayStream{});
+    detail::select(zepto_scan_rows, raw(), which, stream.raw());
+    return stream;
+  }
+  // The encoder of the rows of a table with fields.
+  [[nodiscard]] row_encoder open_rows(std::string_view table, nanoseconds timeout = {}) const {
+    zepto_row_encoder *handle = nullptr;
+    detail::call(zepto_row_encoder_open, raw(), detail::str(table), detail::ns_or_default(timeout),
+                 &handle);
+    return row_encoder(handle);
   }
   // Reads ticks, symbol by symbol: for (const zepto::tick &t : client.scan_ticks(which)).
   [[nodiscard]] scanner scan_ticks(const selection &which) const {

@@ -16,6 +16,7 @@ mod operations;
 mod operator;
 mod producers;
 mod retention;
+mod rows;
 mod space;
 mod subscriber;
 mod surroundings;

@@ -1,5 +1,8 @@
 //! Tables with names.
 
+mod rows;
+mod whole;
+
 use crate::lanes::connect;
 use crate::upgrade::released::FOURTH;
 use rustix::process::Signal;
@@ -98,7 +101,10 @@ fn new_table_has_no_ticks_and_no_definition_changes() {
     for line in ["Bars", "1m", "7", "a.b", "a --number 256"] {
         shop.run(&format!("table create {line}")).code(2);
     }
-    let tables = json!([{"number": 254, "name": "new"}, {"number": 255, "name": "old"}]);
+    let tables = json!([
+        {"number": 254, "name": "new", "fields": []},
+        {"number": 255, "name": "old", "fields": []},
+    ]);
     assert_eq!(shop.run("table list --json").code(0).json()["tables"], tables);
     assert_eq!([shop.ticks("new"), shop.ticks("old")], [0, 2]);
 }

@@ -26,6 +26,7 @@ const ORDER: &[&str] = &[
     "zepto-store",
     "zepto-chunk",
     "zepto-journal",
+    "zepto-rows",
     "zepto-snapshot",
     "zepto-transport",
     "zepto-rpc",

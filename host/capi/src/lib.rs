@@ -36,6 +36,7 @@ pub mod producer_names;
 pub mod query;
 pub mod refusal;
 mod request;
+pub mod rows;
 pub mod sale;
 pub mod scan;
 pub mod scanner;

@@ -7,10 +7,12 @@ use crate::error::{Failure, zepto_error};
 use crate::scanner::zepto_scanner;
 use crate::selection::{ParsedSelection, with_selection, zepto_selection};
 use crate::status::*;
-use ::zepto_client::scan::ColumnSet;
+use ::zepto_client::rows::Assembler;
+use ::zepto_client::scan::{Block, ColumnSet};
+use ::zepto_client::tables::Fields;
 use arrow_array::ffi::{FFI_ArrowArray, FFI_ArrowSchema};
-use arrow_array::{Array, StructArray};
-use arrow_schema::ArrowError;
+use arrow_array::{Array, RecordBatch, StructArray};
+use arrow_schema::{ArrowError, SchemaRef};
 use core::ffi::{c_char, c_int, c_void};
 use rustix::io::Errno;
 use std::ffi::CString;
@@ -36,8 +38,37 @@ pub struct ArrowArrayStream {
 /// `ESTALE` for ticks that are gone.
 struct Stream {
     scanner: zepto_scanner,
-    columns: ColumnSet,
+    content: Content,
     error: Option<CString>,
+}
+
+/// What the batches of a stream have.
+pub(crate) enum Content {
+    Ticks(ColumnSet),
+    Rows { fields: Fields, assembler: Assembler },
+}
+
+impl Content {
+    fn schema(&self) -> SchemaRef {
+        match self {
+            Self::Ticks(columns) => zepto_arrow::schema(*columns),
+            Self::Rows { fields, .. } => zepto_arrow::rows::schema(fields),
+        }
+    }
+
+    /// The batch of a block. It is empty if the block completes no row.
+    fn batch(&mut self, block: Block) -> Result<RecordBatch, ArrowError> {
+        let timed = if let Self::Ticks(columns) = self { *columns } else { ColumnSet::TIME };
+        if let times @ 1.. = zepto_arrow::LateTimes::of_block(&block, timed).total() {
+            tracing::warn!(times, "times after 2262 are null in Arrow; a scan as ticks has them");
+        }
+        match self {
+            Self::Ticks(columns) => zepto_arrow::batch(block, *columns),
+            Self::Rows { fields, assembler } => {
+                zepto_arrow::rows::batch(assembler.rows_of(block, fields.len()), fields)
+            }
+        }
+    }
 }
 
 impl Stream {
@@ -74,7 +105,7 @@ fn internal(error: ArrowError) -> Failure {
 unsafe extern "C" fn get_schema(stream: *mut ArrowArrayStream, out: *mut ArrowSchema) -> c_int {
     // SAFETY: guaranteed by Arrow's specification.
     let stream = unsafe { Stream::of(stream) };
-    let schema = FFI_ArrowSchema::try_from(&*zepto_arrow::schema(stream.columns));
+    let schema = FFI_ArrowSchema::try_from(&*stream.content.schema());
     // SAFETY: as above; both types are its struct.
     unsafe { stream.answer(out.cast(), schema.map_err(internal)) }
 }
@@ -83,10 +114,7 @@ unsafe extern "C" fn get_next(stream: *mut ArrowArrayStream, out: *mut ArrowArra
     // SAFETY: guaranteed by Arrow's specification.
     let stream = unsafe { Stream::of(stream) };
     let next = stream.scanner.next(|block| {
-        if let times @ 1.. = zepto_arrow::LateTimes::of_block(&block, stream.columns).total() {
-            tracing::warn!(times, "times after 2262 are null in Arrow; a scan as ticks has them");
-        }
-        let batch = zepto_arrow::batch(block, stream.columns).map_err(internal)?;
+        let batch = stream.content.batch(block).map_err(internal)?;
         Ok(FFI_ArrowArray::new(&StructArray::from(batch).into_data()))
     });
     let next = next.map(|array| array.unwrap_or_else(FFI_ArrowArray::empty));
@@ -128,6 +156,25 @@ pub unsafe extern "C" fn zepto_scan(
     out: *mut ArrowArrayStream,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
+    let open = |shared: &Arc<Shared>, parsed: ParsedSelection| {
+        let content = Content::Ticks(parsed.selection.columns);
+        Ok((zepto_scanner::open(shared, parsed)?, content))
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { open_stream(client, selection, out, error, open) }
+}
+
+/// Runs the body of a function that makes a stream.
+///
+/// # Safety
+/// Same as [`zepto_scan`].
+pub(crate) unsafe fn open_stream(
+    client: *const zepto_client,
+    selection: *const zepto_selection,
+    out: *mut ArrowArrayStream,
+    error: *mut *mut zepto_error,
+    open: impl FnOnce(&Arc<Shared>, ParsedSelection) -> Result<(zepto_scanner, Content), Failure>,
+) -> zepto_status {
     if !out.is_null() {
         // SAFETY: guaranteed by the caller.
         unsafe { out.write(ArrowArrayStream::default()) };
@@ -136,14 +183,13 @@ pub unsafe extern "C" fn zepto_scan(
         if out.is_null() {
             return Err(Failure::null("out"));
         }
-        let columns = parsed.selection.columns;
-        let scanner = zepto_scanner::open(shared, parsed)?;
+        let (scanner, content) = open(shared, parsed)?;
         let stream = ArrowArrayStream {
             get_schema: Some(get_schema),
             get_next: Some(get_next),
             get_last_error: Some(get_last_error),
             release: Some(release),
-            private_data: Box::into_raw(Box::new(Stream { scanner, columns, error: None })).cast(),
+            private_data: Box::into_raw(Box::new(Stream { scanner, content, error: None })).cast(),
         };
         // SAFETY: as above.
         unsafe { out.write(stream) };

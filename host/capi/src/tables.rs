@@ -5,7 +5,7 @@ use crate::error::{Failure, zepto_error};
 use crate::query::timeout_of;
 use crate::status::*;
 use crate::text::zepto_str;
-use ::zepto_client::tables::{TableError, TableRef};
+use ::zepto_client::tables::TableRef;
 
 /// Writes the number of a table to `out`, for the field `table` of ticks, queries and options.
 /// `name` is a name from `zepto-host table create`, or a number as text. An unknown name gives
@@ -27,7 +27,7 @@ pub unsafe extern "C" fn zepto_table_find(
         }
         // SAFETY: guaranteed by the caller.
         let table = unsafe { name.read("name") }?.parse::<TableRef>();
-        let table = table.map_err(|why: TableError| Failure::invalid(why.to_string()))?;
+        let table = table.map_err(Failure::invalid)?;
         let client = shared.client.within(timeout_of(timeout_ns));
         let number = shared.block_on(client.table_number(&table))??;
         // SAFETY: the caller guarantees that it is writable.

@@ -40,6 +40,7 @@ const SOURCES: &[&str] = &[
     "arrow",
     "scan",
     "scanner",
+    "rows",
     "position",
     "live_book",
     "jobs",

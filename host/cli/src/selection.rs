@@ -3,7 +3,8 @@
 use clap::{Arg, Args};
 use jiff::tz::TimeZone;
 use thiserror::Error;
-use zepto_client::tables::TableRef;
+use zepto_client::tables::{Table, TableRef};
+use zepto_client::{Client, ClientError, rows};
 use zepto_console::argument::{
     ArgumentError, TableArgs, WrittenTime, parse_kinds, parse_time, parse_zone,
 };
@@ -94,6 +95,51 @@ pub struct KindArgs {
 impl KindArgs {
     pub fn selected(self) -> KindSet {
         self.kinds.unwrap_or(KindSet::ALL)
+    }
+}
+
+/// The table of a command that takes plain ticks as well as rows.
+#[derive(Clone, Debug)]
+pub struct ChosenTable {
+    pub number: u16,
+    /// Its definition, if it has rows.
+    pub with_fields: Option<Table>,
+}
+
+impl ChosenTable {
+    /// Asks the cluster, unless it is table 0.
+    pub async fn find(client: &Client, table: &TableRef) -> Result<Self, ClientError> {
+        let number = client.table_number(table).await?;
+        // The answer for a name has just come.
+        Ok(Self { number, with_fields: client.recent_table_with_fields(number).await? })
+    }
+
+    /// What its counts count.
+    pub fn unit(&self) -> &'static str {
+        if self.with_fields.is_some() { "row" } else { "tick" }
+    }
+
+    /// The same as a key of JSON, or a column of CSV.
+    pub fn units(&self) -> &'static str {
+        if self.with_fields.is_some() { "rows" } else { "ticks" }
+    }
+
+    /// The kinds that `command` reads. Rows leave no choice.
+    pub fn kinds(&self, command: &str, asked: KindArgs) -> Result<KindSet, Failure> {
+        match (&self.with_fields, asked.kinds) {
+            (None, _) => Ok(asked.selected()),
+            (Some(_), None) => Ok(rows::KINDS),
+            (Some(_), Some(_)) => Err(self.refuse(command, "--kinds")),
+        }
+    }
+
+    /// The error of `command` for a flag that is not for rows.
+    pub fn refuse(&self, command: &str, flag: &str) -> Failure {
+        let name =
+            self.with_fields.as_ref().map_or(self.number.to_string(), |it| it.name.to_string());
+        Failure::Usage(format!(
+            "{command}: {flag} is for plain ticks, and table {name} has rows; leave it out"
+        ))
     }
 }
 

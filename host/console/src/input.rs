@@ -9,7 +9,8 @@ use jiff::tz::TimeZone;
 use thiserror::Error;
 use zepto_feed::decimal;
 use zepto_feed::{
-    Clock, Column, Condition, Direction, EmptySide, KindName, OnBadRow, Options, Role, Unit, Vendor,
+    Clock, Column, Condition, Direction, EmptySide, KindName, OnBadRow, Options, Role, Target,
+    Unit, Vendor,
 };
 use zepto_store::query::KIND_NAMES;
 
@@ -29,6 +30,10 @@ pub struct InputArgs {
     /// price=data.p
     #[arg(long, value_name = "VALUE=COLUMN", value_delimiter = ',', value_parser = parse_column)]
     pub columns: Vec<(Role, Column)>,
+    /// For a table with fields: the columns of those that have another name in the file, such as
+    /// open=o,volume=6
+    #[arg(long, value_name = "FIELD=COLUMN", value_delimiter = ',', value_parser = parse_field)]
+    pub map_fields: Vec<(String, Column)>,
     /// Columns that are not looked at, whatever their names say
     #[arg(long, value_name = "COLUMN", value_delimiter = ',', value_parser = parse_ignored)]
     pub ignore: Vec<Column>,
@@ -80,7 +85,8 @@ pub struct InputArgs {
     /// Value of 1 in the size columns, such as 100 for round lots, or 1e-6 for huge sizes
     #[arg(long, value_name = "SCALE", value_parser = |text: &str| parse_scale(text, -18))]
     pub size_scale: Option<i8>,
-    /// Round prices and sizes with more than nine decimals instead of refusing them
+    /// Round prices and sizes to nine decimals, and values to those of their fields, instead of
+    /// refusing them
     #[arg(long)]
     pub round: bool,
     /// Keep all levels of mbp-10 and of files with a column for each level, not only the best
@@ -99,6 +105,8 @@ impl InputArgs {
     /// The options of the reader.
     pub fn options(&self) -> Options {
         Options {
+            target: Target::Ticks,
+            field_columns: self.map_fields.clone(),
             on_bad_row: if self.skip_bad { OnBadRow::Skip } else { OnBadRow::Fail },
             columns: self.columns.clone(),
             symbol: self.symbol.clone(),
@@ -135,6 +143,8 @@ enum InputFlagError {
     UnknownName { known: Vec<&'static str> },
     #[error("write a value and its column, such as price=px")]
     MalformedColumn,
+    #[error("write a field and its column, such as open=o")]
+    MalformedField,
     #[error(transparent)]
     UnknownRole(Box<dyn core::error::Error + Send + Sync>),
     #[error("write the name or number of a column")]
@@ -160,6 +170,11 @@ fn parse_column(text: &str) -> Result<(Role, Column), InputFlagError> {
     let (role, column) = text.split_once('=').ok_or(InputFlagError::MalformedColumn)?;
     let role = Role::from_str(role).map_err(|error| InputFlagError::UnknownRole(error.into()))?;
     Ok((role, Column::from(column)))
+}
+
+fn parse_field(text: &str) -> Result<(String, Column), InputFlagError> {
+    let (field, column) = text.split_once('=').ok_or(InputFlagError::MalformedField)?;
+    Ok((field.to_owned(), Column::from(column)))
 }
 
 fn parse_kind_name(text: &str) -> Result<KindName, InputFlagError> {

@@ -73,10 +73,11 @@ pub fn count_replaced(
 }
 
 /// The line of a dry run for the result of [`count_replaced`].
-pub fn would_replace(ticks: Option<u64>) -> String {
+pub fn would_replace(ticks: Option<u64>, are_rows: bool) -> String {
+    let unit = if are_rows { "stored row" } else { "stored tick" };
     match ticks {
-        Some(ticks) => format!("{} would be deleted\n", counted(ticks, "stored tick")),
-        None => "the stored ticks that would be deleted could not be counted\n".into(),
+        Some(ticks) => format!("{} would be deleted\n", counted(ticks, unit)),
+        None => format!("the {unit}s that would be deleted could not be counted\n"),
     }
 }
 

@@ -30,6 +30,7 @@ pub mod extras;
 pub mod feeds;
 pub mod fence;
 pub mod fetch;
+pub mod fields;
 pub mod hash;
 pub mod heartbeat;
 pub mod journaled;

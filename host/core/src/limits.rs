@@ -94,6 +94,10 @@ pub const INTERN_BATCH_MAX: usize = 4096;
 pub const TABLES_MAX: u16 = 256;
 /// Bytes of the name of a table.
 pub const TABLE_NAME_BYTES_MAX: usize = 63;
+/// Fields of a table. Their names have the limit of a table's name.
+pub const FIELDS_MAX: usize = 256;
+/// Decimals of a field: the most with which 64 bits hold the number 1.
+pub const FIELD_DECIMALS_MAX: u8 = 18;
 /// Feeds whose last position the control log keeps.
 pub const FEED_POSITIONS_MAX: usize = 4096;
 /// Mixed books that the control log keeps.
@@ -340,7 +344,7 @@ pub const EXPIRE_SERIES_MAX: usize = 64;
 pub const FIRST_SEQUENCE_MAX: u64 = 1 << 62;
 
 /// Bytes of one line in a CSV feed.
-pub const CSV_LINE_BYTES_MAX: usize = 4096;
+pub const CSV_LINE_BYTES_MAX: usize = 32 << 10;
 /// Bytes that a CSV feed buffers, mostly whole lines.
 pub const CSV_BUFFER_BYTES: usize = 256 << 10;
 /// Lines of text above the header of a CSV feed.
@@ -529,7 +533,7 @@ const _: () = {
         SYMBOLS_MAX as usize * (SYMBOL_NAME_BYTES_MAX + 1)
             + FEED_POSITIONS_MAX * 64
             + MIXTURES_MAX * 40
-            + TABLES_MAX as usize * (TABLE_NAME_BYTES_MAX + 3)
+            + TABLES_MAX as usize * (1 + FIELDS_MAX) * (TABLE_NAME_BYTES_MAX + 5)
             + (1 << PARTITION_BITS_MAX) * (10 + 5 * COPIES_MAX + 256)
             + (FEED_NUMBERS_MAX + POSITION_NUMBERS_MAX) * 16
             + DELETION_WORDS_MAX * 16
@@ -545,6 +549,7 @@ const _: () = {
     assert!(SEGMENT_ROWS_MIN.is_power_of_two() && SEGMENT_ROWS_MAX.is_power_of_two());
     assert!(SEGMENT_ROWS_MIN >= STAGED_ROWS && SEGMENT_ROWS_MIN <= SEGMENT_ROWS_MAX);
     assert!(CSV_BUFFER_BYTES >= 2 * CSV_LINE_BYTES_MAX);
+    assert!((2 + FIELDS_MAX) * (TABLE_NAME_BYTES_MAX + 3) < CSV_LINE_BYTES_MAX);
     // A record has its length in one byte, in units of four bytes.
     assert!(DBN_BUFFER_BYTES >= 2 * 4 * u8::MAX as usize);
     assert!(SYMBOL_NAME_BYTES_MAX + FEED_FIELD_CLIP_BYTES < CSV_LINE_BYTES_MAX);

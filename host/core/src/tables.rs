@@ -1,12 +1,18 @@
-//! The names of tables. Ticks, messages and files have only their numbers.
+//! The definitions of tables. Ticks, messages and files have only their numbers.
 
+use crate::fields::Fields;
 use crate::limits::{TABLE_NAME_BYTES_MAX, TABLES_MAX};
 use core::fmt;
 use core::str::FromStr;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Why a name or a number gives no table.
+/// The views that SQL has of every table of ticks. A table with fields gets a view of its own name.
+const VIEWS: [&str; 5] = ["ticks", "trades", "bids", "asks", "quotes"];
+/// The beginning of the names of SQL's inner views.
+const INNER_VIEWS: &str = "zepto_";
+
+/// Why a name or a number gives no table, or a definition is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TableError {
@@ -25,6 +31,28 @@ pub enum TableError {
     /// This table has the name or the number of another definition.
     #[error("table {} is called {} already, and names never change", .0.number, .0.name)]
     Defined(Table),
+    /// This table has other fields than a second definition.
+    #[error("table {} has the fields {} already, and fields never change", .0.name, .0.fields)]
+    OtherFields(Table),
+    /// The table was defined without fields, or not at all.
+    #[error(
+        "table {0} has plain ticks and no fields; `zepto-host table create NAME --fields ...` \
+         makes one for rows"
+    )]
+    NoFields(TableRef),
+    /// A definition gives table 0 fields.
+    #[error("table 0 gets the ticks of all who name no table, so it cannot have fields")]
+    FieldsOfDefault,
+    /// A table with fields would have the name of a view.
+    #[error("SQL keeps the name {0} for a view; choose another one for a table with fields")]
+    NameOfView(TableName),
+}
+
+/// Whether a text may be the name of a table or a field.
+pub(crate) fn is_name(text: &str) -> bool {
+    text.len() <= TABLE_NAME_BYTES_MAX
+        && text.starts_with(|it: char| !it.is_ascii_digit())
+        && text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_'))
 }
 
 /// The name of a table. It needs no quotes in a shell or an address, and is no number.
@@ -36,10 +64,7 @@ impl TryFrom<String> for TableName {
     type Error = TableError;
 
     fn try_from(text: String) -> Result<Self, TableError> {
-        let is_valid = text.len() <= TABLE_NAME_BYTES_MAX
-            && text.starts_with(|it: char| !it.is_ascii_digit())
-            && text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_'));
-        if is_valid { Ok(Self(text)) } else { Err(TableError::Name) }
+        if is_name(&text) { Ok(Self(text)) } else { Err(TableError::Name) }
     }
 }
 
@@ -148,6 +173,47 @@ pub struct Table {
     pub number: u16,
     /// Its name.
     pub name: TableName,
+    /// The fields of its rows. A table has some from its definition on, or never.
+    #[serde(default)]
+    pub fields: Fields,
+}
+
+impl Table {
+    /// Whether it has rows instead of plain ticks.
+    pub fn has_fields(&self) -> bool {
+        !self.fields.is_empty()
+    }
+
+    fn check(&self) -> Result<(), TableError> {
+        TableRef::numbered(self.number)?;
+        if self.has_fields() && self.number == 0 {
+            return Err(TableError::FieldsOfDefault);
+        }
+        let name = self.name.0.as_str();
+        if self.has_fields() && (VIEWS.contains(&name) || name.starts_with(INNER_VIEWS)) {
+            return Err(TableError::NameOfView(self.name.clone()));
+        }
+        Ok(())
+    }
+
+    /// Takes the further fields of another definition of this table. Returns whether it has any.
+    fn extend(&mut self, new: &Self) -> Result<bool, TableError> {
+        if (self.number, &self.name) != (new.number, &new.name) {
+            return Err(TableError::Defined(self.clone()));
+        }
+        if !self.has_fields() && new.has_fields() {
+            return Err(TableError::NoFields(TableRef::Name(self.name.clone())));
+        }
+        let agree = self.fields.iter().zip(new.fields.iter()).all(|(old, new)| old == new);
+        if !agree || self.has_fields() != new.has_fields() {
+            return Err(TableError::OtherFields(self.clone()));
+        }
+        let has_more = new.fields.len() > self.fields.len();
+        if has_more {
+            self.fields = new.fields.clone();
+        }
+        Ok(has_more)
+    }
 }
 
 /// The tables that have names, in order of number. No two have the same name or number.
@@ -190,15 +256,18 @@ impl Tables {
         }
     }
 
-    /// Adds a definition. Returns false if it was there.
+    /// Adds a definition, or the fields that it has behind the known ones. Returns false if it has
+    /// nothing new.
     ///
     /// # Errors
-    /// The number is too high, or another definition has it or the name.
+    /// It is invalid, or contradicts the definition with its name or its number.
     pub fn define(&mut self, new: &Table) -> Result<bool, TableError> {
-        TableRef::numbered(new.number)?;
-        match self.named(&new.name).or(self.numbered(new.number)) {
-            Some(old) if old == new => Ok(false),
-            Some(old) => Err(TableError::Defined(old.clone())),
+        new.check()?;
+        match self.named(&new.name).or(self.numbered(new.number)).map(|old| old.number) {
+            Some(number) => {
+                let place = self.0.partition_point(|it| it.number < number);
+                self.0[place].extend(new)
+            }
             None => {
                 self.0.insert(self.0.partition_point(|it| it.number < new.number), new.clone());
                 Ok(true)
@@ -227,7 +296,7 @@ mod tests {
     use super::*;
 
     fn table(number: u16, name: &str) -> Table {
-        Table { number, name: name.parse().unwrap() }
+        Table { number, name: name.parse().unwrap(), fields: Fields::default() }
     }
 
     #[test]
@@ -245,6 +314,22 @@ mod tests {
         }
         for text in ["", "1m", "Bars", "a b", "a-b", "ä", "a\n", &format!("{longest}x")] {
             assert_eq!(text.parse::<TableRef>(), Err(TableError::Name), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn fields_are_added_and_never_changed() {
+        let with = |fields: &str| Table { fields: fields.parse().unwrap(), ..table(9, "bars") };
+        let mut all = Tables::default();
+        let defined = ["a,b", "a,b", "a", "a,b,c:0"].map(|fields| all.define(&with(fields)));
+        assert_eq!(defined, [Ok(true), Ok(false), Ok(false), Ok(true)]);
+        for second in [with("a,b,c"), with("b,a"), table(9, "bars")] {
+            assert_eq!(all.define(&second), Err(TableError::OtherFields(with("a,b,c:0"))));
+        }
+        assert_eq!(all.define(&table(8, "plain")), Ok(true));
+        for (number, name) in [(8, "plain"), (0, "first"), (7, "trades")] {
+            let second = Table { fields: with("a").fields, ..table(number, name) };
+            assert!(all.define(&second).is_err(), "{name}");
         }
     }
 

@@ -14,8 +14,8 @@ use tokio::time::Instant;
 use zepto_arrow::{LateTimes, answers};
 use zepto_client::query;
 use zepto_client::scan::{self, ColumnSet};
-use zepto_client::tables::{TableName, TableRef};
-use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret, admin};
+use zepto_client::tables::{Fields, TableName, TableRef};
+use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret, admin, if_supported};
 use zepto_console::feed::SpareProducer;
 use zepto_core::version::Version;
 
@@ -187,10 +187,36 @@ impl Connection {
         self.ask(py, |client| client.table_number(&table))
     }
 
-    fn create_table(&self, py: Python<'_>, name: &str, number: Option<u16>) -> PyResult<u16> {
+    /// The tables that a node knows, also without a leader; none in an older cluster.
+    fn tables_at_node(&self, py: Python<'_>) -> PyResult<String> {
+        let all = self.ask(py, async |client| if_supported(client.tables_at_node().await))?;
+        serde_json::to_string(&all.unwrap_or_default()).map_err(failed)
+    }
+
+    /// The definition of a table, if it has fields.
+    fn table_with_fields(&self, py: Python<'_>, number: u16) -> PyResult<Option<String>> {
+        let table = self.ask(py, |client| client.table_with_fields(number))?;
+        table.as_ref().map(serde_json::to_string).transpose().map_err(failed)
+    }
+
+    fn create_table(
+        &self,
+        py: Python<'_>,
+        name: &str,
+        number: Option<u16>,
+        fields: Option<&str>,
+    ) -> PyResult<u16> {
         let name = name.parse::<TableName>().map_err(invalid("name"))?;
+        let fields = fields.map(str::parse::<Fields>).transpose().map_err(invalid("fields"))?;
         self.reach(py)?;
-        Ok(call(py, self.client()?.create_table(&name, number))?.number)
+        let fields = fields.unwrap_or_default();
+        Ok(call(py, self.client()?.create_table_with(&name, number, &fields))?.number)
+    }
+
+    fn add_fields(&self, py: Python<'_>, number: u16, fields: &str) -> PyResult<()> {
+        let fields = fields.parse::<Fields>().map_err(invalid("fields"))?;
+        self.reach(py)?;
+        call(py, self.client()?.add_fields(&TableRef::Number(number), &fields)).map(drop)
     }
 
     fn ids(&self, py: Python<'_>, names: Vec<String>) -> PyResult<Vec<Option<u32>>> {

@@ -12,6 +12,7 @@ mod frame;
 mod market;
 mod position;
 mod readers;
+mod rows;
 mod runtime;
 mod scan;
 mod settings;
@@ -37,6 +38,7 @@ mod _native {
     use crate::{
         connection::Connection,
         market::{Replay, Stop, bars, book, depths, last_n, no_quotes, quotes, trades},
+        rows::{Joiner, RowReader, last_rows, row_kinds, row_schema},
         runtime::end_waits,
         scan::Reader,
         stream::{forget_visits, has_visits, stream},

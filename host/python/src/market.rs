@@ -4,12 +4,14 @@ use crate::connection::Connection;
 use crate::each_symbol::{Gathered, gather};
 use crate::errors::{InputError, invalid, of_argument, of_scan};
 use crate::position::{Positions, text_of};
+use crate::rows::{Joiner, batch_of};
 use crate::runtime::{ProcessLocal, wait};
 use crate::timeout::Watchdog;
 use crate::values::{Batch, Filter, Late, batch, late};
 use core::num::NonZeroUsize;
 use core::time::Duration;
 use pyo3::prelude::*;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Mutex, Notify};
 use zepto_arrow::{LateTimes, answers};
 use zepto_client::Client;
@@ -286,6 +288,8 @@ struct ReplayState {
     woken: Notify,
     is_joined: bool,
     columns: ColumnSet,
+    /// Whether the last ticks of the replay still have to become rows, after an interruption.
+    is_held: AtomicBool,
 }
 
 #[pymethods]
@@ -317,12 +321,16 @@ impl Replay {
             woken: Notify::new(),
             is_joined,
             columns,
+            is_held: AtomicBool::new(false),
         })))
     }
 
     /// Waits until ticks are due. Returns false at the end, after `stop`, and after [`Self::wake`].
     fn wait(&self, py: Python<'_>, stop: &Stop) -> PyResult<bool> {
-        let ReplayState { replay, watchdog, woken, .. } = self.0.get()?;
+        let ReplayState { replay, watchdog, woken, is_held, .. } = self.0.get()?;
+        if is_held.load(Ordering::Relaxed) {
+            return Ok(true);
+        }
         let due = async {
             tokio::select! {
                 biased;
@@ -335,8 +343,10 @@ impl Replay {
     }
 
     fn position(&self, py: Python<'_>) -> PyResult<String> {
-        let ReplayState { replay, is_joined, .. } = self.0.get()?;
-        let position = wait(py, async { replay.lock().await.position() })?.map_err(of_scan)?;
+        let ReplayState { replay, is_joined, is_held, .. } = self.0.get()?;
+        let taken = if is_held.load(Ordering::Relaxed) { 0 } else { usize::MAX };
+        let position = wait(py, async { replay.lock().await.position_after(taken) })?;
+        let position = position.map_err(of_scan)?;
         Ok(text_of([position], *is_joined))
     }
 
@@ -358,5 +368,22 @@ impl Replay {
         };
         let (made, times) = wait(py, take)?.map_err(of_scan)?;
         Ok((batch(made)?, late(times)))
+    }
+
+    /// As [`Self::take`], for the rows that those ticks complete. There may be none.
+    fn take_rows(&self, py: Python<'_>, joiner: &Joiner) -> PyResult<(Batch, Late)> {
+        let ReplayState { replay, is_held, .. } = self.0.get()?;
+        let take = async {
+            let mut replay = replay.lock().await;
+            if !is_held.load(Ordering::Relaxed) {
+                replay.next_ticks().await.map_err(of_scan)?;
+                is_held.store(true, Ordering::Relaxed);
+            }
+            let names = replay.names();
+            let rows = joiner.join(replay.ticks(), |id| names[&id].clone())?.await;
+            is_held.store(rows.is_err(), Ordering::Relaxed);
+            rows.map_err(of_scan)
+        };
+        batch_of(wait(py, take)??, &joiner.fields)
     }
 }

@@ -15,6 +15,10 @@ pub(crate) fn encode(split: &Split) -> PyResult<Vec<u8>> {
     postcard::to_vec(split).map_err(failed)
 }
 
+pub(crate) fn decode(split: &[u8]) -> PyResult<Split> {
+    decoding::first(split).map_err(|why| InputError::new_err(format!("the pickled ticks: {why}")))
+}
+
 /// One pass over a split.
 #[pyclass(frozen)]
 pub(crate) struct Reader(ProcessLocal<ReaderState>);
@@ -33,9 +37,7 @@ impl Reader {
         split: &[u8],
         columns: Vec<String>,
     ) -> PyResult<Self> {
-        let split: Split = decoding::first(split)
-            .map_err(|why| InputError::new_err(format!("the pickled ticks: {why}")))?;
-        let split = split.with_columns(zepto_arrow::columns_named(&columns));
+        let split = decode(split)?.with_columns(zepto_arrow::columns_named(&columns));
         let scan = connection.ask(py, |client| client.scan_split(split.clone()))?;
         Ok(Self(ProcessLocal::new(ReaderState {
             scan: Mutex::new(scan),

@@ -51,9 +51,10 @@ impl Settings {
         options.keeps_first_word = true;
         options.may_grow = !self.complete;
         options.ignored = self.ignore.iter().map(|text| column(text)).collect();
-        for condition in &mut options.conditions {
-            if let Column::Number(number) = condition.column {
-                condition.column = column(&number.to_string());
+        let of_conditions = options.conditions.iter_mut().map(|it| &mut it.column);
+        for named in of_conditions.chain(options.field_columns.iter_mut().map(|(_, it)| it)) {
+            if let Column::Number(number) = *named {
+                *named = column(&number.to_string());
             }
         }
         for (role, text) in &self.columns {

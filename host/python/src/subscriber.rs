@@ -1,12 +1,14 @@
 //! Subscribers that Python polls when their descriptors are readable.
 //!
-//! Nothing here waits. Ticks stay here until they are taken, so an interrupted or cancelled
+//! Nothing here waits, except for the earlier ticks of a row that began before the subscription.
+//! Ticks stay here until they are taken, so an interrupted or cancelled
 //! wait loses none.
 
-use crate::errors::{invalid, of_client};
+use crate::errors::{invalid, of_client, of_scan};
 use crate::market::of_book;
 use crate::position::text_of;
-use crate::runtime::{ProcessLocal, runtime};
+use crate::rows::{Joiner, batch_of};
+use crate::runtime::{ProcessLocal, runtime, wait};
 use crate::values::{Batch, Late, batch, late};
 use pyo3::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -60,6 +62,20 @@ impl State {
     fn learn(&mut self, names: Vec<(u32, String)>) {
         self.ids.extend(names.iter().map(|(id, name)| (name.clone(), *id)));
         self.names.extend(names);
+    }
+
+    /// Before the held ticks are taken: fails if the subscription has failed.
+    fn check(&mut self) -> PyResult<()> {
+        let Self { past, ticks, failure, .. } = self;
+        // Other symbols may never pause, so the failure does not wait for their ticks.
+        // A replay's failure does: no more ticks come, and held ones would block the position.
+        let waits = past.may_replay && !ticks.is_empty();
+        if let Some(error) = failure.take_if(|it| !(waits && matches!(it, ClientError::Failed(_))))
+        {
+            return Err(of_client(error));
+        }
+        past.may_replay &= past.behind > 0;
+        Ok(())
     }
 
     fn book(&self, symbol: &str) -> Option<&LiveBook> {
@@ -225,18 +241,28 @@ impl Subscriber {
     }
 
     fn take_ticks(&self) -> PyResult<Option<Batch>> {
-        let State { past, names, ticks, failure, .. } = &mut *self.state()?;
-        // Other symbols may never pause, so the failure does not wait for their ticks.
-        // A replay's failure does: no more ticks come, and held ones would block the position.
-        let waits = past.may_replay && !ticks.is_empty();
-        if let Some(error) = failure.take_if(|it| !(waits && matches!(it, ClientError::Failed(_))))
-        {
-            return Err(of_client(error));
-        }
-        past.may_replay &= past.behind > 0;
-        let ticks = Some(core::mem::take(ticks)).filter(|ticks| !ticks.is_empty());
-        let name = |id| names[&id].clone();
+        let state = &mut *self.state()?;
+        state.check()?;
+        let ticks = Some(core::mem::take(&mut state.ticks)).filter(|ticks| !ticks.is_empty());
+        let name = |id| state.names[&id].clone();
         let made = ticks.map(|ticks| zepto_arrow::answers::ticks(&ticks, name, ColumnSet::ALL));
         made.map(batch).transpose()
+    }
+
+    /// As [`Self::take_ticks`], for the rows that they complete.
+    fn take_rows(&self, py: Python<'_>, joiner: &Joiner) -> PyResult<Option<Batch>> {
+        let (ticks, names) = {
+            let state = &mut *self.state()?;
+            state.check()?;
+            let ids = state.ticks.chunk_by(|a, b| a.symbol == b.symbol).map(|same| same[0].symbol);
+            (state.ticks.clone(), BTreeMap::from_iter(ids.map(|id| (id, state.names[&id].clone()))))
+        };
+        if ticks.is_empty() {
+            return Ok(None);
+        }
+        // The ticks stay held during the wait, and the lock is free.
+        let rows = wait(py, joiner.join(&ticks, |id| names[&id].clone())?)?.map_err(of_scan)?;
+        self.state()?.ticks.drain(..ticks.len());
+        (!rows.is_empty()).then(|| Ok(batch_of(rows, &joiner.fields)?.0)).transpose()
     }
 }

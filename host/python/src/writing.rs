@@ -25,7 +25,7 @@ use zepto_console::feed::Plan;
 use zepto_console::overlap::{count_replaced, would_replace};
 use zepto_console::pumped::skipped;
 use zepto_core::lock::Lock;
-use zepto_feed::{Column, Flag, Frame};
+use zepto_feed::{Column, Flag, Frame, Target};
 use zepto_load::inputs::Input;
 use zepto_load::overlap::Replacement;
 use zepto_load::pump::PumpError;
@@ -92,7 +92,8 @@ impl Shared {
         let replacement = Replacement::by_inputs(cluster, inputs, &plan.choices);
         let ticks = replacement.and_then(|it| Ok(count_replaced(cluster, &it, &self.say())?));
         let ticks = ticks.map_err(|error| Failure::Failed(error.to_string()))?;
-        let ticks = ticks.ok_or_else(|| Failure::Failed(would_replace(None).trim_end().into()))?;
+        let ticks =
+            ticks.ok_or_else(|| Failure::Failed(would_replace(None, false).trim_end().into()))?;
         self.report.locked().outcomes.push(format!(r#"{{"would_delete": {ticks}}}"#));
         Ok(())
     }
@@ -159,6 +160,8 @@ impl Writing {
         inputs: impl FnOnce(&Plan, &Shared) -> Result<Vec<Input>, WriteFailure> + Send + 'static,
     ) -> PyResult<Self> {
         connection.reach(py)?;
+        let table = connection.ask(py, |client| client.table_with_fields(plan.choices.table))?;
+        plan.choices.options.target = table.map_or(Target::Ticks, |it| Target::Rows(it.fields));
         plan.spare = connection.spare.get()?.clone();
         let watchdog = connection.watchdog()?.clone();
         let shared = Arc::<Shared>::default();

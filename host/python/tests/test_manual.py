@@ -66,6 +66,12 @@ def test_guide_and_reference(db, cluster):
     assert len(db.ticks()) > 4
 
 
+def test_guide_to_tables(db):
+    code = "".join(blocks((TOP / "docs/tables.md").read_text(), "python"))
+    subprocess.run([sys.executable, "-c", code], check=True)
+    assert len(db.rows("funding")) == 1
+
+
 def free_addresses(text):
     """A free address for each one of a page, where no outgoing connection can take its port."""
     with ExitStack() as stack:

@@ -16,7 +16,7 @@ TRADES = {
 
 def test_name_works_wherever_a_number_does(db):
     number = db.create_table("sim")
-    assert db.tables() == [{"number": number, "name": "sim"}]
+    assert db.tables() == [{"number": number, "name": "sim", "fields": []}]
     db.write(TRADES, symbol="A", table="sim")
     assert [len(db.ticks(table=it)) for it in ("sim", number, str(number), 0)] == [2, 2, 2, 0]
     assert db.last("A", table="sim").price == 11

@@ -16,6 +16,7 @@ from ._replay import Replay
 from ._results import Tick, Written
 from ._rows import Rows, SqlResult, StoredRows
 from ._subscription import Subscription
+from ._tables import TableRows
 from ._ticks import Ticks
 from ._writing import ReadOptions
 from .errors import (
@@ -61,6 +62,7 @@ __all__ = [
     "SqlResult",
     "StoredRows",
     "Subscription",
+    "TableRows",
     "Tick",
     "Ticks",
     "TicksGoneError",

@@ -11,6 +11,7 @@ from typing import Any, Literal, Self, TypeAlias, Unpack, overload
 
 from . import _exit, _frames, _native, _writing
 from ._arguments import (
+    SCHEMA,
     Book,
     Filter,
     Kinds,
@@ -39,6 +40,7 @@ from ._results import Tick, Written
 from ._rows import HeldRows, Rows, SqlResult, StoredRows, of_books
 from ._session import Session
 from ._subscription import Subscription
+from ._tables import Fields, TableRows, columns_of_rows, fields_text, of_rows, refuse_rows
 from ._ticks import Ticks
 from ._writing import Overlap, ReadOptions, settings_of
 from .errors import InputError
@@ -115,6 +117,7 @@ class Client:
 
         Args:
             frame: one of pandas, polars or Arrow, or a dict of columns.
+            table: if it has fields, each column but the symbol and the time is one of these.
             once: have the cluster remember the frame, as it does a file. The same call then stores
                 only what is missing, as after an interruption.
             again: with `once`, send all rows nevertheless.
@@ -197,6 +200,58 @@ class Client:
             split, position = connection.select(selected, None)
             return Ticks(self._session, split, columns_of(columns), position)
 
+    def rows(
+        self,
+        table: Table,
+        symbols: Names | None = None,
+        start: Time = None,
+        end: Time = None,
+        *,
+        columns: Names | None = None,
+        timezone: Zone = "UTC",
+        star: Star = None,
+    ) -> TableRows:
+        """The rows of a table with fields that are stored now: those of a symbol together, by time.
+
+        They have symbol, time, and a column for each field. Fields without decimals are integers.
+
+        >>> _ = db.create_table("funding", fields={"rate": 8, "interest": 0})
+        >>> row = {"time": ["2024-07-01T08:00Z"], "rate": [0.0001], "interest": [24_817_302_911]}
+        >>> db.write(row, symbol="ES", table="funding").stored
+        1
+        >>> db.rows("funding", "ES", columns=["rate", "interest"]).to_pandas()
+             rate     interest
+        0  0.0001  24817302911
+        """
+        selected = of_rows(self._filter(symbols, start, end, None, timezone, table, star))
+        with self._session.reading(selected) as connection:
+            split, position = connection.select(selected, None)
+            # After the cut, so that it has every field of these rows.
+            if (definition := connection.table_with_fields(selected.table)) is None:
+                raise InputError(f"table={table!r} has no fields; read its ticks", argument="table")
+            chosen = columns_of_rows(definition, columns)
+            return TableRows(self._session, split, chosen, position, definition)
+
+    def last_rows(
+        self,
+        table: Table,
+        symbols: Names | None = None,
+        end: Time = None,
+        *,
+        timezone: Zone = "UTC",
+        star: Star = None,
+    ) -> Rows:
+        """The last of the `rows` of each symbol before `end`, sorted by name.
+
+        >>> len(db.last_rows(db.create_table("greeks", fields="delta:float,gamma:float")))
+        0
+        """
+        selected = self._filter(symbols, None, end, None, timezone, table, star)
+        with self._session.checking(selected) as connection:
+            batch, late = _native.last_rows(connection, selected)
+            warn_of_late(late)
+            return HeldRows(batch)
+
     def ohlcv(
         self,
         symbol: Names,
@@ -227,7 +282,8 @@ class Client:
         clocks of `timezone`, and begin `offset` later. With a `session` such as `"09:30-16:00"`,
         only these hours of each day count. An interval without a price has no bar, unless `fill`
         gives it one with the previous price, or an empty one. With `price`, the bars are those of
-        `quotes`, and have no volume.
+        `quotes`, and have no volume. A table with the fields open, high, low and close gives longer
+        bars of its rows, without a vwap.
 
         A US trade counts for what its sale conditions allow. `extended_hours` lets those outside
         the regular hours set prices, and `all_trades` counts each for everything. Summaries, `vwap`
@@ -369,6 +425,7 @@ class Client:
         longest = None if tolerance is None else length_text(tolerance)
         join = (longest, list(map(length_text, later)), book) if with_quotes else None
         with self._session.reading(selected) as connection:
+            refuse_rows(connection, selected)
             answer, position = _native.trades(connection, selected, join, with_conditions)
             return StoredRows(of_books(*answer), position)
 
@@ -393,7 +450,8 @@ class Client:
         selected = self._filter(symbol, start, end, kinds, timezone, table)
         selected = selected.counting(venue, all_trades, extended_hours)
         with self._session.reading(selected) as connection:
-            units = connection.vwap(selected)
+            if (units := connection.vwap(selected)) is None:
+                refuse_rows(connection, selected)
         return None if units is None else Decimal(f"{units}e-9")
 
     def last(
@@ -423,6 +481,7 @@ class Client:
         with self._session.reading(selected) as connection:
             found = connection.last(selected, confirmed)
         if found is None:
+            refuse_rows(connection, selected)
             return None
         (row,) = found[0].select(["symbol", "kind", "price", "size", "sequence"]).to_pylist()
         return Tick(time_ns=found[1], **row)
@@ -452,6 +511,8 @@ class Client:
         chosen = columns_of(columns)
         with self._session.reading(selected) as connection:
             ticks, late = _native.last_n(connection, selected, count_of("count", count))
+        if not len(ticks):
+            refuse_rows(connection, selected)
         warn_of_late(late, chosen)
         return HeldRows(with_columns(ticks, chosen))
 
@@ -524,7 +585,9 @@ class Client:
         return self._session.connection().symbols(pattern)
 
     def tables(self) -> list[dict[str, Any]]:
-        """The tables that have names, each with `number` and `name`.
+        """The tables that have names, each with `number`, `name` and `fields`.
+
+        A field has its `name` and its `decimals`, which are None for floats.
 
         >>> [table for table in db.tables() if table["name"] == "no_such_table"]
         []
@@ -532,11 +595,16 @@ class Client:
         found: list[dict[str, Any]] = json.loads(self._session.connection().tables())
         return found
 
-    def create_table(self, name: str, *, number: int | None = None) -> int:
+    def create_table(
+        self, name: str, *, fields: Fields | None = None, number: int | None = None
+    ) -> int:
         """Gives a table a name for good, and returns its number.
 
         A name has a-z, 0-9 and `_`. Without a `number`, the table is the highest one that has
         neither a name nor ticks.
+
+        With `fields`, it has `rows`. They are texts such as `"open"` for nine decimals,
+        `"volume:0"` and `"delta:float"`, or a dict such as `{"volume": 0, "delta": float}`.
 
         >>> db.create_table("simulated", number=200)
         200
@@ -544,7 +612,27 @@ class Client:
         0
         """
         chosen = None if number is None else table_of(number, "number")
-        return self._session.connection().create_table(name, chosen)
+        text = None if fields is None else fields_text(fields)
+        return self._session.connection().create_table(name, chosen, text)
+
+    def add_fields(self, table: Table, fields: Fields) -> None:
+        """Adds fields to a table that has some. They are empty in its stored rows.
+
+        >>> db.add_fields(db.create_table("signals", fields="score"), "rank:0")
+        >>> db.rows("signals").schema.names
+        ['symbol', 'time', 'score', 'rank']
+        """
+        self._session.connection().add_fields(self._number(table), fields_text(fields))
+
+    def _stream_of(
+        self, selected: Filter, columns: Names | None
+    ) -> tuple[Filter, list[str], _native.Joiner | None]:
+        """What a subscription or a replay reads and shows, and what makes rows of it."""
+        connection = self._session.connection()
+        if (definition := connection.table_with_fields(selected.table)) is None:
+            return selected, columns_of(columns), None
+        chosen = columns_of_rows(definition, columns)
+        return of_rows(selected), chosen, _native.Joiner(connection, definition)
 
     def _filter(
         self,
@@ -576,7 +664,7 @@ class Client:
 
         The first four show one moment, in UTC, and `trades` also has `side` and `id`. `quotes` has
         the rows of the call `quotes`, with this `book`. Conditions on symbol, time and kind reach
-        the nodes.
+        the nodes. Each table with fields is a view of its `rows`.
         `parameters` are the values of `?` or `$name`, and `frames` are more tables, by name.
 
         >>> db.sql("select sum(size) as volume from trades where symbol = ?", ["ES"])
@@ -611,21 +699,20 @@ class Client:
         appear later. An unknown name is refused, unless `create` adds it to the cluster for good.
         With the `position` of an earlier subscription to the same ticks, it continues there.
         It also takes that of `ticks`, `book`, `trades` or `replay`. Names may be added to the list.
+        For a table with fields, the batches have whole `rows`, as those of `replay` do.
 
         >>> for batch in db.subscribe("NQ", start="2024-07-01"):
         ...     print(batch.to_pandas()["price"].tolist())
         ...     break
         [19900.5]
         """
-        selected, chosen = (
-            self._filter(symbols, start, None, kinds, timezone, table, star),
-            columns_of(columns),
-        )
+        selected = self._filter(symbols, start, None, kinds, timezone, table, star)
+        selected, chosen, joiner = self._stream_of(selected, columns)
         check_has_symbols(selected)
         connection = self._session.connection()
         with nullcontext() if start is None else self._session.checking(selected):
             subscriber = _native.subscribe(connection, selected, create, position, None)
-        subscription = Subscription(connection, subscriber, chosen)
+        subscription = Subscription(connection, subscriber, chosen, joiner)
         self._subscriptions.add(subscription)
         return subscription
 
@@ -734,7 +821,7 @@ class Client:
         ['ES', 'ES', 'NQ']
         """
         selected = self._filter(symbols, start, end, kinds, timezone, table, star)
-        chosen = columns_of(columns)
+        selected, chosen, joiner = self._stream_of(selected, columns)
         if follow:
             check_has_symbols(selected)
             if end is not None:
@@ -747,11 +834,11 @@ class Client:
                     if position is None
                     else _native.subscribe(connection, selected, False, position, speed)
                 )
-                replay = Subscription(connection, subscriber, chosen)
+                replay = Subscription(connection, subscriber, chosen, joiner)
             else:
-                stored = stored_columns(chosen)
+                stored = SCHEMA.names if joiner else stored_columns(chosen)
                 native = _native.Replay(connection, selected, speed, position, stored)
-                replay = Replay(native, chosen)
+                replay = Replay(native, chosen, joiner)
         self._subscriptions.add(replay)
         return replay
 
@@ -769,7 +856,7 @@ class Client:
         timezone: Zone = "UTC",
         table: Table = 0,
     ) -> int:
-        """Deletes ticks for good, and returns their number. `dry_run` only counts them.
+        """Deletes ticks or rows for good, and returns their number. `dry_run` only counts them.
 
         It takes whole names, or `all_symbols`, and no prefixes. `kinds` spares the other kinds, and
         `sequence` or `trade_id` selects one tick of one symbol.

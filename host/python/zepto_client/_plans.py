@@ -61,10 +61,11 @@ def are_understood() -> bool:
 def add_stand_in(
     database: duckdb.DuckDBPyConnection, view: str = "zepto_cut", schema: pa.Schema = SCHEMA
 ) -> None:
-    """Makes a view with these columns. Their number tells it from the other stand-ins."""
+    """Makes a view with these columns. Stand-ins with as many only make each other read more."""
     nulls = ", ".join(f"null::{it}" for it in database.from_arrow(schema.empty_table()).types)
     rows = f"{STAND_IN}({nulls}, num_rows = {10**9})"
-    database.execute(f"create temp view {view}({', '.join(schema.names)}) as from {rows}")
+    columns = ", ".join(f'"{name}"' for name in schema.names)
+    database.execute(f"create temp view {view}({columns}) as from {rows}")
 
 
 def scans(

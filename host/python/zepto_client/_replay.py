@@ -16,7 +16,10 @@ class Replay:
     One thread or task reads it at a time. A wait that is interrupted or cancelled loses no tick.
     """
 
-    def __init__(self, replay: _native.Replay, columns: list[str]) -> None:
+    def __init__(
+        self, replay: _native.Replay, columns: list[str], joiner: _native.Joiner | None = None
+    ) -> None:
+        self._joiner = joiner
         self._replay: _native.Replay | None = replay
         self._columns = columns
 
@@ -36,25 +39,26 @@ class Replay:
         return self
 
     def __next__(self) -> Rows:
-        if (replay := self._replay) is None or not replay.wait(_native.Stop()):
-            raise StopIteration
-        return self._take(replay)
+        while (replay := self._replay) is not None and replay.wait(_native.Stop()):
+            if batch := self._take(replay):
+                return batch
+        raise StopIteration
 
     def __aiter__(self) -> Self:
         return self
 
     async def __anext__(self) -> Rows:
-        if (replay := self._replay) is None:
-            raise StopAsyncIteration
-        stop = _native.Stop()
-        try:
-            is_due = await asyncio.to_thread(replay.wait, stop)
-        finally:
-            # Otherwise the thread of a cancelled task would wait for the next tick.
-            stop.set()
-        if not is_due:
-            raise StopAsyncIteration
-        return self._take(replay)
+        while (replay := self._replay) is not None:
+            stop = _native.Stop()
+            try:
+                if not await asyncio.to_thread(replay.wait, stop):
+                    break
+            finally:
+                # Otherwise the thread of a cancelled task would wait for the next tick.
+                stop.set()
+            if batch := self._take(replay):
+                return batch
+        raise StopAsyncIteration
 
     def __enter__(self) -> Self:
         return self
@@ -70,6 +74,12 @@ class Replay:
 
     @_exit.delayed()
     def _take(self, replay: _native.Replay) -> Rows:
-        batch, late = replay.take()
+        """The batch is empty if its ticks complete no row."""
+        if self._joiner:
+            batch, late = replay.take_rows(self._joiner)
+            batch = batch.select(self._columns)
+        else:
+            batch, late = replay.take()
+            batch = with_columns(batch, self._columns)
         warn_of_late(late, self._columns)
-        return HeldRows(with_columns(batch, self._columns))
+        return HeldRows(batch)

@@ -1,6 +1,7 @@
 """Runs a statement in a DuckDB of its own, whose views read one cut."""
 
 import itertools
+import json
 import re
 import threading
 import traceback
@@ -21,6 +22,7 @@ from ._messages import PROGRESS_EVERY_MS, Progress, warn
 from ._rows import SqlResult, of_books
 from ._session import Session
 from ._stream import Stream
+from ._tables import TableRows, of_rows
 from ._ticks import Ticks
 from .errors import InputError, SqlError, ZeptoWarning
 
@@ -38,7 +40,6 @@ _SETUP = """
     set enable_progress_bar = false;
     set python_enable_replacements = false;
 """
-_QUOTES = "create view quotes as from zepto_quotes"
 _NANOSECONDS_HINT = "\nTimes have nanoseconds; use epoch_ns(time), or time::timestamp."
 _PLANNED = (duckdb.StatementType.SELECT, duckdb.StatementType.COPY)
 _VIEWS = ("zepto_cut", "zepto_quotes", "ticks", "trades", "bids", "asks")
@@ -59,8 +60,13 @@ class _Source(ds.Dataset):  # type: ignore[misc]
 
     view, schema = "zepto_cut", schema_of([*SCHEMA.names, "side", "id"])
 
-    def __init__(self, session: Session, table: int) -> None:
-        self.session, self.table, self.cut = session, table, session.connection().cut()
+    setup = ""
+    """The statement that makes its views, beside those of all ticks."""
+    keys: tuple[str, ...] = ("symbol", "kind")
+    """The columns by which the nodes select."""
+
+    def __init__(self, session: Session, table: int, cut: "_native.Cut") -> None:
+        self.session, self.table, self.cut = session, table, cut
         self.scans = [Bounds()]
         self.ticks_read, self.counting = 0, threading.Lock()
         # DuckDB keeps only the text of an exception.
@@ -95,7 +101,7 @@ class _Source(ds.Dataset):  # type: ignore[misc]
     ) -> Iterator[pa.RecordBatch]:
         # DuckDB does not say which scan of the plan this is: any that agrees with the condition.
         equal = {} if condition is None else ds.get_partition_keys(condition)
-        known = all_of(among(column, [value]) for column, value in equal.items())
+        known = all_of(among(column, [equal[column]]) for column in self.keys if column in equal)
         if not (bounds := any_of(known & scan for scan in self.scans)):
             return
         connection, symbols = self.session.connection(), None
@@ -117,6 +123,7 @@ class _Quotes(_Source):
     """The best bid and ask of each symbol at each change. Each symbol is read in its turn."""
 
     view, schema = "zepto_quotes", QUOTES
+    setup = "create view quotes as from zepto_quotes;"
     book: str | None = None
 
     def _batches(self, selected: Filter, columns: list[str]) -> Iterator[pa.RecordBatch]:
@@ -130,6 +137,26 @@ class _Quotes(_Source):
             except InputError as error:
                 raise InputError(f"{symbol}: {error}", argument=error.argument) from None
             yield from rows.to_arrow().to_batches()
+
+
+class _Table(_Source):
+    """The rows of a table with fields."""
+
+    # A dataset has a property of this name, which a class attribute has to hide.
+    schema = None
+    keys = ("symbol",)
+
+    def __init__(self, session: Session, table: dict[str, Any], cut: "_native.Cut") -> None:
+        super().__init__(session, table["number"], cut)
+        self.definition = json.dumps(table)
+        self.view, self.schema = f"zepto_rows_{self.table}", _native.row_schema(self.definition)
+        self.setup = f'create view "{table["name"]}" as from {self.view};'
+
+    def _batches(self, selected: Filter, columns: list[str]) -> Iterator[pa.RecordBatch]:
+        split, _ = self.session.connection().select(
+            of_rows(selected._replace(kinds=None)), self.cut
+        )
+        return TableRows(self.session, split, columns, None, self.definition)._batches()
 
 
 @dataclass
@@ -151,11 +178,7 @@ class Statement:
                 f"the plans of DuckDB {duckdb.__version__} have an unknown form, so statements may "
                 "read all ticks; upgrade zepto-client, or install duckdb 2.0.1",
             )
-        sources = [_Source(session, self.table)]
-        # A frame may have the name of this view.
-        if "quotes" in self.query.lower() and "quotes" not in map(str.lower, self.frames):
-            sources.append(quotes := _Quotes(session, self.table))
-            quotes.book = self.book
+        sources = self._sources(session)
         opened: list[duckdb.DuckDBPyConnection] = []
         result: futures.Future[pa.Table] = futures.Future()
 
@@ -220,6 +243,26 @@ class Statement:
             if not result.cancel() and not result.done():
                 threading.Thread(target=stop, name="zepto-sql", daemon=True).start()
 
+    def _sources(self, session: Session) -> list[_Source]:
+        """The ticks, and the other sources that the statement may name."""
+        cut = session.connection().cut()
+        sources = [_Source(session, self.table, cut)]
+        # A frame may have the name of such a view.
+        frames = set(map(str.lower, self.frames))
+        words = set(re.findall(r"\w+", self.query.lower())) - frames
+        if "quotes" in words:
+            sources.append(quotes := _Quotes(session, self.table, cut))
+            quotes.book = self.book
+        for table in json.loads(session.connection().tables_at_node()):
+            # `show tables` and `information_schema.tables` list them all.
+            if (
+                table["fields"]
+                and words & {table["name"], "tables"}
+                and table["name"] not in frames
+            ):
+                sources.append(_Table(session, table, cut))
+        return sources
+
     def _execute(
         self, database: duckdb.DuckDBPyConnection, sources: list[_Source], trades: str
     ) -> pa.Table:
@@ -237,7 +280,7 @@ class Statement:
             database.from_arrow(frame).create('"' + name.replace('"', '""') + '"')
         for source in sources:
             database.register(source.view, source)
-        database.execute(_SETUP.format(trades=trades) + (_QUOTES if len(sources) > 1 else ""))
+        database.execute(_SETUP.format(trades=trades) + "".join(it.setup for it in sources))
         parameters = _plain(self.parameters)
         if statements[0].type in _PLANNED and _plans.are_understood():
             for source in sources:

@@ -27,8 +27,13 @@ class Subscription:
     """
 
     def __init__(
-        self, connection: _native.Connection, subscriber: _native.Subscriber, columns: list[str]
+        self,
+        connection: _native.Connection,
+        subscriber: _native.Subscriber,
+        columns: list[str],
+        joiner: _native.Joiner | None = None,
     ) -> None:
+        self._joiner = joiner
         self._open: tuple[_native.Connection, _native.Subscriber] | None = connection, subscriber
         self._descriptors = subscriber.descriptors()
         self._columns = columns
@@ -152,7 +157,12 @@ class Subscription:
             warn(DeletionWarning, f"the cluster has {deletion}")
         if why := subscriber.take_interruption():
             warn(InterruptionWarning, f"the subscription waits: {why}")
-        warn_of_late(subscriber.take_late(), self._columns)
+        event, received = subscriber.take_late()
+        # The ticks of rows have values in the place of receive times.
+        warn_of_late((event, 0 if self._joiner else received), self._columns)
+        if self._joiner:
+            rows = subscriber.take_rows(self._joiner)
+            return None if rows is None else HeldRows(rows.select(self._columns))
         batch = subscriber.take_ticks()
         return None if batch is None else HeldRows(with_columns(batch, self._columns))
 

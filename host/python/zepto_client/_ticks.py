@@ -124,8 +124,12 @@ class Ticks(Rows):
             yield with_columns(batch, self._columns)
         warn_of_late(late, self._columns)
 
+    def _total(self) -> int | None:
+        """The length for a progress bar."""
+        return len(self)
+
     def _shown_batches(self) -> Iterator[pa.RecordBatch]:
-        with Progress(self._session.progress, "reading", " ticks", self.__len__) as progress:
+        with Progress(self._session.progress, "reading", " ticks", self._total) as progress:
             done = 0
             for batch in self._batches():
                 done += len(batch)
@@ -136,6 +140,6 @@ class Ticks(Rows):
 def _partition(part: Ticks, columns: list[str] | None = None) -> "pd.DataFrame":
     """Dask passes the columns that a computation needs, which may be none."""
     columns = part._columns if columns is None else columns
-    part = replace(part, _columns=columns or ["table_id"])
+    part = replace(part, _columns=columns or ["symbol"])
     table = pa.Table.from_batches(Stream(part._batches()), part.schema)
     return HeldRows(table).to_pandas()[columns]

@@ -24,6 +24,8 @@ class ReadOptions(TypedDict, total=False):
 
     columns: Mapping[str, str | int | None]
     """Columns whose names are not recognised: `{"time": "when", "size": None}`."""
+    map_fields: Mapping[str, str | int] | str
+    """For a table with fields: the columns of those with another name, `{"open": "o"}`."""
     ignore: Names
     """Columns that are not looked at, whatever their names say."""
     where: Names
@@ -47,7 +49,7 @@ class ReadOptions(TypedDict, total=False):
     time: Literal["event", "recv"]
     """The time that orders ticks and bars."""
     round: bool
-    """Round prices and sizes to nine decimals."""
+    """Round prices and sizes to nine decimals, and values to those of their fields."""
     depth: bool
     """Keep all levels of rows that have columns for several, not only the best."""
     price_scale: str | float
@@ -96,7 +98,7 @@ def settings_of(
             if value not in (True, False, None):
                 raise TypeError(f"{name}={value!r}: give True or False")
             flags += [flag] if value else []
-        elif name == "map_kinds" and isinstance(value, Mapping):
+        elif name in ("map_kinds", "map_fields") and isinstance(value, Mapping):
             flags += [f"{flag}={text}={kind}" for text, kind in value.items()]
         elif value is not None and name not in ("columns", "ignore", "where"):
             flags.append(f"{flag}={value}")

@@ -173,6 +173,7 @@ fn journal_steps() -> Vec<Command> {
         Command::DefineTable(zepto_core::tables::Table {
             number: 255,
             name: "a".parse().expect("a name"),
+            fields: "b,c:float".parse().expect("fields"),
         }),
         Command::NoteMixtures {
             mixtures: vec![zepto_cluster::topology::mixtures::Mixture {

@@ -39,6 +39,7 @@ pub mod plugin_file;
 pub mod plugin_message;
 pub mod position;
 pub mod reading;
+pub mod rows;
 pub mod runner;
 pub mod slot;
 pub mod subscriber;
@@ -68,7 +69,7 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 29] = [
+pub const TARGETS: [Target; 30] = [
     chunk::TARGET,
     access::TARGET,
     config::TARGET,
@@ -94,6 +95,7 @@ pub const TARGETS: [Target; 29] = [
     plugin_message::TARGET,
     position::TARGET,
     reading::TARGET,
+    rows::TARGET,
     slot::TARGET,
     subscriber::TARGET,
     ucx_message::TARGET,

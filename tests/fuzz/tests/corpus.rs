@@ -90,6 +90,7 @@ targets! {
     fn arbitrary_heartbeat_decodes_or_fails() = "heartbeat";
     fn arbitrary_hello_decodes_or_fails() = "hello";
     fn arbitrary_image_continues_or_fails() = "image";
+    fn arbitrary_file_gives_whole_rows_or_fails() = "rows";
     fn arbitrary_journal_replays_or_is_damaged() = "journal";
     fn arbitrary_json_lines_are_read_to_their_end() = "json";
     fn arbitrary_lane_payload_breaks_no_rule() = "lane";

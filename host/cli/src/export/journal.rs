@@ -10,7 +10,7 @@ use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::remark;
 use zepto_console::signal::Signals;
-use zepto_export::{ExportError, Format, Output, Writer};
+use zepto_export::{Content, ExportError, Format, Output, Writer};
 use zepto_node::{OfflineError, OfflineJournal, OfflineReport};
 
 use super::output::OutputArgs;
@@ -115,7 +115,7 @@ async fn write(
     format: Format,
 ) -> Result<Result<OfflineReport, ExportError>, Failure> {
     let file = output.file().map_err(|error| args.file.failure(error.into()))?;
-    let mut writer = Writer::new(file, format, args.file.extras());
+    let mut writer = Writer::new(file, format, Content::Ticks(args.file.extras()));
     let (sender, mut blocks) = mpsc::channel(1);
     let JournalExportArgs { dir, generation, .. } = args.clone();
     let reading = tokio::task::spawn_blocking(move || {

@@ -17,17 +17,17 @@ use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::remark;
 use zepto_console::signal::Signals;
-use zepto_export::{ExportError, Format, Output, Writer};
+use zepto_export::{Content, ExportError, Format, Output, Writer};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
 use crate::gaps::GapArgs;
 use crate::progress;
-use crate::selection::{KindArgs, SelectionArgs, with_help};
+use crate::selection::{ChosenTable, KindArgs, SelectionArgs, with_help};
 use crate::star::StarArgs;
 use output::OutputArgs;
 
-/// Write ticks to a CSV, JSON Lines or Parquet file
+/// Write ticks or rows to a CSV, JSON Lines or Parquet file
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
@@ -94,28 +94,38 @@ pub async fn run(args: ExportArgs) -> Result<(), Failure> {
     let doing = args.cluster.doing("export");
     let client = cluster.connect("export", &doing, &mut signals).await?.within(args.timeout);
     let is_stream = output.is_stream();
-    let ticks = signals.unless_interrupted(export(&args, &client, times, output, format)).await??;
+    let written = async {
+        let table = ChosenTable::find(&client, args.selection.table()).await;
+        let table = cluster.explain("export", table)?;
+        export(&args, &client, &table, times, output, format).await.map(|count| (count, table))
+    };
+    let (count, table) = signals.unless_interrupted(written).await??;
     let Some(path) = args.file.path().map(|path| path.display().to_string()) else { return Ok(()) };
-    let sentence = format!("{} written to {path}", format::counted(ticks, "tick"));
+    let sentence = format!("{} written to {path}", format::counted(count, table.unit()));
     // The stream may be standard output under another name, where the sentence would end up among
     // the ticks.
     if is_stream && !cluster.json {
         return Ok(());
     }
-    cluster.print(&json!({"file": path, "ticks": ticks}), &sentence)
+    cluster.print(&json!({"file": path, table.units(): count}), &sentence)
 }
 
-/// Writes the whole export, and returns the number of its ticks.
+/// Writes the whole export, and returns the number of its ticks or rows.
 async fn export(
     args: &ExportArgs,
     client: &Client,
+    chosen: &ChosenTable,
     times: TimeRange,
     mut output: Output,
     format: Format,
 ) -> Result<u64, Failure> {
-    let table =
-        args.cluster.explain("export", client.table_number(args.selection.table()).await)?;
-    let kinds = args.kinds.selected();
+    let table = chosen.number;
+    let kinds = chosen.kinds("export", args.kinds)?;
+    let content = match &chosen.with_fields {
+        Some(_) if !args.file.with.is_empty() => return Err(chosen.refuse("export", "--with")),
+        Some(table) => Content::Rows(table.fields.clone().into()),
+        None => Content::Ticks(args.file.extras()),
+    };
     let parts =
         args.cluster.explain("export", args.star.resolve(client, table, &args.symbols).await)?;
     let symbols = match args.order {
@@ -128,7 +138,7 @@ async fn export(
     let work = async {
         let cut = if selections.len() > 1 { Some(client.cut().await) } else { None };
         let cut = args.cluster.explain("export", cut.transpose())?;
-        let scans = Scans { args, client, cut, selections, ticks: Cell::new(0) };
+        let scans = Scans { args, client, content, cut, selections, ticks: Cell::new(0) };
         args.file.write(&mut output, format, async |to, format| scans.write(to, format).await).await
     };
     let doing = args.cluster.doing("export");
@@ -148,7 +158,7 @@ async fn export(
 
 /// The counts of an export.
 struct Exported {
-    /// Ticks that were written.
+    /// Ticks or rows that were written.
     ticks: u64,
     /// Selected ticks that retention dropped before they were read.
     missed: u64,
@@ -158,6 +168,7 @@ struct Exported {
 struct Scans<'a> {
     args: &'a ExportArgs,
     client: &'a Client,
+    content: Content,
     /// The cut of several scans. One scan takes its own, and asks only the owners of its symbols.
     cut: Option<Cut>,
     selections: Vec<Selection>,
@@ -178,7 +189,7 @@ impl Scans<'_> {
         } else {
             progress::bar(Some(0), progress::COUNT)
         };
-        let mut writer = Writer::new(file, format, self.args.file.extras());
+        let mut writer = Writer::new(file, format, self.content.clone());
         self.ticks.set(0);
         let written = match (self.args.order, &self.selections[..]) {
             (Order::Time, [all]) => self.by_time(all, &mut writer, &bar).await?,
@@ -187,7 +198,8 @@ impl Scans<'_> {
         bar.finish_and_clear();
         Ok(match written {
             Ok(missed) => {
-                writer.finish().await.map(|()| Exported { ticks: self.ticks.get(), missed })
+                let ticks = writer.count();
+                writer.finish().await.map(|()| Exported { ticks, missed })
             }
             Err(error) => Err(error),
         })

@@ -8,9 +8,11 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use zepto_client::blocking::Blocking;
+use zepto_client::tables::{Table, TableRef};
 use zepto_client::{Client, Durability};
 use zepto_console::remark;
 
+use crate::selection::ChosenTable;
 use crate::ucx::TransportArgs;
 use crate::{cluster, progress};
 use zepto_console::argument::{TableArgs, addresses};
@@ -22,14 +24,14 @@ use zepto_console::overlap::OverlapArgs;
 use zepto_console::pumped::report_skipped;
 use zepto_console::secret::SecretArgs;
 use zepto_console::signal::Signals;
-use zepto_feed::Options;
+use zepto_feed::{Options, Target};
 use zepto_load::inputs::Input;
 use zepto_load::pump::{Gauges, PumpError};
 use zepto_load::route::Choices;
 
 mod preview;
 
-/// Send files of ticks to a running cluster
+/// Send files of ticks or rows to a running cluster
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
@@ -40,6 +42,7 @@ Examples:
   zepto-host feed stream.jsonl --columns time=T,symbol=s,price=p,size=q --to localhost:9000
   zepto-host feed month.csv --overlap skip --to localhost:9000
   zepto-host feed corrected-day.csv --overlap replace --to localhost:9000
+  zepto-host feed bars.parquet --table bars_1m --to localhost:9000
   live | zepto-host feed - --to localhost:9000
 
 Files are CSV, JSON Lines, Parquet or DBN (Databento), plain or compressed with zstd, gzip or zip.
@@ -112,17 +115,16 @@ pub enum Level {
 }
 
 impl FeedArgs {
-    /// The number of the table, which a plan gets once the command has connected.
-    async fn table(&self, client: &Client, doing: &str) -> Result<u16, Failure> {
-        let number = client.table_number(&self.table.table).await;
-        number.map_err(|error| Failure::of_client(doing, &error))
+    async fn connect(&self, doing: &str, signals: &mut Signals) -> Result<Client, Failure> {
+        let client = cluster::connect("feed", doing, &self.to, &self.secret, signals).await?;
+        self.transport.apply(client, doing).await
     }
 
     fn plan(&self) -> Result<Plan, Failure> {
         let may_grow = !self.complete;
         let plan = Plan::new(Choices {
             options: Options { keeps_first_word: true, may_grow, ..self.reading.options() },
-            // Only a cluster knows the number of a name: see `Self::table`.
+            // Only a cluster knows the number of a name, and the fields.
             table: 0,
             overlap: self.overlap.overlap.unwrap_or_default(),
             replaced_times: self
@@ -152,12 +154,38 @@ impl FeedArgs {
 /// # Errors
 /// Some rows were not acknowledged, or no node answers.
 pub async fn run(args: FeedArgs) -> Result<(), Failure> {
-    let plan = args.plan()?;
-    let inputs = plan.inputs(&args.files, &say).map_err(of_feed)?;
-    if !args.dry_run {
-        return send_all(plan, inputs, &args).await;
+    let mut plan = args.plan()?;
+    if args.dry_run {
+        plan.choices.options.target = target_of(preview::table_with_fields(&args).await);
+        let inputs = plan.inputs(&args.files, &say).map_err(of_feed)?;
+        return preview::run(plan, inputs, &args).await;
     }
-    preview::run(plan, inputs, &args).await
+    let doing = format!("feed to {}", args.to.join(", "));
+    // Table 0 has no fields, so its files are checked before a node has to answer.
+    if args.table.table == TableRef::default() {
+        let inputs = plan.inputs(&args.files, &say).map_err(of_feed)?;
+        let mut signals = Signals::listen()?;
+        let client = args.connect(&doing, &mut signals).await?;
+        return send_all(plan, inputs, &args, &client, &doing, signals).await;
+    }
+    let mut signals = Signals::listen()?;
+    let client = args.connect(&doing, &mut signals).await?;
+    // The definition of the table may come with such a restore.
+    cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
+    let chosen = signals.unless_interrupted(ChosenTable::find(&client, &args.table.table)).await?;
+    let chosen = chosen.map_err(|error| Failure::of_client(&doing, &error))?;
+    plan.choices.table = chosen.number;
+    plan.choices.options.target = target_of(chosen.with_fields);
+    let files = args.files.clone();
+    // A pipe may be silent, and a file of rows is read to its end, so a signal must end the wait.
+    let check = tokio::task::spawn_blocking(move || plan.inputs(&files, &say).map(|it| (plan, it)));
+    let checked = signals.unless_interrupted(check).await?;
+    let (plan, inputs) = checked.map_err(|it| Failure::failed("feed", it))?.map_err(of_feed)?;
+    send_all(plan, inputs, &args, &client, &doing, signals).await
+}
+
+fn target_of(with_fields: Option<Table>) -> Target {
+    with_fields.map_or(Target::Ticks, |table| Target::Rows(table.fields))
 }
 
 fn of_feed(failure: Failure) -> Failure {
@@ -180,11 +208,14 @@ fn report_ignored(sent: &Outcome, reported: &mut BTreeSet<String>) {
     }
 }
 
-async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result<(), Failure> {
-    let mut signals = Signals::listen()?;
-    let doing = format!("feed to {}", args.to.join(", "));
-    let client = cluster::connect("feed", &doing, &args.to, &args.secret, &mut signals).await?;
-    let client = args.transport.apply(client, &doing).await?;
+async fn send_all(
+    mut plan: Plan,
+    inputs: Vec<Input>,
+    args: &FeedArgs,
+    client: &Client,
+    doing: &str,
+    mut signals: Signals,
+) -> Result<(), Failure> {
     let count = inputs.len();
     let total = inputs.iter().map(|input| input.length).sum();
     let mut done = 0;
@@ -192,9 +223,7 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
     let mut later = inputs.into_iter();
     while let Some(input) = later.next() {
         let number = count - later.len();
-        cluster::wait_for_automatic_restore(&client, &doing, &mut signals).await?;
-        // The name of the table may have come with that restore.
-        plan.choices.table = args.table(&client, &doing).await?;
+        cluster::wait_for_automatic_restore(client, doing, &mut signals).await?;
         let bytes = input.length.unwrap_or(0);
         // The bar goes on where that of the last file has ended.
         let bar = progress::bar(total, progress::BYTES).with_position(done);
@@ -224,7 +253,7 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
         let lacks_name = count > 1 && !matches!(sent.pumped.end, Err(PumpError::Feed(_)));
         let named =
             |failure: Failure| if lacks_name { failure.during(&sent.name) } else { failure };
-        sent.check(&client).await.map_err(named).map_err(of_feed)?;
+        sent.check(client).await.map_err(named).map_err(of_feed)?;
         done += bytes;
     }
     Ok(())

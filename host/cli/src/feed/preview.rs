@@ -1,7 +1,13 @@
 //! `feed --dry-run`: how a file is read, its first rows, and what it would replace.
 
-use serde_json::json;
+use core::time::Duration;
+
+use jiff::tz::TimeZone;
+use serde_json::{Value, json};
 use zepto_client::blocking::Blocking;
+use zepto_client::rows::{Assembler, RowBlock};
+use zepto_client::tables::{self, Fields, TableRef};
+use zepto_client::{Client, ClientOptions};
 use zepto_console::argument::{show_kind, show_time};
 use zepto_console::failure::Failure;
 use zepto_console::feed::{Plan, unfinished, unreadable};
@@ -11,7 +17,7 @@ use zepto_console::pumped::report_skipped;
 use zepto_console::signal::Signals;
 use zepto_console::table::{Table, or_dash};
 use zepto_feed::decimal::Units;
-use zepto_feed::{Feed, Row};
+use zepto_feed::{Feed, Row, Target};
 use zepto_load::inputs::Input;
 use zepto_load::overlap::{Overlap, Replacement};
 use zepto_load::pump::Gauges;
@@ -20,10 +26,32 @@ use zepto_load::start::StartError;
 use zepto_store::query::NO_PRICE;
 
 use super::{FeedArgs, of_feed, say};
+use crate::printer::Style;
+use crate::selection::ChosenTable;
 use crate::{cluster, progress};
 
 /// Rows that are shown.
 const ROWS_SHOWN: usize = 10;
+
+/// Time for a node to tell the fields of a table.
+const FIELDS_WITHIN: Duration = Duration::from_secs(2);
+
+/// The table, if it has fields. A dry run works without a cluster, too, and then reads ticks.
+pub(super) async fn table_with_fields(args: &FeedArgs) -> Option<tables::Table> {
+    let secret = args.secret.read().ok()?.cloned();
+    let client = Client::direct(ClientOptions { secret, ..ClientOptions::new(&args.to) });
+    match (
+        ChosenTable::find(&client.within(FIELDS_WITHIN), &args.table.table).await,
+        &args.table.table,
+    ) {
+        (Ok(chosen), _) => return chosen.with_fields,
+        (Err(error), TableRef::Name(name)) => {
+            say(format!("table {name} is taken to have plain ticks: {error}"));
+        }
+        (Err(_), TableRef::Number(_)) => {}
+    }
+    None
+}
 
 /// Shows all inputs.
 pub(super) async fn run(
@@ -37,11 +65,12 @@ pub(super) async fn run(
     let files = inputs.len();
     for (number, Input { name, rows, .. }) in (1..).zip(inputs) {
         let mut feed = rows.open(&plan.choices.options).map_err(unreadable).map_err(of_feed)?;
-        show(&name, &mut *feed, replaced.filter(|_| number == files), args)?;
+        let replaced = replaced.filter(|_| number == files);
+        show(&name, &mut *feed, &plan.choices.options.target, replaced, args)?;
         unfinished(&name, &*feed, &say);
     }
     if replaces && !args.json {
-        format::print(&would_replace(replaced))?;
+        format::print(&would_replace(replaced, plan.choices.options.has_fields()))?;
     }
     Ok(())
 }
@@ -64,7 +93,8 @@ async fn count(
             return Ok(None);
         }
     };
-    choices.table = args.table(&client, &doing).await?;
+    let table = client.table_number(&args.table.table).await;
+    choices.table = table.map_err(|error| Failure::of_client(&doing, &error))?;
     let lent = core::mem::take(inputs);
     let work = move |gauges: &Gauges| {
         let cluster = Blocking { client: &client, gauges };
@@ -88,47 +118,75 @@ async fn count(
 fn show(
     file: &str,
     feed: &mut dyn Feed,
+    target: &Target,
     replaced: Option<u64>,
     args: &FeedArgs,
 ) -> Result<(), Failure> {
     let mut rows = Vec::new();
     let mut end = Ok(1);
-    while rows.len() < ROWS_SHOWN && matches!(end, Ok(1..)) {
-        let missing = ROWS_SHOWN - rows.len();
-        end = feed.next_batch(&mut rows, missing);
+    while let count @ ..ROWS_SHOWN = rows.len() - feed.parts() as usize
+        && matches!(end, Ok(1..))
+    {
+        end = feed.next_batch(&mut rows, ROWS_SHOWN - count);
     }
-    rows.truncate(ROWS_SHOWN);
+    let Shown { objects, table } = match target {
+        Target::Rows(fields) => Shown::of_rows(&rows, feed.names(), fields)?,
+        _ => Shown::of_ticks(&rows[..ROWS_SHOWN.min(rows.len())], feed.names()),
+    };
     if args.json {
         let facts: serde_json::Map<_, _> =
             feed.facts().into_iter().map(|(name, text)| (name.to_owned(), json!(text))).collect();
-        let shown = |row: &Row| {
+        let object =
+            json!({"file": file, "read": facts, "rows": objects, "would_delete": replaced});
+        format::print(&format!("{object}\n"))?;
+    } else {
+        let facts = feed.facts().into_iter().map(|(name, fact)| format!("  {name}: {fact}\n"));
+        format::print(&format!("{file}\n{}{table}", String::from_iter(facts)))?;
+    }
+    report_skipped(feed);
+    end.map(|_| ()).map_err(|error| Failure::failed("feed", error))
+}
+
+/// The first rows, for JSON and for people.
+struct Shown {
+    objects: Vec<Value>,
+    table: String,
+}
+
+impl Shown {
+    fn of_ticks(rows: &[Row], names: &[String]) -> Self {
+        let object = |row: &Row| {
             json!({
                 "event_time_ns": row.event_time_ns,
                 "receive_time_ns": row.receive_time_ns,
-                "symbol": feed.names()[row.symbol as usize],
+                "symbol": names[row.symbol as usize],
                 "kind": show_kind(row.kind),
                 "price": price(row).map(|_| row.price),
                 "size": row.size,
             })
         };
-        let rows: Vec<_> = rows.iter().map(shown).collect();
-        let object = json!({"file": file, "read": facts, "rows": rows, "would_delete": replaced});
-        format::print(&format!("{object}\n"))?;
-    } else {
-        let mut text = format!("{file}\n");
-        for (name, fact) in feed.facts() {
-            text += &format!("  {name}: {fact}\n");
-        }
-        let table = Table::of(&rows)
+        let table = Table::of(rows)
             .left("TIME", |row| show_time(row.event_time_ns))
-            .left("SYMBOL", |row| &*feed.names()[row.symbol as usize])
+            .left("SYMBOL", |row| &*names[row.symbol as usize])
             .left("KIND", |row| show_kind(row.kind))
             .right("PRICE", |row| or_dash(price(row)))
             .right("SIZE", |row| Units(row.size.into()));
-        format::print(&format!("{text}{}", table.text()))?;
+        Self { objects: rows.iter().map(object).collect(), table: table.text() }
     }
-    report_skipped(feed);
-    end.map(|_| ()).map_err(|error| Failure::failed("feed", error))
+
+    fn of_rows(ticks: &[Row], names: &[String], fields: &Fields) -> Result<Self, Failure> {
+        let mut rows = RowBlock::new(fields.len());
+        let mut assembler = Assembler::default();
+        for tick in ticks.iter().map(|row| row.tick(0)) {
+            if let Some(row) = assembler.take(&tick) {
+                rows.push(row, |symbol| names[symbol as usize].clone());
+            }
+        }
+        let text = |json| Style::new(false, json, TimeZone::UTC).rows(fields, &rows);
+        let objects = text(true).lines().map(serde_json::from_str).collect::<Result<_, _>>();
+        let objects = objects.map_err(|error| Failure::failed("feed", error))?;
+        Ok(Self { objects, table: text(false) })
+    }
 }
 
 /// The price of a row, if it has any.

@@ -10,7 +10,7 @@ use zepto_cluster::topology::MemberState;
 use zepto_console::remark;
 
 use crate::cluster::ClusterArgs;
-use crate::selection::{KindArgs, SelectionArgs, with_help};
+use crate::selection::{ChosenTable, KindArgs, SelectionArgs, with_help};
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -78,7 +78,8 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
         )));
     }
     let given = args.selection.table();
-    let table = cluster.table("delete", given).await?;
+    let chosen = cluster.explain("delete", ChosenTable::find(cluster.client()?, given).await)?;
+    let table = chosen.number;
     let symbols =
         if args.all_symbols { Symbols::all(table) } else { Symbols::named(table, args.symbols) };
     let symbols = symbols.of_kinds(args.kinds.selected());
@@ -101,15 +102,16 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     }
     let which = format!(
         "{} of {} in table {given}",
-        format::counted(ticks, "tick"),
+        format::counted(ticks, chosen.unit()),
         format::counted(symbols, "symbol")
     );
+    let units = chosen.units();
     let sentence = match (ticks, args.yes) {
-        (0, _) => format!("table {given} has no such ticks; nothing was deleted"),
+        (0, _) => format!("table {given} has no such {units}; nothing was deleted"),
         (_, true) => format!("deleted {which}"),
         (_, false) => format!("{which} would be deleted; add --yes to do it"),
     };
-    cluster.print(&json!({"ticks": ticks, "symbols": symbols, "deleted": args.yes}), &sentence)
+    cluster.print(&json!({units: ticks, "symbols": symbols, "deleted": args.yes}), &sentence)
 }
 
 /// Warns of dead members. A node learns of a deletion only from the others, so it keeps the ticks

@@ -31,10 +31,14 @@ pub(super) async fn check(
         Err(NamingError::Cluster(error)) => return Err(Failure::of_client(doing, &error)),
         Err(error) => return Err(Failure::failed(doing, format!("{error}; {}", files.advice))),
     };
-    for Table { number, name } in &naming.new {
-        remark!("zepto-host: the restore gives table {number} the name {name}, as in the files");
+    for Table { number, name, fields } in &naming.new {
+        let more =
+            if fields.is_empty() { String::new() } else { format!(" and the fields {fields}") };
+        remark!(
+            "zepto-host: the restore gives table {number} the name {name}{more}, as in the files"
+        );
     }
-    for Table { number, name } in &naming.only_in_cluster {
+    for Table { number, name, .. } in &naming.only_in_cluster {
         if (files.may_have_ticks)(*number) {
             remark!(
                 "zepto-host: warning: the files have no name for table {number}; any ticks of it \

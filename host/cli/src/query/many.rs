@@ -11,7 +11,7 @@ use zepto_export::Text;
 use super::subject::{SharedTable, Subject};
 use super::{QueryArgs, QueryName, csv, one_symbol, trades, usage};
 
-const QUERIES: &str = "ohlcv, depth, quotes, trades and last";
+const QUERIES: &str = "ohlcv, depth, quotes, trades, last and rows";
 
 /// The symbols that the arguments name.
 pub(super) enum Asked {
@@ -21,14 +21,15 @@ pub(super) enum Asked {
 }
 
 fn takes_many(query: QueryName) -> bool {
-    use QueryName::{Depth, Last, Ohlcv, Quotes, Trades};
-    matches!(query, Ohlcv | Depth | Quotes | Trades | Last)
+    use QueryName::{Depth, Last, Ohlcv, Quotes, Rows, Trades};
+    matches!(query, Ohlcv | Depth | Quotes | Trades | Last | Rows)
 }
 
 /// Refuses symbols that the query does not take.
 pub(super) fn check(args: &QueryArgs) -> Result<(), Failure> {
     let takes_many = takes_many(args.query);
     let text = match args.symbols.len() {
+        0 if args.query == QueryName::Rows => return Ok(()),
         0 if takes_many => "name one symbol or more, or a prefix such as 'spot:*'".into(),
         0 if !matches!(args.query, QueryName::Summary | QueryName::Count) => {
             "this query is about one symbol; add its name".into()

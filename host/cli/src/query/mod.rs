@@ -8,6 +8,7 @@ mod csv;
 mod depth;
 mod many;
 pub(crate) mod market;
+mod rows;
 pub(crate) mod show;
 mod subject;
 mod summary;
@@ -25,7 +26,7 @@ use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
 use crate::gaps::GapArgs;
-use crate::selection::{SelectionArgs, with_help};
+use crate::selection::{ChosenTable, SelectionArgs, with_help};
 use crate::star::StarArgs;
 use many::Asked;
 use market::MarketArgs;
@@ -53,13 +54,15 @@ Examples:
   zepto-host query ohlcv IBM --extended-hours
   zepto-host query ohlcv EURUSD --price mid --fill previous
   zepto-host query trades ESU4 --with-quotes --tolerance 1s --after 1s,5s --csv
+  zepto-host query rows 'ES*' --table bars_1m --last --csv
 
 Times are RFC 3339, such as 2024-08-08T23:55:00Z, 2024-08-08T23:55 or 2024-08-08, or nanoseconds
 since 1970; seconds, milliseconds and microseconds since 1970 are refused. A range includes --from
 but not --to. vwap, ohlcv and last use only trades unless --kinds is given. Ticks of size 0 count,
 but have no price, and US trades count for what their sale conditions allow. Prices and sizes in
 JSON are integers in units of 1e-9. A summary or count of all symbols is not a snapshot of one
-moment. Lists and prefixes are read at one cut, and have a line of JSON for each symbol.")]
+moment. Lists and prefixes are read at one cut, and have a line of JSON for each symbol.
+Rows have a line of JSON each, with their numbers as in CSV.")]
 #[command(mut_args = with_help(
     "timezone",
     "Time zone of times that are written without one, of bars, and of times in text output, such \
@@ -69,8 +72,8 @@ pub struct QueryArgs {
     /// The query
     #[arg(value_enum)]
     pub query: QueryName,
-    /// Name of the symbol; without it, summary and count cover all symbols. ohlcv, depth, quotes,
-    /// trades and last also take several names, and prefixes such as 'spot:*'
+    /// Name of the symbol; without it, summary, count and rows cover all symbols. ohlcv, depth,
+    /// quotes, trades, last and rows also take several names, and prefixes such as 'spot:*'
     #[arg(value_name = "SYMBOL")]
     pub symbols: Vec<String>,
     /// What a star means
@@ -89,10 +92,13 @@ pub struct QueryArgs {
     /// Only these hours of each day count for intervals, in --timezone: 09:30-16:00
     #[arg(long, value_name = "HOURS")]
     pub session: Option<Session>,
-    /// Maximum number of bars (ohlcv), books (depth), quotes, trades, or ticks (range) of each
-    /// symbol [default: 1000]
+    /// Maximum number of bars (ohlcv), books (depth), quotes, trades, rows, or ticks (range) of
+    /// each symbol [default: 1000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
+    /// Only the last of the rows of each symbol
+    #[arg(long, conflicts_with = "limit")]
+    pub last: bool,
     /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254, or all
     #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
     pub kinds: Option<KindSet>,
@@ -124,7 +130,7 @@ pub struct QueryArgs {
 pub enum QueryName {
     /// Counts, extremes, volume and vwap per symbol
     Summary,
-    /// Number of ticks
+    /// Number of ticks or rows
     Count,
     /// The last tick, or the last --count
     Last,
@@ -142,6 +148,8 @@ pub enum QueryName {
     Quotes,
     /// The trades with their sides and ids, and --with-quotes
     Trades,
+    /// The rows of a table with fields
+    Rows,
 }
 
 const LIMIT_DEFAULT: u64 = 1000;
@@ -189,11 +197,17 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     let client = args.cluster.client()?.within(args.timeout).at_venue(args.market.venue);
     let client = client.with_trades(args.market.trades());
     let client = if args.partial { client.partial() } else { client };
-    let table = client.table_number(args.selection.table()).await;
-    let table = table.map_err(|error| args.failure(&error))?;
+    let chosen = ChosenTable::find(&client, args.selection.table()).await;
+    let chosen = chosen.map_err(|error| args.failure(&error))?;
+    rows::check(&args, &chosen)?;
+    let table = chosen.number;
     let asked = Asked::of(&args, &client, table).await?;
     let answer = async {
         match &asked {
+            _ if args.query == QueryName::Rows => rows::show(&args, &client, table, &asked).await,
+            _ if args.query == QueryName::Count && chosen.with_fields.is_some() => {
+                rows::count(&args, &client, table, &asked).await
+            }
             Asked::All => all_symbols(&args, &client, table).await,
             Asked::Many(symbols) => many::show(&args, &client, table, symbols).await,
             Asked::One(series) => {
@@ -212,7 +226,11 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
     many::check(args)?;
     let SelectionArgs { times, timezone, .. } = &args.selection;
     let selects = times.from.is_some() || times.to.is_some() || args.kinds.is_some();
-    if args.symbols.is_empty() && (selects || timezone.is_some()) {
+    let is_rows = args.query == QueryName::Rows;
+    if args.last && !is_rows {
+        return refuse("--last is only for rows; the query `last` gives the last tick");
+    }
+    if args.symbols.is_empty() && !is_rows && (selects || timezone.is_some()) {
         return refuse(
             "--from, --to, --timezone and --kinds need a SYMBOL; without one, all ticks count",
         );
@@ -225,8 +243,8 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
         return refuse("--interval, --offset and --session are only for ohlcv, depth and quotes");
     }
     let is_list = has_intervals || matches!(args.query, QueryName::Range | QueryName::Trades);
-    if args.limit.is_some() && !is_list {
-        return refuse("--limit is only for ohlcv, depth, quotes, trades and range");
+    if args.limit.is_some() && !is_list && !is_rows {
+        return refuse("--limit is only for ohlcv, depth, quotes, trades, rows and range");
     }
     market::check(args).and_then(|()| trades::check(args)).map_err(usage)?;
     if args.kinds.is_some() && args.query == QueryName::Summary {
@@ -306,6 +324,7 @@ async fn one_symbol(subject: &Subject<'_>) -> Result<(), Failure> {
         QueryName::Trades => trades::show(subject).await,
         QueryName::Ohlcv => bars(subject, range, limit).await,
         QueryName::Range => ticks(subject, range, limit).await,
+        QueryName::Rows => unreachable!("rows are printed for all their symbols at once"),
     }
 }
 

@@ -23,9 +23,9 @@ use zepto_console::signal::Signals;
 
 use crate::cluster::ClusterArgs;
 use crate::gaps::GapArgs;
-use crate::printer::{TickPrinter, print};
+use crate::printer::{Printed, Style, TickPrinter, print};
 use crate::query::market::BookName;
-use crate::selection::KindArgs;
+use crate::selection::{ChosenTable, KindArgs};
 use crate::star::StarArgs;
 use crate::ucx::TransportArgs;
 use missed::Missed;
@@ -36,7 +36,7 @@ const SAVE_AFTER: Duration = Duration::from_millis(200);
 /// Time after a signal to finish the output and save its position.
 const END_WITHIN: Duration = Duration::from_secs(5);
 
-/// Print the ticks of symbols as they arrive
+/// Print the ticks or rows of symbols as they arrive
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
@@ -68,7 +68,7 @@ pub struct WatchArgs {
     /// [default: UTC]
     #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
     pub timezone: Option<TimeZone>,
-    /// End after this many ticks, or books
+    /// End after this many ticks, rows or books
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
     /// Save in this file how far the output is, and continue from there. After a crash, output that
@@ -144,8 +144,13 @@ async fn watch(
     file: Option<&PositionFile>,
     stop: &Notify,
 ) -> Result<(), Failure> {
-    let table = args.cluster.explain("watch", client.table_number(&args.table.table).await)?;
-    let kinds = args.kinds.selected();
+    let chosen =
+        args.cluster.explain("watch", ChosenTable::find(client, &args.table.table).await)?;
+    let table = chosen.number;
+    let kinds = chosen.kinds("watch", args.kinds)?;
+    if args.book.is_some() && chosen.with_fields.is_some() {
+        return Err(chosen.refuse("watch", "--book"));
+    }
     let selected =
         args.cluster.explain("watch", args.star.resolve(client, table, &args.symbols).await)?;
     let series = Series::only(table, &selected);
@@ -172,6 +177,7 @@ async fn watch(
     };
     let printing = Printing {
         command: "watch",
+        table: &chosen,
         csv: args.csv,
         limit: args.limit,
         gaps: args.gaps,
@@ -188,6 +194,7 @@ async fn watch(
 pub(crate) struct Printing<'a> {
     /// The name of the command, for errors.
     pub command: &'static str,
+    pub table: &'a ChosenTable,
     pub csv: bool,
     pub limit: Option<u64>,
     pub gaps: GapArgs,
@@ -221,12 +228,16 @@ pub(crate) async fn show(
     stop: &Notify,
 ) -> Result<(), Failure> {
     let has_header = file.map_or(Ok(false), PositionFile::rewind_output)?;
+    let recorded = file.and_then(|file| file.fields).filter(|_| has_header && args.csv);
+    let table = as_recorded(args.table, recorded);
+    let fields = table.with_fields.as_ref().map(|table| table.fields.len());
     let save = |all: &[Subscriber]| {
-        file.map_or(Ok(()), |file| file.save(all.iter().map(Subscriber::position), false))
+        file.map_or(Ok(()), |file| file.save(all.iter().map(Subscriber::position), fields, false))
     };
     save(&subscribers)?;
     remark!("zepto-host: watching; Ctrl-C ends it");
-    let mut printer = TickPrinter::begin(args.csv, args.cluster.json, zone, has_header).await?;
+    let style = Style::new(args.csv, args.cluster.json, zone);
+    let mut printer = TickPrinter::begin(client, &table, style, has_header).await?;
     let mut left = args.limit.unwrap_or(u64::MAX);
     let mut behind = subscribers.len();
     let mut missed = Missed::default();
@@ -248,13 +259,13 @@ pub(crate) async fn show(
         match event {
             Event::Ticks => {
                 let ticks = subscribers[index].ticks();
-                let ticks = &ticks[..left.min(ticks.len() as u64) as usize];
                 let ids = ticks.iter().map(|tick| tick.symbol);
                 args.cluster.explain(args.command, printer.learn_names(client, ids).await)?;
-                print(printer.text(ticks)).await?;
-                left -= ticks.len() as u64;
-                last_batch =
-                    (left == 0).then_some(LastBatch { subscriber: index, printed: ticks.len() });
+                let Printed { text, lines, ticks: printed } =
+                    args.cluster.explain(args.command, printer.format(ticks, left).await)?;
+                print(text).await?;
+                left -= lines;
+                last_batch = (left == 0).then_some(LastBatch { subscriber: index, printed });
             }
             Event::CaughtUp if behind > 1 => behind -= 1,
             Event::CaughtUp => remark!("zepto-host: all stored ticks are shown; new ones follow"),
@@ -278,14 +289,30 @@ pub(crate) async fn show(
                 drop(printer.learn_names(client, gap.symbol.into_iter()).await);
                 remark!("zepto-host: warning: {}", gap.describe(&printer.names));
             }
-            event => print_notice(&event, &printer.zone),
+            event => print_notice(&event, &printer.style.zone),
         }
     }
     let positions = subscribers.iter().enumerate().map(|(index, subscriber)| match &last_batch {
         Some(last) if last.subscriber == index => subscriber.position_after(last.printed),
         _ => subscriber.position(),
     });
-    file.map_or(Ok(()), |file| file.save(positions, true))
+    file.map_or(Ok(()), |file| file.save(positions, fields, true))
+}
+
+/// The table with only the `recorded` fields, which the header of a CSV file names.
+fn as_recorded(table: &ChosenTable, recorded: Option<usize>) -> ChosenTable {
+    let mut table = table.clone();
+    if let Some((table, count)) = table.with_fields.as_mut().zip(recorded)
+        && let Some(added) = table.fields.get(count)
+    {
+        remark!(
+            "zepto-host: warning: the output keeps its columns, without the field {} and later \
+             ones; append to a new file to get them",
+            added.name
+        );
+        table.fields.truncate(count);
+    }
+    table
 }
 
 /// Prints an event that needs no action to standard error.

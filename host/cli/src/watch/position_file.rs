@@ -23,6 +23,9 @@ struct Saved {
     positions: Vec<String>,
     /// The length of the output at these positions. `None` for a stream, and after an orderly end.
     output: Option<Length>,
+    /// The number of fields in the output, if it has rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    fields: Option<usize>,
 }
 
 /// The length of one particular file.
@@ -46,6 +49,8 @@ pub(crate) struct PositionFile {
     path: PathBuf,
     /// What the last run has saved; empty for the first one.
     pub positions: Vec<Position>,
+    /// The number of fields that the last run has printed, if it had rows.
+    pub fields: Option<usize>,
     length: Option<Length>,
     /// Standard output, if it is a regular file.
     output: Option<File>,
@@ -84,12 +89,12 @@ impl PositionFile {
                 TryLockError::WouldBlock => io::Error::other("another watch uses it; end that one"),
                 TryLockError::Error(error) => error,
             })?;
-            let Saved { positions, output: length } = read(&path)?;
+            let Saved { positions, output: length, fields } = read(&path)?;
             let positions = positions.iter().map(|text| text.parse().map_err(io::Error::other));
             let positions = positions.collect::<io::Result<_>>()?;
             let output = Output::standard()?.file()?;
             let output = output.metadata()?.is_file().then_some(output);
-            Ok(Self { path, positions, length, output, _lock: lock })
+            Ok(Self { path, positions, fields, length, output, _lock: lock })
         })
     }
 
@@ -114,10 +119,11 @@ impl PositionFile {
     pub fn save(
         &self,
         positions: impl Iterator<Item = Position>,
+        fields: Option<usize>,
         is_last: bool,
     ) -> Result<(), Failure> {
-        let mut saved =
-            Saved { positions: positions.map(|it| it.to_string()).collect(), output: None };
+        let positions = positions.map(|it| it.to_string()).collect();
+        let mut saved = Saved { positions, output: None, fields };
         if let Some(output) = &self.output {
             output.sync_data()?;
             let file = output.metadata()?;

@@ -14,7 +14,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use std::sync::{Arc, LazyLock};
 use zepto_client::query::{KIND_NAMES, price_of};
-use zepto_client::scan::{Block, ColumnSet};
+use zepto_client::scan::{Block, BlockSeries, ColumnSet};
 use zepto_client::{Kind, Tick};
 
 /// The type of prices: every `i64` fits.
@@ -49,7 +49,9 @@ fn chosen(columns: ColumnSet) -> impl Iterator<Item = (ColumnSet, Field, Convert
     let names = |key| DataType::Dictionary(Box::new(key), Box::new(DataType::Utf8));
     let required = |name, data_type| Field::new(name, data_type, false);
     let all: [(ColumnSet, Field, Convert); 11] = [
-        (ColumnSet::NONE, required("symbol", names(DataType::Int32)), symbols),
+        (ColumnSet::NONE, required("symbol", names(DataType::Int32)), |block, rows| {
+            symbols(&block.series, rows)
+        }),
         (ColumnSet::NONE, required("table_id", DataType::UInt16), tables),
         (ColumnSet::TIME, Field::new("time", time(), true), event_times),
         // Signed keys, because some readers take no others.
@@ -103,13 +105,13 @@ fn or_zeros<T: ArrowNativeType>(values: Vec<T>, rows: usize) -> ScalarBuffer<T> 
 }
 
 /// The validity bitmap of a column; `None` if no row is null.
-fn nulls(rows: usize, has_value: impl FnMut(usize) -> bool) -> Option<NullBuffer> {
+pub(crate) fn nulls(rows: usize, has_value: impl FnMut(usize) -> bool) -> Option<NullBuffer> {
     let nulls = NullBuffer::new(BooleanBuffer::collect_bool(rows, has_value));
     (nulls.null_count() > 0).then_some(nulls)
 }
 
-fn symbols(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
-    if let [one] = &block.series[..]
+pub(crate) fn symbols(all: &[BlockSeries], rows: usize) -> Result<ArrayRef, ArrowError> {
+    if let [one] = all
         && rows <= ONE_SYMBOL.len()
     {
         let name = Arc::new(StringArray::from_iter_values([&one.name]));
@@ -117,7 +119,7 @@ fn symbols(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
     }
     let mut names = Names::default();
     let mut keys = Vec::with_capacity(rows);
-    for series in &block.series {
+    for series in all {
         let key = names.key(series.symbol, || &series.name);
         keys.resize(keys.len() + series.rows as usize, key);
     }
@@ -231,7 +233,6 @@ mod tests {
     use arrow_array::Array as _;
     use arrow_array::cast::AsArray as _;
     use arrow_array::types::{Decimal128Type, TimestampNanosecondType, UInt16Type, UInt64Type};
-    use zepto_client::scan::BlockSeries;
 
     /// Two ticks of ES and one of NQ, without the columns that may be absent.
     fn block() -> Block {

@@ -10,16 +10,21 @@ const SCALE_MAX: u32 = 22;
 /// The float that is nearest to each decimal, so a price that came from a float is that float
 /// again. Arrow's own cast may be one bit off.
 pub fn floats(decimals: &Decimal128Array) -> Float64Array {
-    let scale = i32::from(decimals.scale());
+    decimals.unary(nearest(decimals.scale()))
+}
+
+/// What gives the nearest float for the units of a decimal with this scale.
+pub(crate) fn nearest(scale: i8) -> impl Fn(i128) -> f64 {
+    let scale = i32::from(scale);
     let exact = u32::try_from(scale).ok().filter(|scale| *scale <= SCALE_MAX);
     let power = exact.map(|scale| 10i128.pow(scale));
     let divisor = power.unwrap_or(1) as f64;
-    decimals.unary(|units| match power {
+    move |units| match power {
         // Each branch rounds only once, so the result is the nearest float.
         Some(_) if units.unsigned_abs() <= EXACT_MAX => units as i64 as f64 / divisor,
         Some(power) if units % power == 0 => (units / power) as f64,
         _ => format!("{units}e{}", -scale).parse().expect("digits with an exponent"),
-    })
+    }
 }
 
 #[cfg(test)]

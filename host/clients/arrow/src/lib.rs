@@ -45,6 +45,7 @@ mod batches;
 mod columns;
 mod floats;
 mod late;
+pub mod rows;
 
 pub use arrow_array::{RecordBatch, RecordBatchReader};
 pub use arrow_schema::{ArrowError, SchemaRef};

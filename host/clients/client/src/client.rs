@@ -101,8 +101,8 @@ pub(crate) struct Inner {
     /// The number of symbol ids that are known to be issued.
     pub symbols: AtomicU32,
     pub ids: SymbolIds,
-    /// The names of tables in the last answer.
-    pub tables: Mutex<crate::tables::Tables>,
+    /// The definitions of tables in the last answer.
+    pub tables: Mutex<crate::tables::Known>,
     pub direct: DirectConnections,
     /// Whether a node of another cluster has answered.
     pub has_met_other_cluster: AtomicBool,

@@ -32,6 +32,7 @@
 //! * [`query`] answers questions about them, [`scan`] reads them in bulk, and a [`Subscriber`] gets
 //!   them as they come.
 //! * [`market`] has books, quotes and replays.
+//! * [`tables`] defines tables with fields, and [`rows`] writes and reads them.
 //! * [`admin`] has what operators do.
 //!
 //! Architecture invariant: owns no partition, starts no thread.
@@ -46,6 +47,7 @@ pub mod market;
 pub mod message;
 pub mod producer;
 pub mod query;
+pub mod rows;
 pub mod scan;
 pub mod subscriber;
 mod symbols;

@@ -1,4 +1,4 @@
-//! The names of tables. All other calls take their numbers.
+//! The names and the fields of tables. All other calls take their numbers.
 //!
 //! ```no_run
 //! use zepto_client::query::Series;
@@ -9,14 +9,27 @@
 //! # Ok(()) }
 //! ```
 
+pub use zepto_core::fields::{Field, FieldError, FieldType, Fields};
 pub use zepto_core::tables::{Table, TableError, TableName, TableRef, Tables};
 
 use crate::admin::Operation;
-use crate::connection::ask::{answer, impossible};
+use crate::connection::ask::{answer, if_supported, impossible};
 use crate::message::{Request, Response};
 use crate::{Client, ClientError};
+use core::time::Duration;
+use tokio::time::Instant;
 use zepto_core::limits::TABLES_MAX;
 use zepto_core::lock::Lock;
+
+/// How long an answer about tables serves queries that would otherwise be one round trip.
+const RECENT: Duration = Duration::from_secs(1);
+
+/// The last answer about tables.
+#[derive(Debug, Default)]
+pub(crate) struct Known {
+    tables: Tables,
+    at: Option<Instant>,
+}
 
 /// The error of a client for a name that gives no table.
 #[doc(hidden)]
@@ -46,7 +59,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::Refused`] if no table has the name, or the identity may not use it.
     pub async fn table_number(&self, table: &TableRef) -> Result<u16, ClientError> {
-        let cached = self.inner.tables.locked().number_of(table).ok();
+        let cached = self.inner.tables.locked().tables.number_of(table).ok();
         let is_number = matches!(table, TableRef::Number(_));
         if let Some(number) = cached.filter(|_| is_number || self.knows_its_cluster()) {
             return Ok(number);
@@ -55,6 +68,52 @@ impl Client {
             Ok(number) => Ok(number),
             Err(_) => self.tables().await?.number_of(table).map_err(|why| refused(&why)),
         }
+    }
+
+    /// The definition of a table that has fields; `None` for one of plain ticks, and so for every
+    /// table of an older cluster. It needs a leader only if the node knows less than this client.
+    ///
+    /// # Errors
+    /// No node answers.
+    pub async fn table_with_fields(&self, number: u16) -> Result<Option<Table>, ClientError> {
+        if number == 0 {
+            return Ok(None);
+        }
+        let fields = |all: &Tables| all.numbered(number).map_or(0, |table| table.fields.len());
+        let known = fields(&self.inner.tables.locked().tables);
+        let Some(mut all) = if_supported(self.tables_at_node().await)? else {
+            self.inner.tables.locked().at = Some(Instant::now());
+            return Ok(None);
+        };
+        if fields(&all) < known {
+            all = self.tables().await?;
+        }
+        Ok(all.numbered(number).filter(|table| table.has_fields()).cloned())
+    }
+
+    /// As [`Self::table_with_fields`], but it may not know what was defined in the last second.
+    #[doc(hidden)]
+    pub async fn recent_table_with_fields(
+        &self,
+        number: u16,
+    ) -> Result<Option<Table>, ClientError> {
+        {
+            let Known { tables, at } = &*self.inner.tables.locked();
+            if at.is_some_and(|at| at.elapsed() < RECENT) {
+                return Ok(tables.numbered(number).filter(|table| table.has_fields()).cloned());
+            }
+        }
+        self.table_with_fields(number).await
+    }
+
+    /// The definition of a table that must have fields.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] if there is no such table, or it has plain ticks.
+    pub async fn row_table(&self, table: &TableRef) -> Result<Table, ClientError> {
+        let number = self.table_number(table).await?;
+        let plain = || refused(&TableError::NoFields(table.clone()));
+        self.table_with_fields(number).await?.ok_or_else(plain)
     }
 
     /// Gives a table a name for good. Without a `number`, it takes the highest table that has
@@ -67,16 +126,36 @@ impl Client {
         name: &TableName,
         number: Option<u16>,
     ) -> Result<Table, ClientError> {
+        self.create_table_with(name, number, &Fields::default()).await
+    }
+
+    /// As [`Self::create_table`], for [rows](crate::rows) with these fields.
+    ///
+    /// # Errors
+    /// Also refused if the table with this `number` has ticks, which no reader of rows would see.
+    pub async fn create_table_with(
+        &self,
+        name: &TableName,
+        number: Option<u16>,
+        fields: &Fields,
+    ) -> Result<Table, ClientError> {
         let mut known = self.tables().await?;
         loop {
             if let Some(table) = known.named(name) {
                 return Err(refused(&TableError::Defined(table.clone())));
             }
             let chosen = match number {
-                Some(number) => number,
+                Some(number) if fields.is_empty() => number,
+                Some(number) if !self.used_tables().await?.contains(&number) => number,
+                Some(number) => {
+                    return Err(impossible(format!(
+                        "table {number} has ticks, so it cannot get fields; leave the number out"
+                    )));
+                }
                 None => self.free_table(&known).await?,
             };
-            let table = Table { number: chosen, name: name.clone() };
+            let table = Table { number: chosen, name: name.clone(), fields: fields.clone() };
+            known.define(&table).map_err(|why| refused(&why))?;
             let Err(error) = self.define_table(&table).await else { return Ok(table) };
             if number.is_some() || !matches!(error, ClientError::Refused { .. }) {
                 return Err(error);
@@ -89,17 +168,55 @@ impl Client {
         }
     }
 
+    /// Adds fields behind those of a table, and returns its definition. Its stored rows have no
+    /// values in them.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] if the table has plain ticks, a field of such a name, or too many.
+    pub async fn add_fields(&self, table: &TableRef, more: &Fields) -> Result<Table, ClientError> {
+        let mut known = self.tables().await?;
+        loop {
+            let number = known.number_of(table).map_err(|why| refused(&why))?;
+            let old = known.numbered(number).filter(|it| it.has_fields()).cloned();
+            let old = old.ok_or_else(|| refused(&TableError::NoFields(table.clone())))?;
+            let mut new = old.clone();
+            let added = more.iter().try_for_each(|field| new.fields.push(field.clone()));
+            added.map_err(|why| impossible(format!("table {}: {why}", old.name)))?;
+            let Err(error) = self.define_table(&new).await else { return Ok(new) };
+            if !matches!(error, ClientError::Refused { .. }) {
+                return Err(error);
+            }
+            // Another client may have added fields meanwhile.
+            known = self.tables().await?;
+            if known.numbered(number) == Some(&old) {
+                return Err(error);
+            }
+        }
+    }
+
     /// Has the cluster keep a definition, unless it has the same one.
     #[doc(hidden)]
     pub async fn define_table(&self, table: &Table) -> Result<(), ClientError> {
-        self.operate(Operation::DefineTable(table.clone()), self.timeout).await.map(drop)
+        let defined = self.operate(Operation::DefineTable(table.clone()), self.timeout).await;
+        let Known { tables, at } = &mut *self.inner.tables.locked();
+        *at = None;
+        defined?;
+        // What contradicts it is from another cluster.
+        if tables.define(table).is_err() {
+            *tables = Tables::default();
+        }
+        Ok(())
+    }
+
+    /// The numbers of the tables that have ticks.
+    async fn used_tables(&self) -> Result<Vec<u16>, ClientError> {
+        let all = Self { is_partial: false, ..self.clone() }.totals().await?.tables;
+        Ok(all.into_iter().filter(|(_, count)| count.ticks > 0).map(|(number, _)| number).collect())
     }
 
     async fn free_table(&self, known: &Tables) -> Result<u16, ClientError> {
-        let used = Self { is_partial: false, ..self.clone() }.totals().await?.tables;
-        let is_free = |number: &u16| {
-            known.numbered(*number).is_none() && used.get(number).is_none_or(|it| it.ticks == 0)
-        };
+        let used = self.used_tables().await?;
+        let is_free = |number: &u16| known.numbered(*number).is_none() && !used.contains(number);
         // Table 0 gets the ticks of all who name none.
         (1..TABLES_MAX).rfind(is_free).ok_or_else(|| {
             impossible(format!("all {TABLES_MAX} tables have a name or ticks; use one of them"))
@@ -109,7 +226,7 @@ impl Client {
     async fn ask_for_tables(&self, is_current: bool) -> Result<Tables, ClientError> {
         let response = self.ask(Request::Tables { is_current }).await?;
         let all = answer!(response, Response::Tables(all) => all)?;
-        self.inner.tables.locked().clone_from(&all);
+        *self.inner.tables.locked() = Known { tables: all.clone(), at: Some(Instant::now()) };
         Ok(all)
     }
 }

@@ -17,7 +17,7 @@ use zepto_snapshot::{runs, schema};
 use zepto_store::reading::Block;
 
 /// The first number with more than 18 digits.
-const LONG: u64 = 10u64.pow(18);
+pub(crate) const LONG: u64 = 10u64.pow(18);
 
 fn columns(is_long: bool, extras: Extras) -> Result<Arc<Type>> {
     let side = if extras.side { "optional binary side (STRING);" } else { "" };
@@ -36,8 +36,8 @@ pub(crate) fn begin(
 
 /// An encoded row group.
 pub(crate) struct Group {
-    bytes: Bytes,
-    metadata: RowGroupMetaDataPtr,
+    pub(crate) bytes: Bytes,
+    pub(crate) metadata: RowGroupMetaDataPtr,
 }
 
 impl Group {

@@ -1,7 +1,7 @@
-//! Ticks as CSV, JSON Lines and Parquet.
+//! Ticks and rows as CSV, JSON Lines and Parquet.
 //!
 //! * [`Writer`] encodes the blocks of scans on several threads, and writes them in order.
-//! * [`Lines`] makes the text of single ticks.
+//! * [`Lines`] makes the text of single ticks, and [`Text::rows`] that of rows with fields.
 //! * [`Output`] is a file that gets its name when it is complete, or a stream.
 //!
 //! Architecture invariant: the crate asks no cluster, and holds a bounded number of blocks.
@@ -11,11 +11,13 @@ mod digits;
 mod groups;
 mod lines;
 mod output;
+mod row_groups;
+mod row_lines;
 mod writer;
 
 pub use lines::{Lines, Text};
 pub use output::Output;
-pub use writer::Writer;
+pub use writer::{Content, Writer};
 
 use parquet::errors::ParquetError;
 use std::io;

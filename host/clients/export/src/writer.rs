@@ -4,13 +4,16 @@
 //! waits for the job before it to hand over the file, writes, and hands the file on.
 
 use crate::groups::{self, Group};
-use crate::{ExportError, Extras, Format, Lines};
+use crate::{ExportError, Extras, Format, Lines, row_groups};
 use parquet::file::writer::SerializedFileWriter;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Write};
+use std::sync::Arc;
 use tokio::sync::oneshot::{self, Receiver};
 use tokio::task::{JoinHandle, spawn_blocking};
+use zepto_core::fields::Fields;
+use zepto_rows::{Assembler, RowBlock};
 use zepto_snapshot::schema::GROUP_ROWS;
 use zepto_store::reading::Block;
 
@@ -24,6 +27,15 @@ const GROWTH_MAX: usize = 4;
 /// The row group size grows after every this many groups.
 const GROW_EVERY: usize = 64;
 
+/// What a file has of the ticks that are written.
+#[derive(Clone, Debug)]
+pub enum Content {
+    /// The ticks themselves, with these further columns.
+    Ticks(Extras),
+    /// The whole rows among them, with these fields.
+    Rows(Arc<Fields>),
+}
+
 /// The file, in the hands of one job at a time.
 enum Sink {
     Empty(File),
@@ -33,29 +45,99 @@ enum Sink {
 
 impl Sink {
     /// Writes the beginning of the file, if it has none.
-    fn begun(self, format: Format, extras: Extras) -> Result<Self, ExportError> {
-        Ok(match (self, format) {
-            (Self::Empty(mut file), Format::Text(text)) => {
-                file.write_all(text.header_with(extras).as_bytes())?;
+    fn begun(self, format: Format, content: &Content) -> Result<Self, ExportError> {
+        let Self::Empty(mut file) = self else { return Ok(self) };
+        Ok(match (format, content) {
+            (Format::Text(text), content) => {
+                let header = match content {
+                    Content::Ticks(extras) => text.header_with(*extras),
+                    Content::Rows(fields) => text.row_header(fields),
+                };
+                file.write_all(header.as_bytes())?;
                 Self::Text(file)
             }
-            (Self::Empty(file), Format::Parquet { is_long }) => {
-                Self::Parquet(groups::begin(file, is_long, extras)?.into())
+            (Format::Parquet { is_long }, Content::Ticks(extras)) => {
+                Self::Parquet(groups::begin(file, is_long, *extras)?.into())
             }
-            (begun, _) => begun,
+            (Format::Parquet { is_long }, Content::Rows(fields)) => {
+                Self::Parquet(row_groups::begin(file, is_long, fields)?.into())
+            }
         })
+    }
+}
+
+/// The blocks of a job. Only those of the writer's [`Content`] are used.
+#[derive(Default)]
+struct Job {
+    ticks: Vec<Block>,
+    rows: Vec<RowBlock>,
+    /// The ticks that they were made of.
+    size: usize,
+}
+
+/// The bytes of a job.
+enum Encoded {
+    Ticks(Lines),
+    Rows(Vec<u8>),
+    Group(Group),
+}
+
+impl Job {
+    /// `spare` is the result of an earlier job, whose memory is used again.
+    fn encode(
+        self,
+        format: Format,
+        content: &Content,
+        spare: Option<Encoded>,
+    ) -> Result<Encoded, ExportError> {
+        Ok(match (format, content) {
+            (Format::Text(text), Content::Ticks(extras)) => {
+                let mut lines = match spare {
+                    Some(Encoded::Ticks(lines)) => lines,
+                    _ => Lines::with(text, *extras),
+                };
+                lines.clear();
+                self.ticks.iter().for_each(|block| lines.block(block));
+                Encoded::Ticks(lines)
+            }
+            (Format::Text(text), Content::Rows(fields)) => {
+                let mut bytes = if let Some(Encoded::Rows(bytes)) = spare { bytes } else { vec![] };
+                bytes.clear();
+                self.rows.iter().for_each(|block| text.rows(fields, block, &mut bytes));
+                Encoded::Rows(bytes)
+            }
+            (Format::Parquet { is_long }, Content::Ticks(extras)) => {
+                Encoded::Group(Group::of(&self.ticks, is_long, *extras)?)
+            }
+            (Format::Parquet { is_long }, Content::Rows(fields)) => {
+                Encoded::Group(row_groups::encode(&self.rows, is_long, fields)?)
+            }
+        })
+    }
+}
+
+impl Encoded {
+    /// Appends the bytes to a file of their format that has its beginning.
+    fn append_to(&self, sink: &mut Sink) -> Result<(), ExportError> {
+        match (self, sink) {
+            (Self::Ticks(lines), Sink::Text(file)) => Ok(file.write_all(lines.bytes())?),
+            (Self::Rows(bytes), Sink::Text(file)) => Ok(file.write_all(bytes)?),
+            (Self::Group(group), Sink::Parquet(file)) => Ok(group.append_to(file)?),
+            _ => unreachable!("a writer has one format"),
+        }
     }
 }
 
 /// Writes blocks that have all columns. Needs a Tokio runtime.
 pub struct Writer {
     format: Format,
-    extras: Extras,
-    /// The blocks collected for the next job; `rows` counts their ticks.
-    blocks: Vec<Block>,
-    rows: usize,
-    /// The running jobs, the oldest first. One that makes text returns its buffer for reuse.
-    jobs: VecDeque<JoinHandle<Result<Option<Lines>, ExportError>>>,
+    content: Content,
+    assembler: Assembler,
+    next: Job,
+    /// The ticks or rows so far.
+    count: u64,
+    /// The running jobs, the oldest first.
+    jobs: VecDeque<JoinHandle<Result<Encoded, ExportError>>>,
     jobs_max: usize,
     jobs_begun: usize,
     /// Where the last job leaves the file.
@@ -64,21 +146,26 @@ pub struct Writer {
 
 impl Writer {
     /// A writer for a file. It writes nothing before it has ticks, or is finished.
-    pub fn new(file: File, format: Format, extras: Extras) -> Self {
+    pub fn new(file: File, format: Format, content: Content) -> Self {
         let (first, sink) = oneshot::channel();
         drop(first.send(Sink::Empty(file)));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let jobs_max = JOBS_MAX.min(cores + 1);
         Self {
             format,
-            extras,
-            blocks: Vec::new(),
-            rows: 0,
+            content,
+            assembler: Assembler::default(),
+            next: Job::default(),
+            count: 0,
             jobs: VecDeque::new(),
-            jobs_max,
+            jobs_max: JOBS_MAX.min(cores + 1),
             jobs_begun: 0,
             sink,
         }
+    }
+
+    /// The ticks or rows that it has taken.
+    pub fn count(&self) -> u64 {
+        self.count
     }
 
     /// Takes a block. Waits while too many are not written yet.
@@ -86,13 +173,24 @@ impl Writer {
     /// # Errors
     /// An earlier block was not written. Drop the writer.
     pub async fn push(&mut self, block: Block) -> Result<(), ExportError> {
-        self.rows += block.len();
-        self.blocks.push(block);
+        let size = block.len();
+        if let Content::Rows(fields) = &self.content {
+            let rows = self.assembler.rows_of(block, fields.len());
+            if rows.is_empty() {
+                return Ok(());
+            }
+            self.count += rows.len() as u64;
+            self.next.rows.push(rows);
+        } else {
+            self.count += size as u64;
+            self.next.ticks.push(block);
+        }
+        self.next.size += size;
         let enough = match self.format {
             Format::Text(_) => TEXT_ROWS,
             Format::Parquet { .. } => GROUP_ROWS * GROWTH_MAX.min(1 + self.jobs_begun / GROW_EVERY),
         };
-        if self.rows >= enough { self.begin_job().await } else { Ok(()) }
+        if self.next.size >= enough { self.begin_job().await } else { Ok(()) }
     }
 
     /// Writes all that is left, and the end of the file.
@@ -100,14 +198,14 @@ impl Writer {
     /// # Errors
     /// Not everything was written.
     pub async fn finish(mut self) -> Result<(), ExportError> {
-        if self.rows > 0 {
+        if self.next.size > 0 {
             self.begin_job().await?;
         }
         while !self.jobs.is_empty() {
             self.end_job().await?;
         }
         let sink = self.sink.await.map_err(io::Error::other)?;
-        let end = spawn_blocking(move || match sink.begun(self.format, self.extras)? {
+        let end = spawn_blocking(move || match sink.begun(self.format, &self.content)? {
             Sink::Parquet(file) => Ok(file.close().map(drop)?),
             Sink::Empty(_) | Sink::Text(_) => Ok(()),
         });
@@ -115,9 +213,9 @@ impl Writer {
     }
 
     /// Waits for the oldest job.
-    async fn end_job(&mut self) -> Result<Option<Lines>, ExportError> {
+    async fn end_job(&mut self) -> Result<Option<Encoded>, ExportError> {
         let Some(job) = self.jobs.pop_front() else { return Ok(None) };
-        job.await.map_err(io::Error::other)?
+        job.await.map_err(io::Error::other)?.map(Some)
     }
 
     async fn begin_job(&mut self) -> Result<(), ExportError> {
@@ -125,33 +223,17 @@ impl Writer {
         let (next, sink) = oneshot::channel();
         let before = core::mem::replace(&mut self.sink, sink);
         let format = self.format;
-        let extras = self.extras;
-        let blocks = core::mem::take(&mut self.blocks);
-        self.rows = 0;
+        let content = self.content.clone();
+        let job = core::mem::take(&mut self.next);
         self.jobs_begun += 1;
         self.jobs.push_back(spawn_blocking(move || {
-            let mut lines = spare;
-            let mut group = None;
-            match format {
-                Format::Text(text) => {
-                    let lines = lines.get_or_insert_with(|| Lines::with(text, extras));
-                    lines.clear();
-                    blocks.iter().for_each(|block| lines.block(block));
-                }
-                Format::Parquet { is_long } => group = Some(Group::of(&blocks, is_long, extras)?),
-            }
-            drop(blocks);
+            let encoded = job.encode(format, &content, spare)?;
             // If an earlier job has failed, its error is reported first.
             let mut sink =
-                before.blocking_recv().map_err(io::Error::other)?.begun(format, extras)?;
-            match &mut sink {
-                Sink::Empty(file) | Sink::Text(file) => {
-                    file.write_all(lines.as_ref().map_or(&[], Lines::bytes))?
-                }
-                Sink::Parquet(file) => group.iter().try_for_each(|group| group.append_to(file))?,
-            }
+                before.blocking_recv().map_err(io::Error::other)?.begun(format, &content)?;
+            encoded.append_to(&mut sink)?;
             drop(next.send(sink));
-            Ok(lines)
+            Ok(encoded)
         }));
         Ok(())
     }

@@ -5,11 +5,13 @@
 
 use std::io;
 
+use zepto_abi::Tick;
+
 use super::error::{BadRow, Fault, FeedError, Place, Skipped, UnclearError, clip};
 use super::names::{NameError, Names};
 use super::position::{Position, RowDigest};
 use super::source::Source;
-use super::{Exchanges, Feed, Notes, OnBadRow, Progress, ProgressUnit, Row, Unfinished};
+use super::{Exchanges, Feed, Notes, OnBadRow, Progress, ProgressUnit, Proposal, Row, Unfinished};
 
 /// How a feed is read: the name of a property and its value.
 pub type Fact = (&'static str, String);
@@ -72,6 +74,9 @@ pub trait Format: Send {
     fn last_quote_ns(&self) -> Option<u64> {
         None
     }
+
+    /// As [`Feed::proposal`].
+    fn proposal(&self) -> Proposal;
 
     /// As [`Feed::marks_cancelled_trades`].
     fn marks_cancelled_trades(&self) -> bool {
@@ -208,6 +213,14 @@ impl<F: Format> Feed for FileFeed<F> {
         self.format.last_quote_ns()
     }
 
+    fn parts(&self) -> u64 {
+        self.format.account().parts
+    }
+
+    fn proposal(&self) -> Proposal {
+        self.format.proposal()
+    }
+
     fn marks_cancelled_trades(&self) -> bool {
         self.format.marks_cancelled_trades()
     }
@@ -241,6 +254,8 @@ pub struct Account {
     pub(super) exchanges: Exchanges,
     pub(super) skipped: Skipped,
     pub(super) notes: Notes,
+    /// As [`Feed::parts`].
+    parts: u64,
 }
 
 impl Account {
@@ -252,7 +267,18 @@ impl Account {
             exchanges: Exchanges::default(),
             skipped: Skipped::default(),
             notes: Notes::default(),
+            parts: 0,
         }
+    }
+
+    /// Appends the ticks of a row with fields, which has the symbol and the time of `key`.
+    #[inline(always)]
+    pub(super) fn emit_fields(&mut self, key: &Row, words: &[Option<u64>], out: &mut Vec<Row>) {
+        let &Row { symbol, event_time_ns, .. } = key;
+        let before = out.len();
+        let key = Tick { symbol, event_time_ns, ..Tick::default() };
+        zepto_rows::encode(&key, words, |tick| out.push(Row::of_fields(tick)));
+        self.parts += (out.len() - before - 1) as u64;
     }
 
     /// The index of a name; `None` if the row that has it was refused.
@@ -289,7 +315,12 @@ impl Account {
         fault: Fault,
         field: &[u8],
     ) -> Result<(), FeedError> {
-        let bad = BadRow { place, fault, field: clip(field) };
+        self.refuse_row(BadRow { place, fault, field: clip(field) })
+    }
+
+    /// As [`Self::refuse`], with a field that is escaped and clipped already.
+    #[cold]
+    pub(super) fn refuse_row(&mut self, bad: BadRow) -> Result<(), FeedError> {
         match self.on_bad_row {
             OnBadRow::Fail => Err(FeedError::Row { file: self.file.clone(), bad }),
             OnBadRow::Skip => {

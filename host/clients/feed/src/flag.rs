@@ -34,6 +34,9 @@ impl fmt::Display for Flag<'_> {
         match self {
             Self::Named(name) | Self::On(name) => write!(f, "--{name}"),
             Self::With(name @ "time-format", form) => write!(f, "--{name} '{form}'"),
+            Self::With(name @ ("ignore" | "map-fields"), value) if value.contains(' ') => {
+                write!(f, "--{name} '{}'", value.replace('\'', r"'\''"))
+            }
             Self::With(name, value) => write!(f, "--{name} {value}"),
             Self::Columns(all) => {
                 let all: Vec<_> = all.iter().map(|(role, name)| format!("{role}={name}")).collect();

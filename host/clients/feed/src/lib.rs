@@ -4,6 +4,9 @@
 //! silently: a malformed line or record ends it, or is counted by reason if the caller chose that.
 //! It knows neither nodes nor symbol ids: [`Row::symbol`] is an index into the names of the feed,
 //! which the caller maps to ids of the cluster.
+//!
+//! A [`Row`] here is one tick. For a table with [fields](Target), each record gives the ticks of
+//! one of its rows.
 
 #![forbid(unsafe_code)]
 
@@ -35,6 +38,7 @@ mod origin;
 mod parquet;
 mod pipe;
 mod position;
+mod proposal;
 mod publishers;
 mod rules;
 mod source;
@@ -51,12 +55,13 @@ pub use generate::GeneratedFeed;
 pub use growth::{SETTLES_AFTER, Unfinished};
 pub use notes::Notes;
 pub use options::{
-    Clock, Column, Direction, EmptySide, KindName, OnBadRow, Options, Role, Unit, UnknownRole,
-    Vendor,
+    Clock, Column, Direction, EmptySide, KindName, OnBadRow, Options, Role, Target, Unit,
+    UnknownRole, Vendor,
 };
 pub use origin::Origin;
 pub use pipe::PipeCopy;
 pub use position::{Found, Position};
+pub use proposal::{Proposal, propose};
 pub use rules::Rules;
 pub use table::parse_zone;
 
@@ -148,6 +153,33 @@ impl Row {
         }
     }
 
+    /// The row of a tick that carries the values of fields.
+    #[inline(always)]
+    fn of_fields(tick: Tick) -> Self {
+        let Tick { event_time_ns, receive_time_ns, symbol, kind, flags, price, size, .. } = tick;
+        let [first, word] = tick.user;
+        let first_word = Some(first);
+        let extras = Extras::default();
+        Self {
+            event_time_ns,
+            receive_time_ns,
+            symbol,
+            kind,
+            price,
+            size,
+            flags,
+            word,
+            first_word,
+            extras,
+        }
+    }
+
+    /// The first user word if it carries fields, and otherwise zero. Only then is it in checksums.
+    #[inline]
+    fn field_word(&self) -> u64 {
+        self.first_word.filter(|_| zepto_rows::is_of_row(&self.tick(0))).unwrap_or(0)
+    }
+
     /// A checksum of the row. The cluster stores it, so it must not change between releases.
     fn checksum(&self, names: &[String]) -> u64 {
         let Self { event_time_ns, receive_time_ns, symbol, kind, price, size, flags, word, .. } =
@@ -156,7 +188,7 @@ impl Row {
         let numbers = [event_time_ns, receive_time_ns, price as u64, size, word];
         let bytes = numbers.iter().flat_map(|number| number.to_le_bytes());
         let bytes = bytes.chain([kind, flags]).chain(name.bytes());
-        xxh3_64(&bytes.collect::<Vec<u8>>())
+        xxh3_64(&bytes.collect::<Vec<u8>>()) ^ self.field_word()
     }
 }
 
@@ -209,6 +241,16 @@ pub trait Feed: Send {
     /// The latest quote time so far, including unchanged quotes, which produce no row.
     fn last_quote_ns(&self) -> Option<u64> {
         None
+    }
+
+    /// How many of the ticks so far were [parts](zepto_rows::is_part) of rows with fields.
+    fn parts(&self) -> u64 {
+        0
+    }
+
+    /// For [`Target::Unknown`]: the fields that would hold the values so far.
+    fn proposal(&self) -> Proposal {
+        Proposal::default()
     }
 
     /// Whether its rows of the kind `other` are trades that were cancelled or corrected.

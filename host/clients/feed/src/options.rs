@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
+use zepto_core::fields::Fields;
 use zepto_core::time_unit::TimeUnit;
 
 use crate::flag::Flag;
@@ -13,6 +14,10 @@ use crate::{Condition, Rules};
 /// How to read a feed. The default recognises everything that it can.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
+    /// What the records become.
+    pub target: Target,
+    /// Explicit columns for fields, by the names of these. Other fields have columns of their name.
+    pub field_columns: Vec<(String, Column)>,
     /// What to do with a malformed line or record.
     pub on_bad_row: OnBadRow,
     /// Explicit columns for roles. The columns of other roles are detected by name.
@@ -67,7 +72,40 @@ pub struct Options {
     pub marks_repeats: bool,
 }
 
+/// What the records of a feed become.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Target {
+    /// Plain ticks.
+    #[default]
+    Ticks,
+    /// The rows of a table with these fields.
+    Rows(Fields),
+    /// Nothing. They are only looked at, to [propose](crate::propose) fields.
+    Unknown,
+}
+
 impl Options {
+    /// Whether the records are rows with fields.
+    pub fn has_fields(&self) -> bool {
+        !matches!(self.target, Target::Ticks)
+    }
+
+    /// A flag that was given and has no meaning for the target.
+    pub(super) fn for_other_target(&self) -> Option<Flag<'static>> {
+        if !self.has_fields() {
+            return (!self.field_columns.is_empty()).then_some(Flag::Named("map-fields"));
+        }
+        let flags = [
+            (self.kind.is_some(), Flag::Named("kind")),
+            (!self.kind_names.is_empty(), Flag::Named("map-kinds")),
+            (self.empty_side.is_some(), Flag::Named("empty-side")),
+            (self.size_exponent != 0, Flag::Named("size-scale")),
+            (self.depth, Flag::On("depth")),
+            (self.direction == Some(Direction::Backward), Flag::With("order", "backward")),
+        ];
+        flags.into_iter().find(|(is_given, _)| *is_given).map(|(_, flag)| flag)
+    }
+
     /// These options with other rules.
     #[must_use]
     pub fn with_rules(&self, rules: Rules) -> Self {
@@ -77,7 +115,8 @@ impl Options {
     /// The columns that the user wants read.
     pub(super) fn named_columns(&self) -> impl Iterator<Item = &Column> {
         let of_roles = self.columns.iter().map(|(_, column)| column);
-        of_roles.chain(self.conditions.iter().map(|condition| &condition.column))
+        let of_fields = self.field_columns.iter().map(|(_, column)| column);
+        of_roles.chain(of_fields).chain(self.conditions.iter().map(|condition| &condition.column))
     }
 
     /// Whether a list with this name may have sale conditions, and so is read as one text.
@@ -91,7 +130,8 @@ impl Options {
     /// Whether the rows may differ from those without these options, even if the first one does
     /// not. The bytes of a file then do not show which rows an earlier feed has stored.
     pub(super) fn rewrites_rows(&self) -> bool {
-        !self.conditions.is_empty()
+        self.has_fields()
+            || !self.conditions.is_empty()
             || !self.kind_names.is_empty()
             || self.size_exponent != 0
             || self.price_exponent > Some(0)
@@ -102,6 +142,7 @@ impl Options {
         let Self { columns, symbol, kind, time_unit, price_exponent, .. } = self;
         let flags = [
             (!columns.is_empty(), Flag::Named("columns")),
+            (!self.field_columns.is_empty(), Flag::Named("map-fields")),
             (!self.ignored.is_empty(), Flag::Named("ignore")),
             (self.time_format.is_some(), Flag::Named("time-format")),
             (self.date.is_some(), Flag::Named("date")),

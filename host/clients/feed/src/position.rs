@@ -80,6 +80,7 @@ impl RowDigest {
         self.position.checksum = rows.iter().fold(self.position.checksum, |sum, row| {
             let series = self.names[row.symbol as usize] ^ u64::from(row.kind) << 8;
             let series = series ^ row.extras.word(0).rotate_left(16);
+            let series = series ^ fold(row.field_word(), KEYS[0]);
             let row = fold(row.event_time_ns ^ KEYS[0], row.price.cast_unsigned() ^ KEYS[1])
                 ^ fold(row.size ^ KEYS[2], series ^ u64::from(row.flags))
                 ^ fold(row.receive_time_ns ^ KEYS[3], row.word ^ KEYS[4]);

@@ -52,9 +52,10 @@ pub fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, FeedError> {
     all.map(|all| all.concat())
 }
 
-/// Validates the beginning of each file. Among several files, an empty file is skipped and reported
-/// to `empty`: some vendors deliver one for a day without trades. A replacement reads each input
-/// twice, so in that mode a pipe is first copied in full.
+/// Validates the beginning of each file, and all of it if it has rows with fields. Among several
+/// files, an empty file is skipped and reported to `empty`: some vendors deliver one for a day
+/// without trades. A replacement reads each input twice, so in that mode a pipe is first copied in
+/// full.
 ///
 /// # Errors
 /// A file cannot be read or would be misread, or two files have one symbol of two exchanges.
@@ -82,7 +83,9 @@ pub fn check(
             }
             feed => feed?,
         };
-        if is_file {
+        if is_file && options.has_fields() {
+            read_rows(&mut *feed, &|| false, &mut |_| ())?;
+        } else if is_file {
             // The feed reports other errors later, after it has sent the rows before them.
             if let Err(error @ FeedError::Unclear { .. }) = feed.next_batch(&mut Vec::new(), 1) {
                 return Err(error);

@@ -17,3 +17,4 @@ pub mod retention;
 pub mod route;
 pub mod start;
 mod survey;
+pub mod width;

@@ -15,6 +15,7 @@ use zepto_feed::{Exchanges, Feed, FeedError, Position, Row, UnclearError};
 
 use crate::exchanges;
 use crate::overlap::{Gate, Names, OverlapError};
+use crate::width::Width;
 
 pub use zepto_client::sending::{Gauges, SendError};
 
@@ -118,6 +119,22 @@ impl Pumped {
             elapsed: Duration::ZERO,
             end,
         }
+    }
+
+    /// Turns the counts of its outcomes into rows, for ticks that were `sent`. Its `rows` stay.
+    pub fn count_in_rows(&mut self, sent: Width) {
+        if sent.parts == 0 {
+            return;
+        }
+        let Account { accepted, settled, refused, in_flight, parked, .. } = &mut self.account;
+        // A row without its head is not counted, unless it is the only one that has failed.
+        *accepted = sent.rows().max((*settled < *accepted).into());
+        *settled = *accepted;
+        for count in refused.values_mut().chain([in_flight, parked]) {
+            *count = sent.rows_of(*count).min(*settled).max((*count > 0).into());
+            *settled = settled.saturating_sub(*count);
+        }
+        self.not_sent = sent.rows_of(self.not_sent).min(self.account.parked);
     }
 
     /// Rows that were sent and have no outcome: they may be stored.

@@ -9,6 +9,7 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use zepto_client::blocking::Blocking;
 use zepto_client::lease::Lease;
+use zepto_client::rows::NARROW_FIELDS;
 use zepto_client::{ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::FEED_POSITIONS_MAX;
 use zepto_feed::{Feed, FeedError, Flag};
@@ -19,6 +20,7 @@ use zepto_load::pump::{self, BATCH_ROWS, Finished, Pumped, SendError, Sent, Targ
 use zepto_load::retention::Watch;
 use zepto_load::route::{Choices, Earlier, Route};
 use zepto_load::start::StartError;
+use zepto_load::width::Width;
 
 use crate::failure::Failure;
 use crate::format;
@@ -125,7 +127,8 @@ impl Plan {
             error => start_failure(&name, error),
         });
         let (route, producer) = begun?;
-        explain(&name, &route, say);
+        let unit = self.unit();
+        explain(&name, &route, unit, say);
         let Choices { table, first_row, skip_rows, overlap, again, .. } = self.choices;
         let can_repeat = route.is_remembered() || overlap != Overlap::Append;
         let Route { mut feed, mut gate, from, .. } = route;
@@ -149,7 +152,7 @@ impl Plan {
                         in_pauses.apply(&mut self.corrections, cluster, say);
                     }
                     if watch.note(sent.rows) && reports_early {
-                        retention::report(&watch, say);
+                        retention::report(&watch, unit, say);
                     }
                 };
                 let Finished { pumped, producer } =
@@ -160,11 +163,14 @@ impl Plan {
         };
         let mut closed = Ok(());
         let mut unread = 0;
+        let read = Width { ticks: gate.rows_read(), parts: feed.parts() };
+        let sent = Width { ticks: pumped.account.accepted, parts: gate.counts().parts_sent };
         if is_acknowledged(&pumped) {
             closed = self.close(cluster, &mut gate, feed.names(), later.is_empty());
         } else if self.counts_rest && !cluster.gauges.is_stopped() {
-            let known = pumped.account.accepted + gate.counts().left_out();
-            unread = (gate.rows_read() + count_rest(&mut *feed)).saturating_sub(known);
+            let all = Width { ticks: read.ticks + count_rest(&mut *feed), parts: feed.parts() };
+            let known = sent.rows() + read.rows_of(gate.counts().left_out());
+            unread = all.rows().saturating_sub(known);
         }
         let is_abandoned = matches!(pumped.end, Err(pump::PumpError::Feed(_)))
             && unacknowledged(&pumped).is_none()
@@ -189,12 +195,13 @@ impl Plan {
             }
         }
         watch.gone = gate.counts().gone;
-        let mut counts = gate.counts().clone();
+        let mut counts = gate.counts().clone().in_rows(read, sent);
         if has_deleted_in_pauses && let Some(why) = &mut counts.unchecked {
             *why = "its reports have changed the stored trades meanwhile".into();
         }
         self.warn(&name, &*feed, &pumped, &watch, &counts, say);
         self.choices.first_row += pumped.rows;
+        pumped.count_in_rows(sent);
         self.choices.skip_rows = 0;
         let is_stopped = cluster.gauges.is_stopped();
         if is_stopped && overlap == Overlap::Replace {
@@ -214,6 +221,14 @@ impl Plan {
             can_repeat,
             is_stopped,
         })
+    }
+
+    /// What messages call the things that positions and retention count.
+    fn unit(&self) -> &'static str {
+        match &self.choices.options.target {
+            zepto_feed::Target::Rows(fields) if fields.len() > NARROW_FIELDS => "tick",
+            _ => "row",
+        }
     }
 
     /// Applies the rest of the cancellations and corrections, and forgets them all.
@@ -239,7 +254,7 @@ impl Plan {
         if pumped.account.accepted > 0 {
             names::warning(name, feed.names()).into_iter().for_each(say);
         }
-        retention::report(watch, say);
+        retention::report(watch, self.unit(), say);
         warnings(name, counts, self.choices.overlap).into_iter().for_each(say);
     }
 
@@ -353,7 +368,7 @@ fn is_acknowledged(pumped: &Pumped) -> bool {
 }
 
 /// Tells the user how earlier feeds of this input affect which rows are sent.
-fn explain(name: &str, route: &Route<'_>, say: &impl Fn(String)) {
+fn explain(name: &str, route: &Route<'_>, unit: &str, say: &impl Fn(String)) {
     match route.earlier {
         Earlier::Nothing | Earlier::Forgotten => {}
         Earlier::Changed => say(format!(
@@ -367,7 +382,8 @@ fn explain(name: &str, route: &Route<'_>, say: &impl Fn(String)) {
              again"
         )),
         Earlier::Stored(rows) => say(format!(
-            "{name} continues after row {}, the last one that was stored; use {} to send all rows",
+            "{name} continues after {unit} {}, the last one that was stored; use {} to send all \
+             rows",
             format::count(rows),
             Flag::On("again"),
         )),

@@ -116,7 +116,8 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
         }
         Err(PumpError::Feed(error)) if unacknowledged(pumped).is_none() => {
             let rows = pumped.rows;
-            let stored = format!("{error}; the {} rows before it are stored", format::count(rows));
+            let whole = format::count(rows.saturating_sub(feed.parts()));
+            let stored = format!("{error}; the {whole} rows before it are stored");
             let next = if *can_repeat {
                 format!("{stored}: repair the file, and feed it again to continue there")
             } else {

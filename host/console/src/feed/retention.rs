@@ -12,10 +12,10 @@ pub(super) fn json(watch: &Watch) -> Value {
 }
 
 /// Says a line for each limit that drops rows.
-pub(super) fn report(watch: &Watch, say: &impl Fn(String)) {
+pub(super) fn report(watch: &Watch, unit: &str, say: &impl Fn(String)) {
     let say = |rows: u64, least: &str, why: String, key: &str| {
         if rows > 0 {
-            let rows = format::counted(rows, "row");
+            let rows = format::counted(rows, unit);
             say(format!(
                 "retention drops {least}{rows} of this feed at once: {why}; to keep \
                  them, raise {key} under [retention]"

@@ -91,10 +91,11 @@ pub fn tables_in(directories: &[PathBuf]) -> Tables {
     latest_tables(Vec::from_iter(directories.iter().flat_map(|it| Manifest::read(it))).iter())
 }
 
-/// Names are only added, so the manifest with the most has them all.
+/// Tables and fields are only added, so the manifest with the most has them all.
 fn latest_tables<'a>(manifests: impl Iterator<Item = &'a Manifest>) -> Tables {
     let all = manifests.map(|manifest| &manifest.tables);
-    all.max_by_key(|tables| tables.iter().count()).cloned().unwrap_or_default()
+    let size = |tables: &&Tables| tables.iter().map(|it| 1 + it.fields.len()).sum::<usize>();
+    all.max_by_key(size).cloned().unwrap_or_default()
 }
 
 /// Refuses two folders of different snapshots, or of different stops.

@@ -6,7 +6,7 @@
 use crate::schema::LONG_BYTES;
 use bytes::Bytes;
 use parquet::data_type::{
-    ByteArray, ByteArrayType, DataType, FixedLenByteArrayType, Int32Type, Int64Type,
+    ByteArray, ByteArrayType, DataType, DoubleType, FixedLenByteArrayType, Int32Type, Int64Type,
 };
 use parquet::errors::{ParquetError, Result};
 use parquet::file::writer::{SerializedColumnWriter, SerializedRowGroupWriter};
@@ -54,6 +54,13 @@ impl<'a> Column<'a> {
     ) -> Result<()> {
         self.in_chunks::<_, Int64Type>(values, levels, |chunk, cells| {
             cells.extend(chunk.iter().map(|value| convert(*value)));
+        })
+    }
+
+    /// Appends floats by their bits; `levels` are as for [`Column::int64`].
+    pub fn double(&mut self, bits: &[u64], levels: Option<&[i16]>) -> Result<()> {
+        self.in_chunks::<_, DoubleType>(bits, levels, |chunk, cells| {
+            cells.extend(chunk.iter().copied().map(f64::from_bits));
         })
     }
 

@@ -115,7 +115,8 @@ fn summarize(source: &Source) -> Result<(Summaries, u64), SnapshotError> {
         for same in batch.chunk_by(|a, b| (a.symbol, a.table) == (b.symbol, b.table)) {
             let summary = found.entry((same[0].symbol, same[0].table)).or_default();
             summary.ticks += same.len() as u64;
-            if same.iter().any(|t| i64::try_from(t.event_time_ns | t.receive_time_ns).is_err()) {
+            let mut plain = same.iter().copied().map(zepto_rows::without_values);
+            if plain.any(|t| i64::try_from(t.event_time_ns | t.receive_time_ns).is_err()) {
                 late.insert((same[0].symbol, same[0].table));
             }
             let times = || same.iter().map(|tick| tick.event_time_ns);

@@ -330,7 +330,7 @@ fn preview(
     match overlap {
         Overlap::Append => {}
         Overlap::Skip => text += "those that the cluster has would be left out\n",
-        Overlap::Replace => text += &overlap::would_replace(replaced),
+        Overlap::Replace => text += &overlap::would_replace(replaced, false),
     }
     if before > 0 {
         text += &format!("an earlier restore has stored {} of them\n", format::count(before));

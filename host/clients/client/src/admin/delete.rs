@@ -14,6 +14,7 @@ use zepto_core::time_unit::{is_nanoseconds, nanoseconds};
 use zepto_core::version::Version;
 use zepto_core::{Kind, Refusal, Tick};
 use zepto_market::word;
+use zepto_rows::{Assembler, is_of_row};
 
 /// Some or all symbols of one table. A name converts to that symbol of table 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,6 +70,19 @@ impl Symbols {
     #[must_use]
     pub fn with_trade_id(self, id: u64) -> Self {
         Self { single: Some(Single::TradeId(id)), ..self }
+    }
+
+    /// Refuses a choice that could take some ticks of a row, and leave the others.
+    fn check_whole_rows(&self) -> Result<(), ClientError> {
+        let has_all = self.kinds.union(zepto_rows::KINDS) == self.kinds;
+        if self.single.is_some() || self.kinds.intersects(zepto_rows::KINDS) && !has_all {
+            return Err(impossible(
+                "the table has rows, which have no sequence, id or kind; delete them by symbol and \
+                 time"
+                    .into(),
+            ));
+        }
+        Ok(())
     }
 
     fn request(
@@ -137,7 +151,8 @@ impl Client {
     }
 
     /// Deletes the ticks in a range of event times for good, and returns when all running copies
-    /// have done it. Ticks that arrive later stay. So do snapshots and the positions of feeds.
+    /// have done it. Ticks that arrive later stay. So do snapshots and the positions of feeds. In a
+    /// table with fields, it counts rows.
     ///
     /// ```no_run
     /// # async fn example(client: zepto_client::Client) -> Result<(), zepto_client::ClientError> {
@@ -198,7 +213,12 @@ impl Client {
             .clone()
             .request((range.start_bound().cloned(), range.end_bound().cloned()), is_dry)?;
         self.check_unit(&request).await?;
-        if symbols.kinds != KindSet::ALL || symbols.single.is_some() {
+        let has_fields = self.table_with_fields(symbols.table).await?.is_some();
+        if has_fields {
+            symbols.check_whole_rows()?;
+        }
+        // Nodes count ticks, and only a scan counts rows.
+        if symbols.kinds != KindSet::ALL || symbols.single.is_some() || has_fields {
             let found = self.find_to_delete(None, symbols, range).await?.counted()?;
             return if is_dry { Ok(found.deleted) } else { self.delete_found(found).await };
         }
@@ -248,11 +268,15 @@ impl Client {
         let ids = (!all_symbols).then(|| Vec::from_iter(ids));
         let mut selector = Selector { kinds, ..Selector::new(table, ids, times.from_ns..=last_ns) };
         let symbols = if all_symbols { scan::Symbols::All } else { scan::Symbols::Named(names) };
-        let columns = if single.is_some() { ColumnSet::ALL } else { ColumnSet::SEQUENCE };
+        let has_fields = self.table_with_fields(table).await?.is_some();
+        let needs_all = single.is_some() || has_fields;
+        let columns = if needs_all { ColumnSet::ALL } else { ColumnSet::SEQUENCE };
         let mut scan =
             self.uncounted_scan(None, Selection { table, symbols, times, kinds, columns }).await?;
         let (cut, view) = scan.part_of(cut)?;
         let mut deleted = Deleted::default();
+        let mut ticks = 0;
+        let mut rows = Assembler::default();
         let mut last_symbol = None;
         let mut named_sequence = None;
         let unread = loop {
@@ -279,7 +303,11 @@ impl Client {
                     }
                     selector = Selector::of_tick(&Tick { symbol, ..tick });
                 }
-                if cut.has(view.partition(table, symbol), tick.sequence) {
+                if !cut.has(view.partition(table, symbol), tick.sequence) {
+                    continue;
+                }
+                ticks += 1;
+                if !(has_fields && is_of_row(&tick)) || rows.take_sorted(&tick).is_some() {
                     deleted.ticks += 1;
                     deleted.symbols += u64::from(last_symbol.replace(symbol) != Some(symbol));
                 }
@@ -288,7 +316,7 @@ impl Client {
         let exists = single.is_none() || selector.single.is_some();
         let ends = cut.ends.iter().filter(|end| end.sequence > 1);
         let ends = ends.map(|end| (end.partition, end.sequence)).collect();
-        let ticks = if unread.is_some() { UNCOUNTED } else { deleted.ticks };
+        let ticks = if unread.is_some() { UNCOUNTED } else { ticks };
         let deletion = exists.then_some(Deletion { selector, cut: ends, seen: cut.index, ticks });
         Ok(Found { deletion, deleted, unread })
     }

@@ -1,9 +1,11 @@
-//! Bars of quotes, and bars for the intervals that have none.
+//! Bars of quotes and of stored bars, and bars for the intervals that have none.
 
 use super::quotes::Changes;
 use super::{BookKind, Flaws, Limit, MarketError, PAGE_ROWS, Quote};
 use crate::query::{Aggregate, Bar, Bars, Calendar, Edge, Series, SessionFilter, time_range};
+use crate::rows::bars::{StoredBar, StoredBars};
 use crate::scan::TimeRange;
+use crate::tables::Table;
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use std::collections::VecDeque;
@@ -67,10 +69,15 @@ pub struct BarReader {
 enum Source {
     Owner(Box<Bars>),
     Quotes(Box<QuoteBars>),
+    Rows(Box<RowBars>),
 }
 
 impl Client {
     /// The bars of a range, also of quotes or without gaps.
+    ///
+    /// In a table with the fields open, high, low and close, and perhaps volume, it makes longer
+    /// bars of the rows. Each row counts for the interval of its time. Such bars count rows, and
+    /// have no vwap.
     ///
     /// # Errors
     /// Those of a query, and for quotes those of a [scan](Client::scan).
@@ -94,6 +101,16 @@ impl Client {
                 book,
                 changes,
                 price,
+                intervals: Intervals { calendar, open: None },
+                session: SessionFilter::default(),
+            }))
+        } else if let Some(table) = self.recent_table_with_fields(series.table).await? {
+            let bars = Box::pin(StoredBars::begin(self, &table, &series, times)).await?;
+            Source::Rows(Box::new(RowBars {
+                client: self.clone(),
+                series,
+                table,
+                bars,
                 intervals: Intervals { calendar, open: None },
                 session: SessionFilter::default(),
             }))
@@ -143,10 +160,9 @@ impl BarReader {
                     let page = self.source.next_page().await?;
                     gaps.take(self.source.before(), page);
                 }
-                if gaps.seeks_previous
-                    && let Source::Quotes(bars) = &self.source
-                {
-                    gaps.previous = Box::pin(bars.last_price_before(gaps.times.from_ns)).await?;
+                if gaps.seeks_previous {
+                    let previous = self.source.last_price_before(gaps.times.from_ns);
+                    gaps.previous = Box::pin(previous).await?;
                     gaps.seeks_previous = false;
                 }
                 gaps.page()
@@ -185,7 +201,7 @@ impl BarReader {
     /// For bars of quotes, as [`Quotes::flaws`](super::Quotes::flaws).
     pub fn flaws(&self) -> Flaws {
         match &self.source {
-            Source::Owner(_) => Flaws::default(),
+            Source::Owner(_) | Source::Rows(_) => Flaws::default(),
             Source::Quotes(bars) => bars.changes.flaws,
         }
     }
@@ -196,6 +212,16 @@ impl Source {
         match self {
             Self::Owner(bars) => Ok(bars.next_page().await?),
             Self::Quotes(bars) => bars.next_page().await,
+            Self::Rows(bars) => Ok(bars.next_page().await?),
+        }
+    }
+
+    /// Searches the last price before a time. That of an owner's bars was sought at the beginning.
+    async fn last_price_before(&self, time_ns: u64) -> Result<Option<Edge>, MarketError> {
+        match self {
+            Self::Owner(_) => Ok(None),
+            Self::Quotes(bars) => bars.last_price_before(time_ns).await,
+            Self::Rows(bars) => Ok(bars.last_price_before(time_ns).await?),
         }
     }
 
@@ -236,6 +262,42 @@ impl Intervals {
     /// The page with the last bar, unless that was taken.
     fn end(&mut self) -> Option<Vec<Bar>> {
         self.open.take().map(|(bar, _)| vec![bar])
+    }
+}
+
+#[derive(Debug)]
+struct RowBars {
+    client: Client,
+    series: Series,
+    table: Table,
+    bars: StoredBars,
+    intervals: Intervals,
+    session: SessionFilter,
+}
+
+impl RowBars {
+    /// Reads all earlier rows, since any of them may lack a close or lie outside the session.
+    async fn last_price_before(&self, time_ns: u64) -> Result<Option<Edge>, ClientError> {
+        let Self { client, table, series, intervals, .. } = self;
+        let mut earlier = StoredBars::begin(client, table, series, time_range(..time_ns)).await?;
+        let mut last = None;
+        let mut session = SessionFilter::default();
+        while let Some(bars) = earlier.next_page().await? {
+            let counted = bars.iter().filter(|it| session.passes(&intervals.calendar, it.time_ns));
+            last = counted.filter_map(StoredBar::close).last().or(last);
+        }
+        Ok(last)
+    }
+
+    async fn next_page(&mut self) -> Result<Option<Vec<Bar>>, ClientError> {
+        let Some(bars) = self.bars.next_page().await? else { return Ok(self.intervals.end()) };
+        let mut page = Vec::new();
+        for bar in bars {
+            if self.session.passes(&self.intervals.calendar, bar.time_ns) {
+                bar.add_to(self.intervals.at(bar.time_ns, &mut page));
+            }
+        }
+        Ok(Some(page))
     }
 }
 

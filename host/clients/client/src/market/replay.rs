@@ -351,7 +351,7 @@ impl Replay {
     }
 }
 
-fn event_of(taken: Result<bool, ClientError>) -> Event {
+pub(super) fn event_of(taken: Result<bool, ClientError>) -> Event {
     match taken {
         Ok(true) => Event::Ticks,
         Ok(false) => Event::Ended,

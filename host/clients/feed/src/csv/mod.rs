@@ -44,7 +44,8 @@ pub(super) fn start(
     let input = Input {
         is_pipe: source.total_bytes.is_none(),
         may_have_commas: separator != b',',
-        has_apostrophes: layout.header.is(exported::HEADER, "side,id"),
+        has_apostrophes: layout.header.is(exported::HEADER, "side,id")
+            || layout.may_be_export_of_rows(),
         has_times_after_2262: false,
     };
     let mut rows = Rows::new(source.file.clone(), layout, options, input)?;

@@ -20,6 +20,8 @@
 //! | flags | `flags`, of which DBN leaves the lowest bit unused |
 //! | word | [mark, side and id](zepto_market::word): `action`, `side` and `order_id` |
 //!
+//! For a table with fields, `fields.rs` makes rows of bars and statistics instead.
+//!
 //! Without an order, the id bits of the word hold `publisher_id`. The
 //! [extras](zepto_market::Extras) have the venue, and the rest of a long order id.
 //!
@@ -39,9 +41,12 @@ use super::file::{Account, Fact, FileFeed, Format, Step};
 use super::options::Options;
 use super::position::{Digest, Position};
 use super::source::Source;
+use crate::Proposal;
 use event::Event;
+use fields::{FieldReader, Report};
 
 mod event;
+mod fields;
 
 /// Magic, version and the length of what follows.
 const PRELUDE_BYTES: usize = 8;
@@ -76,6 +81,10 @@ impl DbnFeed {
     pub(super) fn start(mut source: Source, options: &Options) -> Result<Self, FeedError> {
         if let Some(flag) = options.for_columns_only() {
             let reason = HeaderError::OptionNotForDbn { flag };
+            return Err(FeedError::header(source.file, reason));
+        }
+        if let Some(flag) = options.for_other_target() {
+            let reason = HeaderError::OptionNotForTable { flag, has_fields: options.has_fields() };
             return Err(FeedError::header(source.file, reason));
         }
         let account = Account::new(source.file.clone(), options.on_bad_row);
@@ -243,15 +252,20 @@ impl Format for Dbn {
     }
 
     fn position(&mut self) -> Option<Position> {
-        Some(self.digest.position())
+        self.records.fields.is_none().then(|| self.digest.position())
     }
 
     fn reading(&self) -> u64 {
-        self.records.options.rules.reading(self.records.options.depth)
+        let Options { rules, depth, .. } = self.records.options;
+        if self.records.fields.is_some() { 0 } else { rules.reading(depth) }
     }
 
     fn last_quote_ns(&self) -> Option<u64> {
         self.records.books.last_ns()
+    }
+
+    fn proposal(&self) -> Proposal {
+        self.records.fields.as_ref().map(FieldReader::proposal).unwrap_or_default()
     }
 
     fn facts(&self) -> Vec<Fact> {
@@ -270,6 +284,8 @@ struct Records {
     schema: Option<Option<Schema>>,
     symbols: TsSymbolMap,
     books: Books,
+    /// Set if the records become rows with fields.
+    fields: Option<FieldReader>,
     options: Options,
     /// The number of the last record that was taken, counted from 1.
     number: u64,
@@ -282,6 +298,7 @@ impl Records {
             schema: None,
             symbols: TsSymbolMap::new(),
             books: Books::new(options),
+            fields: None,
             options: options.clone(),
             number: 0,
         }
@@ -289,7 +306,10 @@ impl Records {
 
     /// Checks the schema of a new file, and loads its symbol mappings.
     fn begin(&mut self, metadata: &Metadata) -> Result<(), FeedError> {
-        if let Some(schema) = metadata.schema.filter(|schema| !event::has_ticks(*schema)) {
+        if self.options.has_fields() {
+            self.fields =
+                Some(FieldReader::new(&self.account.file, metadata.schema, &self.options)?);
+        } else if let Some(schema) = metadata.schema.filter(|schema| !event::has_ticks(*schema)) {
             let file = self.account.file.clone();
             let schema = schema.to_string();
             return Err(FeedError::DbnSchema { file, schema });
@@ -310,6 +330,9 @@ impl Records {
     #[inline]
     fn take(&mut self, record: RecordRef<'_>, out: &mut Vec<Row>) -> Result<(), FeedError> {
         self.number += 1;
+        if self.fields.is_some() {
+            return self.take_fields(record, out);
+        }
         let event = match Event::of(record) {
             Ok(Some(event)) => event,
             Ok(None) => return self.take_other(record),
@@ -318,7 +341,9 @@ impl Records {
         if let Err((fault, byte)) = event.check() {
             return self.refuse(fault, byte.as_slice());
         }
-        let Some(symbol) = self.symbol(&event)? else { return Ok(()) };
+        let Some(symbol) = self.symbol(event.named_at_ns(), event.instrument_id)? else {
+            return Ok(());
+        };
         let Self { books, options, account, .. } = self;
         let mut levels = &[][..];
         let mut entry = event.entry(symbol, options, books, &mut account.notes);
@@ -333,6 +358,28 @@ impl Records {
             books.emit(&entry, out, &mut account.notes);
         }
         Ok(())
+    }
+
+    /// Makes a row of a bar or a statistic.
+    #[inline(never)]
+    fn take_fields(&mut self, record: RecordRef<'_>, out: &mut Vec<Row>) -> Result<(), FeedError> {
+        let report = self.fields.as_ref().map_or(Ok(None), |fields| fields.report(record));
+        let Report { instrument_id, time_ns, named_at_ns, values } = match report {
+            Ok(Some(report)) => report,
+            Ok(None) => return self.take_other(record),
+            Err(fault) => return self.refuse(fault, b""),
+        };
+        let Some(symbol) = self.symbol(named_at_ns, instrument_id)? else { return Ok(()) };
+        let place = self.place();
+        let Self { fields: Some(fields), account, .. } = self else { return Ok(()) };
+        match fields.words(&values, place) {
+            Ok(words) => {
+                let key = Row { symbol, event_time_ns: time_ns, ..Row::default() };
+                account.emit_fields(&key, words, out);
+                Ok(())
+            }
+            Err(bad) => account.refuse_row(bad),
+        }
     }
 
     /// A record that is no market event.
@@ -351,19 +398,21 @@ impl Records {
                 Err(_) => self.refuse(Fault::SymbolNotUtf8, b""),
             };
         }
-        self.account.notes.count(event::note(known));
+        let is_of_rows = self.fields.is_some();
+        let note = if is_of_rows { "record of another schema, no row" } else { event::note(known) };
+        self.account.notes.count(note);
         Ok(())
     }
 
     /// The index of an instrument's name; `None` if that was refused.
     #[inline]
-    fn symbol(&mut self, event: &Event) -> Result<Option<u32>, FeedError> {
+    fn symbol(&mut self, named_at_ns: u64, instrument_id: u32) -> Result<Option<u32>, FeedError> {
         let place = Place::Record(self.number);
-        match self.symbols.get_for_ts(event.named_at_ns(), event.instrument_id) {
+        match self.symbols.get_for_ts(named_at_ns, instrument_id) {
             Some(name) => self.account.intern(place, name.as_bytes()),
             None => {
                 self.account.notes.count("record of an instrument without a name, kept by number");
-                self.account.intern(place, event.instrument_id.to_string().as_bytes())
+                self.account.intern(place, instrument_id.to_string().as_bytes())
             }
         }
     }

@@ -3,6 +3,7 @@
 use thiserror::Error;
 use zepto_core::limits::{CSV_LINE_BYTES_MAX, SYMBOL_NAME_BYTES_MAX};
 use zepto_core::time_unit::{NotNanoseconds, TimeUnit};
+use zepto_rows::Misfit;
 
 use crate::flag::Flag;
 
@@ -215,6 +216,20 @@ pub enum Fault {
     /// A user word of an exported tick is malformed.
     #[error("a user word is not a whole number of 64 bits; a spreadsheet may have rounded it")]
     UserWord,
+    /// The value of a field is no number.
+    #[error("the value of a field is no number")]
+    ValueNotANumber,
+    /// The value of a field has too many decimals.
+    #[error(
+        "the value has more decimals than its field; add {}, or use a field with more",
+        Flag::On("round")
+    )]
+    ValueTooFine,
+    /// The value of a field is too large.
+    #[error(
+        "the value is too large for its field; fewer decimals leave more room, and floats the most"
+    )]
+    ValueTooLarge,
     /// The file ends within the record.
     #[error("the file ends within the record")]
     RecordTruncated,
@@ -264,6 +279,8 @@ impl Fault {
             PriceTooFine,
             SizeTooFine,
             SizeOverflow,
+            ValueTooFine,
+            ValueTooLarge,
         ];
         advised.contains(&self)
             || matches!(self, TimeNotNanoseconds(why) if why != NotNanoseconds::TooEarly)
@@ -272,6 +289,15 @@ impl Fault {
     /// Whether the fault of one row shows that others, which look right, are misread.
     pub(crate) fn concerns_all_rows(self) -> bool {
         matches!(self, Self::SideUnclear | Self::PriceScale | Self::PriceScaleUnclear)
+    }
+}
+
+impl From<Misfit> for Fault {
+    fn from(misfit: Misfit) -> Self {
+        match misfit {
+            Misfit::TooFine => Self::ValueTooFine,
+            Misfit::TooLarge => Self::ValueTooLarge,
+        }
     }
 }
 

@@ -111,6 +111,14 @@ pub enum HeaderError {
         Flag::With("format", "binance")
     )]
     NoHeader,
+    /// The same for rows with fields.
+    #[error(
+        "the first line has numbers and is no header: name the columns by number, such as {} \
+         and {}",
+        Flag::Columns(&[("time", "1")]),
+        Flag::With("map-fields", "open=2,close=5")
+    )]
+    NoHeaderOfRows,
     /// The user has named a column that the file lacks.
     #[error("there is no column {column}; there are {listed}")]
     NoSuchColumn {
@@ -143,12 +151,75 @@ pub enum HeaderError {
         second: String,
     },
     /// A value is missing, and the columns are those of bars.
-    #[error(
-        "has bars, not ticks; feed the trades, and zepto makes the bars, or choose one price, \
-         such as {}",
-        Flag::Columns(&[("price", "close")])
-    )]
+    #[error("has bars, not ticks; {}", super::make_table("bars"))]
     Bars,
+    /// An option has no meaning for the table.
+    #[error("{flag} is for {}; leave it out, or name another table", for_table(*.has_fields))]
+    OptionNotForTable {
+        /// The option.
+        flag: Flag<'static>,
+        /// Whether the table has fields.
+        has_fields: bool,
+    },
+    /// The user has named the column of a value that only ticks have.
+    #[error(
+        "a row has only a symbol, a time and fields, and no {role}; name the column of a field \
+         with {}",
+        Flag::With("map-fields", "FIELD=COLUMN")
+    )]
+    RoleNotForRows {
+        /// The value.
+        role: Role,
+    },
+    /// The user has given a scale of prices for rows without any.
+    #[error(
+        "{} is for the fields open, high, low, close and price, and no column has one; leave it \
+         out",
+        Flag::Named("price-scale")
+    )]
+    NoPriceToScale,
+    /// The user has named a field that the table lacks.
+    #[error("the table has no field `{name}`; it has {fields}")]
+    NoSuchField {
+        /// What the user has written.
+        name: String,
+        /// The fields of the table.
+        fields: String,
+    },
+    /// No field takes the values of some columns.
+    #[error(
+        "the table has no field for the column {columns}; it has {fields}; add one with \
+         `zepto-host table add-field`, name the field with {}, or add {}",
+        Flag::With("map-fields", "FIELD=COLUMN"),
+        Flag::With("ignore", .first)
+    )]
+    ColumnWithoutField {
+        /// The columns, listed.
+        columns: String,
+        /// The first of them.
+        first: String,
+        /// The fields of the table.
+        fields: String,
+    },
+    /// No column has the values of a field.
+    #[error(
+        "no column is a field of the table, which has {fields}; name them with {}",
+        Flag::With("map-fields", "FIELD=COLUMN")
+    )]
+    NoColumnOfField {
+        /// The fields of the table.
+        fields: String,
+    },
+    /// The table lacks a field for a value of DBN's records.
+    #[error(
+        "its records need the field `{name}`, which the table lacks; add it with `zepto-host \
+         table add-field`, or {}",
+        super::make_table("NAME")
+    )]
+    DbnField {
+        /// The name of the field.
+        name: &'static str,
+    },
     /// No column has a value that is needed.
     #[error("{}", missing(*.role, .listed))]
     Missing {
@@ -167,7 +238,7 @@ pub enum HeaderError {
         role: Role,
     },
     /// The records are Databento's statistics.
-    #[error("has Databento's statistics, which are not ticks")]
+    #[error("has Databento's statistics, which are not ticks; {}", super::make_table("stats"))]
     Statistics,
     /// A folder `name=value` above the file tells an exchange, kind or side that no column has.
     #[error(
@@ -223,6 +294,11 @@ pub enum HeaderError {
         /// The number in the names of its columns.
         number: u32,
     },
+}
+
+/// The tables for which an option is that does not suit this one.
+fn for_table(has_fields: bool) -> &'static str {
+    if has_fields { "plain ticks, and this table has fields" } else { "tables with fields" }
 }
 
 /// Says that no column has a value, and what to do.

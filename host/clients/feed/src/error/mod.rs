@@ -24,6 +24,15 @@ pub use unclear::UnclearError;
 /// Advice for JSON that may not have one object on each line.
 const NOT_LINES: &str = "if the file is one JSON document, convert it with jq -c '.[]'";
 
+/// Says how records that are no ticks get a table with this name.
+fn make_table(name: &str) -> String {
+    format!(
+        "make a table for them with `zepto-host table create {name} --like FILE`, and feed them \
+         with {}",
+        crate::Flag::With("table", name)
+    )
+}
+
 /// A place in a feed, counted from 1. Zero is before the first line or record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
@@ -144,13 +153,25 @@ pub enum FeedError {
     /// The records of a DBN file are not ticks. Nothing was read.
     #[error(
         "{file}: has records of the schema {schema}, which are not ticks; zepto reads trades, tbbo, \
-         mbp-1, mbp-10, mbo, bbo, cmbp-1, cbbo and tcbbo, and makes bars of trades itself"
+         mbp-1, mbp-10, mbo, bbo, cmbp-1, cbbo and tcbbo; for ohlcv and statistics, {}",
+        make_table("NAME")
     )]
     DbnSchema {
         /// The file as the user named it.
         file: String,
         /// Its schema.
         schema: String,
+    },
+    /// The records of a DBN file are not for a table with fields. Nothing was read.
+    #[error(
+        "{file}: has {records}, but a table with fields takes only files of the schemas ohlcv and \
+         statistics; feed ticks to another table"
+    )]
+    DbnSchemaOfRows {
+        /// The file as the user named it.
+        file: String,
+        /// What it has.
+        records: String,
     },
     /// The metadata of a DBN file is malformed or beyond a limit. Nothing was read.
     #[error("{file}: the DBN metadata is malformed: {reason}")]

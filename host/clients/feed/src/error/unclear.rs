@@ -36,6 +36,17 @@ pub enum UnclearError {
         /// The path of the key.
         key: String,
     },
+    /// As `LateKey`, for rows with fields.
+    #[error(
+        "the key `{key}` is not in the first lines, and no field has exactly its name; add {}, or \
+         {}",
+        Flag::With("map-fields", &format!("FIELD={key}")),
+        Flag::With("ignore", .key)
+    )]
+    LateField {
+        /// The path of the key.
+        key: String,
+    },
     /// The keys of a quote are in two lists.
     #[error(
         "bids and asks are in two lists, which are levels of a book and no quote; feed each as \
@@ -141,6 +152,18 @@ pub enum UnclearError {
     LocalTimes {
         /// What shows that they are local.
         because: String,
+    },
+    /// A row with fields would lose a column that is named like a date.
+    #[error(
+        "the table has no field for the column `{date}`, and `{time}` has the date already; add \
+         one with `zepto-host table add-field`, or add {}",
+        Flag::With("ignore", .date)
+    )]
+    UnusedDate {
+        /// That column.
+        date: String,
+        /// The column of the time.
+        time: String,
     },
     /// The time is only a date, and a column that is not used may have the rest.
     #[error(

@@ -15,7 +15,7 @@ use super::csv::BYTE_ORDER_MARK;
 use super::error::{FeedError, HeaderError, Place, UnclearError, clip};
 use super::file::{FileFeed, Step};
 use super::growth::Growth;
-use super::options::{Column, Direction, Options, Role, Vendor};
+use super::options::{Column, Direction, Options, Role, Target, Vendor};
 use super::source::Source;
 use super::table::{Bad, FormatName, Header, Input, Layout, Reader, Record, Rows, Table};
 use super::{Fault, Row, Rules};
@@ -162,6 +162,9 @@ impl Sample {
 
     /// The layout of the keys so far. It has the lists of a book if the keys have no other prices.
     fn layout(&mut self, options: &Options) -> Result<Found, HeaderError> {
+        if options.has_fields() {
+            return self.layout_of_fields(options);
+        }
         let mut keys = self.keys.clone();
         if let Some((stream, options)) = Stream::find(&mut keys, options) {
             let mut layout = Layout::of(Header::nested(keys.paths.clone()), &options)?;
@@ -186,6 +189,22 @@ impl Sample {
         self.keys = keys;
         // Reversed, a book's clear would follow its levels. Their times put the lines in order.
         Ok(found(layout, Some(lists), Some(Direction::Forward)))
+    }
+
+    /// The layout of rows. A field that the lines so far lack may still come, under its own name.
+    fn layout_of_fields(&mut self, options: &Options) -> Result<Found, HeaderError> {
+        let layout_of = |keys: &Keys| Layout::of(Header::nested(keys.paths.clone()), options);
+        let header = layout_of(&self.keys)?.header;
+        if let Target::Rows(fields) = &options.target {
+            let is_named = |name: &&str| options.field_columns.iter().any(|(it, _)| it == name);
+            for name in fields.iter().map(|field| &*field.name).filter(|name| !is_named(name)) {
+                if header.find(&Column::Named(name.into())).is_empty() {
+                    self.keys.column(name);
+                }
+            }
+        }
+        let layout = layout_of(&self.keys)?;
+        Ok(Found { layout, lists: None, stream: None, options: options.clone() })
     }
 
     /// Adds keys that the user has named, and that may still come.
@@ -319,7 +338,8 @@ impl Json {
                 let other = layout.header.shown(*at);
                 return Err(UnclearError::GuessedKey { key, other });
             }
-            uses.push(if key.matters(0) && !is_ignored { Use::Late } else { Use::None });
+            let matters = key.matters(0) || layout.time_of_rows().is_some();
+            uses.push(if matters && !is_ignored { Use::Late } else { Use::None });
         }
         values.all.retain(|value| uses[value.column] != Use::None);
         values.all.sort_by_key(|value| value.part);
@@ -327,12 +347,20 @@ impl Json {
         let with = |wanted| values.all.iter().filter(move |value| uses[value.column] == wanted);
         parts.extend(with(Use::Number).map(|value| value.part));
         parts.dedup();
+        if parts.is_empty() {
+            // A row whose fields are all empty is a row, too.
+            let times = values.all.iter().filter(|it| Some(it.column) == layout.time_of_rows());
+            parts.extend(times.map(|time| time.part));
+        }
         let is_of_tick = |column: usize| {
             !parts.is_empty() || Header::nested(vec![keys.paths[column].clone()]).has_price()
         };
         if let Some(late) = with(Use::Late).find(|late| is_of_tick(late.column)) {
             let key = clip(keys.paths[late.column].as_bytes());
-            return Err(UnclearError::LateKey { key });
+            return Err(match layout.time_of_rows() {
+                Some(_) => UnclearError::LateField { key },
+                None => UnclearError::LateKey { key },
+            });
         }
         if let Some(lists) = &mut self.lists {
             let found = lists.find_parts(values, parts, &mut self.of_book);

@@ -83,7 +83,7 @@ impl Batch {
         self.rows = count;
         let layout = &rows.layout;
         for (index, column) in self.columns.iter_mut().enumerate() {
-            column.prepare(layout.numbers().any(|amount| amount == index));
+            column.prepare(layout.fields.is_none() && layout.numbers().any(|it| it == index));
         }
         self.keys.clear();
         if layout.is_simple() && self.find_keys(layout).is_some() {
@@ -211,6 +211,15 @@ impl Batch {
             {
                 let sides = [Some(Some(bid)), Some(Some(ask))];
                 rows.emit(&Entry { row, sides, book: row.symbol, ..Entry::default() }, out);
+                at += 1;
+            }
+        } else if let Some(fields) = &mut rows.fields {
+            let full = out.len().saturating_add(room);
+            while out.len() < full
+                && let Some(row) = usual.get(at)
+                && let Some(words) = fields.typed(&Cells { columns, row: at, before: self.before })
+            {
+                rows.account.emit_fields(&row, words, out);
                 at += 1;
             }
         }

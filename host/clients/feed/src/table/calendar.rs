@@ -190,6 +190,8 @@ pub(super) struct Instants {
     falls: u8,
     /// Whether the last time occurs twice in its zone.
     pub(super) was_twice: bool,
+    /// The other instant of the last time, if it has two.
+    pub(super) other: Option<Timestamp>,
 }
 
 impl Instants {
@@ -205,10 +207,16 @@ impl Instants {
         };
         let at = |offset: Offset| offset.to_timestamp(written.time).map_err(|_| Fault::TimeNotIso);
         self.was_twice = matches!(found, AmbiguousOffset::Fold { .. });
+        self.other = None;
         let time = match found {
             AmbiguousOffset::Unambiguous { offset } => at(offset)?,
             AmbiguousOffset::Gap { .. } => return Err(Fault::TimeSkipped),
-            AmbiguousOffset::Fold { before, after } => self.choose(at(before)?, at(after)?),
+            AmbiguousOffset::Fold { before, after } => {
+                let (first, second) = (at(before)?, at(after)?);
+                let chosen = self.choose(first, second);
+                self.other = Some(if chosen == first { second } else { first });
+                chosen
+            }
         };
         if !self.was_twice && time != self.last {
             self.falls = if time < self.last { self.falls.saturating_add(1) } else { 0 };

@@ -9,6 +9,7 @@ use std::fmt::{Display, Write as _};
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
 use num_bigint::BigInt;
+use zepto_rows::Value;
 
 use super::Record;
 use crate::decimal;
@@ -361,6 +362,24 @@ impl Record for Cells<'_> {
     #[inline(always)]
     fn units(&self, column: usize) -> Option<i64> {
         self.columns[column].units.get(self.row).copied().filter(|units| *units != UNKNOWN)
+    }
+
+    #[inline(always)]
+    fn value(&self, column: usize) -> Option<Value> {
+        let values = &self.columns[column];
+        let decimal =
+            |units, scale: u32| Some(Value::Decimal { units, decimals: scale.try_into().ok()? });
+        match values.meaning {
+            _ if values.is_null(self.row) => Some(Value::Empty),
+            Meaning::Double => Some(Value::Float(values.floats[self.row])),
+            Meaning::Signed | Meaning::Truth => Some(values.numbers[self.row].into()),
+            Meaning::Unsigned => {
+                Some(values.numbers[self.row]).filter(|it| *it >= 0).map(Into::into)
+            }
+            Meaning::Decimal(scale) => decimal(values.numbers[self.row], scale),
+            Meaning::WideDecimal(scale) => decimal(values.wide[self.row].try_into().ok()?, scale),
+            _ => None,
+        }
     }
 
     #[inline(always)]

@@ -35,7 +35,7 @@ pub(super) fn of(
     }
     facts.extend([("times", times(layout, options)), ("zone", zone(layout))]);
     let kinds = if layout.event.is_some() { layout.kind.shown() } else { "quotes" };
-    facts.push(("kinds", kinds.to_owned()));
+    facts.extend(layout.fields.is_none().then(|| ("kinds", kinds.to_owned())));
     if let Some([bid, _]) = layout.quote {
         let sizes = if bid.size.is_some() { "" } else { "without sizes; " };
         let empty = if layout.empty_side == EmptySide::Gone { "gone" } else { "unchanged" };

@@ -7,6 +7,7 @@ use zepto_market::word::mark;
 
 use super::calendar::Zone;
 use super::details::{self, Details, MainColumns, PathSide};
+use super::field_columns::FieldColumns;
 use super::header::{self, Header};
 use super::kinds::Kinds;
 use super::numbering::Numbering;
@@ -77,6 +78,8 @@ pub(crate) struct Layout {
     pub(super) exchange: Option<usize>,
     /// Columns in which a symbol has one value, such as the strike of an option.
     pub(super) contract: Vec<usize>,
+    /// Set if the records are rows with fields. They then have neither an event nor a quote.
+    pub(super) fields: Option<FieldColumns>,
     /// The table of a tick that zepto has written.
     pub(super) table: Option<usize>,
     pub(super) kind: Kinds,
@@ -118,6 +121,12 @@ impl Layout {
     /// # Errors
     /// What is missing or has two meanings, and the flag that helps.
     pub(crate) fn of(header: Header, options: &Options) -> Result<Self, HeaderError> {
+        if let Some(flag) = options.for_other_target() {
+            return Err(HeaderError::OptionNotForTable { flag, has_fields: options.has_fields() });
+        }
+        if options.has_fields() {
+            return Self::of_fields(header, options);
+        }
         let mut search = Search::new(&header, options)?;
         let vendor = search.vendor;
         let received = search.find(Role::Received)?;
@@ -184,13 +193,8 @@ impl Layout {
             details.mark = in_path.filter(is_sure).map_or(details.mark, |side| side.mark);
         }
         let has_details = details != Details::default() || has_marks && in_path.is_some();
-        let is_nanoseconds = header.plain(time.time) == NANOSECONDS;
-        let unit = if is_nanoseconds { Unit::Nanoseconds } else { Unit::Auto };
-        let scale = match options.price_exponent {
-            Some(exponent) => Scale::Asked(exponent),
-            None if is_databento => Scale::Undecided,
-            None => Scale::Plain,
-        };
+        let unit = unit(&header, options, time.time);
+        let scale = Scale::of(options, is_databento);
         let has_sizes = quote.is_some_and(|[bid, _]| bid.size.is_some());
         let empty_side = if has_sizes { EmptySide::Gone } else { EmptySide::Unchanged };
         let left = search.left().collect();
@@ -211,6 +215,7 @@ impl Layout {
             suffix,
             exchange,
             contract,
+            fields: None,
             table,
             kind,
             side,
@@ -224,7 +229,7 @@ impl Layout {
             has_details,
             empty_side: options.empty_side.unwrap_or(empty_side),
             exported,
-            unit: options.time_unit.unwrap_or(unit),
+            unit,
             zone,
             scale,
             is_strict: false,
@@ -377,15 +382,19 @@ impl Layout {
         Ok(())
     }
 
-    /// The columns with prices and sizes.
+    /// The columns with prices and sizes, or with the values of fields.
     pub(crate) fn numbers(&self) -> impl Iterator<Item = usize> {
         let levels = self.quote.iter().chain(&self.deeper).flatten();
         let pairs = self.event.iter().chain(levels);
-        pairs.flat_map(|pair| [Some(pair.price), pair.size]).flatten()
+        let of_fields = self.fields.iter().flat_map(FieldColumns::columns);
+        pairs.flat_map(|pair| [Some(pair.price), pair.size]).flatten().chain(of_fields)
     }
 }
 
-fn filters(search: &mut Search<'_>, options: &Options) -> Result<Vec<Filter>, HeaderError> {
+pub(super) fn filters(
+    search: &mut Search<'_>,
+    options: &Options,
+) -> Result<Vec<Filter>, HeaderError> {
     let filter = |condition: &Condition| {
         let column = search.column(&condition.column)?;
         search.used.push(("where".to_owned(), column));
@@ -395,7 +404,7 @@ fn filters(search: &mut Search<'_>, options: &Options) -> Result<Vec<Filter>, He
     options.conditions.iter().map(filter).collect()
 }
 
-fn time(
+pub(super) fn time(
     search: &mut Search<'_>,
     options: &Options,
     received: Option<usize>,
@@ -421,8 +430,18 @@ fn time(
     Ok(TimeColumns { time, date, nanos: search.find(Role::Nanos)?, zone })
 }
 
+/// The unit of the times in a column.
+pub(super) fn unit(header: &Header, options: &Options, time: usize) -> Unit {
+    let is_nanoseconds = header.plain(time) == NANOSECONDS;
+    options.time_unit.unwrap_or(if is_nanoseconds { Unit::Nanoseconds } else { Unit::Auto })
+}
+
 /// The time zone to assume for timestamps that do not state one.
-fn zone(search: &Search<'_>, options: &Options, time: usize) -> Result<Zone, HeaderError> {
+pub(super) fn zone(
+    search: &Search<'_>,
+    options: &Options,
+    time: usize,
+) -> Result<Zone, HeaderError> {
     let header = search.header;
     let is_local = header::has_other_zone(header.plain(time)) || header.plain(time) == "localtime";
     let name = header.fields().get(time).filter(|_| header.has_names());

@@ -9,13 +9,15 @@
 
 use std::io;
 
+use zepto_rows::Value;
+
 use crate::Vendor;
 use crate::decimal;
 use crate::error::{Fault, FeedError, Place, UnclearError};
 use crate::file::{Account, Fact, Format, Share, Step};
 use crate::growth::Growth;
 use crate::position::Position;
-use crate::{KindName, OnBadRow, Row, Unfinished};
+use crate::{KindName, OnBadRow, Proposal, Row, Unfinished};
 pub(crate) use batch::Batch;
 pub use calendar::parse_zone;
 pub(crate) use header::Header;
@@ -30,7 +32,10 @@ pub(crate) mod column;
 mod details;
 pub(crate) mod distinct;
 mod facts;
+mod field_columns;
+mod field_values;
 mod header;
+mod hourly;
 mod kinds;
 mod layout;
 mod midnight;
@@ -76,6 +81,12 @@ pub(crate) trait Record {
     /// A number in units of 1e-9, if it is exact and known without the text.
     #[inline]
     fn units(&self, _column: usize) -> Option<i64> {
+        None
+    }
+
+    /// The value for a field, if it is known without the text.
+    #[inline]
+    fn value(&self, _column: usize) -> Option<Value> {
         None
     }
 
@@ -209,7 +220,11 @@ impl<R: Reader> Format for Table<R> {
     #[inline]
     fn step(&mut self, out: &mut Vec<Row>) -> Result<Step, FeedError> {
         if self.rows.order.is_passing() && self.error.is_none() {
-            self.reader.step(&mut self.rows, out)
+            let step = self.reader.step(&mut self.rows, out)?;
+            if step == Step::End && self.rows.fields.is_some() {
+                self.rows.check_scale()?;
+            }
+            Ok(step)
         } else {
             self.step_held(out)
         }
@@ -254,6 +269,14 @@ impl<R: Reader> Format for Table<R> {
 
     fn last_quote_ns(&self) -> Option<u64> {
         self.rows.books.last_ns()
+    }
+
+    fn proposal(&self) -> Proposal {
+        self.rows
+            .fields
+            .as_ref()
+            .map(|fields| fields.proposal(&self.rows.layout))
+            .unwrap_or_default()
     }
 
     fn marks_cancelled_trades(&self) -> bool {

@@ -9,7 +9,7 @@ use crate::{Flag, Notes, Options};
 pub(super) const UNDEFINED: &[u8] = b"9223372036854775807";
 pub(super) const UNDEFINED_SIZE: &[u8] = b"4294967295";
 /// Databento's whole numbers are prices in units of 1e-9.
-const DATABENTO_DECIMALS: u32 = 9;
+const DATABENTO_DECIMALS: i8 = 9;
 /// An integer price with at least this many digits is taken for fixed-point: no real price on
 /// Databento's markets is that large.
 const DATABENTO_DIGITS: usize = 8;
@@ -33,6 +33,17 @@ pub(super) enum Scale {
     Unproven,
     /// With Databento's implied decimals. No price may have a point.
     Databento,
+}
+
+impl Scale {
+    /// The scale before the first price is read.
+    pub(super) fn of(options: &Options, is_databento: bool) -> Self {
+        match options.price_exponent {
+            Some(exponent) => Self::Asked(exponent),
+            None if is_databento => Self::Undecided,
+            None => Self::Plain,
+        }
+    }
 }
 
 /// Reads the prices and sizes of a file.
@@ -128,26 +139,32 @@ impl Numbers {
         let exponent = if let Scale::Asked(exponent @ 1..) = self.scale { exponent } else { 0 };
         let note = self.rounding.as_ref().map(|it| it.price_note.as_str());
         let price = parse(text, comma, exponent, note, notes).map_err(price_fault)?;
+        let power = 10i128.pow(self.price_exponent(text, has_point)?.min(0).unsigned_abs().into());
+        if price % power != 0 {
+            return Err(Fault::PriceTooFine);
+        }
+        i64::try_from(price / power).map_err(|_| Fault::PriceOverflow)
+    }
+
+    /// The power of ten by which a price is multiplied. The price may decide the file's scale.
+    pub(super) fn price_exponent(&mut self, text: &[u8], has_point: bool) -> Result<i8, Fault> {
+        let digits = || text.iter().filter(|byte| byte.is_ascii_digit());
         let is_whole = !text.iter().any(|byte| matches!(byte, b'.' | b','));
-        let is_long = text.iter().filter(|byte| byte.is_ascii_digit()).count() >= DATABENTO_DIGITS;
+        let is_long = digits().count() >= DATABENTO_DIGITS;
         self.scale = match self.scale {
             Scale::Undecided | Scale::Unproven if has_point || !is_whole => Scale::Plain,
-            Scale::Undecided if price == 0 => Scale::Undecided,
+            Scale::Undecided if digits().all(|digit| *digit == b'0') => Scale::Undecided,
             Scale::Undecided if is_long || !self.has_dates => Scale::Databento,
             Scale::Undecided | Scale::Unproven if is_long => return Err(Fault::PriceScaleUnclear),
             Scale::Undecided => Scale::Unproven,
             Scale::Databento if !is_whole => return Err(Fault::PriceScale),
             scale => scale,
         };
-        let power = match self.scale {
-            Scale::Asked(exponent @ ..0) if is_whole => 10i128.pow(exponent.unsigned_abs().into()),
-            Scale::Databento => 10i128.pow(DATABENTO_DECIMALS),
-            _ => 1,
-        };
-        if price % power != 0 {
-            return Err(Fault::PriceTooFine);
-        }
-        i64::try_from(price / power).map_err(|_| Fault::PriceOverflow)
+        Ok(match self.scale {
+            Scale::Asked(exponent) if is_whole || exponent > 0 => exponent,
+            Scale::Databento => -DATABENTO_DECIMALS,
+            _ => 0,
+        })
     }
 
     #[inline(never)]
@@ -165,7 +182,7 @@ impl Numbers {
     }
 
     /// Whether the decimal mark is a comma.
-    fn mark(&mut self, text: &[u8]) -> Result<bool, Fault> {
+    pub(super) fn mark(&mut self, text: &[u8]) -> Result<bool, Fault> {
         let found = text.iter().copied().find(|byte| matches!(byte, b'.' | b','));
         let Some(found) = found.filter(|_| self.may_have_commas) else { return Ok(false) };
         match *self.mark.get_or_insert(found) {
@@ -177,7 +194,7 @@ impl Numbers {
 
 /// Reads a number times a power of ten. With a `rounding_note`, it rounds, and counts that note if
 /// the number moves noticeably.
-fn parse(
+pub(super) fn parse(
     text: &[u8],
     comma: bool,
     exponent: i8,

@@ -119,6 +119,11 @@ impl Order {
         }
     }
 
+    /// The order in which the file has its records, whatever their times.
+    pub(super) fn of_file() -> Self {
+        Self { state: State::Passing, ..Self::new(Some(Direction::Forward), false, Rules::Current) }
+    }
+
     /// Whether entries pass without being looked at.
     #[inline]
     pub(crate) fn is_passing(&self) -> bool {

@@ -9,6 +9,8 @@ use zepto_market::{UnknownVenue, Venue};
 use zepto_store::query::NO_PRICE;
 
 use super::calendar::{self, Zone};
+use super::field_values::FieldValues;
+use super::hourly::HourlyRows;
 use super::kinds::{self, Kinds};
 use super::layout::{Filter, Layout, Pair, TimeColumns};
 use super::numbering::Updates;
@@ -25,7 +27,7 @@ use crate::error::{BadRow, Fault, FeedError, Place, UnclearError, clip};
 use crate::file::{Account, Fact};
 use crate::flag::Flag;
 use crate::notes::Notes;
-use crate::options::{Options, Vendor};
+use crate::options::{Options, Target, Vendor};
 use crate::{Row, Rules};
 
 const HALF_DAY_NS: u64 = 43_200_000_000_000;
@@ -52,6 +54,9 @@ pub(crate) struct Rows {
     pub(super) time: Times,
     pub(super) received: Option<Times>,
     pub(super) numbers: Numbers,
+    /// Set if the records are rows with fields.
+    pub(super) fields: Option<FieldValues>,
+    hourly: HourlyRows,
     symbols: Symbols,
     pub(super) books: Books,
     pub(super) updates: Updates,
@@ -80,7 +85,7 @@ impl Rows {
             return Err(FeedError::header(file, reason));
         }
         let mut account = Account::new(file, options.on_bad_row);
-        account.names.allows_quotes = layout.exported.is_some();
+        account.names.allows_quotes = layout.exported.is_some() || layout.may_be_export_of_rows();
         let symbols = Symbols::new(&layout, options, input, &mut account)?;
         if layout.vendor == Some(Vendor::MetaTrader) && options.zone.is_none() {
             let note = format!(
@@ -100,13 +105,19 @@ impl Rows {
         let received = |time| TimeColumns { time, nanos: None, ..layout.time };
         Ok(Self {
             account,
-            order: Order::new(options.direction, input.is_pipe, rules),
+            order: if options.has_fields() {
+                Order::of_file()
+            } else {
+                Order::new(options.direction, input.is_pipe, rules)
+            },
+            fields: FieldValues::new(&layout, options),
             options: options.clone(),
             time: Times::new(layout.time, &layout, options, input),
             received: layout
                 .received
                 .map(|time| Times::new(received(time), &layout, options, input)),
             numbers: Numbers::new(layout.scale, options, input.may_have_commas),
+            hourly: HourlyRows::default(),
             symbols,
             books: Books::new(&options.with_rules(rules)),
             updates: Updates::default(),
@@ -130,6 +141,9 @@ impl Rows {
         self.check_wanted(record)?;
         if !self.is_checked {
             self.check_first(record)?;
+        }
+        if self.fields.is_some() {
+            return self.take_fields(record, out);
         }
         let mut entry = self.read(record)?;
         entry.row.symbol = self.symbols.read(record, &mut self.account)?;
@@ -156,6 +170,19 @@ impl Rows {
             self.pass(&entry, out)?
         }
         Ok(entry)
+    }
+
+    /// Emits the ticks of a row with fields. The entry has its symbol and its time.
+    #[inline(never)]
+    fn take_fields(&mut self, record: &impl Record, out: &mut Vec<Row>) -> Result<Entry, Bad> {
+        let mut row = self.times(record)?;
+        let Self { fields, numbers, account, symbols, hourly, time, .. } = self;
+        let words = fields.as_mut().map(|it| it.read(record, numbers, &mut account.notes));
+        let words = words.transpose()?.unwrap_or_default();
+        row.symbol = symbols.read(record, account)?;
+        row.event_time_ns = hourly.place(row.symbol, row.event_time_ns, time.take_other_ns());
+        account.emit_fields(&row, words, out);
+        Ok(Entry { row, ..Entry::default() })
     }
 
     /// Refuses a record that does not meet the user's conditions. A report about a trade meets
@@ -281,7 +308,9 @@ impl Rows {
                 Err(self.account.unclear(place, reason))
             }
             _ => {
-                self.account.refuse(place, fault, field)?;
+                let field =
+                    self.fields.as_ref().map_or_else(|| clip(field), |it| it.named(column, field));
+                self.account.refuse_row(BadRow { place, fault, field })?;
                 if let Some(skips) = &mut self.skips {
                     // With a time and a kind, it is no garbage, and may be its symbol's first row.
                     let symbol = if self.layout.numbers().any(|number| number == column) {
@@ -296,7 +325,8 @@ impl Rows {
         }
     }
 
-    /// Refuses a date as the time, if a column that is not used may have the time of day.
+    /// Refuses a date as the time, if a column that is not used may have the time of day. For rows
+    /// with fields, it also refuses a column of dates that would be lost.
     #[cold]
     fn check_first(&mut self, record: &impl Record) -> Result<(), FeedError> {
         let Layout { header, time, left, .. } = &self.layout;
@@ -304,6 +334,13 @@ impl Rows {
         let value = text(time.time);
         self.numbers.has_dates = value.contains(':');
         self.is_checked = true;
+        if let (Target::Rows(_), Some(date)) = (&self.options.target, time.date)
+            && self.time.has_own_date(value)
+        {
+            let [date, time] = [date, time.time].map(|column| header.shown(column));
+            let reason = UnclearError::UnusedDate { date, time };
+            return Err(self.account.unclear(record.place(), reason));
+        }
         let is_midnight = ["00:00", "00:00:00", "00:00:00Z"]
             .iter()
             .any(|end| value.strip_suffix(end).is_some_and(|day| day.ends_with([' ', 'T'])));
@@ -485,11 +522,18 @@ impl Rows {
         Ok(true)
     }
 
+    /// Fails if the prices so far leave their scale open.
+    pub(super) fn check_scale(&self) -> Result<(), FeedError> {
+        if self.numbers.scale == Scale::Unproven {
+            return Err(self.account.unclear(Place::Line(0), UnclearError::PriceScale));
+        }
+        Ok(())
+    }
+
     /// Appends the rows of the next buffered entry, if one can be emitted now.
     pub(super) fn release(&mut self, out: &mut Vec<Row>) -> Result<Release, FeedError> {
-        if !self.order.is_sampling() && self.numbers.scale == Scale::Unproven {
-            let reason = UnclearError::PriceScale;
-            return Err(self.account.unclear(Place::Line(0), reason));
+        if !self.order.is_sampling() {
+            self.check_scale()?;
         }
         if let Some(column) = self.layout.possible_total.filter(|_| !self.order.is_sampling())
             && self.size_steps.show_total(self.order.is_backward())

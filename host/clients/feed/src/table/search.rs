@@ -17,6 +17,8 @@ pub(super) struct Search<'a> {
     /// Explicit assignments of columns to roles: the user's, then the vendor's for a file without a
     /// header. `None` means that the file has no such column.
     said: Vec<(Role, Option<usize>)>,
+    /// Whether the records are to be ticks, and the user has chosen no price.
+    expects_ticks: bool,
     /// The columns that the user wants ignored.
     ignored: Vec<usize>,
     /// The columns that are used, each with its use.
@@ -26,8 +28,10 @@ pub(super) struct Search<'a> {
 impl<'a> Search<'a> {
     pub(super) fn new(header: &'a Header, options: &Options) -> Result<Self, HeaderError> {
         let vendor = vendors::of(header, options)?;
-        let mut search =
-            Self { header, vendor, said: Vec::new(), ignored: Vec::new(), used: Vec::new() };
+        let has_price = options.columns.iter().any(|(role, _)| *role == Role::Price);
+        let expects_ticks = !options.has_fields() && !has_price;
+        let (said, ignored, used) = Default::default();
+        let mut search = Self { header, vendor, said, expects_ticks, ignored, used };
         // An ignored column need not exist, because one command may feed files with different
         // columns.
         search.ignored = options.ignored.iter().flat_map(|one| header.find(one)).collect();
@@ -39,7 +43,8 @@ impl<'a> Search<'a> {
             let numbered = numbered.transpose()?.into_iter().flatten();
             search.said.extend(numbered.map(|(role, column)| (role, Some(column))));
             if search.said.is_empty() {
-                return Err(HeaderError::NoHeader);
+                use HeaderError::{NoHeader, NoHeaderOfRows};
+                return Err(if options.has_fields() { NoHeaderOfRows } else { NoHeader });
             }
         }
         Ok(search)
@@ -154,7 +159,7 @@ impl<'a> Search<'a> {
     /// The error for a value that no column has.
     pub(super) fn missing(&self, role: Role) -> HeaderError {
         let has = |name: &str| self.header.position(name).is_some();
-        if ["open", "high", "low", "close"].into_iter().all(has) {
+        if ["open", "high", "low", "close"].into_iter().all(has) && self.expects_ticks {
             return HeaderError::Bars;
         }
         HeaderError::Missing { role, listed: self.header.listed() }

@@ -74,6 +74,8 @@ impl Symbols {
                 }
                 index => index.unwrap_or(0),
             },
+            // A file that is only read for a proposal may lack symbols.
+            None if options.target == crate::Target::Unknown => account.known(b"?").unwrap_or(0),
             None => 0,
         };
         let [of_exchange, of_symbol] = [exchange, symbol].map(|column| {

@@ -115,6 +115,22 @@ impl Times {
         plain.map_or_else(|| self.read_parts(record), Ok)
     }
 
+    /// Whether a time is certain to be complete without a column of dates.
+    pub(super) fn has_own_date(&self, text: &str) -> bool {
+        let is_whole_number =
+            || number(text.as_bytes(), self.unit).is_ok_and(|it| it >= CLOCKS_END_NS);
+        self.form.is_none()
+            && !self.has_compact_clock
+            && !calendar::is_clock(text)
+            && since_midnight(text, self.unit).is_none()
+            && (is_date(text) || is_whole_number())
+    }
+
+    /// If the last time occurs twice in its zone, takes the instant that was not chosen.
+    pub(super) fn take_other_ns(&mut self) -> Option<u64> {
+        self.instants.other.take().and_then(|time| time.as_nanosecond().try_into().ok())
+    }
+
     /// Follows the time of a record that is left out. It may show that midnight has passed, or that
     /// the clocks were put back.
     #[inline(never)]

@@ -10,7 +10,7 @@ use crate::options::{Column as Named, Options, Role};
 /// Rows that are decoded at a time. Their columns fit the second-level cache.
 pub(crate) const BATCH_ROWS: usize = 2048;
 /// What pandas calls an index without a name.
-const INDEX: &str = "__index_level_0__";
+pub(super) const INDEX: &str = "__index_level_0__";
 
 /// Finds the layout. An unnamed pandas timestamp index is the time if no column is named as one.
 pub(crate) fn layout(

@@ -252,7 +252,7 @@ fn huge_line_is_one_error() {
     let huge = "9".repeat(4 * CSV_BUFFER_BYTES);
     let input = with_header(&format!("{GOOD}\n{huge}\n{GOOD}\n{huge}"));
     for input in [input.clone().into_bytes(), zstd(&input)] {
-        assert!(strict_error(&input).starts_with("in.csv:3: line longer than 4096 bytes: `999"));
+        assert!(strict_error(&input).starts_with("in.csv:3: line longer than 32768 bytes: `999"));
         let mut feed = from_reader("in.csv", bytes(&input), OnBadRow::Skip).unwrap();
         let (rows, result) = drain(&mut *feed, 10);
         result.unwrap();

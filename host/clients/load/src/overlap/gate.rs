@@ -394,7 +394,9 @@ impl<'a> Gate<'a> {
         self.footprint.extent.add(tick);
         self.footprint.quoted.add_sent(tick);
         self.footprint.sent += 1;
-        Ok(sending.take(&names.resolve(tick))?)
+        sending.take(&names.resolve(tick))?;
+        self.counts.parts_sent += u64::from(zepto_rows::is_part(tick));
+        Ok(())
     }
 
     /// Sends a tick that the cluster lacks, unless it was fed and removed before, or has to wait

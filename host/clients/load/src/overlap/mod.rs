@@ -22,6 +22,7 @@ mod sorter;
 pub use gate::Gate;
 pub use replace::{Ambiguity, Narrowed, Replacement};
 
+use crate::width::Width;
 use core::str::FromStr;
 use zepto_client::ClientError;
 use zepto_client::sending::SendError;
@@ -84,6 +85,8 @@ pub struct Counts {
     pub replaced: u64,
     /// Rows that a replacement has added outside the times that it replaces.
     pub stray: u64,
+    /// The sent ticks that were [parts](zepto_rows::is_part) of rows with fields.
+    pub parts_sent: u64,
     /// The inputs of that replacement that have spared ticks of other inputs.
     pub narrowed: Vec<Narrowed>,
 }
@@ -105,6 +108,31 @@ impl Counts {
     /// The ticks that were left out on purpose.
     pub fn left_out(&self) -> u64 {
         self.stored_before + self.deleted_since + self.missing + self.without_room
+    }
+
+    /// The counts in rows, for an input of which these ticks were `read` and `sent`.
+    #[must_use]
+    pub fn in_rows(mut self, read: Width, sent: Width) -> Self {
+        let ticks = self.left_out();
+        // Without an error, each tick was either sent or left out.
+        let is_complete = ticks + sent.ticks == read.ticks;
+        let parts = read.parts.saturating_sub(sent.parts);
+        let rows = if is_complete { ticks.saturating_sub(parts) } else { read.rows_of(ticks) };
+        let mut rest = Width { ticks, parts: ticks.saturating_sub(rows) };
+        let Self { stored_before, deleted_since, missing, without_room, .. } = &mut self;
+        for count in [deleted_since, missing, without_room, stored_before] {
+            let rows = rest.rows_of(*count).min(rest.rows());
+            rest = Width {
+                ticks: rest.ticks - *count,
+                parts: rest.parts.saturating_sub(*count - rows),
+            };
+            *count = rows;
+        }
+        let Self { overlapping, revived, stray, concurrent, .. } = &mut self;
+        for count in [overlapping, revived, stray, concurrent] {
+            *count = sent.rows_of(*count);
+        }
+        self
     }
 
     /// Counts a tick of an earlier feed that the cluster no longer has.

@@ -40,7 +40,12 @@ fn digest(words: &[u64]) -> u64 {
 /// A digest of what [`Equality::Market`] compares.
 pub(crate) fn market_digest(tick: &Tick) -> u64 {
     let series = u64::from(tick.symbol) << 32 | u64::from(tick.table) << 8 | u64::from(tick.kind);
-    digest(&[series, tick.event_time_ns, tick.price.cast_unsigned(), tick.size])
+    let market = digest(&[series, tick.event_time_ns, tick.price.cast_unsigned(), tick.size]);
+    if !zepto_rows::is_of_row(tick) {
+        return market;
+    }
+    // Every word of a row's tick is a value.
+    digest(&[market, tick.flags.into(), tick.receive_time_ns, tick.user[0], tick.user[1]])
 }
 
 impl Equality {
@@ -50,6 +55,9 @@ impl Equality {
             _ => digest(&[tick.flags.into(), tick.receive_time_ns, tick.user[1]]),
         };
         let market = market_digest(tick);
+        if zepto_rows::is_of_row(tick) {
+            return [tick.event_time_ns, market, 0, 0, row];
+        }
         if self != Self::Market {
             return [tick.event_time_ns, market, rest, tick.user[0], row];
         }

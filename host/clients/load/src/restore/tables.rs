@@ -11,9 +11,10 @@ pub enum NamingError {
     Cluster(#[from] ClientError),
     /// The cluster has another definition. Ticks keep their number, so they would get another name.
     #[error(
-        "table {} of these files is called {}, but in the cluster {why}",
+        "table {} of these files is called {}{}, but in the cluster {why}",
         .table.number,
-        .table.name
+        .table.name,
+        with_fields(.table)
     )]
     Differs {
         /// The definition in the files.
@@ -23,10 +24,14 @@ pub enum NamingError {
     },
 }
 
-/// What a restore does to the names of tables.
+fn with_fields(table: &Table) -> String {
+    if table.has_fields() { format!(" and has the fields {}", table.fields) } else { String::new() }
+}
+
+/// What a restore does to the definitions of tables.
 #[derive(Debug, Default)]
 pub struct Naming {
-    /// The definitions of the files that the cluster lacks.
+    /// The definitions of the files that the cluster lacks, or has with fewer fields.
     pub new: Vec<Table>,
     /// The definitions of the cluster that the files lack.
     pub only_in_cluster: Vec<Table>,

@@ -149,8 +149,9 @@ fn every_command() -> Vec<(Command, &'static str)> {
             Command::DefineTable(zepto_core::tables::Table {
                 number: 255,
                 name: "a".parse().unwrap(),
+                fields: "b:2,c:float".parse().unwrap(),
             }),
-            "1b 22 ff01 0161",
+            "1b 22 ff01 0161 02 0162 0102 0163 00",
         ),
     ]
 }

@@ -12,6 +12,7 @@ use zepto_store::query::{KIND_NAMES, NO_PRICE};
 mod books;
 mod choices;
 mod databento;
+mod fields;
 mod files;
 mod json;
 mod json_books;

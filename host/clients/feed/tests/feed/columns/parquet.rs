@@ -59,6 +59,7 @@ pub(crate) fn written(types: &[&str], rows: &[Vec<String>], seed: u64) -> Vec<u8
                 ColumnWriter::Int32ColumnWriter(to) => write!(to, |text| whole(text) as i32),
                 ColumnWriter::Int64ColumnWriter(to) => write!(to, |text| whole(text) as i64),
                 ColumnWriter::DoubleColumnWriter(to) => write!(to, |t| t.parse().expect("a float")),
+                ColumnWriter::FloatColumnWriter(to) => write!(to, |t| t.parse().expect("a float")),
                 ColumnWriter::ByteArrayColumnWriter(to) => write!(to, Into::into),
                 ColumnWriter::FixedLenByteArrayColumnWriter(to) => {
                     write!(to, |text| whole(text).to_be_bytes().to_vec().into())

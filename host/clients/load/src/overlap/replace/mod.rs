@@ -74,6 +74,8 @@ struct Planner {
     /// The event times that the user has named.
     stated: Option<RangeInclusive<u64>>,
     rows: u64,
+    /// Whether the inputs have rows with fields. The heads of these stand for all their ticks.
+    has_fields: bool,
     /// The input that is being read, by table.
     tables: Vec<Outliner>,
     books: InputBooks,
@@ -89,8 +91,12 @@ impl Planner {
 
     fn add(&mut self, tick: &Tick) {
         self.rows += 1;
-        self.table(tick.table).add(tick);
-        self.books.add(tick);
+        self.has_fields |= zepto_rows::is_of_row(tick);
+        if !zepto_rows::is_part(tick) {
+            let tick = &zepto_rows::without_values(*tick);
+            self.table(tick.table).add(tick);
+            self.books.add(tick);
+        }
     }
 
     /// Notes the times of a tick that is not sent.
@@ -140,8 +146,17 @@ impl Planner {
             let period = period?;
             outline.cover(&period, &mut deleted)?;
             if self.stated.is_none() && outline.is_narrowed_by(&period) {
+                // Only ticks stray into the times of other files. Rows would be there twice.
+                if self.has_fields {
+                    return Err(outline.unclear(Ambiguity::TicksInPauses));
+                }
                 narrowed.push(Narrowed { input: outline.input, times: period.times });
             }
+        }
+        let is_of_rows =
+            |it: &&mut Selection| self.has_fields && it.kinds.contains(zepto_rows::HEAD);
+        for selection in deleted.iter_mut().filter(is_of_rows) {
+            selection.kinds = selection.kinds.union(zepto_rows::KINDS);
         }
         let deleted = Arc::new(Coverage::new(deleted));
         Ok(Replacement { cut, deleted, narrowed, positions: Vec::new(), rows_left: self.rows })
@@ -239,7 +254,8 @@ impl Replacement {
         let mut is_complete = true;
         for (index, selection) in self.deleted.selections().iter().enumerate() {
             is_complete &= stored.scan(selection, &mut |name, tick| {
-                ticks += u64::from(self.deleted.find(name, tick) == Some(index));
+                let counts = !zepto_rows::is_part(tick);
+                ticks += u64::from(counts && self.deleted.find(name, tick) == Some(index));
                 Ok(())
             })?;
         }

@@ -15,8 +15,9 @@ use zepto_market::is_of_snapshot;
 /// The most stray ticks of later inputs that one input spares. Each costs up to two deletions.
 const HOLES_MAX: u64 = 256;
 /// What tells whether a stored tick belongs to an input.
-const COLUMNS: ColumnSet =
-    ColumnSet(ColumnSet::TIME.0 | ColumnSet::KIND.0 | ColumnSet::RECEIVE_TIME.0);
+const COLUMNS: ColumnSet = ColumnSet(
+    ColumnSet::TIME.0 | ColumnSet::KIND.0 | ColumnSet::FLAGS.0 | ColumnSet::RECEIVE_TIME.0,
+);
 
 /// Collects an [`Outline`].
 #[derive(Default)]
@@ -247,7 +248,7 @@ impl Outline {
         self.timeline.rows_within(times) > 0
     }
 
-    fn unclear(&self, why: Ambiguity) -> OverlapError {
+    pub fn unclear(&self, why: Ambiguity) -> OverlapError {
         OverlapError::UnclearPeriod { input: self.input.clone(), why }
     }
 

@@ -49,7 +49,7 @@ impl Stored<'_> {
                 Ok(Some(block)) => block
                     .ticks()
                     .filter(|(_, tick)| all.times.contains(tick.event_time_ns))
-                    .try_for_each(|(name, tick)| give(name, &tick))?,
+                    .try_for_each(|(name, tick)| give(name, &zepto_rows::without_values(tick)))?,
                 Ok(None) => return Ok(true),
                 Err(ClientError::Refused { reason: Refusal::LimitReached, .. }) => break,
                 Err(error) => return Err(error.into()),

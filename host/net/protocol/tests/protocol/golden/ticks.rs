@@ -237,7 +237,11 @@ pub fn of_bundles() -> (Vec<Request>, Vec<Response>) {
 }
 
 pub fn of_tables() -> (Vec<Request>, Vec<Response>) {
-    let table = zepto_core::tables::Table { number: 255, name: "a".parse().expect("a name") };
+    let table = zepto_core::tables::Table {
+        number: 255,
+        name: "a".parse().expect("a name"),
+        fields: "b,c:0,d:float".parse().expect("fields"),
+    };
     let define = zepto_protocol::message::Operation::DefineTable(table.clone());
     let all = Response::Tables(vec![table].try_into().expect("one table"));
     (vec![Request::Tables { is_current: true }, Request::Operate(define)], vec![all])

@@ -168,7 +168,11 @@ fn claims_are_read_back() {
 
 #[test]
 fn names_of_tables_are_read_back() {
-    let table = zepto_core::tables::Table { number: 255, name: "live".parse().unwrap() };
+    let table = zepto_core::tables::Table {
+        number: 255,
+        name: "live".parse().unwrap(),
+        fields: "b,c:0,d:float".parse().expect("fields"),
+    };
     let define = Command::DefineTable(table.clone());
     let named = after(topology(), [Command::Upgrade { version: Version::CHECKS }, define]);
     assert!(decode(&encode(&named).unwrap()).unwrap().tables.iter().eq([&table]));
