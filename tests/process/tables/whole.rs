@@ -167,3 +167,29 @@ fn recording_keeps_its_columns_when_a_field_is_added() {
     let text = fs::read_to_string(output).expect("a file");
     assert_eq!(Vec::from_iter(text.lines().map(|it| it.split(',').count())), [2 + FIELDS; 4]);
 }
+
+#[test]
+fn wide_rows_come_back_from_the_disk() {
+    let mut site = crate::history::found(1, "", &[]);
+    site.run(0, &["table", "create", "wide", "--fields", "a,b,c:2,d,e:0,f:0,g:float"]).code(0);
+    // Two symbols fill chunks of their own, and the others share some. Late rows are narrow.
+    let line = |row: u64| {
+        let symbol = if row < 20_000 { row / 10_000 } else { row / 50 };
+        let [second, nanos] = [row % 10_000 / 1000, row % 1000];
+        let more = if row % 10_000 < 9000 { format!("{row},-{symbol}.5") } else { ",".into() };
+        let time = format!("2024-08-09T10:00:0{second}.{nanos:09}Z");
+        format!("S{symbol:03},{time},{row}.25,{nanos},0.01,,{second},{more}\n")
+    };
+    let text = format!("symbol,time,a,b,c,d,e,f,g\n{}", String::from_iter((0..22_000).map(line)));
+    let file = site.path().join("wide.csv");
+    fs::write(&file, &text).expect("a file");
+    site.feed_with(&file, &["--table=wide"]).wait(LONG).code(0);
+    crate::history::evict_all(&mut site);
+    let exported = site.run(0, &["export", "--table=wide"]).code(0).stdout;
+    let mut lines = Vec::from_iter(exported.lines().skip(1));
+    lines.sort_unstable();
+    assert_eq!(lines.len(), 22_000);
+    lines.iter().zip(text.lines().skip(1)).for_each(|(found, sent)| assert_eq!(*found, sent));
+    assert_eq!(site.run(0, &["query", "count", "--table=wide"]).code(0).stdout, "22000\n");
+    site.run(0, &["history", "verify"]).code(0);
+}

@@ -2,12 +2,14 @@
 //! columns.
 
 use crate::column::{Codec, skip};
+use crate::interleaved;
 use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::Tick;
 use zepto_core::defect::Defect;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::CHUNK_TICKS_MAX;
+use zepto_rows::{Assembler, is_of_row};
 use zepto_store::SequencedColumns;
 use zepto_store::cold::Decoded;
 use zepto_store::reading::ColumnSet;
@@ -201,16 +203,34 @@ impl Chunk {
         add(b, from.user[1], &rows);
     }
 
+    /// If it begins with wide rows, the number of ticks in one. Their checksum proves that they are
+    /// rows, which only a cluster whose nodes all read interleaved columns has.
+    fn period(&self) -> Option<u8> {
+        let mut rows = Assembler::default();
+        let mut widths = self
+            .ticks()
+            .take_while(is_of_row)
+            .filter_map(|tick| Some(rows.take(&tick)?.ticks().len()));
+        u8::try_from(widths.next()?).ok().filter(|ticks| *ticks > 1)
+    }
+
     /// Replaces `out` by the bytes. Each column is decoded into `back` and compared: a wrong tick
     /// with a right checksum would never be found.
     pub(crate) fn encode(&mut self, out: &mut Vec<u8>, back: &mut Vec<u64>) -> Option<()> {
         back.resize(self.len(), 0);
         out.resize(HEADER_BYTES, 0);
+        let period = self.period();
         for (number, column) in self.columns.iter().enumerate() {
             let start = out.len();
             match number {
                 SIZES => self.codec.encode::<false>(column, out)?,
                 _ => self.codec.encode::<true>(column, out)?,
+            }
+            if let Some(period) = period {
+                let end = out.len();
+                interleaved::encode(&mut self.codec, column, period, out)?;
+                let is_shorter = out.len() - end < end - start;
+                out.drain(if is_shorter { start..end } else { end..out.len() });
             }
             let mut bytes = &out[start..];
             self.codec.decode(&mut bytes, back).filter(|()| bytes.is_empty() && back == column)?;
@@ -241,4 +261,43 @@ pub(crate) fn take_checked<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
 pub(crate) fn take_count(body: &[u8]) -> Option<(usize, &[u8])> {
     let (count, rest) = body.split_first_chunk()?;
     Some((u16::from_le_bytes(*count).into(), rest)).filter(|(count, _)| *count <= CHUNK_TICKS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zepto_core::hash::mix;
+
+    /// The bytes of a bar with so many fields: four prices in cents, and then counts.
+    fn bytes_of_a_bar(fields: u64, change: impl Fn(Tick) -> Tick) -> usize {
+        let mut ticks = Vec::new();
+        for bar in 0..CHUNK_TICKS_MAX as u64 {
+            let noise = |field| mix(bar << 8 | field) % 16;
+            let word =
+                |field| if field < 4 { (5000 + noise(field)) * 10_000_000 } else { noise(field) };
+            let words = Vec::from_iter((0..fields).map(word).map(Some));
+            let key = Tick { event_time_ns: bar * 60_000_000_000, ..Tick::default() };
+            zepto_rows::encode(&key, &words, |tick| ticks.push(change(tick)));
+        }
+        // A chunk may begin within a row.
+        let stored = &ticks[1..][..CHUNK_TICKS_MAX - 1];
+        let (mut chunk, mut bytes) = (Chunk::default(), Vec::new());
+        stored.iter().for_each(|tick| chunk.push(tick));
+        chunk.encode(&mut bytes, &mut Vec::new()).unwrap();
+        chunk.decode(&mut &bytes[..]).unwrap();
+        assert!(chunk.ticks().eq(stored.iter().copied()));
+        bytes.len() * (ticks.len() / CHUNK_TICKS_MAX) / stored.len()
+    }
+
+    #[test]
+    fn wide_row_costs_its_fields_and_its_checksum() {
+        for fields in [6, 9, 20] {
+            assert!(bytes_of_a_bar(fields, |tick| tick) <= fields as usize + 6, "{fields}");
+        }
+    }
+
+    #[test]
+    fn ticks_that_only_look_like_rows_keep_the_columns_of_earlier_releases() {
+        assert!(bytes_of_a_bar(6, |tick| Tick { size: tick.size + 1, ..tick }) > 20);
+    }
 }

@@ -4,6 +4,7 @@
 //! marks the others. Their *deviations* are divided by their common divisor, and packed. All
 //! arithmetic wraps.
 
+use crate::interleaved;
 use crate::packing::{Window, pack, unpack};
 use core::hint::select_unpredictable;
 use serde::{Deserialize, Serialize};
@@ -109,6 +110,14 @@ impl Codec {
     /// Fills `values` from the column at the start of `bytes`, and advances `bytes` past the
     /// column.
     pub fn decode(&mut self, bytes: &mut &[u8], values: &mut [u64]) -> Option<()> {
+        match interleaved::take_period(bytes) {
+            Some(period) => interleaved::decode(self, bytes, period, values),
+            None => self.decode_plain(bytes, values),
+        }
+    }
+
+    /// The same for a column that is not [`interleaved`].
+    pub fn decode_plain(&mut self, bytes: &mut &[u8], values: &mut [u64]) -> Option<()> {
         with_modern_cpu(
             #[inline(always)]
             || self.read(bytes, values),
@@ -193,6 +202,14 @@ fn spread<const STEPS: bool>(
 /// Takes a column of so many values from some bytes without decoding it. Returns whether it says
 /// that all are zero.
 pub(crate) fn skip(bytes: &mut &[u8], values: usize) -> Option<bool> {
+    match interleaved::take_period(bytes) {
+        Some(period) => interleaved::skip(bytes, period, values),
+        None => skip_plain(bytes, values),
+    }
+}
+
+/// The same for a column that is not [`interleaved`].
+pub(crate) fn skip_plain(bytes: &mut &[u8], values: usize) -> Option<bool> {
     let (Head { form, first, usual, .. }, after) = postcard::take_from_bytes(bytes).ok()?;
     let count = usize::from(form >> FLAG_BITS);
     let rest = values.checked_sub(1)?;

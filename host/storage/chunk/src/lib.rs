@@ -10,6 +10,7 @@
 mod chunk;
 mod column;
 mod encoder;
+mod interleaved;
 mod outline;
 mod packing;
 mod page;
