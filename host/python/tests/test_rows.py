@@ -13,6 +13,7 @@ import pyarrow as pa
 import pytest
 from support import START_NS
 from zepto_client import InputError, WriteWarning
+from zepto_client._rows import HeldRows
 
 NAMES = (f"t{number}" for number in itertools.count())
 WIDE = {name: 0 for name in "abcdefg"}
@@ -155,3 +156,21 @@ def test_question_about_trades_is_refused_for_rows(db):
     assert name in db.sql("show tables").to_arrow()["name"].to_pylist()
     with pytest.warns(WriteWarning, match="3 rows fell into"):
         assert db.write(wide_rows(range(3)), table=name).overlapping == 3
+
+
+@pytest.mark.parametrize("rows", [0, 3, 70_000])
+def test_frame_of_pandas_equals_that_of_the_same_arrow_table(db, rows):
+    draw = random.Random(rows)
+    fields = {"a": 0, "b": 0, "c": 2, "d": 18, "e": float}
+    name = table_with(db, fields)
+    columns = {field: random_column(draw, holds, rows) for field, holds in fields.items()}
+    columns["a"] = pa.array(range(rows), pa.int64())
+    columns["b"] = pa.array([2**62 + it if it else None for it in range(rows)], pa.int64())
+    symbols = pa.array([f"S{it % 3}" for it in range(rows)], pa.string())
+    times = pa.array(range(START_NS, START_NS + rows), pa.int64())
+    db.write(pa.table({"ts_ns": times, "symbol": symbols, **columns}), table=name)
+    frame = db.rows(name).to_pandas()
+    expected = HeldRows(db.rows(name).to_arrow()).to_pandas()
+    pd.testing.assert_frame_equal(frame, expected, check_exact=True)
+    frame.iloc[:1, 1:] = frame.iloc[-1:, 1:]
+    assert frame["a"][:1].tolist() == expected["a"][-1:].tolist()

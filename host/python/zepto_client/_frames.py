@@ -1,7 +1,7 @@
 """Data frames as Arrow tables, and back."""
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Any
@@ -111,6 +111,56 @@ def to_pandas(table: pa.Table, decimals: bool) -> "pd.DataFrame":
     frame = pd.DataFrame(dict(enumerate(columns)), copy=False)
     frame.columns = table.column_names
     return frame
+
+
+def fill_pandas(
+    schema: pa.Schema, batches: Iterable[pa.RecordBatch], most_rows: int
+) -> "pd.DataFrame":
+    """As `to_pandas`, for symbols and values of 64 bits. It holds only one batch at a time."""
+    import pandas as pd
+
+    columns = [_Column(field.type, most_rows) for field in schema]
+    for batch in batches:
+        for column, values in zip(columns, batch.columns, strict=True):
+            column.add(values)
+    filled = (column.series() for column in columns)
+    return pd.DataFrame(dict(zip(schema.names, filled, strict=True)), copy=False)
+
+
+class _Column:
+    """A column of `fill_pandas`."""
+
+    def __init__(self, of: pa.DataType, most_rows: int) -> None:
+        import numpy as np
+
+        self.type, self.rows = of, 0
+        self.has_texts = pa.types.is_dictionary(of)
+        self.texts: list[pa.Array] = []
+        room = pa.allocate_buffer(0 if self.has_texts else 8 * most_rows)
+        self.numbers = np.frombuffer(room, "f8" if pa.types.is_floating(of) else "i8")
+        # Floats and times have a value for that, and integers do not.
+        self.is_empty = np.zeros(most_rows if pa.types.is_integer(of) else 0, bool)
+
+    def add(self, values: pa.Array) -> None:
+        place = slice(self.rows, self.rows + len(values))
+        self.rows = place.stop
+        if self.has_texts:
+            self.texts.append(values.cast(pa.large_string()))
+            return
+        if values.null_count and pa.types.is_integer(self.type):
+            self.is_empty[place] = values.is_null()
+            values = values.fill_null(0)
+        self.numbers[place] = values.to_numpy(zero_copy_only=False).view(self.numbers.dtype)
+
+    def series(self) -> "pd.Series":
+        import pandas as pd
+
+        numbers, is_empty = self.numbers[: self.rows], self.is_empty[: self.rows]
+        if self.has_texts:
+            return _series(pa.chunked_array(self.texts, pa.large_string()), False)
+        if is_empty.any():
+            return _series(pa.chunked_array([pa.array(numbers, mask=is_empty)]), False)
+        return pd.Series(numbers, dtype=self.type.to_pandas_dtype(), copy=False)
 
 
 def _series(column: pa.ChunkedArray, decimals: bool) -> "pd.Series":

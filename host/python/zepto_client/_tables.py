@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Literal, TypeAlias
 
 import pyarrow as pa
 
-from . import _exit, _native
+from . import _exit, _frames, _native
 from ._arguments import Filter, Names, names
-from ._messages import warn_of_late
+from ._messages import require, warn_of_late
 from ._ticks import Ticks
 from .errors import InputError
 
@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 Fields: TypeAlias = Names | Mapping[str, int | Literal["float"] | type[float]]
 
 _KINDS = _native.row_kinds()
+_NARROW_COLUMNS = 7
+"""The symbol, the time and five fields: the widest rows that the nodes can count."""
 
 
 def fields_text(fields: Fields) -> str:
@@ -46,6 +48,8 @@ def columns_of_rows(definition: str, columns: Names | None) -> list[str]:
     """Checks a choice among the columns of a table."""
     known: list[str] = _native.row_schema(definition).names
     chosen = known if columns is None else names("columns", columns)
+    if chosen == ["all"] and "all" not in known:
+        return known
     if not chosen or len(set(chosen) & set(known)) < len(chosen):
         raise InputError(
             f"columns={columns!r}: give some of {known}, each once", argument="columns"
@@ -73,13 +77,21 @@ class TableRows(Ticks):
         )
 
     def to_pandas(self, *, decimals: bool = False) -> "pd.DataFrame":
-        return Ticks.to_pandas(replace(self, _has_floats=not decimals), decimals=decimals)
+        rows = replace(self, _has_floats=not decimals)
+        if decimals or self._is_wide():
+            return Ticks.to_pandas(rows, decimals=decimals)
+        require("pandas", "pandas")
+        with _exit.delayed():
+            return _frames.fill_pandas(rows.schema, rows._shown_batches(), len(self))
 
     def __len__(self) -> int:
         return self._row_reader().count()
 
     def __repr__(self) -> str:
         return super().__repr__().replace("Ticks", "TableRows", 1)
+
+    def _is_wide(self) -> bool:
+        return len(_native.row_schema(self._definition)) > _NARROW_COLUMNS
 
     def _row_reader(self) -> _native.RowReader:
         return _native.RowReader(self._session.connection(), self._split, self._definition)
