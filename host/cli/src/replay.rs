@@ -60,7 +60,7 @@ pub struct ReplayArgs {
     #[command(flatten)]
     pub kinds: KindArgs,
     /// Merge the rows of this table in, after the ticks of their time; needs --json
-    #[arg(long, value_name = "TABLE", requires = "json", conflicts_with = "follow")]
+    #[arg(long, value_name = "TABLE", requires = "json", conflicts_with_all = ["csv", "follow"])]
     pub with_rows: Option<TableRef>,
     /// End after this many ticks or rows
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]

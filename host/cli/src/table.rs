@@ -131,7 +131,7 @@ fn propose(file: &Path, reading: &InputArgs) -> Result<Fields, Failure> {
     }
     if !left_out.is_empty() {
         remark!(
-            "zepto-host: columns with text, with names that no field can have, or beyond the most \
+            "zepto-host: columns without numbers, with names that no field can have, or beyond the most \
              fields of a table get none; feed the file with --ignore {:?}",
             left_out.join(",")
         );

@@ -90,7 +90,6 @@ targets! {
     fn arbitrary_heartbeat_decodes_or_fails() = "heartbeat";
     fn arbitrary_hello_decodes_or_fails() = "hello";
     fn arbitrary_image_continues_or_fails() = "image";
-    fn arbitrary_file_gives_whole_rows_or_fails() = "rows";
     fn arbitrary_journal_replays_or_is_damaged() = "journal";
     fn arbitrary_json_lines_are_read_to_their_end() = "json";
     fn arbitrary_lane_payload_breaks_no_rule() = "lane";
@@ -102,6 +101,7 @@ targets! {
     fn arbitrary_plugin_message_reads_or_fails() = "plugin_message";
     fn arbitrary_position_parses_or_fails() = "position";
     fn arbitrary_step_terms_or_page_break_no_rule() = "reading";
+    fn arbitrary_file_gives_whole_rows_or_fails() = "rows";
     fn arbitrary_slot_decodes_or_fails() = "slot";
     fn subscriber_survives_any_slots() = "subscriber";
     fn arbitrary_ucx_message_breaks_no_rule() = "ucx_message";

@@ -190,6 +190,21 @@ fn added_field_changes_no_row_and_corrections_take_whole_rows() {
 }
 
 #[test]
+fn repeated_feed_counts_wide_rows() {
+    let shop = Shop::with("wide", WIDE_FIELDS);
+    let file = shop.file("wide.csv", WIDE);
+    let counts = |flags: &str| {
+        let counts = shop.send(&file, &format!("--table wide{flags}")).code(0).json();
+        ["acked", "stored_before", "overlapping"].map(|key| counts[key].as_u64())
+    };
+    assert_eq!(counts(""), [6, 0, 0].map(Some));
+    assert_eq!(counts(""), [0, 6, 0].map(Some));
+    assert_eq!(counts(" --overlap skip"), [0, 6, 0].map(Some));
+    assert_eq!(counts(" --again"), [6, 0, 6].map(Some));
+    shop.run("replay A --with-rows wide --csv").code(2);
+}
+
+#[test]
 fn replacement_with_a_long_gap_is_refused_and_leaves_no_row_twice() {
     let shop = Shop::with("signals", "a");
     let file = |name, minutes: Vec<u64>, value| {

@@ -6,6 +6,7 @@
 use std::io;
 
 use zepto_abi::Tick;
+use zepto_rows::Width;
 
 use super::error::{BadRow, Fault, FeedError, Place, Skipped, UnclearError, clip};
 use super::names::{NameError, Names};
@@ -213,8 +214,8 @@ impl<F: Format> Feed for FileFeed<F> {
         self.format.last_quote_ns()
     }
 
-    fn parts(&self) -> u64 {
-        self.format.account().parts
+    fn width(&self) -> Width {
+        self.format.account().width
     }
 
     fn proposal(&self) -> Proposal {
@@ -254,8 +255,8 @@ pub struct Account {
     pub(super) exchanges: Exchanges,
     pub(super) skipped: Skipped,
     pub(super) notes: Notes,
-    /// As [`Feed::parts`].
-    parts: u64,
+    /// As [`Feed::width`].
+    width: Width,
 }
 
 impl Account {
@@ -267,7 +268,7 @@ impl Account {
             exchanges: Exchanges::default(),
             skipped: Skipped::default(),
             notes: Notes::default(),
-            parts: 0,
+            width: Width::default(),
         }
     }
 
@@ -278,7 +279,9 @@ impl Account {
         let before = out.len();
         let key = Tick { symbol, event_time_ns, ..Tick::default() };
         zepto_rows::encode(&key, words, |tick| out.push(Row::of_fields(tick)));
-        self.parts += (out.len() - before - 1) as u64;
+        let ticks = (out.len() - before) as u64;
+        self.width.ticks += ticks;
+        self.width.parts += ticks - 1;
     }
 
     /// The index of a name; `None` if the row that has it was refused.

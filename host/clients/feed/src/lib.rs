@@ -243,9 +243,9 @@ pub trait Feed: Send {
         None
     }
 
-    /// How many of the ticks so far were [parts](zepto_rows::is_part) of rows with fields.
-    fn parts(&self) -> u64 {
-        0
+    /// The ticks so far that belong to rows with fields.
+    fn width(&self) -> zepto_rows::Width {
+        zepto_rows::Width::default()
     }
 
     /// For [`Target::Unknown`]: the fields that would hold the values so far.

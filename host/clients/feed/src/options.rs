@@ -101,7 +101,6 @@ impl Options {
             (self.empty_side.is_some(), Flag::Named("empty-side")),
             (self.size_exponent != 0, Flag::Named("size-scale")),
             (self.depth, Flag::On("depth")),
-            (self.direction == Some(Direction::Backward), Flag::With("order", "backward")),
         ];
         flags.into_iter().find(|(is_given, _)| *is_given).map(|(_, flag)| flag)
     }

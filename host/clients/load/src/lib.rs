@@ -17,4 +17,3 @@ pub mod retention;
 pub mod route;
 pub mod start;
 mod survey;
-pub mod width;

@@ -12,10 +12,10 @@ use zepto_client::sending::{STALLED_AFTER, Sending};
 use zepto_client::{ClientError, FeedPosition, Tick, TickProducer};
 use zepto_core::time::Nanos;
 use zepto_feed::{Exchanges, Feed, FeedError, Position, Row, UnclearError};
+use zepto_rows::Width;
 
 use crate::exchanges;
 use crate::overlap::{Gate, Names, OverlapError};
-use crate::width::Width;
 
 pub use zepto_client::sending::{Gauges, SendError};
 
@@ -121,8 +121,16 @@ impl Pumped {
         }
     }
 
-    /// Turns the counts of its outcomes into rows, for ticks that were `sent`. Its `rows` stay.
-    pub fn count_in_rows(&mut self, sent: Width) {
+    /// Turns the counts of its outcomes into rows, for the ticks that were `read` and `sent`. Its
+    /// `rows` stay.
+    pub fn count_in_rows(&mut self, read: Width, sent: Width) {
+        use SendError::{Forgotten, Ingest, Offline, Replaced};
+        if let Err(PumpError::Send(
+            Offline { row, .. } | Replaced { row } | Forgotten { row } | Ingest { row, .. },
+        )) = &mut self.end
+        {
+            *row = read.rows_of(*row);
+        }
         if sent.parts == 0 {
             return;
         }
@@ -332,6 +340,19 @@ impl Pump<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refused_ticks_become_the_rows_that_they_belong_to() {
+        // 90,000 rows of 64 ticks, of which a full node has stored 69,480 and a few ticks.
+        let sent = Width { ticks: 5_760_000, parts: 5_670_000 };
+        let refused = [(zepto_client::Refusal::Overloaded, 1_313_271)].into();
+        let account =
+            Account { accepted: sent.ticks, settled: 4_446_729, refused, ..Account::default() };
+        let mut pumped = Pumped { account, ..Pumped::nothing(0, Ok(())) };
+        pumped.count_in_rows(sent, sent);
+        assert_eq!((pumped.account.settled, pumped.account.refused_total()), (69_480, 20_520));
+        assert!(pumped.account.is_conserved());
+    }
 
     #[test]
     fn slow_feed_has_small_batches() {

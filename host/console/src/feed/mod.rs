@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use zepto_client::blocking::Blocking;
 use zepto_client::lease::Lease;
-use zepto_client::rows::NARROW_FIELDS;
+use zepto_client::rows::{NARROW_FIELDS, Width};
 use zepto_client::{ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::FEED_POSITIONS_MAX;
 use zepto_feed::{Feed, FeedError, Flag};
@@ -20,7 +20,6 @@ use zepto_load::pump::{self, BATCH_ROWS, Finished, Pumped, SendError, Sent, Targ
 use zepto_load::retention::Watch;
 use zepto_load::route::{Choices, Earlier, Route};
 use zepto_load::start::StartError;
-use zepto_load::width::Width;
 
 use crate::failure::Failure;
 use crate::format;
@@ -163,14 +162,14 @@ impl Plan {
         };
         let mut closed = Ok(());
         let mut unread = 0;
-        let read = Width { ticks: gate.rows_read(), parts: feed.parts() };
+        let read = feed.width();
         let sent = Width { ticks: pumped.account.accepted, parts: gate.counts().parts_sent };
         if is_acknowledged(&pumped) {
             closed = self.close(cluster, &mut gate, feed.names(), later.is_empty());
         } else if self.counts_rest && !cluster.gauges.is_stopped() {
-            let all = Width { ticks: read.ticks + count_rest(&mut *feed), parts: feed.parts() };
+            let all = gate.rows_read() + count_rest(&mut *feed);
             let known = sent.rows() + read.rows_of(gate.counts().left_out());
-            unread = all.rows().saturating_sub(known);
+            unread = all.saturating_sub(feed.width().parts + known);
         }
         let is_abandoned = matches!(pumped.end, Err(pump::PumpError::Feed(_)))
             && unacknowledged(&pumped).is_none()
@@ -201,7 +200,7 @@ impl Plan {
         }
         self.warn(&name, &*feed, &pumped, &watch, &counts, say);
         self.choices.first_row += pumped.rows;
-        pumped.count_in_rows(sent);
+        pumped.count_in_rows(read, sent);
         self.choices.skip_rows = 0;
         let is_stopped = cluster.gauges.is_stopped();
         if is_stopped && overlap == Overlap::Replace {

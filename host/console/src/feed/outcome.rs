@@ -98,7 +98,14 @@ impl Outcome {
 
     /// Fails unless every row was acknowledged, and says what to do.
     pub async fn check(&self, client: &Client) -> Result<(), Failure> {
-        match explain_refusals(client, &self.pumped.account, check(self)).await {
+        let is_estimated = self.feed.width().parts > 0 && unacknowledged(&self.pumped).is_some();
+        let checked = check(self).map_err(|failure| match failure {
+            Failure::Failed(why) if is_estimated => {
+                Failure::Failed(format!("{why}; these rows are estimated from their ticks"))
+            }
+            failure => failure,
+        });
+        match explain_refusals(client, &self.pumped.account, checked).await {
             Err(_) if self.is_stopped => Err(Failure::Interrupted),
             Err(Failure::Failed(why)) if self.overlap == Overlap::Replace => {
                 Err(Failure::Failed(format!("{why}; {HALF_REPLACED}")))
@@ -116,7 +123,7 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
         }
         Err(PumpError::Feed(error)) if unacknowledged(pumped).is_none() => {
             let rows = pumped.rows;
-            let whole = format::count(rows.saturating_sub(feed.parts()));
+            let whole = format::count(rows.saturating_sub(feed.width().parts));
             let stored = format!("{error}; the {whole} rows before it are stored");
             let next = if *can_repeat {
                 format!("{stored}: repair the file, and feed it again to continue there")

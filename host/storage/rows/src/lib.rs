@@ -11,6 +11,7 @@ mod assembler;
 mod block;
 mod layout;
 mod value;
+mod width;
 
 pub use assembler::Assembler;
 pub use block::{RowBlock, Words};
@@ -19,3 +20,4 @@ pub use layout::{
     without_values,
 };
 pub use value::{Misfit, RowError, Value, words_of};
+pub use width::Width;

@@ -156,13 +156,21 @@ fn units_of_float(float: f64, wanted: u8) -> Result<i64, Misfit> {
 /// The units of the float's decimal with the fewest decimals.
 #[inline(never)]
 fn shortest_units(float: f64, wanted: u8) -> Result<i64, Misfit> {
-    // Beyond this, the last digits of a float are no longer those of its source.
     if float.abs() >= WHOLE_MAX {
-        return Err(Misfit::TooLarge);
+        return rescaled(roundest_whole(float).ok_or(Misfit::TooLarge)?, 0, wanted);
     }
     let exact = |decimals| Some((exact_units(float, decimals, WHOLE_MAX)?, decimals));
     let (units, decimals) = (0..=wanted).find_map(exact).ok_or(Misfit::TooFine)?;
     rescaled(units, decimals, wanted)
+}
+
+/// Among the whole numbers that give a large float, the one with the most zeros at its end.
+fn roundest_whole(float: f64) -> Option<i64> {
+    let exact = i128::from(float.abs() as u64);
+    let rounded =
+        |power: &i64| (exact + i128::from(power / 2)) / i128::from(*power) * i128::from(*power);
+    let roundest = POWERS.iter().rev().map(rounded).find(|whole| *whole as f64 == float.abs())?;
+    i64::try_from(if float < 0.0 { -roundest } else { roundest }).ok()
 }
 
 impl From<i64> for Value {

@@ -127,6 +127,13 @@ proptest! {
     }
 
     #[test]
+    fn large_float_is_its_shortest_text(whole: i64, shift in 0..11, factor in 1..3) {
+        let float = (whole >> shift) as f64 * f64::from(factor);
+        let expected = float.to_string().parse::<i64>().ok().map(i64::cast_unsigned);
+        prop_assert_eq!(Value::Float(float).word(FieldType::Decimal(0)).ok().flatten(), expected);
+    }
+
+    #[test]
     fn text_of_a_float_reads_back(bits: u64) {
         let float = f64::from_bits(bits);
         let back: f64 = Value::Float(float).to_string().parse().unwrap();

@@ -37,7 +37,7 @@ pub use joiner::{Joined, RowJoiner};
 pub use scan::RowScan;
 pub use zepto_rows::{
     Assembler, KINDS, Misfit, NARROW_FIELDS, Row, RowBlock, RowError, Value, WIDEST_ROW_TICKS,
-    Words,
+    Width, Words,
 };
 
 use crate::scan::{ColumnSet, Selection};

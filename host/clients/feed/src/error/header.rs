@@ -191,13 +191,13 @@ pub enum HeaderError {
         "the table has no field for the column {columns}; it has {fields}; add one with \
          `zepto-host table add-field`, name the field with {}, or add {}",
         Flag::With("map-fields", "FIELD=COLUMN"),
-        Flag::With("ignore", .first)
+        Flag::With("ignore", .ignored)
     )]
     ColumnWithoutField {
         /// The columns, listed.
         columns: String,
-        /// The first of them.
-        first: String,
+        /// The same as the value of a flag.
+        ignored: String,
         /// The fields of the table.
         fields: String,
     },

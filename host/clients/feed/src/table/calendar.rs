@@ -186,8 +186,10 @@ impl Written {
 #[derive(Debug, Default)]
 pub(super) struct Instants {
     last: Timestamp,
-    /// How often in a row the time has fallen, apart from hours that occur twice.
+    /// How often in a row the time has fallen. In an hour that occurs twice, a rise does not count.
     falls: u8,
+    /// Whether the user has said that the file runs backward.
+    is_backward: bool,
     /// Whether the last time occurs twice in its zone.
     pub(super) was_twice: bool,
     /// The other instant of the last time, if it has two.
@@ -195,6 +197,10 @@ pub(super) struct Instants {
 }
 
 impl Instants {
+    pub(super) fn new(is_backward: bool) -> Self {
+        Self { is_backward, ..Self::default() }
+    }
+
     /// Nanoseconds since 1970. `zone` counts if the time has none.
     pub(super) fn of(&mut self, written: &Written, zone: &Zone) -> Result<u64, Fault> {
         let found = match (written.offset, &written.zone, zone) {
@@ -218,7 +224,12 @@ impl Instants {
                 chosen
             }
         };
-        if !self.was_twice && time != self.last {
+        let counts = if self.was_twice {
+            self.last.duration_since(time) > JITTER
+        } else {
+            time != self.last
+        };
+        if counts {
             self.falls = if time < self.last { self.falls.saturating_add(1) } else { 0 };
         }
         self.last = time;
@@ -229,7 +240,7 @@ impl Instants {
     /// previous row is clearly past it. The rule is mirrored in a file that runs backward.
     fn choose(&self, first: Timestamp, second: Timestamp) -> Timestamp {
         let is_passed = |by: SignedDuration| JITTER < by && by <= second.duration_since(first) * 2;
-        match self.falls >= 2 {
+        match self.is_backward || self.falls >= 2 {
             false if is_passed(self.last.duration_since(first)) => second,
             true if !is_passed(second.duration_since(self.last)) => second,
             _ => first,

@@ -20,7 +20,8 @@ use crate::options::{Clock, Column, EmptySide, Options, Role, Target, Vendor};
 /// The names that the start of a bar has in files without a usual time.
 const STARTS: &str = "windowstart opentime starttime start t";
 /// The columns that Databento adds to every record, and that no field has to take.
-const OF_DATABENTO: &str = "rtype publisherid instrumentid tsrecv tsindelta sequence channelid";
+const OF_DATABENTO: &str =
+    "rtype publisherid instrumentid tsevent tsrecv tsindelta sequence channelid";
 /// Columns that an error lists.
 const LISTED_MAX: usize = 10;
 
@@ -181,12 +182,12 @@ fn check(
     by_field: &[Option<usize>],
     unknown: &[usize],
 ) -> Result<(), HeaderError> {
-    if let Some(first) = unknown.first() {
+    if !unknown.is_empty() {
         let shown = Vec::from_iter(unknown.iter().take(LISTED_MAX).map(|it| header.shown(*it)));
         let more = if unknown.len() > LISTED_MAX { " and more" } else { "" };
         return Err(HeaderError::ColumnWithoutField {
             columns: format!("`{}`{more}", shown.join("`, `")),
-            first: header.shown(*first),
+            ignored: shown.join(","),
             fields: listed(fields),
         });
     }

@@ -71,6 +71,7 @@ impl Times {
         let has_more = has_compact_clock || nanos.is_some() || options.time_format.is_some();
         // A TAQ file covers one calendar day, so its times never pass midnight.
         let day_start = options.day_start.or(has_compact_clock.then(Time::midnight));
+        let is_backward = options.direction == Some(Direction::Backward);
         let is_symbol =
             |role: &str| matches!(role.parse(), Ok(Role::Symbol | Role::Prefix | Role::Suffix));
         let symbol =
@@ -80,7 +81,7 @@ impl Times {
             unit: layout.unit,
             form: options.time_format.clone(),
             date: options.date.map(|date| date.to_string()),
-            midnight: Midnight::new(day_start, options.direction == Some(Direction::Backward)),
+            midnight: Midnight::new(day_start, is_backward),
             symbol: symbol.map(|(_, column)| *column).collect(),
             zone: layout.zone.clone(),
             zone_text: Vec::new(),
@@ -93,7 +94,7 @@ impl Times {
                 _ => 0,
             },
             is_utc: is_utc && zone.is_none(),
-            instants: Instants::default(),
+            instants: Instants::new(is_backward),
             text: String::new(),
         }
     }

@@ -407,7 +407,8 @@ impl<'a> Gate<'a> {
         names: Names<'_>,
         tick: &Tick,
     ) -> Result<(), OverlapError> {
-        self.counts.stray += u64::from(matches!(self.mode, Mode::Replace { .. }));
+        let is_row = !zepto_rows::is_part(tick);
+        self.counts.stray += u64::from(is_row && matches!(self.mode, Mode::Replace { .. }));
         if let (Some(before), Some(view)) = (&mut self.fed_before, &self.view)
             && tick.sequence < before.end
         {
@@ -417,9 +418,9 @@ impl<'a> Gate<'a> {
                 self.counts.add_absent(is_selected);
                 return Ok(());
             }
-            self.counts.revived += u64::from(is_selected);
+            self.counts.revived += u64::from(is_row && is_selected);
         } else {
-            self.counts.revived += u64::from(self.suspected.covers(&names.resolve(tick)));
+            self.counts.revived += u64::from(is_row && self.suspected.covers(&names.resolve(tick)));
         }
         // Once the comparison is over, the input itself may have pushed this tick out.
         if let Mode::SkipStored { room: Some(room) } = &mut self.mode

@@ -22,7 +22,6 @@ mod sorter;
 pub use gate::Gate;
 pub use replace::{Ambiguity, Narrowed, Replacement};
 
-use crate::width::Width;
 use core::str::FromStr;
 use zepto_client::ClientError;
 use zepto_client::sending::SendError;
@@ -31,6 +30,7 @@ use zepto_core::symbols::for_cluster;
 use zepto_core::{PartitionId, Tick};
 use zepto_feed::Flag;
 use zepto_market::Venue;
+use zepto_rows::Width;
 
 /// What happens where the cluster has ticks of the same symbols, kinds and times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub struct Counts {
     pub without_room: u64,
     /// The least number of the sent ticks that were gone at the end, as by retention.
     pub gone: u64,
-    /// Ticks that were sent, although they may have been stored and deleted before.
+    /// Rows that were sent, although they may have been stored and deleted before.
     pub revived: u64,
     /// Ticks that were added between the first and the last old tick of their symbol and kind, as
     /// far as these are within the times of the input.
@@ -113,6 +113,9 @@ impl Counts {
     /// The counts in rows, for an input of which these ticks were `read` and `sent`.
     #[must_use]
     pub fn in_rows(mut self, read: Width, sent: Width) -> Self {
+        if read.parts == 0 {
+            return self;
+        }
         let ticks = self.left_out();
         // Without an error, each tick was either sent or left out.
         let is_complete = ticks + sent.ticks == read.ticks;
@@ -128,8 +131,7 @@ impl Counts {
             };
             *count = rows;
         }
-        let Self { overlapping, revived, stray, concurrent, .. } = &mut self;
-        for count in [overlapping, revived, stray, concurrent] {
+        for count in [&mut self.overlapping, &mut self.concurrent] {
             *count = sent.rows_of(*count);
         }
         self

@@ -115,6 +115,25 @@ fn hourly_rows_fill_both_hours_when_clocks_go_back() {
 }
 
 #[test]
+fn backward_file_may_begin_at_the_hour_that_occurs_twice() {
+    let local = ["02:00", "01:30", "01:00", "01:30", "01:00", "00:30"];
+    let utc_half_hours = [14, 13, 12, 11, 10, 9];
+    for (first, direction) in [(0, None), (1, Some(feed::Direction::Backward))] {
+        let body = local[first..].iter().map(|time| format!("A,2024-11-03T{time},1,1\n"));
+        let text = format!("symbol,time,price,size\n{}", String::from_iter(body));
+        for options in [of("price,size"), Options::default()] {
+            let options =
+                Options { zone: feed::parse_zone("America/New_York"), direction, ..options };
+            let all = rows(&mut *open(&text, &options).unwrap()).unwrap();
+            let mut found =
+                Vec::from_iter(all.iter().map(|it| it.event_time_ns / 1_800_000_000_000 % 48));
+            found.sort_unstable_by(|a, b| b.cmp(a));
+            assert_eq!(found, utc_half_hours[first..]);
+        }
+    }
+}
+
+#[test]
 fn json_may_lack_fields_and_a_late_key_is_refused() {
     let line = |more: &str| format!("{{\"symbol\":\"A\",\"time\":{TIME_NS}{more}}}\n");
     let text = [",\"a\":1", "", ",\"b\":\"2.5\",\"a\":null"].map(line).concat();
