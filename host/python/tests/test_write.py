@@ -302,7 +302,7 @@ def test_rows_are_chosen_mapped_scaled_and_deleted_by_id(db):
 def test_every_flag_in_a_message_of_the_reader_is_an_argument():
     sources = "".join(file.read_text() for file in (TOP / "host/clients/feed/src").rglob("*.rs"))
     names = {it.replace("-", "_") for it in re.findall(r'Flag::\w+\("([a-z-]+)', sources)}
-    arguments = {*ReadOptions.__annotations__, "complete", "again", "overlap"}
+    arguments = {*ReadOptions.__annotations__, "complete", "again", "overlap", "table"}
     assert len(names) > 10 and names <= arguments
     assert not re.findall(r" --[a-z]+", sources)
 

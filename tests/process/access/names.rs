@@ -22,7 +22,7 @@ fn identity_has_the_tables_of_its_names_once_they_exist() {
     fs::write(firm.0.path().join("t.csv"), "time,symbol,price\n2024-08-09,A,1\n").expect("a file");
     firm.run("ann", "feed t.csv --table sim").code(0);
     let listed = firm.run("ann", "table list --json").code(0).json();
-    assert_eq!(listed["tables"], json!([{"number": 255, "name": "sim"}]));
+    assert_eq!(listed["tables"], json!([{"number": 255, "name": "sim", "fields": []}]));
     firm.run("ann", "query count A --table secret").code(1).reports(&["there is no table secret"]);
     firm.run("ann", "table show 254").code(1).reports(&["lacks the right to table 254"]);
 
