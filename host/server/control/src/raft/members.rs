@@ -3,8 +3,14 @@
 //! Only the leader makes changes, one at a time. A change is one entry, or two when voters change:
 //! first both sets of voters decide together, then the new set alone. It ends like a proposal. A
 //! change that has begun is completed even if its caller stops waiting.
+//!
+//! The second entry is not written if the leader changes or a node joins after the first. Both sets
+//! then go on deciding together, until the next change of the voters completes the earlier one.
+//!
+//! Invariant: no entry has three sets of voters. Peers refuse it, and then nothing commits again.
 
 use super::Raft;
+use super::machine::Machine;
 use super::peers::Peer;
 use super::propose::{end_of, left};
 use super::runtime::Runtime;
@@ -14,7 +20,8 @@ use core::time::Duration;
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
-use openraft::{AsyncRuntime, ChangeMembers, RaftMetrics};
+use openraft::raft::ClientWriteResponse;
+use openraft::{AsyncRuntime, ChangeMembers, Precondition, RaftMetrics};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, sleep, timeout_at};
 use zepto_core::limits::{
@@ -81,11 +88,12 @@ impl Raft {
         for old in namesakes {
             let Outcome::Committed { .. } = outcome else { break };
             let old_set = BTreeSet::from([old]);
-            outcome = if voters.contains(&old) {
-                self.change(Change::RemoveVoters(old_set), Demoted::Removed, end).await
-            } else {
-                self.change(Change::RemoveNodes(old_set), Demoted::Removed, end).await
-            };
+            if voters.contains(&old) {
+                outcome = self.change(Change::RemoveVoters(old_set), Demoted::Removed, end).await;
+                let Outcome::Committed { .. } = outcome else { break };
+            }
+            // An earlier change that was completed meanwhile may have made a learner of the voter.
+            outcome = self.forget(old, left(end)).await;
         }
         outcome
     }
@@ -201,15 +209,12 @@ impl Raft {
         Box::pin(async move {
             let core = self.core.clone();
             let retain = demoted == Demoted::Learner;
-            let steps = match change {
-                Change::ReplaceAllVoters(_) | Change::RemoveVoters(_) => 2,
-                _ => 1,
-            };
+            let steps = if is_of_voters(&change) { 2 } else { 1 };
             let pause = self.wire.times.heartbeat / 4;
             // The task completes both steps of a change of voters, even without the caller.
             let task = Runtime::spawn(async move {
                 loop {
-                    match core.change_membership(change.clone(), retain).await {
+                    match write(&core, change.clone(), retain).await {
                         Err(error) if is_too_early(&error) && left(end) > pause => {
                             sleep(pause).await
                         }
@@ -232,6 +237,37 @@ impl Raft {
             }
         })
     }
+}
+
+fn is_of_voters(change: &Change) -> bool {
+    matches!(change, Change::ReplaceAllVoters(_) | Change::RemoveVoters(_))
+}
+
+/// The voters that a change is to give, if it lacks its second entry.
+pub(super) fn half_installed(metrics: &RaftMetrics<Types>) -> Option<&BTreeSet<u64>> {
+    let sets = metrics.membership_config.membership().get_joint_config();
+    sets.last().filter(|_| sets.len() > 1)
+}
+
+/// Writes the entries of a change. openraft would add new voters to two sets as a third, so a
+/// change of the voters first completes an earlier one, and holds only if no other comes between.
+async fn write(
+    core: &openraft::Raft<Types, Machine>,
+    change: Change,
+    retain: bool,
+) -> Result<ClientWriteResponse<Types>, RaftError<Types, ClientWriteError<Types>>> {
+    if !is_of_voters(&change) {
+        return core.change_membership(change, retain).await;
+    }
+    let after =
+        |last_membership_log_id| [Precondition::LastMembershipLogId { last_membership_log_id }];
+    let metrics = core.metrics().borrow_watched().clone();
+    let mut last = *metrics.membership_config.log_id();
+    if let Some(voters) = half_installed(&metrics) {
+        let complete = Change::ReplaceAllVoters(voters.clone());
+        last = Some(core.change_membership_if(complete, true, after(last)).await?.log_id);
+    }
+    core.change_membership_if(change, retain, after(last)).await
 }
 
 /// Whether a learner lacks many entries of the log, as the leader sees it. Never true for a voter.

@@ -1,6 +1,7 @@
 //! The leader checks after each change whether the right peers vote.
 
 use super::choose::{Candidate, choose_voters};
+use super::members::half_installed;
 use super::{Demoted, PeerRole, Raft};
 use crate::{ControlLog, Outcome};
 use core::time::Duration;
@@ -15,8 +16,8 @@ const CHECK_EVERY: Duration = Duration::from_millis(100);
 const CHANGE_WITHIN: Duration = Duration::from_secs(10);
 
 impl Raft {
-    /// Replaces voters whose members are dead, and adds voters if there are too few. Never returns.
-    /// Does nothing while another node leads.
+    /// Replaces voters whose members are dead, adds voters if there are too few, and completes a
+    /// change that was interrupted. Never returns. Does nothing while another node leads.
     pub async fn tend_voters(&self) {
         let mut roles = self.core.server_metrics();
         loop {
@@ -49,7 +50,7 @@ impl Raft {
         let voters = peers.iter().filter(|(_, role)| *role == PeerRole::Voter);
         let voters: BTreeSet<u64> = voters.map(|(peer, _)| peer.id).collect();
         let wanted = choose_voters(&candidates, &voters);
-        if wanted == voters {
+        if wanted == voters && half_installed(&self.metrics()).is_none() {
             return true;
         }
         tracing::info!(from = ?voters, to = ?wanted, "changing the voters");

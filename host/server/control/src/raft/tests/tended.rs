@@ -2,10 +2,11 @@
 
 use super::fleet::committed;
 use super::world::{Faults, World, simulate};
-use crate::raft::Compaction;
+use crate::raft::{Compaction, Demoted};
 use crate::testing::{LONG, activate, bootstrap, intern, join};
 use crate::{Command, ControlLog};
 use core::time::Duration;
+use futures_util::FutureExt;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::{sleep, timeout};
@@ -80,4 +81,47 @@ fn dead_voters_are_replaced() {
             world.check();
         });
     }
+}
+
+/// Leaves a change from the first voter alone to the first three behind its first step, as a node
+/// that joins between the steps does, or the death of the leader.
+async fn interrupt_change(world: &World) {
+    let first = world.raft(0);
+    committed(first.set_voters(ids(world, 1), Demoted::Learner, LONG).await);
+    assert!(first.core.change_membership(ids(world, 3), true).now_or_never().is_none());
+    sleep(Duration::from_millis(200)).await;
+    assert_eq!(first.metrics().membership_config.membership().get_joint_config().len(), 2);
+}
+
+fn ids(world: &World, voters: usize) -> BTreeSet<u64> {
+    (0..voters).map(|voter| world.raft(voter).id()).collect()
+}
+
+#[test]
+fn voters_change_again_after_an_interrupted_change() {
+    simulate(1, async {
+        let mut world = World::of(5, 1, Compaction::default()).await;
+        interrupt_change(&world).await;
+        let first = world.raft(0);
+        committed(first.set_voters(ids(&world, 5), Demoted::Learner, LONG).await);
+        committed(first.propose(bootstrap(), LONG).await);
+        world.check();
+    });
+}
+
+#[test]
+fn interrupted_change_is_completed_so_that_any_voter_may_die() {
+    simulate(1, async {
+        let mut world = World::of(3, 1, Compaction::default()).await;
+        committed(world.raft(0).propose(bootstrap(), LONG).await);
+        interrupt_change(&world).await;
+        for voter in 0..3 {
+            add_member(&world, voter, 1).await;
+        }
+        sleep(Duration::from_secs(1)).await;
+        world.crash(0).await;
+        let (_, leader) = timeout(LONG, world.leader()).await.expect("a new leader");
+        committed(leader.propose(intern("two-are-left"), LONG).await);
+        world.check();
+    });
 }
