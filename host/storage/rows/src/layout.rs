@@ -10,7 +10,7 @@
 //! | price | field 0 | the first of its four fields |
 //! | second user word | field 1 | the second |
 //! | receive time | field 2 | the third |
-//! | first user word | field 3 | the number of the row's ticks, and below it 32 bits of checksum |
+//! | first user word | field 3 | the number of the row's ticks, and below it 56 bits of checksum |
 //! | size | field 4, as chunks suit it to volumes | the fourth |
 //!
 //! The head has the first fields, and is sent last. So a row that a crash or a cut divides has no
@@ -40,7 +40,9 @@ const _: () = assert!(WIDEST_ROW_TICKS <= 64, "each tick of a row has a kind of 
 /// The flag that tells the ticks of rows from others of these kinds.
 const OF_ROW: u8 = 1 << 6;
 const IS_WIDE: u8 = 1 << 7;
-const COUNT_SHIFT: u32 = 32;
+/// The bits of the checksum. With 32, a hundred thousand rows of one symbol and time would have
+/// equal ones.
+const COUNT_SHIFT: u32 = 56;
 
 /// The flag of an empty field. The lowest bit stays free, since it means a missing price.
 #[inline]
@@ -132,9 +134,13 @@ fn fill<const N: usize>(slots: &mut [u64; N], words: &[Option<u64>]) -> u8 {
 
 #[inline]
 fn checksum(time_ns: u64, words: impl Iterator<Item = Option<u64>>) -> u64 {
-    let present = words.zip(1..).filter_map(|(word, number)| Some((word?, number)));
-    present.fold(mix(time_ns), |sum, (word, number)| mix(sum.wrapping_add(number) ^ word))
-        >> COUNT_SHIFT
+    // Values and their places have a sum each. In one, a change of either could undo the other.
+    let (mut values, mut places) = (mix(time_ns), 0);
+    for (word, number) in words.zip(1..).filter_map(|(word, number)| Some((word?, number))) {
+        values = mix(values ^ word);
+        places = mix(places ^ number);
+    }
+    mix(values.wrapping_add(places.rotate_left(32))) >> (u64::BITS - COUNT_SHIFT)
 }
 
 /// A whole row: its head, and then its parts in order.
@@ -172,6 +178,6 @@ impl Row<'_> {
     #[inline]
     pub(crate) fn is_intact(&self) -> bool {
         let words = (0..self.0.len() * PART_FIELDS).map(|field| self.word(field));
-        checksum(self.head().event_time_ns, words) == u64::from(self.head().user[0] as u32)
+        checksum(self.head().event_time_ns, words) == self.head().user[0] % (1 << COUNT_SHIFT)
     }
 }

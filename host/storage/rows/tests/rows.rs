@@ -106,7 +106,7 @@ proptest! {
     #[test]
     fn foreign_ticks_make_no_wide_row(all: Vec<(u8, u8, u8, u64)>) {
         let tick = |&(kind, flags, count, size): &(u8, u8, u8, u64)| {
-            let user = [u64::from(count % 4) << 32, 0];
+            let user = [u64::from(count % 4) << 56, 0];
             Tick { kind: 63 + kind % 5, flags: flags | 0x80, size, user, ..Tick::default() }
         };
         prop_assert_eq!(assembled(&Vec::from_iter(all.iter().map(tick)), 9), []);
@@ -167,4 +167,16 @@ fn stored_format_stays() {
         shown(&[1, 2, 3, 4, 5, 6].map(Some)),
         [(65, 0xd8, 5, 3, 4, [link, 6]), (64, 0xc0, 1, 3, 4, [link, 2])]
     );
+}
+
+/// Otherwise `--overlap skip` would take a part of one row for that of another.
+#[test]
+fn different_wide_rows_of_one_time_share_no_tick() {
+    let small = (0..4u32.pow(9)).map(|number| {
+        let field = |index: u32| u64::from(number >> (2 * index) & 3).checked_sub(1);
+        Vec::from_iter((0..9).map(field))
+    });
+    let wide = small.filter(|words| words[5..].iter().any(Option::is_some));
+    let links = Vec::from_iter(wide.map(|words| ticks_of(&Plain { time_ns: 0, words })[0].user[0]));
+    assert_eq!(std::collections::BTreeSet::from_iter(&links).len(), links.len());
 }
