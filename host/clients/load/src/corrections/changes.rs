@@ -126,7 +126,11 @@ impl Trades {
             return corrected.map_or(Finding::NoTrade, |right| self.confirm(&right));
         };
         let place = |trade: &Tick| (trade.event_time_ns, Venue::of(trade));
-        if same_id.iter().any(|trade| fits(trade) && place(trade) != place(&original)) {
+        // Only an interrupted correction leaves one trade with two sets of values.
+        let values = |trade: &Tick| corrected.is_none().then_some((trade.price, trade.size));
+        let is_other =
+            |trade: &Tick| place(trade) != place(&original) || values(trade) != values(&original);
+        if same_id.iter().any(|trade| fits(trade) && is_other(trade)) {
             return Finding::Ambiguous;
         }
         let gone = same_id.extract_if(.., |trade| fits(trade));
@@ -215,6 +219,16 @@ mod tests {
         let mut all = Vec::from_iter(kept.chain(added.iter().take(steps)).copied());
         all.sort_unstable_by_key(|trade| trade.event_time_ns);
         all
+    }
+
+    #[test]
+    fn cancellation_that_fits_different_trades_of_one_time_deletes_none() {
+        let mut trades = Trades::default();
+        for (sequence, price) in [(1, 10), (2, 11)] {
+            trades.add(Tick { sequence, ..tick(Kind::TRADE, mark::TRADE_WITH_ID, 50, 7, price) });
+        }
+        let Changes { deleted, findings, .. } = trades.follow(&[report(7, 0, None)]);
+        assert_eq!((deleted.len(), findings[0].1), (0, Finding::Ambiguous));
     }
 
     #[test]
