@@ -95,7 +95,8 @@ enum { ZP_LOG_TRACE, ZP_LOG_DEBUG, ZP_LOG_INFO, ZP_LOG_WARN, ZP_LOG_ERROR };
 enum { ZP_CLOCK_MONO = 1, ZP_CLOCK_WALL = 2 };
 
 /* plugin kinds: bit numbers in zp_plugin_info.kinds */
-enum { ZP_KIND_DISCOVERY = 0, ZP_KIND_MIGRATION = 1, ZP_KIND_SNAPSHOT = 2 };
+enum { ZP_KIND_DISCOVERY = 0, ZP_KIND_MIGRATION = 1, ZP_KIND_SNAPSHOT = 2,
+       ZP_KIND_DECODER = 3 /* 1.5 */ };
 
 /* capabilities: bits in zp_plugin_info.caps/optional_caps and zp_open.granted_caps.
  * log, clock, timer, cancel, emit, reply, set_error, info, wake and partition_of need no grant. */
@@ -131,6 +132,24 @@ enum { ZP_REST_UNSPECIFIED = 0, ZP_REST_BALANCED = 1, ZP_REST_COPIES = 2, ZP_RES
  * Earlier hosts send UNKNOWN, so a plugin needs no higher ZP_TARGET_MINOR for it. */
 enum { ZP_STOP_UNKNOWN = 0, ZP_STOP_NODE = 1, ZP_STOP_REPLACED = 2 };
 enum { ZP_DNS_A = 1, ZP_DNS_AAAA = 28, ZP_DNS_SRV = 33 }; /* 1.4: types of zp_resolve */
+/* 1.5: zp_tick.kind */
+enum {
+  ZP_TICK_TRADE = 1,        /* side: its taker's, or 0; id: its own, or 0 */
+  ZP_TICK_TRADE_CANCEL = 2, /* takes back the trade with this id; price and size: its own, or 0 */
+  ZP_TICK_BEST = 3,         /* the best price of a side; with ZP_TICK_NO_PRICE, the side is empty */
+  ZP_TICK_LEVEL = 4,        /* the new size of one price of a side; size 0 removes the level */
+  ZP_TICK_LEVELS_CLEAR = 5, /* a book of levels begins, empty */
+  ZP_TICK_ORDER_ADD = 6,    /* this kind and the next three need a side and an id other than 0 */
+  ZP_TICK_ORDER_MODIFY = 7, /* the order has this price and size from now on */
+  ZP_TICK_ORDER_CANCEL = 8, /* the order loses this size */
+  ZP_TICK_ORDER_FILL = 9,   /* the order was filled; changes no book, so a cancellation follows */
+  ZP_TICK_ORDERS_CLEAR = 10 /* a book of orders begins, empty */
+};
+enum { ZP_SIDE_BUY = 1, ZP_SIDE_SELL = 2 }; /* 1.5: zp_tick.side; a bid buys, an ask sells */
+/* 1.5: zp_tick.flags.  AFTER_GAP: the source has lost changes of the book before this one, so
+ * queries warn until the book begins again. */
+enum { ZP_TICK_NO_PRICE = 1, ZP_TICK_AFTER_GAP = 2 };
+enum { ZP_INPUT_END = 1 }; /* 1.5: zp_input.flags */
 /* items of zp_info */
 enum { ZP_INFO_FEATURES = 1, ZP_INFO_NODE_ID = 2, ZP_INFO_LAST_ERROR = 3 };
 /* zp_metric types */
@@ -150,7 +169,7 @@ typedef struct zp_msg {
 
 enum { /* message kinds that are not events */
   ZP_MSG_OPEN = 1, ZP_MSG_NODES = 2, ZP_MSG_PLAN = 3, ZP_MSG_HTTP_REQ = 4, ZP_MSG_BYTES = 5,
-  ZP_MSG_VETO = 6 /* 1.3 */
+  ZP_MSG_VETO = 6 /* 1.3 */, ZP_MSG_TICKS = 7 /* 1.5 */
 };
 enum { /* events.  Host never sends a kind newer than the plugin's abi_minor. */
   ZP_EV_START = 0x100,        /* begin work: after open, and again after STOP when the host goes
@@ -178,7 +197,8 @@ enum { /* events.  Host never sends a kind newer than the plugin's abi_minor. */
   ZP_EV_SNAP_PREPARED = 0x144, /* 1.2: this node has written its part, which is still hidden; again
                                  if it writes more, in place of a node that died */
   ZP_EV_SNAP_DELETE = 0x145,  /* 1.2: before an old snapshot is deleted; reply ZP_OK / error = not yet */
-  ZP_EV_SNAP_KEPT = 0x146     /* 1.4: this node has a complete snapshot; see zp_snap for the reply */
+  ZP_EV_SNAP_KEPT = 0x146,    /* 1.4: this node has a complete snapshot; see zp_snap for the reply */
+  ZP_EV_INPUT = 0x150         /* 1.5: body = zp_input; reply with ZP_MSG_TICKS; see zp_input */
 };
 
 typedef struct zp_event {
@@ -419,6 +439,52 @@ typedef struct zp_records { /* 1.4 */
   zp_span why;              /* with an event.status other than ZP_OK: what went wrong */
 } zp_records;
 
+/* 1.5: A decoder turns the bytes of a file or a pipe into ticks, in `zepto-host feed --decoder`.
+ * It is opened for each reading of an input, gets ZP_EV_START, then only ZP_EV_INPUT, and is closed.
+ * It replies to each ZP_EV_INPUT within the handler, with one zp_ticks.
+ *
+ * `data` is decompressed, begins at the first byte that the decoder has not consumed, and may end
+ * anywhere.  The decoder consumes whole records, and gives their ticks; the host keeps the rest, and
+ * waits for more bytes only after a reply that consumes none.  A record may have up to 1 MiB.
+ * Events with ZP_INPUT_END repeat until one consumes nothing; bytes that are left then are an error.
+ * Only an event without data may get ticks although nothing is consumed.
+ *
+ * A feed resumes by decoding its input again, so the same bytes must give the same ticks, however
+ * they are divided.  Hence a decoder has no grants and no timers, and its clocks stay at 0. */
+typedef struct zp_input {
+  zp_msg h;
+  uint64_t offset;          /* of data in the input */
+  zp_span data;
+  uint32_t flags;           /* ZP_INPUT_END: no bytes follow data */
+  uint32_t reserved;
+} zp_input;
+typedef struct zp_tick {
+  uint64_t event_time_ns;   /* UTC since 1970, unless zp_ticks has a zone */
+  uint64_t receive_time_ns; /* the same, or 0 */
+  int64_t price;            /* in units of 1e-9 */
+  uint64_t size;            /* in units of 1e-9 */
+  uint64_t id;              /* of the order or the trade; that of a trade is kept up to 48 bits */
+  zp_span symbol;
+  uint8_t kind;             /* ZP_TICK_TRADE to ZP_TICK_ORDERS_CLEAR */
+  uint8_t side;             /* ZP_SIDE_*, or 0 */
+  uint16_t flags;           /* ZP_TICK_NO_PRICE, ZP_TICK_AFTER_GAP */
+  uint32_t reserved;
+} zp_tick;
+typedef struct zp_note {    /* records that give no tick; the feed adds them up for its user */
+  zp_span what;             /* at most 256 bytes; an input may have 64 different texts */
+  uint64_t count;
+} zp_note;
+typedef struct zp_ticks {
+  zp_msg h;
+  zp_list ticks;            /* zp_tick[], of the consumed bytes */
+  zp_list notes;            /* zp_note[], of the consumed bytes */
+  zp_span zone;             /* such as America/New_York: times count from the midnight of the feed's
+                               --date in this zone, or in that of its --timezone */
+  zp_span malformed;        /* why the record behind the consumed bytes is refused */
+  uint32_t consumed;        /* bytes at the start of zp_input.data */
+  uint32_t malformed_bytes; /* that record's length, if --skip-bad can go on behind it; else 0 */
+} zp_ticks;
+
 /* The descriptor.  No pointers, 256 bytes, identical bytes in ELF and wasm. */
 typedef struct zp_plugin_info {
   uint8_t magic[8];         /* "ZEPTOPLG" */
@@ -465,6 +531,8 @@ ZP_LAYOUT(zp_plan, 72);      ZP_LAYOUT(zp_http_req, 96);
 ZP_GREW(zp_plan, 40, 64);    ZP_LAYOUT(zp_http_req, 72);
 #endif
 ZP_LAYOUT(zp_record, 24);    ZP_LAYOUT(zp_records, 40);
+ZP_LAYOUT(zp_input, 40);     ZP_LAYOUT(zp_tick, 56);     ZP_LAYOUT(zp_note, 16);
+ZP_LAYOUT(zp_ticks, 72);
 ZP_LAYOUT(zp_http_resp, 48); ZP_LAYOUT(zp_udp_dgram, 32);ZP_LAYOUT(zp_plugin_info, 256);
 ZP_STATIC_ASSERT(offsetof(zp_event, token) == 24 && offsetof(zp_event, status) == 56 &&
                  offsetof(zp_event, body) == 64, "zp_event");
@@ -1120,6 +1188,92 @@ static inline int32_t zp_plan_reply(zp_plan_writer *w, zp_ctx c, uint64_t token)
   if (w->status != ZP_OK) return zp_fail(c, w->status, "the plan does not fit into its buffer");
   return zp_reply(c, token, ZP_OK, w->buf, total);
 }
+
+#if ZP_TARGET_MINOR >= 5
+/* The bytes in a ZP_EV_INPUT, or NULL. */
+static inline const zp_input *zp_input_of(const void *p, uint32_t n) {
+  return (const zp_input *)zp_body_of_(p, n, ZP_EV_INPUT, ZP_EV_INPUT, ZP_MSG_BYTES,
+                                       sizeof(zp_input));
+}
+/* Writes ticks into the plugin's buffer: begin, add those of each record, reply.  A tick takes 56
+ * bytes and those of its symbol, and a note 16 and those of its text. */
+typedef struct zp_ticks_writer {
+  zp_ticks ticks; /* set consumed here, and malformed_bytes */
+  unsigned char *buf;
+  uint32_t cap, used, ticks_max, notes_max;
+  int32_t status; /* the first failure; zp_ticks_reply returns it */
+} zp_ticks_writer;
+static inline void zp_ticks_begin(zp_ticks_writer *w, uint64_t *buf, uint32_t cap,
+                                  uint32_t ticks_max, uint32_t notes_max) {
+  uint64_t notes_at = sizeof(zp_ticks) + (uint64_t)ticks_max * sizeof(zp_tick);
+  uint64_t fixed = notes_at + (uint64_t)notes_max * sizeof(zp_note);
+  zp_zero_(&w->ticks, sizeof w->ticks);
+  w->buf = (unsigned char *)buf;
+  w->cap = cap;
+  w->used = (uint32_t)fixed;
+  w->ticks_max = ticks_max;
+  w->notes_max = notes_max;
+  w->status = fixed <= cap ? ZP_OK : ZP_E_TOO_BIG;
+  w->ticks.h.struct_size = sizeof(zp_ticks);
+  w->ticks.h.kind = ZP_MSG_TICKS;
+  w->ticks.ticks.off = sizeof(zp_ticks);
+  w->ticks.ticks.stride = sizeof(zp_tick);
+  w->ticks.notes.off = (uint32_t)notes_at;
+  w->ticks.notes.stride = sizeof(zp_note);
+}
+static inline zp_span zp_ticks_text_(zp_ticks_writer *w, zp_text t) {
+  return zp_append_(w->buf, w->cap, &w->used, &w->status, t);
+}
+/* How many more ticks the reply takes.  Leave a record that may have more to the next event. */
+static inline uint32_t zp_ticks_room(const zp_ticks_writer *w) {
+  return w->status == ZP_OK ? w->ticks_max - w->ticks.ticks.count : 0;
+}
+/* Adds a copy of a tick, with this symbol. */
+static inline void zp_ticks_add(zp_ticks_writer *w, zp_text symbol, const zp_tick *tick) {
+  zp_tick *copy;
+  if (zp_ticks_room(w) == 0) w->status = ZP_E_TOO_BIG;
+  if (w->status != ZP_OK) return;
+  copy = (zp_tick *)(void *)(w->buf + w->ticks.ticks.off) + w->ticks.ticks.count++;
+  *copy = *tick;
+  copy->symbol = zp_ticks_text_(w, symbol);
+}
+/* Counts a record that gives no tick.  Equal texts share one note. */
+static inline void zp_ticks_note(zp_ticks_writer *w, const char *what) {
+  zp_note *notes;
+  uint32_t i = 0, *count = &w->ticks.notes.count;
+  if (w->status != ZP_OK) return;
+  notes = (zp_note *)(void *)(w->buf + w->ticks.notes.off);
+  while (i < *count && !zp_text_is(zp_span_text(w->buf, w->used, notes[i].what), what)) i++;
+  if (i == w->notes_max) {
+    w->status = ZP_E_TOO_BIG;
+  } else if (i == *count) {
+    notes[i].what = zp_ticks_text_(w, zp_text_of(what));
+    notes[i].count = 1;
+    ++*count;
+  } else {
+    notes[i].count++;
+  }
+}
+/* Says that the times are times of day, and in which zone unless the user names another. */
+static inline void zp_ticks_set_zone(zp_ticks_writer *w, const char *zone) {
+  w->ticks.zone = zp_ticks_text_(w, zp_text_of(zone));
+}
+/* Refuses the record behind the consumed bytes.  bytes is its length, or 0 if that is not known. */
+static inline void zp_ticks_refuse(zp_ticks_writer *w, const char *why, uint32_t bytes) {
+  w->ticks.malformed = zp_ticks_text_(w, zp_text_of(why));
+  w->ticks.malformed_bytes = bytes;
+}
+/* Answers the ZP_EV_INPUT with that token.  ZP_E_TOO_BIG: the buffer, ticks_max or notes_max is too
+ * small; nothing is sent. */
+static inline int32_t zp_ticks_reply(zp_ticks_writer *w, zp_ctx c, uint64_t token) {
+  zp_text head = { (const char *)&w->ticks, sizeof w->ticks };
+  uint32_t at = 0;
+  w->ticks.h.total_size = w->used;
+  zp_append_(w->buf, w->cap, &at, &w->status, head);
+  if (w->status != ZP_OK) return zp_fail(c, w->status, "the ticks do not fit into their buffer");
+  return zp_reply(c, token, ZP_OK, w->buf, w->used);
+}
+#endif
 
 /* Reads JSON, such as the configuration, where it lies.  A value is the zp_text that spells it:
  *

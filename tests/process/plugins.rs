@@ -1,6 +1,7 @@
 //! Plugins: discovery that forms a cluster, plugins that fail, new versions, and refusals.
 
 mod cache;
+mod decoders;
 mod deploy;
 mod dns;
 mod s3;

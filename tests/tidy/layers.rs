@@ -13,6 +13,7 @@ const ORDER: &[&str] = &[
     "zepto-static",
     "zepto-dns",
     "zepto-s3",
+    "zepto-itch",
     "zepto-k8s",
     "zepto-gossip",
     "zepto-balancer",
@@ -254,6 +255,8 @@ fn no_plugin_is_linked_into_the_host() {
     let plugins = members.iter().filter(|package| package.is_plugin()).map(|p| p.name.as_str());
     let plugins: Vec<&str> = plugins.chain(["zepto-sdk"]).collect();
     let host = members.iter().filter(|package| !plugins.contains(&package.name.as_str()));
+    // A fuzzer needs the code of a decoder in its own process, to see its coverage.
+    let host = host.filter(|package| package.name != "zepto-fuzz");
     let linked = host.flat_map(|package| {
         let linked = package.dependencies.iter().filter(|d| plugins.contains(&d.name.as_str()));
         linked.map(|d| format!("{} depends on {}: load it instead", package.name, d.name))

@@ -70,6 +70,7 @@ pub struct Fields<'a> {
 
 impl<'a> Fields<'a> {
     /// The bytes of one field; zeros if the sender did not know it.
+    #[inline]
     fn array<const N: usize>(&self, offset: usize) -> [u8; N] {
         let known = offset.checked_add(N).is_some_and(|end| end <= self.size);
         let field = known.then(|| self.message.get(self.at + offset..self.at + offset + N));
@@ -77,16 +78,19 @@ impl<'a> Fields<'a> {
     }
 
     /// A number of 8 bits.
+    #[inline]
     pub fn u8(&self, offset: usize) -> u8 {
         u8::from_le_bytes(self.array(offset))
     }
 
     /// A number of 16 bits.
+    #[inline]
     pub fn u16(&self, offset: usize) -> u16 {
         u16::from_le_bytes(self.array(offset))
     }
 
     /// A number of 32 bits.
+    #[inline]
     pub fn u32(&self, offset: usize) -> u32 {
         u32::from_le_bytes(self.array(offset))
     }
@@ -97,6 +101,7 @@ impl<'a> Fields<'a> {
     }
 
     /// A number of 64 bits.
+    #[inline]
     pub fn u64(&self, offset: usize) -> u64 {
         u64::from_le_bytes(self.array(offset))
     }
@@ -105,6 +110,7 @@ impl<'a> Fields<'a> {
     ///
     /// # Errors
     /// The span leads outside the message.
+    #[inline]
     pub fn bytes(&self, offset: usize) -> Result<&'a [u8], Malformed> {
         let len = self.u32(offset + offset_of!(abi::Span, len)) as usize;
         if len == 0 {

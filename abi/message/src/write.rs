@@ -70,12 +70,28 @@ impl Writer {
     /// Appends a list whose elements are all zero, and sets the field that leads to it. Returns the
     /// offset of the first element.
     pub fn list(&mut self, at: usize, count: usize, stride: usize) -> usize {
+        let begin = self.begin_list(at, count, stride);
+        self.0.resize(begin + count * stride, 0);
+        begin
+    }
+
+    /// Appends a list of finished elements, and sets the field that leads to it.
+    pub(crate) fn list_of<const STRIDE: usize>(&mut self, at: usize, elements: &[[u8; STRIDE]]) {
+        self.begin_list(at, elements.len(), STRIDE);
+        self.append(elements.as_flattened());
+    }
+
+    /// Appends bytes, whose spans the caller sets.
+    pub(crate) fn append(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    fn begin_list(&mut self, at: usize, count: usize, stride: usize) -> usize {
         self.align();
         let begin = self.0.len();
         self.u32(at + offset_of!(abi::List, off), u32_of(begin));
         self.u32(at + offset_of!(abi::List, count), u32_of(count));
         self.u32(at + offset_of!(abi::List, stride), u32_of(stride));
-        self.0.resize(begin + count * stride, 0);
         begin
     }
 

@@ -43,6 +43,8 @@ constants! {
     KIND_MIGRATION: u32 = 1, "ZP_KIND_MIGRATION";
     /// Bit number of snapshot hooks.
     KIND_SNAPSHOT: u32 = 2, "ZP_KIND_SNAPSHOT";
+    /// Bit number of decoders. Since 1.5.
+    KIND_DECODER: u32 = 3, "ZP_KIND_DECODER";
     /// Capability: random bytes.
     CAP_RANDOM: u64 = 1, "ZP_CAP_RANDOM";
     /// Capability: HTTP requests.
@@ -123,6 +125,36 @@ constants! {
     DNS_AAAA: u32 = 28, "ZP_DNS_AAAA";
     /// Record with the host and port of a service. Since 1.4.
     DNS_SRV: u32 = 33, "ZP_DNS_SRV";
+    /// Kind of a tick: a trade. Since 1.5.
+    TICK_TRADE: u8 = 1, "ZP_TICK_TRADE";
+    /// Kind of a tick: takes back the trade with its id. Since 1.5.
+    TICK_TRADE_CANCEL: u8 = 2, "ZP_TICK_TRADE_CANCEL";
+    /// Kind of a tick: the best price of a side. Since 1.5.
+    TICK_BEST: u8 = 3, "ZP_TICK_BEST";
+    /// Kind of a tick: the new size of one price. Since 1.5.
+    TICK_LEVEL: u8 = 4, "ZP_TICK_LEVEL";
+    /// Kind of a tick: a book of levels begins. Since 1.5.
+    TICK_LEVELS_CLEAR: u8 = 5, "ZP_TICK_LEVELS_CLEAR";
+    /// Kind of a tick: a new order. Since 1.5.
+    TICK_ORDER_ADD: u8 = 6, "ZP_TICK_ORDER_ADD";
+    /// Kind of a tick: an order has another price or size. Since 1.5.
+    TICK_ORDER_MODIFY: u8 = 7, "ZP_TICK_ORDER_MODIFY";
+    /// Kind of a tick: an order loses size. Since 1.5.
+    TICK_ORDER_CANCEL: u8 = 8, "ZP_TICK_ORDER_CANCEL";
+    /// Kind of a tick: an order was filled. Since 1.5.
+    TICK_ORDER_FILL: u8 = 9, "ZP_TICK_ORDER_FILL";
+    /// Kind of a tick: a book of orders begins. Since 1.5.
+    TICK_ORDERS_CLEAR: u8 = 10, "ZP_TICK_ORDERS_CLEAR";
+    /// Side of a bid, or of a taker that buys. Since 1.5.
+    SIDE_BUY: u8 = 1, "ZP_SIDE_BUY";
+    /// Side of an ask, or of a taker that sells. Since 1.5.
+    SIDE_SELL: u8 = 2, "ZP_SIDE_SELL";
+    /// The tick has no price. Since 1.5.
+    TICK_NO_PRICE: u16 = 1, "ZP_TICK_NO_PRICE";
+    /// The source has lost changes of the book before this tick. Since 1.5.
+    TICK_AFTER_GAP: u16 = 2, "ZP_TICK_AFTER_GAP";
+    /// No bytes follow these. Since 1.5.
+    INPUT_END: u32 = 1, "ZP_INPUT_END";
     /// Bitmap of the host's functions, in the order of the header.
     INFO_FEATURES: u32 = 1, "ZP_INFO_FEATURES";
     /// The node's text id.
@@ -145,6 +177,8 @@ constants! {
     MSG_BYTES: u32 = 5, "ZP_MSG_BYTES";
     /// Message: what a veto may say beside its reason. Since 1.3.
     MSG_VETO: u32 = 6, "ZP_MSG_VETO";
+    /// Message: the ticks that a decoder has found. Since 1.5.
+    MSG_TICKS: u32 = 7, "ZP_MSG_TICKS";
     /// Event: start.
     EV_START: u32 = 0x100, "ZP_EV_START";
     /// Event: stop; reply when done.
@@ -189,4 +223,6 @@ constants! {
     EV_SNAP_DELETE: u32 = 0x145, "ZP_EV_SNAP_DELETE";
     /// This node has a complete snapshot; reply whether its files are still needed. Since 1.4.
     EV_SNAP_KEPT: u32 = 0x146, "ZP_EV_SNAP_KEPT";
+    /// Event: bytes for a decoder; reply with ticks. Since 1.5.
+    EV_INPUT: u32 = 0x150, "ZP_EV_INPUT";
 }

@@ -381,6 +381,66 @@ super::layout::structs! {
         /// Why the lookup failed, or absent.
         why: Span,
     }
+    /// Bytes for a decoder.
+    Input = "zp_input" {
+        /// Kind: an event's body has `MSG_BYTES`.
+        h: Msg,
+        /// The offset of the data in the input.
+        offset: u64,
+        /// The bytes, from the first that is not consumed.
+        data: Span,
+        /// `INPUT_END`.
+        flags: u32,
+        /// 0.
+        reserved: u32,
+    }
+    /// A tick of a plugin.
+    Tick = "zp_tick" {
+        /// Time of the event, ns.
+        event_time_ns: u64,
+        /// Time of its receipt, ns, or 0.
+        receive_time_ns: u64,
+        /// Price in units of 1e-9.
+        price: i64,
+        /// Size in units of 1e-9.
+        size: u64,
+        /// The id of the order or the trade, or 0.
+        id: u64,
+        /// The name of its symbol.
+        symbol: Span,
+        /// From `TICK_TRADE` to `TICK_ORDERS_CLEAR`.
+        kind: u8,
+        /// `SIDE_*`, or 0.
+        side: u8,
+        /// `TICK_NO_PRICE`, `TICK_AFTER_GAP`.
+        flags: u16,
+        /// 0.
+        reserved: u32,
+    }
+    /// Records that give no tick.
+    Note = "zp_note" {
+        /// What they are.
+        what: Span,
+        /// Their number.
+        count: u64,
+    }
+    /// The reply of a decoder.
+    Ticks = "zp_ticks" {
+        /// Kind: `MSG_TICKS`.
+        h: Msg,
+        /// A list of `Tick`.
+        ticks: List,
+        /// A list of `Note`.
+        notes: List,
+        /// The zone, if the times count from midnight.
+        zone: Span,
+        /// Why the record behind the consumed bytes is refused, or absent.
+        malformed: Span,
+        /// Bytes that the decoder has consumed.
+        consumed: u32,
+        /// The length of the refused record, or 0 if the next one cannot be found.
+        malformed_bytes: u32,
+    }
     /// The description of a plugin, readable before any of its code runs.
     PluginInfo = "zp_plugin_info" {
         /// `ZEPTOPLG`.

@@ -105,6 +105,7 @@ impl InputArgs {
     /// The options of the reader.
     pub fn options(&self) -> Options {
         Options {
+            decoder: None,
             target: Target::Ticks,
             field_columns: self.map_fields.clone(),
             on_bad_row: if self.skip_bad { OnBadRow::Skip } else { OnBadRow::Fail },

@@ -361,6 +361,12 @@ pub const JSON_DEPTH_MAX: usize = 16;
 pub const JSON_PATH_BYTES_MAX: usize = 256;
 /// Records at the start of a file that are read before the first one is sent.
 pub const FEED_SAMPLE_ROWS: usize = 16_384;
+/// Bytes of the longest record of a decoder.
+pub const DECODER_RECORD_BYTES_MAX: usize = 1 << 20;
+/// Different notes of a decoder about one input.
+pub const DECODER_NOTES_MAX: usize = 64;
+/// Bytes of a decoder's note, and of its reason to refuse a record.
+pub const DECODER_TEXT_BYTES_MAX: usize = 256;
 /// Bytes that a DBN feed buffers after its metadata.
 pub const DBN_BUFFER_BYTES: usize = 64 << 10;
 /// Bytes of a DBN feed's metadata: enough for almost a million instruments and days.

@@ -41,7 +41,7 @@ impl WriteFailure {
             FeedError::Unclosed { file, line } => (file, Place::Line(*line), None),
             _ => return self,
         };
-        let (Place::Line(row) | Place::Record(row) | Place::Row(row)) = place;
+        let (Place::Line(row) | Place::Record(row) | Place::Row(row) | Place::Byte(row)) = place;
         let file = Some(file.clone()).filter(|file| file != zepto_feed::Frame::NAME);
         Self { file, row: (row > 0).then_some(row), value, ..self }
     }

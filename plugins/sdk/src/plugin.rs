@@ -3,11 +3,11 @@
 use crate::error::{Error, Veto};
 use crate::host::{Host, Token};
 use zepto_abi::plugin::{
-    FLAG_STAY_ON_FAILURE, KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT, PluginStatus,
+    FLAG_STAY_ON_FAILURE, KIND_DECODER, KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT, PluginStatus,
 };
 use zepto_message::{
-    Datagram, Details, Info, Open, Plan, PlanRequest, Records, Response, Rest, Schedule, Snap,
-    SnapDetails, SnapFiles, SnapKept,
+    Datagram, Details, Info, Input, Open, Plan, PlanRequest, Records, Response, Rest, Schedule,
+    Snap, SnapDetails, SnapFiles, SnapKept, TicksWriter,
 };
 
 /// Why an instance stops.
@@ -83,6 +83,11 @@ impl About {
     /// Describes a plugin with snapshot hooks.
     pub const fn snapshot(name: &'static str, version: &'static str, vendor: &'static str) -> Self {
         Self::of(KIND_SNAPSHOT, name, version, vendor)
+    }
+
+    /// Describes a decoder. Hosts before ABI 1.5 refuse it.
+    pub const fn decoder(name: &'static str, version: &'static str, vendor: &'static str) -> Self {
+        Self::of(KIND_DECODER, name, version, vendor)
     }
 
     /// Adds required [`capability`]s. The host loads the plugin only if all of them are granted.
@@ -387,5 +392,21 @@ pub trait Plugin: Send + Sized + 'static {
     /// A veto, with its reason.
     fn snapshot_restores(&mut self, _host: &Host, _snap: &Snap<'_>) -> Result<(), Error> {
         Ok(())
+    }
+
+    /// Decodes the whole records at the start of `input`, and [consumes](TicksWriter::consume)
+    /// them. The other bytes come again. The same bytes must give the same ticks, however they are
+    /// divided.
+    ///
+    /// # Errors
+    /// The decoder cannot go on, and `out` is discarded. A malformed record is no such error:
+    /// [refuse](TicksWriter::refuse) it, so that the user learns its position.
+    fn decode(
+        &mut self,
+        _host: &Host,
+        _input: &Input<'_>,
+        _out: &mut TicksWriter,
+    ) -> Result<(), Error> {
+        Err(Error::unsupported())
     }
 }

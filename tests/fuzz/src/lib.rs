@@ -27,6 +27,7 @@ pub mod header_json;
 pub mod heartbeat;
 pub mod hello;
 pub mod image;
+pub mod itch;
 pub mod journal;
 pub mod json;
 pub mod lane;
@@ -69,7 +70,7 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 30] = [
+pub const TARGETS: [Target; 31] = [
     chunk::TARGET,
     access::TARGET,
     config::TARGET,
@@ -84,6 +85,7 @@ pub const TARGETS: [Target; 30] = [
     heartbeat::TARGET,
     hello::TARGET,
     image::TARGET,
+    itch::TARGET,
     journal::TARGET,
     json::TARGET,
     lane::TARGET,

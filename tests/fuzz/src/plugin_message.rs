@@ -2,9 +2,10 @@
 
 use zepto_abi::plugin::NODE_ACTIVE;
 use zepto_message::{
-    Datagram, Details, Event, FileRange, Info, Mode, Move, Node, NodeLoad, Nodes, Open, Partition,
-    PartitionDetails, Plan, PlanRequest, Records, Request, Response, Rest, Schedule, ScheduledMove,
-    Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, VetoAnswer, write_nodes,
+    Datagram, Details, Event, FileRange, Info, Input, Mode, Move, Node, NodeLoad, Nodes, Open,
+    Partition, PartitionDetails, Plan, PlanRequest, Records, Request, Response, Rest, Schedule,
+    ScheduledMove, Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, Tick, TickKind, Ticks,
+    TicksWriter, VetoAnswer, write_nodes,
 };
 use zepto_plugin::vet::{Answer, Question, Roster, vet_plan};
 
@@ -48,6 +49,17 @@ pub fn run(input: &[u8]) {
     }
     if let Ok(datagram) = Datagram::read(input) {
         assert_eq!(Datagram::read(&datagram.write()), Ok(datagram));
+    }
+    if let Ok(bytes) = Input::read(input) {
+        assert_eq!(Input::read(&bytes.write()), Ok(bytes));
+    }
+    if let Ok(ticks) = Ticks::read(input) {
+        let mut writer = TicksWriter::default();
+        ticks.ticks().flatten().for_each(|tick| writer.push(&tick));
+        let bytes = writer.write();
+        let again = Ticks::read(&bytes).expect("a written message");
+        assert!(again.ticks().eq(ticks.ticks().flatten().map(Ok)));
+        assert!(ticks.notes().flatten().all(|note| note.what.len() <= input.len()));
     }
     if let Ok(snap) = Snap::read(input) {
         assert_eq!(Snap::read(&snap.write()), Ok(snap));
@@ -148,7 +160,13 @@ fn seeds() -> Vec<Vec<u8>> {
         Schedule { index: 5, moves: vec![later], why: "even".into(), ..Schedule::default() };
     let file = SnapFile { path: "p", checksum: "c", bytes: 1 };
     let files = SnapFiles { directory: "d", manifest: "m", files: vec![file], count: 1 };
+    let mut ticks = TicksWriter::default();
+    ticks.push(&Tick::new(TickKind::Trade, b"ES", 1));
+    ticks.note("heartbeat");
+    ticks.refuse("why", 2);
     vec![
+        ticks.write(),
+        Input { offset: 1, data: b"data", is_end: true }.write(),
         write_nodes(1, Mode::Full, &[node, other], &[]),
         write_nodes(2, Mode::Delta, &[node], &["b", "c"]),
         Event { kind: 0x112, seq: 1, token: 2, body: &datagram, ..Event::default() }.write(),

@@ -16,7 +16,7 @@ static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 const EXECUTIONS: u64 = 30_000;
 /// An execution of these targets takes up to a hundred times as long as those of the others.
-const SLOW: [&str; 3] = ["journal", "json", "parquet"];
+const SLOW: [&str; 4] = ["itch", "journal", "json", "parquet"];
 const SLOW_EXECUTIONS: u64 = 3_000;
 /// Bytes that the test harness, or the text of a panic, may allocate at the same time.
 const ELSEWHERE_BYTES: usize = 256 << 10;
@@ -90,6 +90,7 @@ targets! {
     fn arbitrary_heartbeat_decodes_or_fails() = "heartbeat";
     fn arbitrary_hello_decodes_or_fails() = "hello";
     fn arbitrary_image_continues_or_fails() = "image";
+    fn arbitrary_itch_gives_sound_books_or_fails() = "itch";
     fn arbitrary_journal_replays_or_is_damaged() = "journal";
     fn arbitrary_json_lines_are_read_to_their_end() = "json";
     fn arbitrary_lane_payload_breaks_no_rule() = "lane";

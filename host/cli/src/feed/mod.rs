@@ -12,6 +12,7 @@ use zepto_client::tables::{Table, TableRef};
 use zepto_client::{Client, Durability};
 use zepto_console::remark;
 
+use crate::plugin::{DecoderArgs, LoadedDecoder};
 use crate::selection::ChosenTable;
 use crate::ucx::TransportArgs;
 use crate::{cluster, progress};
@@ -29,7 +30,7 @@ use zepto_load::inputs::Input;
 use zepto_load::pump::{Gauges, PumpError};
 use zepto_load::route::Choices;
 
-mod preview;
+pub(crate) mod preview;
 
 /// Send files of ticks or rows to a running cluster
 #[derive(Args, Clone, Debug)]
@@ -43,9 +44,11 @@ Examples:
   zepto-host feed month.csv --overlap skip --to localhost:9000
   zepto-host feed corrected-day.csv --overlap replace --to localhost:9000
   zepto-host feed bars.parquet --table bars_1m --to localhost:9000
+  zepto-host feed day.itch.gz --decoder itch.wasm --date 2019-01-30 --to localhost:9000
   live | zepto-host feed - --to localhost:9000
 
 Files are CSV, JSON Lines, Parquet or DBN (Databento), plain or compressed with zstd, gzip or zip.
+A plugin reads other formats: see --decoder.
 Columns are found by their names; --dry-run shows how, which are ignored, and the first rows. A time
 in another unit than its column promises is an error.
 Exit code 0 means that every row was acknowledged and, in a cluster with a journal, is on the disks.
@@ -86,7 +89,8 @@ pub struct FeedArgs {
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub rows_from: u64,
     /// Rows at the beginning of the first file that are not sent; needed only for a pipe, because a
-    /// file continues where it was
+    /// file continues where it was. Take the number from the error: a row with more than five
+    /// fields counts several times
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub skip_rows: u64,
     /// Print the result as one JSON object for each file
@@ -101,6 +105,9 @@ pub struct FeedArgs {
     /// How the file is read
     #[command(flatten)]
     pub reading: InputArgs,
+    /// The plugin that reads the file
+    #[command(flatten)]
+    pub decoding: DecoderArgs,
 }
 
 /// The levels of durability.
@@ -155,6 +162,13 @@ impl FeedArgs {
 /// Some rows were not acknowledged, or no node answers.
 pub async fn run(args: FeedArgs) -> Result<(), Failure> {
     let mut plan = args.plan()?;
+    let loaded = args.decoding.load().await.map_err(of_feed)?;
+    plan.choices.options.decoder = loaded.as_ref().map(LoadedDecoder::decoder);
+    let has_one_date = loaded.is_some() && args.reading.date.is_some();
+    if has_one_date && zepto_load::inputs::files(&args.files).is_ok_and(|files| files.len() > 1) {
+        let why = "--date would put all these files on one day; feed each alone, with its date";
+        return Err(Failure::Usage(format!("feed: {why}")));
+    }
     if args.dry_run {
         plan.choices.options.target = target_of(preview::table_with_fields(&args).await);
         let inputs = plan.inputs(&args.files, &say).map_err(of_feed)?;

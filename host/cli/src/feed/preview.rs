@@ -31,7 +31,7 @@ use crate::selection::ChosenTable;
 use crate::{cluster, progress};
 
 /// Rows that are shown.
-const ROWS_SHOWN: usize = 10;
+pub(crate) const ROWS_SHOWN: usize = 10;
 
 /// Time for a node to tell the fields of a table.
 const FIELDS_WITHIN: Duration = Duration::from_secs(2);
@@ -129,9 +129,9 @@ fn show(
     {
         end = feed.next_batch(&mut rows, ROWS_SHOWN - count);
     }
-    let Shown { objects, table } = match target {
-        Target::Rows(fields) => Shown::of_rows(&rows, feed.names(), fields)?,
-        _ => Shown::of_ticks(&rows[..ROWS_SHOWN.min(rows.len())], feed.names()),
+    let FirstRows { objects, table } = match target {
+        Target::Rows(fields) => FirstRows::of_rows(&rows, feed.names(), fields)?,
+        _ => FirstRows::of_ticks(&rows[..ROWS_SHOWN.min(rows.len())], feed.names()),
     };
     if args.json {
         let facts: serde_json::Map<_, _> =
@@ -148,13 +148,13 @@ fn show(
 }
 
 /// The first rows, for JSON and for people.
-struct Shown {
-    objects: Vec<Value>,
-    table: String,
+pub(crate) struct FirstRows {
+    pub objects: Vec<Value>,
+    pub table: String,
 }
 
-impl Shown {
-    fn of_ticks(rows: &[Row], names: &[String]) -> Self {
+impl FirstRows {
+    pub(crate) fn of_ticks(rows: &[Row], names: &[String]) -> Self {
         let object = |row: &Row| {
             json!({
                 "event_time_ns": row.event_time_ns,

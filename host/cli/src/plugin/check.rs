@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Args;
 use serde_json::{Value, json};
@@ -17,6 +16,7 @@ use zepto_plugin::stock;
 use zepto_plugin::verdict::{capability_names, kind_names};
 use zepto_plugin::wasm::is_closed;
 
+use super::ticking::Ticking;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 
@@ -30,8 +30,8 @@ Examples:
   zepto-host plugin check ./mine.so --json | jq -e .ok
 
 A Wasm module is compiled, and runs in the sandbox without any grant to return its descriptor. No
-code of a native plugin runs. Exit code 0 means that a node would load the plugin if everything that
-it needs is granted; 1 that it would not.")]
+code of a native plugin runs. Exit code 0 means that a node, or for a decoder a feed, would load the
+plugin if everything that it needs is granted; 1 that it would not.")]
 pub struct CheckArgs {
     /// The plugin, .wasm or .so
     pub file: PathBuf,
@@ -71,18 +71,10 @@ async fn examine(path: &Path, limits: Limits) -> Result<Result<Value, LoadError>
     let failed = |error: String| Failure::failed("plugin check", error);
     let directory = tempfile::tempdir().map_err(|error| failed(error.to_string()))?;
     let loader = Loader::new(directory.path(), false, true);
-    let loader = Arc::new(loader.map_err(|error| failed(error.to_string()))?);
-    let ticker = Arc::clone(loader.engines().ticker());
-    let stop = Arc::new(AtomicBool::new(false));
-    let running = Arc::clone(&ticker);
-    let stopped = Arc::clone(&stop);
-    let ticking = tokio::task::spawn_blocking(move || running.run(&stopped));
-    let path = path.to_owned();
-    let examined = tokio::task::spawn_blocking(move || facts(&loader, &path, limits)).await;
-    stop.store(true, Ordering::Release);
-    ticker.wake();
-    ticking.await.map_err(|error| failed(error.to_string()))?;
-    examined.map_err(|error| failed(error.to_string()))
+    let ticking = Ticking::start(Arc::new(loader.map_err(|error| failed(error.to_string()))?));
+    let (loader, path) = (Arc::clone(&ticking.loader), path.to_owned());
+    let examined = tokio::task::spawn_blocking(move || facts(&loader, &path, limits));
+    examined.await.map_err(|error| failed(error.to_string()))
 }
 
 fn facts(loader: &Loader, path: &Path, limits: Limits) -> Result<Value, LoadError> {

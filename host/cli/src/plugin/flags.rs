@@ -7,7 +7,7 @@ use std::str::FromStr;
 use clap::Args;
 use thiserror::Error;
 use zepto_core::limits::PLUGIN_CONFIG_BYTES_MAX;
-use zepto_plugin::config::{PluginConfig, named};
+use zepto_plugin::config::{Limits, PluginConfig, SettingError, named};
 
 use super::Cause;
 use zepto_console::failure::Failure;
@@ -65,6 +65,8 @@ pub(super) enum FlagError {
     TooLarge { path: PathBuf, bytes: u64 },
     #[error(transparent)]
     NotJson(#[from] serde_json::Error),
+    #[error("--config is not JSON: {0}; a file is named as @FILE")]
+    ConfigNotJson(#[source] serde_json::Error),
     #[error(transparent)]
     Malformed(Cause),
 }
@@ -143,8 +145,41 @@ fn find<'a>(
     })
 }
 
+/// The value of `--limit` for one plugin. The limits that it does not name depend on the kind.
+#[derive(Clone, Debug, Default)]
+pub struct LimitChanges(String);
+
+impl LimitChanges {
+    pub(super) fn applied_to(&self, defaults: Limits) -> Limits {
+        // Each limit has a range of its own, and the text was checked against these.
+        defaults.changed(&self.0).unwrap_or(defaults)
+    }
+}
+
+impl FromStr for LimitChanges {
+    type Err = SettingError;
+
+    fn from_str(text: &str) -> Result<Self, SettingError> {
+        Limits::from_str(text).map(|_| Self(text.to_owned()))
+    }
+}
+
+/// Reads a value, which may have the plugin's name and a colon before it, as for a node.
+pub(super) fn unnamed<T: FromStr>(text: &str) -> Result<T, T::Err> {
+    let named = text.split_once(':').filter(|(name, _)| !name.contains('='));
+    named.map_or(text, |(_, value)| value).parse()
+}
+
+/// The value of `--config`; null if it is empty.
+pub(super) fn config(argument: &str) -> Result<serde_json::Value, FlagError> {
+    match text_or_file(argument)?.as_str() {
+        "" => Ok(serde_json::Value::Null),
+        json => serde_json::from_str(json).map_err(FlagError::ConfigNotJson),
+    }
+}
+
 /// The argument itself, or the text of the file that it names as `@FILE`.
-pub(super) fn text_or_file(argument: &str) -> Result<String, FlagError> {
+fn text_or_file(argument: &str) -> Result<String, FlagError> {
     argument.strip_prefix('@').map_or_else(|| Ok(argument.to_owned()), |path| read(path.as_ref()))
 }
 

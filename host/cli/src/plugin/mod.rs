@@ -2,9 +2,11 @@
 //! node.
 
 mod check;
+mod decoder;
 mod deploy;
 mod flags;
 mod new;
+mod ticking;
 mod trial;
 
 use clap::{Args, Subcommand};
@@ -17,6 +19,7 @@ use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
 
 pub use check::{CheckArgs, check};
+pub use decoder::{DecoderArgs, LoadedDecoder};
 pub use flags::PluginFlags;
 pub use trial::{TrialArgs, try_plugin};
 

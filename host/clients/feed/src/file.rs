@@ -8,7 +8,7 @@ use std::io;
 use zepto_abi::Tick;
 use zepto_rows::Width;
 
-use super::error::{BadRow, Fault, FeedError, Place, Skipped, UnclearError, clip};
+use super::error::{BadRow, DecoderError, Fault, FeedError, Place, Skipped, UnclearError, clip};
 use super::names::{NameError, Names};
 use super::position::{Position, RowDigest};
 use super::source::Source;
@@ -302,6 +302,12 @@ impl Account {
     #[cold]
     pub(super) fn unclear(&self, place: Place, reason: UnclearError) -> FeedError {
         FeedError::Unclear { file: self.file.clone(), place, reason: Box::new(reason) }
+    }
+
+    /// The error of a decoder at this offset of the input.
+    #[cold]
+    pub(super) fn undecodable(&self, offset: u64, reason: DecoderError) -> FeedError {
+        FeedError::Undecodable { file: self.file.clone(), place: Place::Byte(offset), reason }
     }
 
     /// The index of a valid name.

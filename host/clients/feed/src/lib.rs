@@ -1,4 +1,5 @@
-//! Reads ticks from files and pipes (CSV, JSON Lines, Parquet and DBN), and from data frames.
+//! Reads ticks from files and pipes (CSV, JSON Lines, Parquet, DBN, or whatever a [`Decoder`]
+//! reads), and from data frames.
 //!
 //! The caller reads a feed in batches. A feed uses a bounded amount of memory and skips nothing
 //! silently: a malformed line or record ends it, or is counted by reason if the caller chose that.
@@ -21,6 +22,7 @@ mod condition;
 pub mod csv;
 pub mod dbn;
 pub mod decimal;
+mod decoder;
 pub mod error;
 mod exchanges;
 mod file;
@@ -45,7 +47,10 @@ mod source;
 mod table;
 
 pub use condition::{Condition, MalformedCondition};
-pub use error::{BadRow, Fault, FeedError, HeaderError, Place, Skipped, UnclearError};
+pub use decoder::{Decoder, Decoding, PluginFailure};
+pub use error::{
+    BadRow, DecoderError, Fault, FeedError, HeaderError, Place, Skipped, UnclearError,
+};
 pub use exchanges::Exchanges;
 pub use file::Fact;
 pub use flag::Flag;
@@ -78,7 +83,7 @@ use source::{Content, Source};
 /// # Errors
 /// Every [`FeedError`] that says "Nothing was read", and those of reading.
 pub fn open(path: &Path, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
-    start(Source::open(path)?, Some(path), options)
+    start(Source::open(path, options.treatment())?, Some(path), options)
 }
 
 /// Reads from any reader. Errors call it `file`.
@@ -90,7 +95,7 @@ pub fn from_reader(
     reader: impl Read + Send + 'static,
     options: &Options,
 ) -> Result<Box<dyn Feed>, FeedError> {
-    start(Source::new(file, Box::new(reader))?, None, options)
+    start(Source::new(file, Box::new(reader), options.treatment())?, None, options)
 }
 
 fn start(
@@ -98,6 +103,9 @@ fn start(
     path: Option<&Path>,
     options: &Options,
 ) -> Result<Box<dyn Feed>, FeedError> {
+    if let Some(decoder) = &options.decoder {
+        return Ok(Box::new(decoder::start(source, &**decoder, options)?));
+    }
     Ok(match source.content {
         Content::Csv => Box::new(csv::start(source, options)?),
         Content::Json => Box::new(json::start(source, options)?),

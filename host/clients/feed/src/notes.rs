@@ -24,13 +24,14 @@ impl Notes {
 
     /// Counts a record of a type.
     pub(super) fn count(&mut self, what: impl Into<Cow<'static, str>>) {
-        *self.0.entry(what.into()).or_default() += 1;
+        let count = self.0.entry(what.into()).or_default();
+        *count = count.saturating_add(1);
     }
 
     /// Counts any number of records, and copies the text only the first time.
     pub(super) fn add(&mut self, what: &str, records: u64) {
         match self.0.get_mut(what) {
-            Some(count) => *count += records,
+            Some(count) => *count = count.saturating_add(records),
             None => drop(self.0.insert(what.to_owned().into(), records)),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
@@ -9,11 +10,14 @@ use zepto_core::fields::Fields;
 use zepto_core::time_unit::TimeUnit;
 
 use crate::flag::Flag;
-use crate::{Condition, Rules};
+use crate::source::Treatment;
+use crate::{Condition, Decoder, Rules};
 
 /// How to read a feed. The default recognises everything that it can.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
+    /// The plugin that reads the bytes, in place of the built-in formats.
+    pub decoder: Option<Arc<dyn Decoder>>,
     /// What the records become.
     pub target: Target,
     /// Explicit columns for fields, by the names of these. Other fields have columns of their name.
@@ -130,10 +134,28 @@ impl Options {
     /// not. The bytes of a file then do not show which rows an earlier feed has stored.
     pub(super) fn rewrites_rows(&self) -> bool {
         self.has_fields()
+            || self.decoder.is_some()
             || !self.conditions.is_empty()
             || !self.kind_names.is_empty()
             || self.size_exponent != 0
             || self.price_exponent > Some(0)
+    }
+
+    /// What happens to the bytes of the input.
+    pub(super) fn treatment(&self) -> Treatment {
+        if self.decoder.is_some() { Treatment::Raw } else { Treatment::ByContent }
+    }
+
+    /// A flag that was given and has no meaning for a decoder.
+    pub(super) fn not_for_decoders(&self) -> Option<Flag<'static>> {
+        let flags = [
+            (self.day_start.is_some(), Flag::Named("day-start")),
+            (self.vendor.is_some(), Flag::Named("format")),
+            (self.round, Flag::On("round")),
+            (self.depth, Flag::On("depth")),
+        ];
+        let given = flags.into_iter().find(|(is_given, _)| *is_given).map(|(_, flag)| flag);
+        given.or_else(|| Self { date: None, ..self.clone() }.for_columns_only())
     }
 
     /// A flag that was given and has no meaning for DBN files.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use jiff::civil::Time;
 
 use crate::position::{self, Found, Position};
-use crate::source::{Content, Source};
+use crate::source::{Content, Source, Treatment};
 use crate::{Feed, FeedError, Options, Place, Rules};
 
 /// A regular file, or a data frame. Its calls have the errors of [`open`](crate::open).
@@ -101,7 +101,7 @@ impl Origin for PathBuf {
     }
 
     fn furthest_in_bytes(&self, positions: &[Position]) -> Result<Option<Found>, FeedError> {
-        let mut source = Source::open(self)?;
+        let mut source = Source::open(self, Treatment::ByContent)?;
         let found = position::furthest(positions, |room| {
             let read = source.read(room);
             read.map_err(|error| source.error(Place::Line(0), error))

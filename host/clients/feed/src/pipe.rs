@@ -59,7 +59,8 @@ impl Read for PipeCopy {
 
 impl Origin for PipeCopy {
     fn open(&self, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
-        let source = Source::new(&self.name, Box::new(Self { offset: 0, ..self.clone() }))?;
+        let bytes = Box::new(Self { offset: 0, ..self.clone() });
+        let source = Source::new(&self.name, bytes, options.treatment())?;
         let source = if self.is_standard_input { source.with_redirected_file() } else { source };
         crate::start(source, None, options)
     }

@@ -45,6 +45,15 @@ pub(super) struct Source {
     pub(super) plain: Option<Arc<File>>,
 }
 
+/// What happens to the decompressed bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Treatment {
+    /// Their format is recognised, and text is converted.
+    ByContent,
+    /// They stay as they are, for a decoder. [`Source::content`] then means nothing.
+    Raw,
+}
+
 /// What the decompressed bytes are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Content {
@@ -80,9 +89,10 @@ impl Read for Metered {
 
 impl Source {
     /// Opens a path for reading; `-` is standard input.
-    pub(super) fn open(path: &Path) -> Result<Self, FeedError> {
+    pub(super) fn open(path: &Path, treatment: Treatment) -> Result<Self, FeedError> {
         if path.as_os_str() == "-" {
-            return Ok(Self::new("standard input", Box::new(io::stdin()))?.with_redirected_file());
+            let source = Self::new("standard input", Box::new(io::stdin()), treatment)?;
+            return Ok(source.with_redirected_file());
         }
         let file = path.display().to_string();
         let not_open = |source| FeedError::Open { file: file.clone(), source };
@@ -104,11 +114,11 @@ impl Source {
         let meta = open.metadata().map_err(not_open)?;
         let mut magic = [0; MAGIC_BYTES_MIN];
         if meta.is_file() && open.read_at(&mut magic, 0).is_ok() && is_zip(&magic) {
-            return Self::zipped(&file, path, open);
+            return Self::zipped(&file, path, open, treatment);
         }
         let total_bytes = meta.is_file().then_some(meta.len());
         let open = Arc::new(open);
-        let source = Self::new(&file, Box::new(Arc::clone(&open)))?;
+        let source = Self::new(&file, Box::new(Arc::clone(&open)), treatment)?;
         let plain = (meta.is_file() && source.compression.is_none()).then_some(open);
         Ok(Self { total_bytes, plain, ..source })
     }
@@ -121,7 +131,12 @@ impl Source {
         Self { plain, ..self }
     }
 
-    fn zipped(file: &str, path: &Path, open: File) -> Result<Self, FeedError> {
+    fn zipped(
+        file: &str,
+        path: &Path,
+        open: File,
+        treatment: Treatment,
+    ) -> Result<Self, FeedError> {
         let entry = archive::find(path)?;
         let refused = |error: io::Error| FeedError::Archive {
             file: file.to_owned(),
@@ -129,33 +144,33 @@ impl Source {
         };
         let (compressed, meter) = metered(Box::new(entry.compressed(open).map_err(refused)?));
         let plain = entry.decompress(compressed).map_err(refused)?;
-        let source = Self::decoded(file, plain, meter, Some("zip"))?;
+        let source = Self::decoded(file, plain, meter, Some("zip"), treatment)?;
         Ok(Self { total_bytes: Some(entry.compressed_bytes), ..source })
     }
 
     /// Looks at the first bytes and starts the decoders that they call for.
-    pub(super) fn new(file: &str, raw: Bytes) -> Result<Self, FeedError> {
+    pub(super) fn new(file: &str, raw: Bytes, treatment: Treatment) -> Result<Self, FeedError> {
         let (mut raw, meter) = metered(raw);
         let read_error =
             |source| FeedError::Read { file: file.to_owned(), after: Place::Line(0), source };
         let magic = peek(&mut raw).map_err(read_error)?;
-        if let Some(what) = unread_format(&magic) {
+        if let Some(what) = unread_format(&magic).filter(|_| treatment == Treatment::ByContent) {
             return Err(FeedError::Format { file: file.to_owned(), what });
         }
         let is_zstd = is_zstd(&magic);
         let is_gzip = magic.starts_with(&[0x1f, 0x8b]);
         let whole = Cursor::new(magic).chain(raw);
         if !is_zstd && !is_gzip {
-            return Self::decoded(file, Box::new(whole), meter, None);
+            return Self::decoded(file, Box::new(whole), meter, None, treatment);
         }
         let compressed = BufReader::with_capacity(COMPRESSED_CHUNK_BYTES, whole);
         if is_gzip {
             let plain = Box::new(Members::new(compressed));
-            return Self::decoded(file, plain, meter, Some("gzip"));
+            return Self::decoded(file, plain, meter, Some("gzip"), treatment);
         }
         let mut plain = zstd::stream::read::Decoder::with_buffer(compressed).map_err(read_error)?;
         plain.window_log_max(ZSTD_WINDOW_LOG_MAX).map_err(read_error)?;
-        Self::decoded(file, Box::new(plain), meter, Some("zstd"))
+        Self::decoded(file, Box::new(plain), meter, Some("zstd"), treatment)
     }
 
     /// Looks at the first decompressed bytes.
@@ -164,6 +179,7 @@ impl Source {
         plain: Bytes,
         meter: Arc<Meter>,
         compression: Option<&'static str>,
+        treatment: Treatment,
     ) -> Result<Self, FeedError> {
         let mut source = Self {
             file: file.to_owned(),
@@ -175,6 +191,9 @@ impl Source {
             content: Content::Csv,
             plain: None,
         };
+        if treatment == Treatment::Raw {
+            return Ok(source);
+        }
         let mut magic = source.look()?;
         source.is_utf_16 = matches!(*magic, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
         if source.is_utf_16 {

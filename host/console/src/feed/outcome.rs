@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use zepto_client::{Client, ClientError};
-use zepto_feed::{Feed, Flag, Unfinished};
+use zepto_feed::{Feed, FeedError, Flag, Unfinished};
 use zepto_load::corrections::Applied;
 use zepto_load::overlap::{Counts, Overlap};
 use zepto_load::pump::{PumpError, Pumped, SendError};
@@ -125,10 +125,17 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
             let rows = pumped.rows;
             let whole = format::count(rows.saturating_sub(feed.width().parts));
             let stored = format!("{error}; the {whole} rows before it are stored");
-            let next = if *can_repeat {
-                format!("{stored}: repair the file, and feed it again to continue there")
-            } else {
-                format!("{stored}; --skip-rows {rows} continues behind them")
+            let next = match error {
+                _ if !can_repeat => format!("{stored}; --skip-rows {rows} continues behind them"),
+                FeedError::Undecodable { reason, .. } if !reason.is_of_input() => {
+                    format!("{stored}: repair the decoder, and feed the file again")
+                }
+                // A checksum shows damage only after the rows that it covers.
+                FeedError::Corrupt { .. } => format!(
+                    "{stored}, and may be wrong: repair the file, and feed it again with {}",
+                    Flag::With("overlap", "replace")
+                ),
+                _ => format!("{stored}: repair the file, and feed it again to continue there"),
             };
             Err(Failure::Failed(next))
         }

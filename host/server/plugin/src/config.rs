@@ -229,7 +229,17 @@ impl FromStr for Limits {
     type Err = SettingError;
 
     fn from_str(text: &str) -> Result<Self, SettingError> {
-        let mut limits = Self::default();
+        Self::default().changed(text)
+    }
+}
+
+impl Limits {
+    /// These limits, with those that a text such as `mem=16MiB` names changed.
+    ///
+    /// # Errors
+    /// The text is malformed, or a limit is out of range.
+    pub fn changed(self, text: &str) -> Result<Self, SettingError> {
+        let mut limits = self;
         for part in text.split(',').filter(|part| !part.is_empty()) {
             let wrong = || SettingError::Limit(part.into());
             let (key, value) = part.split_once('=').ok_or_else(wrong)?;

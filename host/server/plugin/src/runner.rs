@@ -11,7 +11,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use zepto_abi::plugin::{
     ABI_MINOR, EV_CONFIG, EV_DISC_RESYNC, EV_DNS, EV_EXPORT_STATE, EV_HEALTH, EV_HTTP,
-    EV_IMPORT_STATE, EV_MIG_REFUSED, EV_SNAP_COMMIT, EV_SNAP_DELETE, EV_SNAP_KEPT,
+    EV_IMPORT_STATE, EV_INPUT, EV_MIG_REFUSED, EV_SNAP_COMMIT, EV_SNAP_DELETE, EV_SNAP_KEPT,
     EV_SNAP_PREPARED, EV_START, EV_STOP, EV_TIMER, EV_UDP, EV_WAKE, PluginStatus,
 };
 use zepto_message::{Datagram, Event, Open, Record, Records, Response};
@@ -38,6 +38,7 @@ pub const fn since(event: u32) -> u16 {
         EV_MIG_REFUSED => 1,
         EV_SNAP_PREPARED | EV_SNAP_DELETE => 2,
         EV_SNAP_KEPT => 4,
+        EV_INPUT => 5,
         _ => 0,
     }
 }
@@ -308,9 +309,10 @@ impl Runner {
         if status == PluginStatus::Panic.code() {
             return Err(self.panicked(within));
         }
-        // With "busy", a plugin may ask to be asked again.
+        // With "busy", a plugin may ask to be asked again. The error of a decoder ends its feed.
         let is_postponed = delivery.is_question && status == PluginStatus::Busy.code();
-        if status < 0 && status != PluginStatus::Unsupported.code() && !is_postponed {
+        let is_logged = !is_postponed && delivery.kind != EV_INPUT;
+        if status < 0 && status != PluginStatus::Unsupported.code() && is_logged {
             self.instance.context().warn_of_status(delivery.kind, status);
         }
         Ok(self.done(Some(status), question, now))

@@ -18,6 +18,7 @@ pub struct Stock {
 pub const STOCK: &[Stock] = &[
     Stock { name: "dns", bytes: include_bytes!("../../../../plugins/dns/dns.wasm") },
     Stock { name: "gossip", bytes: include_bytes!("../../../../plugins/gossip/gossip.wasm") },
+    Stock { name: "itch", bytes: include_bytes!("../../../../plugins/itch/itch.wasm") },
     Stock { name: "k8s", bytes: include_bytes!("../../../../plugins/k8s/k8s.wasm") },
     Stock {
         name: "migrate-family",

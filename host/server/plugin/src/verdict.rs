@@ -4,16 +4,17 @@
 use crate::error::LoadError;
 use zepto_abi::plugin::{
     ABI_MAJOR, ABI_MINOR, CAP_DNS, CAP_FILES, CAP_HTTP, CAP_KV, CAP_METRIC, CAP_RANDOM, CAP_UDP,
-    FLAG_STAY_ON_FAILURE, KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT,
+    FLAG_STAY_ON_FAILURE, KIND_DECODER, KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT,
 };
 use zepto_message::Info;
 
 use crate::file::Target;
 
-const KINDS: [(u32, &str); 3] = [
+const KINDS: [(u32, &str); 4] = [
     (1 << KIND_DISCOVERY, "discovery"),
     (1 << KIND_MIGRATION, "migration_strategy"),
     (1 << KIND_SNAPSHOT, "snapshot_hooks"),
+    (1 << KIND_DECODER, "decoder"),
 ];
 
 const CAPABILITIES: [(u64, &str); 7] = [
@@ -98,8 +99,8 @@ fn judge_kinds(info: &Info) -> Result<(), LoadError> {
     if info.kinds != 0 && info.kinds & !known == 0 {
         return Ok(());
     }
-    let text = "this host knows discovery, migration_strategy and snapshot_hooks; in C, write \
-                1u << ZP_KIND_...";
+    let text = "this host knows discovery, migration_strategy, snapshot_hooks and decoder; in C, \
+                write 1u << ZP_KIND_...";
     Err(LoadError::Kind(format!("kinds {:#x}: {text}", info.kinds)))
 }
 
@@ -133,7 +134,7 @@ mod tests {
         refused(|i| i.ptr_bits = 32, "32-bit pointers, not 64-bit");
         refused(|i| i.flags = 2, "needs a newer host");
         refused(|i| i.kinds = 0, "this host knows");
-        refused(|i| i.kinds = 9, "this host knows");
+        refused(|i| i.kinds = 0x101, "this host knows");
         refused(
             |i| i.caps = CAP_HTTP | CAP_KV,
             "k8s asks for http, which is not granted; add --grant k8s:http",

@@ -8,8 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use zepto_abi::plugin::{self as abi, PluginStatus};
 use zepto_message::{
-    Datagram, Details, Event, Open, PlanRequest, Records, Response, Snap, SnapDetails, SnapFiles,
-    SnapKept, VetoAnswer,
+    Datagram, Details, Event, Input, Open, PlanRequest, Records, Response, Snap, SnapDetails,
+    SnapFiles, SnapKept, TicksWriter, VetoAnswer,
 };
 
 /// Maximum number of elements in a list of the host.
@@ -211,6 +211,11 @@ fn handle<P: Plugin>(plugin: &mut P, host: &Host, event: &Event<'_>) -> Result<(
         abi::EV_SNAP_RESTORE => {
             answer(host, event, |host| no_bytes(plugin.snapshot_restores(host, &snap()?)))
         }
+        abi::EV_INPUT => answer(host, event, |host| {
+            let mut out = TicksWriter::default();
+            plugin.decode(host, &Input::read(event.body).map_err(malformed)?, &mut out)?;
+            Ok(out.write())
+        }),
         _ => Err(Error::unsupported()),
     }
 }

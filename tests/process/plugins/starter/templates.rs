@@ -1,4 +1,4 @@
-//! The nine plugins of `plugin new` build for both targets, and do what their README says.
+//! The twelve plugins of `plugin new` build for both targets, and do what their README says.
 
 use super::succeeds;
 use rustix::process::Signal;
@@ -12,7 +12,7 @@ use std::process::Command;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{Ended, Host, LONG, Process, SOON, eventually, run, skipped, system};
 
-const KINDS: [&str; 3] = ["discovery", "strategy", "hook"];
+const KINDS: [&str; 4] = ["discovery", "strategy", "hook", "decoder"];
 const WASM: &str = "wasm32-unknown-unknown";
 /// An awkward name for a folder, and what it gives.
 const FOLDER: (&str, &str) = ("2 'Nodes' $é", "my-2-nodes");
@@ -65,6 +65,9 @@ fn works(kind: &str, folder: &Path, file: &Path) {
     let checked = run(["plugin", "check", "--json", &file.to_string_lossy()], LONG).code(0).json();
     assert_eq!(checked["name"], FOLDER.1);
     let config = format!("@{}", folder.join("config.json").display());
+    if kind == "decoder" {
+        return decodes(file, &config, &folder.join("sample.txt"));
+    }
     let found = start(file, &config, &[]).wait(LONG).code(0).json();
     match kind {
         "discovery" => {
@@ -81,6 +84,24 @@ fn works(kind: &str, folder: &Path, file: &Path) {
         // Whether it is a busy hour depends on the time of the test.
         _ => assert_eq!(found["events"][0]["event"], "begin"),
     }
+}
+
+/// Checks a decoder with its sample, and with one that needs many replies and has a bad record.
+fn decodes(file: &Path, config: &str, sample: &Path) {
+    let tried = |input: &Path| {
+        let more = ["--input", &input.to_string_lossy(), "--date", "2024-08-08"];
+        start(file, config, &more).wait(LONG)
+    };
+    let found = tried(sample).code(0).json();
+    assert_eq!(column(&found["rows"], "kind"), json!(["bid", "ask", "trade", "trade"]));
+    assert_eq!(found["rows"][3]["symbol"], "MSFT");
+    assert_eq!(found["rows"][3]["price"], 402_750_000_000_u64);
+    assert_eq!(found["rows"][3]["event_time_ns"], 1_723_123_801_500_000_000_u64);
+    assert_eq!(found["notes"], json!({"heartbeat, no tick": 1}));
+    let long = sample.with_extension("long");
+    let text = fs::read_to_string(sample).expect("a sample");
+    fs::write(&long, text.repeat(1000) + &text.replace('Q', "?")).expect("a file");
+    tried(&long).code(1).reports(&["byte 185000", "the type is none of T, Q, H"]);
 }
 
 /// Checks that a plugin in a node takes a valid configuration, and nothing of an invalid one.
@@ -123,6 +144,11 @@ fn takes_new_configuration(kind: &str, file: &Path) {
 
 /// Checks what other configurations make a plugin do.
 fn follows_configuration(kind: &str, file: &Path) {
+    if kind == "decoder" {
+        let tried = start(file, r#"{"zone": 5}"#, &["--input", "-"]);
+        tried.wait(LONG).code(1).reports(&["zone must be a text"]);
+        return;
+    }
     takes_new_configuration(kind, file);
     let tried = |config: Value| start(file, &config.to_string(), &[]).wait(LONG);
     match kind {
@@ -252,7 +278,7 @@ fn new_plugins_in_rust_work() {
         assert_eq!(String::from_utf8_lossy(&output.expect("cargo").stderr), "");
     };
     for kind in KINDS {
-        // All three are built in one folder, so that the SDK is compiled once.
+        // All are built in one folder, so that the SDK is compiled once.
         let own = directory.path().join(kind).join(FOLDER.0);
         new(&own, kind, "rust").code(0);
         let read = |folder: &Path, file| fs::read(folder.join(file)).expect("a file");

@@ -39,7 +39,10 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
         Kind::Discovery => templates!("discovery"),
         Kind::Strategy => templates!("strategy"),
         Kind::Hook => templates!("hook"),
+        Kind::Decoder => templates!("decoder"),
     };
+    let is_decoder = kind == Kind::Decoder;
+    let run = if is_decoder { template!("decoder/run.md") } else { template!("run.md") };
     let with_make = |makefile, source| vec![("Makefile", makefile), source];
     let (build, mut own) = match language {
         Language::C => {
@@ -59,6 +62,7 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
         ),
     };
     own.extend([("README.md", template!("README.md.in")), ("config.json", of_kind.config)]);
+    own.extend(is_decoder.then_some(("sample.txt", template!("decoder/sample.txt"))));
     let library = name.replace('-', "_");
     let (wasm, native, carried) = match language {
         Language::C | Language::Cpp => (
@@ -72,10 +76,11 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
             SDK.iter().map(|(path, text)| (format!("zepto/{path}"), (*text).to_owned())).collect(),
         ),
     };
-    // @ABOUT@ and @BUILD@ are replaced first, because their texts contain other placeholders.
+    // @ABOUT@, @BUILD@ and @RUN@ come first, because their texts contain other placeholders.
     let words = [
         ("@ABOUT@", of_kind.about),
         ("@BUILD@", build),
+        ("@RUN@", run),
         ("@NAME@", name),
         ("@WASM@", &wasm),
         ("@NATIVE@", &native),

@@ -43,6 +43,8 @@ pub enum Kind {
     Strategy,
     /// Whether a snapshot may begin, and what happens to its files
     Hook,
+    /// Which ticks the bytes of a file stand for
+    Decoder,
 }
 
 /// The language of a new plugin.

@@ -22,8 +22,6 @@ pub(super) enum TrialError {
     File { path: PathBuf, source: io::Error },
     #[error(transparent)]
     ConfigFile(#[from] FlagError),
-    #[error("--config is not JSON: {0}; a file is named as @FILE")]
-    MalformedConfig(#[source] serde_json::Error),
     #[error(transparent)]
     MalformedExample(serde_json::Error),
     #[error("{}: {source}; `plugin try --help` has an example", path.display())]
@@ -69,6 +67,14 @@ pub(super) enum TrialError {
     NoPlan(#[source] NoReply),
     #[error("a node would refuse the plan: {0}")]
     InvalidPlan(#[source] Cause),
+
+    // A decoder.
+    #[error("a decoder needs bytes; name a file with --input")]
+    NoInput,
+    #[error("--input is only for a decoder")]
+    InputOfOtherKind,
+    #[error(transparent)]
+    Decoding(Cause),
 
     // Snapshot hooks.
     #[error("{event}: {source}")]

@@ -11,6 +11,7 @@ use zepto_abi::plugin::{
     EV_SNAP_RESTORE, PluginStatus,
 };
 use zepto_message::{Malformed, Snap, SnapDetails, SnapFiles};
+use zepto_plugin::config::Limits;
 use zepto_plugin::manager::NoReply;
 use zepto_plugin::runner::Delivery;
 use zepto_plugin::vet::vet_veto;
@@ -166,7 +167,12 @@ pub(super) async fn run(
     args: &TrialArgs,
 ) -> Result<Shown, TrialError> {
     let Snapshot { manifest, directory } = snapshot;
-    let kept = zepto_node::kept_message(manifest, directory, &args.node_id, args.limit.message.0);
+    let kept = zepto_node::kept_message(
+        manifest,
+        directory,
+        &args.node_id,
+        args.limit.applied_to(Limits::default()).message.0,
+    );
     let kept = kept.map_err(|error| TrialError::of_file(directory, error))?;
     let messages = Messages::of(&kept).map_err(|error| TrialError::Snapshot(error.into()))?;
     let mut steps = vec![ask(running, "begin", EV_SNAP_BEGIN, &messages.begun).await?];

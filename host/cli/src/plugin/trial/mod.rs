@@ -2,6 +2,7 @@
 //! answers.
 
 mod cluster;
+mod decoder;
 mod discovery;
 mod error;
 mod hook;
@@ -10,15 +11,15 @@ mod snapshot;
 mod strategy;
 
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
+use jiff::civil::Date;
 use serde_json::Value;
 use zepto_abi::plugin::{KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT};
-use zepto_plugin::config::Limits;
 use zepto_plugin::grant::Grant;
 
+use super::flags::{LimitChanges, unnamed};
 use super::new::Kind;
 use error::TrialError;
 use running::{Running, TrialHost};
@@ -34,6 +35,7 @@ use zepto_console::signal::Signals;
   zepto-host plugin try mine.wasm --config @config.json
   zepto-host plugin try migrate-load.wasm --event plan.json
   zepto-host plugin try snapshot-veto.wasm --snapshot snapshots/20261220T081500Z
+  zepto-host plugin try itch.wasm --input day.itch.gz --date 2019-01-30
 
 The plugin runs as on a node: its timers fire, and what is granted is really carried out. Its log
 lines go to standard error. Exit code 1 means that it failed, or that a node would refuse its
@@ -43,6 +45,8 @@ Discovery runs until its first answer, for at most 10 s, and the nodes are shown
 
 Snapshot hooks get the events of one snapshot, which is made up unless --snapshot names one. Nothing
 is deleted or restored. A veto is shown, and is no failure.
+
+A decoder reads all of --input as in a feed. Its first ticks are shown, and all are counted.
 
 A migration strategy is asked for a plan. Without --event, the cluster is this one; all but ids and
 owners may be left out, and zp_partition_of knows the symbols that are listed:
@@ -59,6 +63,12 @@ pub struct TrialArgs {
     /// For hooks: the directory of a snapshot
     #[arg(long, value_name = "DIR")]
     pub snapshot: Option<PathBuf>,
+    /// For a decoder: the file to decode; - is standard input
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["event", "snapshot", "wait", "grant"])]
+    pub input: Option<PathBuf>,
+    /// For a decoder that gives times of day: their date
+    #[arg(long, value_name = "YYYY-MM-DD", requires = "input")]
+    pub date: Option<Date>,
     /// How long discovery runs, hooks may work on the snapshot [default: 60s], or a strategy runs
     /// before it is asked
     #[arg(long, value_name = "LENGTH", value_parser = parse_wait)]
@@ -69,10 +79,11 @@ pub struct TrialArgs {
     /// What the plugin may do, as for a node; may be repeated
     #[arg(long, value_name = "GRANT", value_parser = unnamed::<Grant>)]
     pub grant: Vec<Grant>,
-    /// Limits of the plugin [default: mem=8MiB,event=50ms,msg=4MiB,nodes=10000]
-    #[arg(long, value_name = "LIMITS", value_parser = unnamed::<Limits>)]
-    #[arg(default_value_t, hide_default_value = true)]
-    pub limit: Limits,
+    /// Limits of the plugin [default: mem=8MiB,event=50ms,msg=4MiB,nodes=10000; of a decoder,
+    /// mem=1GiB,event=10s,msg=64MiB]
+    #[arg(long, value_name = "LIMITS", value_parser = unnamed::<LimitChanges>)]
+    #[arg(default_value = "", hide_default_value = true)]
+    pub limit: LimitChanges,
     /// The id that the plugin is told for its node
     #[arg(long, value_name = "ID", default_value = "try")]
     pub node_id: String,
@@ -88,12 +99,6 @@ pub struct TrialArgs {
     /// Print one JSON object
     #[arg(long)]
     pub json: bool,
-}
-
-/// Reads a value, which may have the plugin's name and a colon before it, as for a node.
-fn unnamed<T: FromStr>(text: &str) -> Result<T, T::Err> {
-    let named = text.split_once(':').filter(|(name, _)| !name.contains('='));
-    named.map_or(text, |(_, value)| value).parse()
 }
 
 /// What a trial has found, for people and for programs.
@@ -114,6 +119,12 @@ pub async fn try_plugin(args: TrialArgs) -> Result<(), Failure> {
 }
 
 async fn run(args: &TrialArgs) -> Result<Shown, TrialError> {
+    match (&args.input, args.kind) {
+        (Some(input), None | Some(Kind::Decoder)) => return decoder::run(input, args).await,
+        (Some(_), Some(_)) => return Err(TrialError::InputOfOtherKind),
+        (None, Some(Kind::Decoder)) => return Err(TrialError::NoInput),
+        (None, _) => {}
+    }
     let cluster = cluster::Cluster::read(args.event.as_deref())?;
     let directory = tempfile::tempdir().map_err(TrialError::TemporaryDirectory)?;
     let snapshot = match &args.snapshot {
@@ -127,6 +138,7 @@ async fn run(args: &TrialArgs) -> Result<Shown, TrialError> {
         Kind::Discovery => discovery::run(&running, args.wait).await,
         Kind::Strategy => strategy::run(&running, &cluster, args.wait).await,
         Kind::Hook => hook::run(&running, &snapshot, args).await,
+        Kind::Decoder => Err(TrialError::NoInput),
     };
     running.plugins.stop().await;
     let report = running.report();

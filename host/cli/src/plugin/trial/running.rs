@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::runtime;
@@ -10,9 +9,8 @@ use tokio::sync::watch;
 use zepto_client::real::Real;
 use zepto_node::config::Config;
 use zepto_node::plugins::preset::{self, Environment};
-use zepto_plugin::config::PluginConfig;
+use zepto_plugin::config::{Limits, PluginConfig};
 use zepto_plugin::context::Partitions;
-use zepto_plugin::loader::Loader;
 use zepto_plugin::manager::{Handle, Report};
 use zepto_plugin::plugins::{self, Plugins, Surroundings};
 use zepto_plugin::runner::Opening;
@@ -21,13 +19,13 @@ use super::TrialArgs;
 use super::cluster::PartitionsBySymbol;
 use super::error::TrialError;
 use crate::plugin::flags;
+use crate::plugin::ticking::Ticking;
 
 /// What a node provides to a plugin.
 pub(super) struct TrialHost {
     configs: Vec<PluginConfig>,
     around: Surroundings,
-    loader: Arc<Loader>,
-    stop_ticker: Arc<AtomicBool>,
+    ticking: Ticking,
 }
 
 /// A plugin that has got its `START`.
@@ -39,12 +37,9 @@ pub(super) struct Running {
 /// The plugin, with what a node adds to the configuration and the grants of a stock module.
 fn configs(args: &TrialArgs, snapshot: &Path) -> Result<Vec<PluginConfig>, TrialError> {
     let mut plugin = PluginConfig::of(String::new(), args.file.clone());
-    let json = flags::text_or_file(&args.config)?;
-    if !json.is_empty() {
-        plugin.config = serde_json::from_str(&json).map_err(TrialError::MalformedConfig)?;
-    }
+    plugin.config = flags::config(&args.config)?;
     plugin.grants = args.grant.clone();
-    plugin.limits = args.limit;
+    plugin.limits = args.limit.applied_to(Limits::default());
     let node_id = args.node_id.clone();
     let listen = args.address.clone();
     let seeds = args.seed.clone();
@@ -80,11 +75,7 @@ impl TrialHost {
             partitions: Partitions::default(),
         };
         let loader = plugins::loader(&around).map_err(|error| TrialError::Start(error.into()))?;
-        let stop_ticker = Arc::new(AtomicBool::new(false));
-        let ticker = Arc::clone(loader.engines().ticker());
-        let stop = Arc::clone(&stop_ticker);
-        drop(tokio::task::spawn_blocking(move || ticker.run(&stop)));
-        Ok(Self { configs, around, loader, stop_ticker })
+        Ok(Self { configs, around, ticking: Ticking::start(loader) })
     }
 
     /// Opens and starts the plugin.
@@ -92,7 +83,7 @@ impl TrialHost {
         let partition_of =
             move |table: u16, name: &str| symbols.get(&(table, name.to_owned())).copied();
         self.around.partitions.set(partition_of);
-        let started = plugins::start(&self.configs, &self.around, &self.loader).await;
+        let started = plugins::start(&self.configs, &self.around, &self.ticking.loader).await;
         let (plugins, managers) =
             started.map_err(|failure| TrialError::Start(failure.error.into()))?;
         managers.into_iter().for_each(|manager| drop(tokio::spawn(manager.run())));
@@ -101,13 +92,6 @@ impl TrialHost {
         let running = Running { plugins, handle };
         running.until(|report| report.events > 0).await?;
         Ok(running)
-    }
-}
-
-impl Drop for TrialHost {
-    fn drop(&mut self) {
-        self.stop_ticker.store(true, Ordering::Release);
-        self.loader.engines().ticker().wake();
     }
 }
 

@@ -13,12 +13,14 @@ use crate::{Notes, Options, Row, Rules};
 use best::Best;
 use pictures::{Pictures, Shown};
 use plain::PlainRows;
+pub(crate) use skips::Skips;
 use source::Source;
 use withheld::Withheld;
 
 mod best;
 mod pictures;
 mod plain;
+mod skips;
 mod source;
 mod withheld;
 

@@ -26,6 +26,15 @@ pub enum HeaderError {
         /// The option.
         flag: Flag<'static>,
     },
+    /// An option about the built-in formats was given with a decoder.
+    #[error("is read by a decoder, for which {flag} has no meaning")]
+    OptionNotForDecoder {
+        /// The option.
+        flag: Flag<'static>,
+    },
+    /// A decoder was given for a table with fields.
+    #[error("is read by a decoder, which gives ticks; name a table without fields")]
+    DecoderGivesTicks,
     /// A file begins like CSV, and goes on as JSON Lines.
     #[error("JSON Lines follow other text; remove the lines above them")]
     JsonAfterText,

@@ -13,10 +13,12 @@ use zepto_core::limits::{FEED_FIELD_CLIP_BYTES, FEED_SKIPPED_KEPT_MAX, SYMBOLS_M
 
 use super::csv::HEADER;
 
+mod decoder;
 mod fault;
 mod header;
 mod unclear;
 
+pub use decoder::DecoderError;
 pub use fault::Fault;
 pub use header::HeaderError;
 pub use unclear::UnclearError;
@@ -40,8 +42,10 @@ pub enum Place {
     Line(u64),
     /// A record of a DBN file. The metadata does not count.
     Record(u64),
-    /// A row of a Parquet file or a data frame.
+    /// A row of a Parquet file or a data frame, or a tick of a decoder.
     Row(u64),
+    /// The offset of a decoder's record in the decompressed input, counted from 0.
+    Byte(u64),
 }
 
 impl fmt::Display for Place {
@@ -50,6 +54,7 @@ impl fmt::Display for Place {
             Self::Line(number) => write!(f, "line {number}"),
             Self::Record(number) => write!(f, "record {number}"),
             Self::Row(number) => write!(f, "row {number}"),
+            Self::Byte(offset) => write!(f, "byte {offset}"),
         }
     }
 }
@@ -59,7 +64,7 @@ fn at(file: &str, place: Place) -> String {
     match place {
         Place::Line(0) => file.to_owned(),
         Place::Line(number) => format!("{file}:{number}"),
-        Place::Record(_) | Place::Row(_) => format!("{file}: {place}"),
+        Place::Record(_) | Place::Row(_) | Place::Byte(_) => format!("{file}: {place}"),
     }
 }
 
@@ -192,6 +197,16 @@ pub enum FeedError {
         /// The length that the record claims.
         bytes: usize,
     },
+    /// A decoder cannot go on. Skipping does not help.
+    #[error("{}: {reason}", at(.file, *.place))]
+    Undecodable {
+        /// The file as the user named it.
+        file: String,
+        /// The first byte that was not consumed.
+        place: Place,
+        /// What has happened.
+        reason: DecoderError,
+    },
     /// A line or record is malformed. Repair it, or skip malformed rows.
     #[error("{}: {}", at(.file, .bad.place), .bad.what())]
     Row {
@@ -321,7 +336,7 @@ impl Skipped {
 impl fmt::Display for Skipped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self.first.first().map(|bad| bad.place) {
-            Some(Place::Record(_)) => "records",
+            Some(Place::Record(_) | Place::Byte(_)) => "records",
             Some(Place::Row(_)) => "rows",
             _ => "lines",
         };
@@ -338,9 +353,12 @@ impl fmt::Display for Skipped {
 
 /// Escapes bytes of the input, and clips them with `...` at the end.
 pub(crate) fn clip(bytes: &[u8]) -> String {
-    let Some(shown) =
-        bytes.get(..FEED_FIELD_CLIP_BYTES).filter(|_| bytes.len() > FEED_FIELD_CLIP_BYTES)
-    else {
+    clip_to(bytes, FEED_FIELD_CLIP_BYTES)
+}
+
+/// As [`clip`], behind `most` bytes.
+pub(crate) fn clip_to(bytes: &[u8], most: usize) -> String {
+    let Some(shown) = bytes.get(..most).filter(|_| bytes.len() > most) else {
         return escape(bytes);
     };
     // A character cut in two at the end would look like bytes that are not UTF-8.

@@ -46,7 +46,6 @@ mod rows;
 mod sales;
 mod search;
 mod sides;
-mod skips;
 mod spill;
 mod symbols;
 mod times;

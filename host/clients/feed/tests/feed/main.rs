@@ -3,4 +3,5 @@
 mod columns;
 mod csv_feed;
 mod dbn_feed;
+mod decoders;
 mod samples;

@@ -47,7 +47,7 @@ pub struct Corrections {
     findings: BTreeMap<String, BTreeMap<ReportKey, Finding>>,
     /// By symbol: the times of the reports that were not applied yet.
     waiting: BTreeMap<String, Span>,
-    /// By symbol: the times of all rows.
+    /// By symbol: the times of all trades and reports.
     times: BTreeMap<String, Span>,
 }
 
@@ -56,6 +56,11 @@ impl Corrections {
     pub fn note(&mut self, Sent { names, rows, .. }: Sent<'_>, table: u16) {
         self.table = table;
         for row in rows {
+            let is_report =
+                row.kind == Kind::OTHER && word::parts(row.word).0 == mark::TRADE_CANCELLED;
+            if !is_report && row.kind != Kind::TRADE {
+                continue;
+            }
             let time = Span::at(row.event_time_ns);
             let name = &names[row.symbol as usize];
             if let Some(times) = self.times.get_mut(name) {
@@ -63,7 +68,7 @@ impl Corrections {
             } else {
                 self.times.insert(name.clone(), time);
             }
-            if row.kind == Kind::OTHER && word::parts(row.word).0 == mark::TRADE_CANCELLED {
+            if is_report {
                 let findings = self.findings.entry(name.clone()).or_default();
                 findings.entry(ReportKey::of(&row.tick(0))).or_insert(Finding::NoTrade);
                 self.waiting.entry(name.clone()).or_insert(time).include(time);

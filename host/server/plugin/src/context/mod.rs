@@ -19,6 +19,7 @@ use crate::grant::{Grants, UdpGrant};
 use crate::kv::Kv;
 use crate::verdict::capability_names;
 use budget::PerSecond;
+use core::sync::atomic::{AtomicU32, Ordering};
 use directories::Directories;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -79,6 +80,12 @@ pub struct Setting {
     pub waker: Arc<dyn Fn() + Send + Sync>,
     /// Answers `zp_partition_of`.
     pub partitions: Partitions,
+}
+
+/// A generation for [`Context::new`] that no other instance of this process has.
+pub(crate) fn new_generation() -> u32 {
+    static INSTANCES: AtomicU32 = AtomicU32::new(1);
+    INSTANCES.fetch_add(1, Ordering::Relaxed)
 }
 
 /// The call that the instance is running.

@@ -21,6 +21,7 @@ pub use worker::Spawn;
 
 use crate::config::PluginConfig;
 use crate::context::Setting;
+use crate::context::new_generation;
 use crate::error::{CommandError, LoadError};
 use crate::file::PluginFile;
 use crate::kv::Kv;
@@ -28,7 +29,6 @@ use crate::loader::{Loaded, Loader};
 use crate::runner::{Delivery, Opening};
 use crate::vet::{Discovered, Roster};
 use ask::{Reply, answer_of, ask_and_wait, refused};
-use core::sync::atomic::{AtomicU32, Ordering};
 use core::time::Duration;
 use live::{Live, Outcome, PluginReply, kv_path};
 use quarantine::Quarantine;
@@ -37,7 +37,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
-use zepto_abi::plugin::{KIND_DISCOVERY, PluginStatus, STOP_NODE};
+use zepto_abi::plugin::{KIND_DECODER, KIND_DISCOVERY, PluginStatus, STOP_NODE};
 use zepto_core::env::Env;
 use zepto_core::limits::PLUGIN_STOP_MS;
 use zepto_core::time::Nanos;
@@ -153,6 +153,11 @@ impl Manager {
         let setting = parts.setting.clone();
         let loading = tokio::task::spawn_blocking(move || loader.load(&file, &setting));
         let loaded = loading.await.map_err(|error| LoadError::System(error.to_string()))??;
+        if loaded.info.kinds == 1 << KIND_DECODER {
+            let text = "it is a decoder, which runs in no node; give it to `feed --decoder`, or \
+                        try it with `plugin try --input FILE`";
+            return Err(LoadError::Kind(text.into()));
+        }
         let env = Arc::clone(&parts.setting.env);
         let is_discovery = loaded.info.kinds & (1 << KIND_DISCOVERY) != 0;
         let roster =
@@ -191,10 +196,7 @@ impl Manager {
 
     /// Opens an instance of a version.
     async fn open_instance(&mut self, loaded: &Loaded) -> Result<(Live, Outcome), LoadError> {
-        // Handles are unique over all plugins of the process.
-        static INSTANCES: AtomicU32 = AtomicU32::new(1);
-        let generation = INSTANCES.fetch_add(1, Ordering::Relaxed);
-        Live::open(loaded, &self.parts, generation, self.kv.clone()).await
+        Live::open(loaded, &self.parts, new_generation(), self.kv.clone()).await
     }
 
     /// Runs the plugin until it is stopped.

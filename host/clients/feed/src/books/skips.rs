@@ -2,11 +2,11 @@
 
 use zepto_abi::Kind;
 
-use crate::books::Entry;
+use super::Entry;
 
 /// The skipped rows that no later change of their books has shown yet.
 #[derive(Default)]
-pub(super) struct Skips {
+pub(crate) struct Skips {
     /// The skipped rows whose symbol is known. Any other may belong to every book.
     attributed: u64,
     by_symbol: Vec<OfSymbol>,
@@ -21,14 +21,14 @@ struct OfSymbol {
 
 impl Skips {
     /// Takes a skipped row of a symbol.
-    pub(super) fn attribute(&mut self, symbol: u32) {
+    pub(crate) fn attribute(&mut self, symbol: u32) {
         self.attributed += 1;
         self.of(symbol).has_lost_row = true;
     }
 
     /// Takes an entry, after so many skipped rows. Returns whether it follows a gap in its book.
     #[inline]
-    pub(super) fn precede(&mut self, entry: &Entry, skipped: u64) -> bool {
+    pub(crate) fn precede(&mut self, entry: &Entry, skipped: u64) -> bool {
         if skipped == 0 || entry.row.kind == Kind::TRADE {
             return false;
         }
