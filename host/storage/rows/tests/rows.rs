@@ -162,7 +162,7 @@ fn stored_format_stays() {
     };
     assert_eq!(shown(&[1, 2, 3, 4, 5].map(Some)), [(64, 0x40, 1, 3, 5, [4, 2])]);
     assert_eq!(shown(&[None, Some(2)]), [(64, 0x7a, 0, 0, 0, [0, 2])]);
-    let link = 0x2_ded3_2f18;
+    let link = 0x2ec_7947_781c_cba8;
     assert_eq!(
         shown(&[1, 2, 3, 4, 5, 6].map(Some)),
         [(65, 0xd8, 5, 3, 4, [link, 6]), (64, 0xc0, 1, 3, 4, [link, 2])]
