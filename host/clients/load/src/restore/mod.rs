@@ -116,7 +116,10 @@ impl Restore {
         // cluster do not apply to the target cluster.
         let is_of_file =
             |it: &&FeedPosition| it.checksum != it.first_row && !Attempt::is_attempt(it);
-        let feeds = manifest.feeds.iter().filter(|_| selection.is_all());
+        let has_whole_tables = Selection { table: None, ..selection.clone() }.is_all();
+        let is_restored =
+            |it: &&FeedPosition| has_whole_tables && table.is_none_or(|only| only == it.table);
+        let feeds = manifest.feeds.iter().filter(is_restored);
         let feeds = feeds.filter(is_of_file).copied().collect();
         Self { sources, selection, deleted: Vec::new(), id: mix(digest(text.as_bytes())), feeds }
     }
