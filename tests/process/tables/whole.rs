@@ -193,3 +193,79 @@ fn wide_rows_come_back_from_the_disk() {
     assert_eq!(site.run(0, &["query", "count", "--table=wide"]).code(0).stdout, "22000\n");
     site.run(0, &["history", "verify"]).code(0);
 }
+
+/// A file of rows that have a number in all their fields, or only in the first.
+fn file_of(desk: &Desk, name: &str, rows: &[(u64, bool)]) -> std::path::PathBuf {
+    let line = |&(second, is_wide): &(u64, bool)| {
+        let rest = if is_wide { ",1" } else { "," }.repeat(FIELDS - 1);
+        format!("A,{},1{rest}\n", START_NS + second * 1_000_000_000)
+    };
+    let file = desk.shop.0.path().join(name);
+    let lines = String::from_iter(rows.iter().map(line));
+    fs::write(&file, format!("symbol,time,a,b,c,d,e,f,g,h,i\n{lines}")).expect("a file");
+    file
+}
+
+#[test]
+fn subscriber_gets_a_row_that_a_feed_completes_once() {
+    let desk = Desk::new();
+    let Desk { runtime, client, table, .. } = &desk;
+    let selection = Selection { table: table.number, ..Selection::of("A") }.of_rows();
+    let now =
+        || runtime.block_on(client.rows(selection.clone())).expect("a scan").scan().position();
+    let early = now();
+    // Each row lacks another of its three ticks.
+    for second in 0..3 {
+        let mut ticks = desk.ticks(second, 1);
+        ticks.remove(second as usize);
+        desk.send(&ticks);
+    }
+    let late = now();
+    let file = file_of(&desk, "all.csv", &[(0, true), (1, true), (2, true)]);
+    let skip = || desk.shop.0.feed(&file, &["--table=wide", "--overlap=skip"]).code(0).json();
+    for (fed, sent) in [(skip(), 3), (skip(), 0)] {
+        assert_eq!([&fed["sent"], &fed["stored_before"]], [sent, 3 - sent]);
+    }
+    assert_eq!(desk.numbers("query rows A --csv"), [1, 1, 1]);
+    for position in [early, late] {
+        let Selection { table: number, kinds, .. } = selection;
+        let options = SubscriberOptions { table: number, kinds, ..SubscriberOptions::of("A") };
+        let times = runtime.block_on(async {
+            let mut subscriber = client.subscriber_from(options, &position).await.expect("a start");
+            let mut joiner = RowJoiner::new(client, table.clone());
+            let mut times = Vec::new();
+            while subscriber.next().await == Event::Ticks {
+                let joined = joiner.join(subscriber.ticks(), usize::MAX, |_| "A".into()).await;
+                times.extend(joined.expect("rows").rows.times_ns);
+            }
+            times
+        });
+        assert_eq!(times, [0, 1, 2].map(|second| START_NS + second * 1_000_000_000));
+    }
+}
+
+#[test]
+fn feed_counts_rows_of_mixed_widths_exactly() {
+    let desk = Desk::new();
+    let feed = |file| desk.shop.0.feed(file, &["--table=wide"]).code(0).json();
+    let mixed = file_of(&desk, "mixed.csv", &Vec::from_iter((0..10).map(|it| (it, it >= 7))));
+    let wide = file_of(&desk, "wide.csv", &Vec::from_iter((1..6).map(|it| (it, true))));
+    feed(&mixed);
+    assert_eq!(feed(&wide)["overlapping"], 5);
+    let from = START_NS + 7_000_000_000;
+    desk.shop.run(&format!("delete A --table wide --from {from} --yes")).code(0);
+    let again = feed(&mixed);
+    assert_eq!([&again["stored_before"], &again["deleted_since"]], [7, 3]);
+}
+
+#[test]
+fn feed_continues_after_a_restore_of_its_table() {
+    let desk = Desk::new();
+    let file = file_of(&desk, "rows.csv", &[(0, true), (1, true)]);
+    desk.shop.0.feed(&file, &["--table=wide"]).code(0);
+    let other = Shop::new();
+    let restored = other.run(&format!("snapshot restore {} --table wide", desk.shop.back_up()));
+    assert!(restored.code(0).stdout.contains("6 ticks of 2 rows sent"));
+    let again = other.0.feed(&file, &["--table=wide"]).code(0).json();
+    assert_eq!([&again["sent"], &again["stored_before"]], [0, 2]);
+}

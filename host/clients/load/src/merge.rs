@@ -197,8 +197,8 @@ impl<'a> Merge<'a> {
             }
         }
         let without_room = room.finish(names, |tick| self.send(&names.resolve(tick)))?;
-        self.merged.without_room += without_room;
-        self.has_rest |= without_room > 0;
+        self.merged.without_room += without_room.ticks;
+        self.has_rest |= without_room.ticks > 0;
         self.sending.settle(STALLED_AFTER)?;
         let refused = self.sending.producer.account().refused;
         refused.into_keys().next().map_or(Ok(()), |reason| Err(MergeError::Refused(reason)))

@@ -156,7 +156,7 @@ impl<'a> Survey<'a> {
             if rest.may_have(names, tick)? {
                 sums.add(names, tick)
             } else {
-                counts.add_absent(any.covers(&names.resolve(tick)))
+                counts.add_absent(tick, any.covers(&names.resolve(tick)))
             }
             Ok(())
         })?;
@@ -216,7 +216,7 @@ impl<'a> Survey<'a> {
         let mut deleted = self.deleted(|_| true);
         comparison.finish(names, |tick, is_stored| {
             if !is_stored {
-                counts.add_absent(deleted.covers(&names.resolve(tick)));
+                counts.add_absent(tick, deleted.covers(&names.resolve(tick)));
             }
             Ok(())
         })?;

@@ -163,7 +163,7 @@ impl Plan {
         let mut closed = Ok(());
         let mut unread = 0;
         let read = feed.width();
-        let sent = Width { ticks: pumped.account.accepted, parts: gate.counts().parts_sent };
+        let sent = Width { ticks: pumped.account.accepted, parts: gate.counts().parts.sent };
         if is_acknowledged(&pumped) {
             closed = self.close(cluster, &mut gate, feed.names(), later.is_empty());
         } else if self.counts_rest && !cluster.gauges.is_stopped() {

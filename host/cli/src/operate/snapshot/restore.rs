@@ -208,7 +208,7 @@ async fn restore_under_lease(
              those that the cluster lacks were added; --again adds all"
         );
     }
-    for warning in overlap::warnings("the snapshot", &counts, overlap) {
+    for warning in overlap::warnings("the snapshot", &counts.clone().with_absent_rows(), overlap) {
         remark!("zepto-host: {warning}");
     }
     let reported =
@@ -368,8 +368,14 @@ fn report(
         overlap::add_json(&mut object, counts);
         format::print(&format!("{object}\n"))?;
     } else {
+        let of_rows = match counts.parts.sent {
+            0 => String::new(),
+            parts => {
+                format!(" of {}", format::counted(account.accepted.saturating_sub(parts), "row"))
+            }
+        };
         format::print(&format!(
-            "snapshot {name}: {} sent, {} acknowledged in {} ({} ticks/s){}\n",
+            "snapshot {name}: {}{of_rows} sent, {} acknowledged in {} ({} ticks/s){}\n",
             format::counted(account.accepted, "tick"),
             format::count(account.settled),
             format::seconds(elapsed),

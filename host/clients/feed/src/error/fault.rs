@@ -108,8 +108,8 @@ pub enum Fault {
     /// The symbol is not UTF-8.
     #[error("symbol is not UTF-8")]
     SymbolNotUtf8,
-    /// The symbol holds white space, a control character or a quotation mark.
-    #[error("symbol holds white space, a control character or a quotation mark")]
+    /// The symbol holds white space, a control character, a quotation mark or a comma.
+    #[error("symbol holds white space, a control character, a quotation mark or a comma")]
     SymbolCharacter,
     /// The kind is unknown.
     #[error(

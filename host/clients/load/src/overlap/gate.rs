@@ -13,6 +13,7 @@ use super::mixture::{self, Before, Quoted};
 use super::pairing::Equality;
 use super::replace::Coverage;
 use super::retention::Room;
+use super::wide::WholeRows;
 use super::{Counts, Names, OverlapError, Passed, Replacement, record, review};
 use crate::deleted::Deleted;
 use crate::survey::deletions;
@@ -135,6 +136,8 @@ pub struct Gate<'a> {
     footprint: Footprint,
     counts: Counts,
     rows_read: u64,
+    /// Whether the input has only whole rows with fields, unlike a snapshot or its export.
+    has_whole_rows: bool,
     /// Whether all nodes are known to count trades by their sale conditions.
     takes_conditions: bool,
 }
@@ -255,6 +258,11 @@ impl<'a> Gate<'a> {
     /// The rows that a feed has read, also those that an error has kept from the gate.
     pub fn rows_read(&self) -> u64 {
         self.rows_read
+    }
+
+    /// Notes that the input has only whole rows with fields, each with its ticks together.
+    pub(crate) fn note_whole_rows(&mut self) {
+        self.has_whole_rows = true;
     }
 
     pub(crate) fn add_rows_read(&mut self, rows: u64) {
@@ -395,7 +403,7 @@ impl<'a> Gate<'a> {
         self.footprint.quoted.add_sent(tick);
         self.footprint.sent += 1;
         sending.take(&names.resolve(tick))?;
-        self.counts.parts_sent += u64::from(zepto_rows::is_part(tick));
+        self.counts.parts.sent += u64::from(zepto_rows::is_part(tick));
         Ok(())
     }
 
@@ -415,7 +423,7 @@ impl<'a> Gate<'a> {
             let is_kept = before.position.is_kept(names.partition(tick, view), view.placement());
             let is_selected = before.deleted.covers(&names.resolve(tick));
             if is_kept || before.respected.covers(&names.resolve(tick)) {
-                self.counts.add_absent(is_selected);
+                self.counts.add_absent(tick, is_selected);
                 return Ok(());
             }
             self.counts.revived += u64::from(is_row && is_selected);
@@ -441,22 +449,29 @@ impl<'a> Gate<'a> {
         self.check();
         let Some(comparison) = self.comparison.take() else { return Ok(()) };
         let mut unasked = Some(comparison.cluster);
-        comparison.finish(names, |tick, is_stored| {
+        let mut rows = self.has_whole_rows.then(WholeRows::default);
+        let mut judged = |tick: &Tick, is_stored| {
             if let (Some(cluster), Some(before)) = (unasked.take(), &mut self.fed_before) {
                 before.follow_deletions(cluster)?;
             }
             self.counts.stored_before += u64::from(is_stored);
             self.footprint.quoted.add_compared(tick)?;
             if is_stored { Ok(()) } else { self.take_missing(sending, names, tick) }
+        };
+        comparison.finish(names, |tick, is_stored| match &mut rows {
+            Some(rows) => rows.take(tick, is_stored, &mut judged),
+            None => judged(tick, is_stored),
         })?;
         if let Mode::SkipStored { room } = &mut self.mode
             && let Some(room) = room.take()
         {
             sending.settle(STALLED_AFTER)?;
-            self.counts.without_room = room.finish(names, |tick| {
+            let without_room = room.finish(names, |tick| {
                 sending.go_to(tick.sequence);
                 self.send(sending, names, tick)
             })?;
+            self.counts.without_room = without_room.ticks;
+            self.counts.parts.without_room = without_room.parts;
         }
         self.check();
         Ok(())

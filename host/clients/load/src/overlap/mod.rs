@@ -18,6 +18,7 @@ mod replace;
 pub(crate) mod retention;
 mod review;
 mod sorter;
+mod wide;
 
 pub use gate::Gate;
 pub use replace::{Ambiguity, Narrowed, Replacement};
@@ -72,7 +73,7 @@ pub struct Counts {
     pub gone: u64,
     /// Rows that were sent, although they may have been stored and deleted before.
     pub revived: u64,
-    /// Ticks that were added between the first and the last old tick of their symbol and kind, as
+    /// Rows that were added between the first and the last old tick of their symbol and kind, as
     /// far as these are within the times of the input.
     pub overlapping: u64,
     /// Ticks that other producers have stored in its symbols, kinds and times meanwhile.
@@ -85,10 +86,20 @@ pub struct Counts {
     pub replaced: u64,
     /// Rows that a replacement has added outside the times that it replaces.
     pub stray: u64,
-    /// The sent ticks that were [parts](zepto_rows::is_part) of rows with fields.
-    pub parts_sent: u64,
+    /// How many ticks of these counts belong to wide rows, and are not their heads.
+    pub parts: Parts,
     /// The inputs of that replacement that have spared ticks of other inputs.
     pub narrowed: Vec<Narrowed>,
+}
+
+/// The [parts](zepto_rows::is_part) among the ticks of some [`Counts`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Parts {
+    /// Among the ticks that were sent.
+    pub sent: u64,
+    deleted_since: u64,
+    missing: u64,
+    without_room: u64,
 }
 
 /// An order book whose stored ticks yield neither the input's book nor the previously stored book.
@@ -121,28 +132,30 @@ impl Counts {
         let is_complete = ticks + sent.ticks == read.ticks;
         let parts = read.parts.saturating_sub(sent.parts);
         let rows = if is_complete { ticks.saturating_sub(parts) } else { read.rows_of(ticks) };
-        let mut rest = Width { ticks, parts: ticks.saturating_sub(rows) };
-        let Self { stored_before, deleted_since, missing, without_room, .. } = &mut self;
-        for count in [deleted_since, missing, without_room, stored_before] {
-            let rows = rest.rows_of(*count).min(rest.rows());
-            rest = Width {
-                ticks: rest.ticks - *count,
-                parts: rest.parts.saturating_sub(*count - rows),
-            };
-            *count = rows;
-        }
-        for count in [&mut self.overlapping, &mut self.concurrent] {
-            *count = sent.rows_of(*count);
-        }
+        self = self.with_absent_rows();
+        self.stored_before = rows.saturating_sub(self.left_out() - self.stored_before);
+        self.concurrent = sent.rows_of(self.concurrent);
+        self
+    }
+
+    /// The same counts, with rows in place of the ticks that stayed out although they are absent.
+    #[must_use]
+    pub fn with_absent_rows(mut self) -> Self {
+        self.deleted_since -= core::mem::take(&mut self.parts.deleted_since);
+        self.missing -= core::mem::take(&mut self.parts.missing);
+        self.without_room -= core::mem::take(&mut self.parts.without_room);
         self
     }
 
     /// Counts a tick of an earlier feed that the cluster no longer has.
-    pub(crate) fn add_absent(&mut self, is_deleted: bool) {
+    pub(crate) fn add_absent(&mut self, tick: &Tick, is_deleted: bool) {
+        let parts = u64::from(zepto_rows::is_part(tick));
         if is_deleted {
             self.deleted_since += 1;
+            self.parts.deleted_since += parts;
         } else {
             self.missing += 1;
+            self.parts.missing += parts;
         }
     }
 }

@@ -17,6 +17,7 @@ use zepto_client::sending::STALLED_AFTER;
 use zepto_cluster::topology::Member;
 use zepto_core::slot::{slot_of, tick_of};
 use zepto_core::{NodeId, Tick};
+use zepto_rows::{Width, is_part};
 
 /// One part in this many of a byte limit stays unused, because memory comes and goes in entire
 /// segments.
@@ -68,7 +69,7 @@ impl<'a> Room<'a> {
         self,
         names: Names<'_>,
         mut give: impl FnMut(&Tick) -> Result<(), E>,
-    ) -> Result<u64, E> {
+    ) -> Result<Width, E> {
         let (mut fitting, others) = self.choose(names)?;
         while let Some(slot) = fitting.pop().map_err(OverlapError::from)? {
             give(&tick_of(&slot))?;
@@ -77,14 +78,14 @@ impl<'a> Room<'a> {
     }
 
     /// Returns the held ticks that fit, and the number of the others.
-    fn choose(self, names: Names<'_>) -> Result<(Sorted<8>, u64), OverlapError> {
+    fn choose(self, names: Names<'_>) -> Result<(Sorted<8>, Width), OverlapError> {
         let view = self.cluster.client.view();
         let mut bytes = self.bytes_left()?;
         let ticks_max = self.limits.iter().filter_map(|(it, _)| it.rows_per_series_max).min();
         let mut held = self.held.finish()?;
         let mut tables = Vec::<Vec<_>>::new();
         let mut fitting = Sorter::default();
-        let mut others = 0;
+        let mut others = Width::default();
         while let Some([_, _, slot @ ..]) = held.pop()? {
             self.cluster.check()?;
             let tick = tick_of(&slot);
@@ -106,7 +107,8 @@ impl<'a> Room<'a> {
                 *front_ns = Some(front_of(self.cluster, names, &tick)?);
             }
             if is_full && Some(tick.event_time_ns) <= (*first_ns).max(*front_ns) {
-                others += 1;
+                others.ticks += 1;
+                others.parts += u64::from(is_part(&tick));
                 continue;
             }
             *ticks += 1;

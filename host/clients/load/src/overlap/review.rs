@@ -1,4 +1,4 @@
-//! Counts the new ticks that lie among old ones.
+//! Counts the new ticks that lie among old ones. A row with fields counts once.
 
 use std::collections::BTreeMap;
 use zepto_client::scan::{ColumnSet, Cut, Selection};
@@ -24,7 +24,9 @@ pub(super) async fn overlapping(
     replaced: Option<&Cut>,
     passed_ns: &BTreeMap<&str, u64>,
 ) -> Result<u64, ClientError> {
-    let columns = ColumnSet(ColumnSet::SEQUENCE.0 | ColumnSet::TIME.0 | ColumnSet::KIND.0);
+    let columns = ColumnSet(
+        ColumnSet::SEQUENCE.0 | ColumnSet::TIME.0 | ColumnSet::KIND.0 | ColumnSet::FLAGS.0,
+    );
     let mut scan = client.uncounted_scan(None, Selection { columns, ..selection.clone() }).await?;
     let view = client.view();
     let mut kinds = BTreeMap::<u8, Tally>::new();
@@ -33,7 +35,7 @@ pub(super) async fn overlapping(
     let mut count = 0;
     while let Some(block) = scan.next_block().await? {
         // They come by time, and within one time the old ones first.
-        for (name, tick) in block.ticks() {
+        for (name, tick) in block.ticks().filter(|(_, tick)| !zepto_rows::is_part(tick)) {
             if symbol.replace(tick.symbol) != Some(tick.symbol) {
                 kinds.clear();
                 own_ns = passed_ns.get(name).copied();
