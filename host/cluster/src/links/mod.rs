@@ -116,6 +116,8 @@ struct Link {
     unanswered: u32,
     /// Rounds in which lanes were missing or stood still, since they last worked.
     stalled: u32,
+    /// Whether a lane was closed in these rounds.
+    has_reopened: bool,
 }
 
 /// The links of one member, and what the others have told about theirs.
@@ -178,7 +180,8 @@ impl LinkWatch {
         self.links.retain(|node, link| heard.get(node) == Some(&link.incarnation));
         let mut to_close = Vec::new();
         for (node, incarnation) in heard {
-            let new = Link { incarnation, probe: None, unanswered: 0, stalled: 0 };
+            let new =
+                Link { incarnation, probe: None, unanswered: 0, stalled: 0, has_reopened: false };
             let link = self.links.entry(node).or_insert(new);
             link.unanswered = link.unanswered.saturating_add(1);
             let waiting = sent.iter().filter(|lane| lane.waits.peer == node);
@@ -198,8 +201,13 @@ impl LinkWatch {
                     self.grace = self.broken_after;
                 }
                 link.stalled = 0;
+                link.has_reopened = false;
             }
             if has_stalled && link.stalled >= REOPEN_ROUNDS && link.has_fresh_answer() {
+                // The wait for an answer must not shorten the chance of the first new lane.
+                if !still.is_empty() && !core::mem::replace(&mut link.has_reopened, true) {
+                    link.stalled = REOPEN_ROUNDS;
+                }
                 to_close.extend(still);
             }
         }

@@ -164,3 +164,28 @@ fn link_is_broken_if_each_new_lane_stands_still() {
     let (closed, links) = watch_lane(vec![], |round| (round.saturating_sub(1) / 2, 7));
     assert!(closed > 2 && links.broken.len() == 1, "{closed} {links:?}");
 }
+
+/// A proxy forgets all connections. A lane is closed only once requests get through again.
+#[test]
+fn new_lane_has_its_chance_however_late_it_is_opened() {
+    let peer = NodeId(2);
+    for silent_rounds in 0..BROKEN_ROUNDS_MIN - 1 {
+        let mut watch = LinkWatch::new(NodeId(1), Profile::FAST);
+        let round = |watch: &mut LinkWatch, number| {
+            let waits = WaitingLane { peer, shard: 0, settled: 0 };
+            let sent = vec![SentLane { shard: 0, number, waits }];
+            watch.round(Round { heard: [(peer, ONE)].into(), sent, ..Round::default() })
+        };
+        for _ in 0..silent_rounds {
+            assert_eq!(round(&mut watch, 1), []);
+        }
+        while round(&mut watch, 1).is_empty() {
+            watch.probed(peer, ONE, Probe::Answered(Links::default()));
+        }
+        for _ in 0..2 {
+            watch.probed(peer, ONE, Probe::Answered(Links::default()));
+            round(&mut watch, 2);
+            assert_eq!(watch.links().broken, [], "after {silent_rounds} silent rounds");
+        }
+    }
+}
