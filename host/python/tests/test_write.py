@@ -304,7 +304,8 @@ def test_every_flag_in_a_message_of_the_reader_is_an_argument():
     names = {it.replace("-", "_") for it in re.findall(r'Flag::\w+\("([a-z-]+)', sources)}
     arguments = {*ReadOptions.__annotations__, "complete", "again", "overlap", "table"}
     assert len(names) > 10 and names <= arguments
-    assert not re.findall(r" --[a-z]+", sources)
+    # A whole command is the same in any language.
+    assert not re.findall(r" --[a-z]+", re.sub(r"`zepto-host [^`]*`", "", sources))
 
 
 def test_errors_have_fields_and_keep_the_words_of_the_user(db, tmp_path):

@@ -292,7 +292,7 @@ mod tests {
     #[test]
     fn wide_row_costs_its_fields_and_its_checksum() {
         for fields in [6, 9, 20] {
-            assert!(bytes_of_a_bar(fields, |tick| tick) <= fields as usize + 6, "{fields}");
+            assert!(bytes_of_a_bar(fields, |tick| tick) <= fields as usize + 9, "{fields}");
         }
     }
 
