@@ -1,6 +1,7 @@
 //! Tables with names.
 
 mod rows;
+mod starved;
 mod whole;
 
 use crate::lanes::connect;

@@ -9,6 +9,7 @@ use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 use thiserror::Error;
 use zepto_client::blocking::Blocking;
+use zepto_client::rows::TickCount;
 use zepto_feed::Flag;
 use zepto_load::overlap::{Counts, Mixed, Narrowed, Overlap, OverlapError, Replacement};
 
@@ -122,12 +123,12 @@ pub fn check_again(overlap: Overlap, again: bool) -> Result<(), FlagConflict> {
     if overlap == Overlap::Skip && again { Err(FlagConflict::Again) } else { Ok(()) }
 }
 
-/// Adds the counts to a JSON object.
-pub fn add_json(object: &mut Value, counts: &Counts) {
-    object["stored_before"] = json!(counts.stored_before);
-    object["deleted_since"] = json!(counts.deleted_since);
-    object["missing"] = json!(counts.missing);
-    object["without_room"] = json!(counts.without_room);
+/// Adds the counts to a JSON object. `number` chooses ticks or rows for what was left out.
+pub fn add_json(object: &mut Value, counts: &Counts, number: fn(TickCount) -> u64) {
+    object["stored_before"] = json!(number(counts.stored_before));
+    object["deleted_since"] = json!(number(counts.deleted_since));
+    object["missing"] = json!(number(counts.missing));
+    object["without_room"] = json!(number(counts.without_room));
     object["overlapping"] = json!(counts.unchecked.is_none().then_some(counts.overlapping));
     let book = |it: &Mixed| json!({"symbol": it.symbol, "time_ns": it.time_ns});
     object["mixed_books"] =
@@ -136,13 +137,13 @@ pub fn add_json(object: &mut Value, counts: &Counts) {
     object["replaced"] = json!(counts.replaced);
 }
 
-/// The counts that are not zero, for the end of a sentence.
-pub fn clauses(counts: &Counts) -> String {
+/// The counts that are not zero, for the end of a sentence. `number` is as for [`add_json`].
+pub fn clauses(counts: &Counts, number: fn(TickCount) -> u64) -> String {
     let all = [
-        (counts.stored_before, "stored before"),
-        (counts.deleted_since, "deleted since"),
-        (counts.missing, "missing"),
-        (counts.without_room, "without room"),
+        (number(counts.stored_before), "stored before"),
+        (number(counts.deleted_since), "deleted since"),
+        (number(counts.missing), "missing"),
+        (number(counts.without_room), "without room"),
         (counts.replaced, "replaced"),
     ];
     let shown = all.iter().filter(|(ticks, _)| *ticks > 0);
@@ -169,7 +170,7 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
     let all = [
         (counts.overlapping, overlapping),
         (
-            counts.deleted_since,
+            counts.deleted_since.rows(),
             format!(
                 "that an earlier feed had stored stayed deleted or replaced; {} brings back what \
                  is missing, and {} sends all rows",
@@ -184,7 +185,7 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
                 .into(),
         ),
         (
-            counts.missing,
+            counts.missing.rows(),
             format!(
                 "of an earlier feed could not be found, and stayed out: retention, a deletion \
                  or damage took them, or other flags gave other rows then; {} adds them",
@@ -195,7 +196,7 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
             counts.stray,
             "outside of the replaced times got stored; earlier versions, if any, stay".into(),
         ),
-        (counts.without_room, WITHOUT_ROOM.into()),
+        (counts.without_room.rows(), WITHOUT_ROOM.into()),
         (
             counts.concurrent,
             format!(

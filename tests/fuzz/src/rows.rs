@@ -30,7 +30,11 @@ fn read(file: &[u8], options: &Options, fields: &Fields) -> Option<RowBlock> {
     for tick in ticks.iter().map(|row| row.tick(0)) {
         assembler.take(&tick).into_iter().for_each(|row| rows.push(row, |_| String::new()));
     }
-    assert_eq!(rows.len() as u64 + feed.width().parts, ticks.len() as u64, "a row is not whole");
+    assert_eq!(
+        rows.len() as u64 + feed.ticks_of_rows().parts,
+        ticks.len() as u64,
+        "a row is not whole"
+    );
     Some(rows)
 }
 

@@ -147,7 +147,11 @@ fn deletion_takes_and_counts_only_whole_rows() {
         assert!(refused.stderr.contains("delete them by symbol and time"), "{}", refused.stderr);
     }
     assert_eq!(desk.numbers("query rows --csv"), [1]);
-    assert_eq!(desk.shop.run("delete A --table wide --yes --json").code(0).json()["rows"], 1);
+    let from = START_NS + 1;
+    let counted = desk.shop.run(&format!("delete A --table wide --from {from}")).code(0).stdout;
+    assert!(counted.contains("parts of 1 incomplete row, in table wide would be"), "{counted}");
+    let deleted = desk.shop.run("delete A --table wide --yes --json").code(0).json();
+    assert_eq!([&deleted["rows"], &deleted["incomplete_rows"]], [1, 1]);
     assert_eq!(desk.shop.run("query summary --table wide --json").json()["total_ticks"], 0);
 }
 

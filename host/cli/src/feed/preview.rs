@@ -124,7 +124,7 @@ fn show(
 ) -> Result<(), Failure> {
     let mut rows = Vec::new();
     let mut end = Ok(1);
-    while let count @ ..ROWS_SHOWN = rows.len() - feed.width().parts as usize
+    while let count @ ..ROWS_SHOWN = rows.len() - feed.ticks_of_rows().parts as usize
         && matches!(end, Ok(1..))
     {
         end = feed.next_batch(&mut rows, ROWS_SHOWN - count);

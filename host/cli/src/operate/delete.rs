@@ -5,7 +5,7 @@ use core::time::Duration;
 use clap::Args;
 use serde_json::json;
 use zepto_client::ClientError;
-use zepto_client::admin::{Deleted, Symbols};
+use zepto_client::admin::{Deleted, Removed, Symbols};
 use zepto_cluster::topology::MemberState;
 use zepto_console::remark;
 
@@ -86,32 +86,37 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let symbols = args.sequence.into_iter().fold(symbols, Symbols::at_sequence);
     let symbols = args.trade_id.into_iter().fold(symbols, Symbols::with_trade_id);
     let client = cluster.client()?.within(args.timeout);
-    let answer = if args.yes {
-        client.delete(symbols, range).await
-    } else {
-        client.count_to_delete(symbols, range).await
-    };
+    let answer = client.ask_deletion(symbols, range, !args.yes).await;
     if let Err(ClientError::Unknown(why)) = &answer {
         let hint = "; the ticks may have been deleted; repeat the command without --yes to see it";
         let hint = if args.yes { hint } else { "" };
         return Err(Failure::failed(&cluster.doing("delete"), format!("{why}{hint}")));
     }
-    let Deleted { ticks, symbols } = cluster.explain("delete", answer)?;
-    if args.yes && ticks > 0 {
+    let Removed { deleted: Deleted { ticks, symbols }, incomplete_rows } =
+        cluster.explain("delete", answer)?;
+    if args.yes && ticks + incomplete_rows > 0 {
         warn_of_absent_nodes(cluster).await;
     }
+    let parts = match incomplete_rows {
+        0 => String::new(),
+        rows => format!(", and parts of {},", format::counted(rows, "incomplete row")),
+    };
     let which = format!(
-        "{} of {} in table {given}",
+        "{} of {}{parts} in table {given}",
         format::counted(ticks, chosen.unit()),
         format::counted(symbols, "symbol")
     );
     let units = chosen.units();
-    let sentence = match (ticks, args.yes) {
+    let sentence = match (ticks + incomplete_rows, args.yes) {
         (0, _) => format!("table {given} has no such {units}; nothing was deleted"),
         (_, true) => format!("deleted {which}"),
         (_, false) => format!("{which} would be deleted; add --yes to do it"),
     };
-    cluster.print(&json!({units: ticks, "symbols": symbols, "deleted": args.yes}), &sentence)
+    let mut object = json!({units: ticks, "symbols": symbols, "deleted": args.yes});
+    if chosen.with_fields.is_some() {
+        object["incomplete_rows"] = json!(incomplete_rows);
+    }
+    cluster.print(&object, &sentence)
 }
 
 /// Warns of dead members. A node learns of a deletion only from the others, so it keeps the ticks

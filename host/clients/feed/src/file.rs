@@ -6,7 +6,7 @@
 use std::io;
 
 use zepto_abi::Tick;
-use zepto_rows::Width;
+use zepto_rows::TickCount;
 
 use super::error::{BadRow, DecoderError, Fault, FeedError, Place, Skipped, UnclearError, clip};
 use super::names::{NameError, Names};
@@ -214,8 +214,8 @@ impl<F: Format> Feed for FileFeed<F> {
         self.format.last_quote_ns()
     }
 
-    fn width(&self) -> Width {
-        self.format.account().width
+    fn ticks_of_rows(&self) -> TickCount {
+        self.format.account().ticks_of_rows
     }
 
     fn proposal(&self) -> Proposal {
@@ -255,8 +255,8 @@ pub struct Account {
     pub(super) exchanges: Exchanges,
     pub(super) skipped: Skipped,
     pub(super) notes: Notes,
-    /// As [`Feed::width`].
-    width: Width,
+    /// As [`Feed::ticks_of_rows`].
+    ticks_of_rows: TickCount,
 }
 
 impl Account {
@@ -268,7 +268,7 @@ impl Account {
             exchanges: Exchanges::default(),
             skipped: Skipped::default(),
             notes: Notes::default(),
-            width: Width::default(),
+            ticks_of_rows: TickCount::default(),
         }
     }
 
@@ -280,8 +280,8 @@ impl Account {
         let key = Tick { symbol, event_time_ns, ..Tick::default() };
         zepto_rows::encode(&key, words, |tick| out.push(Row::of_fields(tick)));
         let ticks = (out.len() - before) as u64;
-        self.width.ticks += ticks;
-        self.width.parts += ticks - 1;
+        self.ticks_of_rows.ticks += ticks;
+        self.ticks_of_rows.parts += ticks - 1;
     }
 
     /// The index of a name; `None` if the row that has it was refused.

@@ -252,8 +252,8 @@ pub trait Feed: Send {
     }
 
     /// The ticks so far that belong to rows with fields.
-    fn width(&self) -> zepto_rows::Width {
-        zepto_rows::Width::default()
+    fn ticks_of_rows(&self) -> zepto_rows::TickCount {
+        zepto_rows::TickCount::default()
     }
 
     /// For [`Target::Unknown`]: the fields that would hold the values so far.

@@ -7,12 +7,11 @@
 use core::time::Duration;
 
 use thiserror::Error;
-use zepto_client::producer::Account;
+use zepto_client::producer::{Account, RowAccount};
 use zepto_client::sending::{STALLED_AFTER, Sending};
 use zepto_client::{ClientError, FeedPosition, Tick, TickProducer};
 use zepto_core::time::Nanos;
 use zepto_feed::{Exchanges, Feed, FeedError, Position, Row, UnclearError};
-use zepto_rows::Width;
 
 use crate::exchanges;
 use crate::overlap::{Gate, Names, OverlapError};
@@ -100,7 +99,7 @@ pub struct Pumped {
     pub not_sent: u64,
     /// By index of the feed's names: the cluster's id.
     pub ids: Vec<u32>,
-    /// Rows of the feed that are stored or were sent, by this feed or an earlier one.
+    /// Ticks of the feed that are stored or were sent, by this feed or an earlier one.
     pub rows: u64,
     /// Time from the first row until the last one was acknowledged and synced.
     pub elapsed: Duration,
@@ -119,30 +118,6 @@ impl Pumped {
             elapsed: Duration::ZERO,
             end,
         }
-    }
-
-    /// Turns the counts of its outcomes into rows, for the ticks that were `read` and `sent`. Its
-    /// `rows` stay.
-    pub fn count_in_rows(&mut self, read: Width, sent: Width) {
-        use SendError::{Forgotten, Ingest, Offline, Replaced};
-        if let Err(PumpError::Send(
-            Offline { row, .. } | Replaced { row } | Forgotten { row } | Ingest { row, .. },
-        )) = &mut self.end
-        {
-            *row = read.rows_of(*row);
-        }
-        if sent.parts == 0 {
-            return;
-        }
-        let Account { accepted, settled, refused, in_flight, parked, .. } = &mut self.account;
-        // A row without its head is not counted, unless it is the only one that has failed.
-        *accepted = sent.rows().max((*settled < *accepted).into());
-        *settled = *accepted;
-        for count in refused.values_mut().chain([in_flight, parked]) {
-            *count = sent.rows_of(*count).min(*settled).max((*count > 0).into());
-            *settled = settled.saturating_sub(*count);
-        }
-        self.not_sent = sent.rows_of(self.not_sent).min(self.account.parked);
     }
 
     /// Rows that were sent and have no outcome: they may be stored.
@@ -208,8 +183,7 @@ pub fn pump(
     }
     let end = fed.and_then(|()| Ok(settled.and_then(|()| sending.insist_on_position())?));
     let elapsed = sending.producer.now().since(first_batch_at.unwrap_or(started));
-    let account = sending.producer.account();
-    let not_sent = sending.producer.never_sent();
+    let RowAccount { account, never_sent: not_sent } = sending.row_account();
     let pumped = Pumped { account, not_sent, ids, rows, elapsed, end };
     Finished { pumped, producer: sending.producer }
 }
@@ -259,8 +233,8 @@ impl Pump<'_> {
             self.pace(*first_batch_at)?;
             let read = feed.next_batch(&mut rows, self.next_batch_rows(batch_rows));
             gate.add_rows_read(rows.len() as u64);
-            if feed.width().parts > 0 {
-                gate.note_whole_rows();
+            if feed.ticks_of_rows().parts > 0 {
+                self.sending.note_wide_rows();
             }
             self.intern_new_names(feed)?;
             first_batch_at.get_or_insert(self.sending.producer.now());
@@ -343,19 +317,6 @@ impl Pump<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn refused_ticks_become_the_rows_that_they_belong_to() {
-        // 90,000 rows of 64 ticks, of which a full node has stored 69,480 and a few ticks.
-        let sent = Width { ticks: 5_760_000, parts: 5_670_000 };
-        let refused = [(zepto_client::Refusal::Overloaded, 1_313_271)].into();
-        let account =
-            Account { accepted: sent.ticks, settled: 4_446_729, refused, ..Account::default() };
-        let mut pumped = Pumped { account, ..Pumped::nothing(0, Ok(())) };
-        pumped.count_in_rows(sent, sent);
-        assert_eq!((pumped.account.settled, pumped.account.refused_total()), (69_480, 20_520));
-        assert!(pumped.account.is_conserved());
-    }
 
     #[test]
     fn slow_feed_has_small_batches() {

@@ -148,6 +148,7 @@ impl<'a> Survey<'a> {
                 return Ok(());
             }
             rest.pass(tick);
+            counts.stored_before.count(tick);
             if row.first_word.is_some() {
                 // This row's tick is stored without a row number, so it could be mistaken for a
                 // later row unless both are compared.
@@ -234,7 +235,7 @@ impl<'a> Survey<'a> {
         feed: &mut dyn Feed,
     ) -> Result<bool, OverlapError> {
         let found: u64 = findings.found.iter().flatten().sum();
-        let by_numbers = self.from.rows.saturating_sub(findings.counts.left_out()) + found;
+        let by_numbers = self.from.rows.saturating_sub(findings.counts.absent().ticks) + found;
         let mut by_values = 0;
         self.compare(feed, u64::MAX, Equality::Market, &mut |_, is_stored| {
             by_values += u64::from(is_stored)

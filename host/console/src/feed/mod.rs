@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use zepto_client::blocking::Blocking;
 use zepto_client::lease::Lease;
-use zepto_client::rows::{NARROW_FIELDS, Width};
+use zepto_client::rows::NARROW_FIELDS;
 use zepto_client::{ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::FEED_POSITIONS_MAX;
 use zepto_feed::{Feed, FeedError, Flag};
@@ -162,14 +162,12 @@ impl Plan {
         };
         let mut closed = Ok(());
         let mut unread = 0;
-        let read = feed.width();
-        let sent = Width { ticks: pumped.account.accepted, parts: gate.counts().parts.sent };
         if is_acknowledged(&pumped) {
             closed = self.close(cluster, &mut gate, feed.names(), later.is_empty());
         } else if self.counts_rest && !cluster.gauges.is_stopped() {
             let all = gate.rows_read() + count_rest(&mut *feed);
-            let known = sent.rows() + read.rows_of(gate.counts().left_out());
-            unread = all.saturating_sub(feed.width().parts + known);
+            let known = pumped.account.accepted + gate.counts().left_out().rows();
+            unread = all.saturating_sub(feed.ticks_of_rows().parts + known);
         }
         let is_abandoned = matches!(pumped.end, Err(pump::PumpError::Feed(_)))
             && unacknowledged(&pumped).is_none()
@@ -194,13 +192,12 @@ impl Plan {
             }
         }
         watch.gone = gate.counts().gone;
-        let mut counts = gate.counts().clone().in_rows(read, sent);
+        let mut counts = gate.counts().clone();
         if has_deleted_in_pauses && let Some(why) = &mut counts.unchecked {
             *why = "its reports have changed the stored trades meanwhile".into();
         }
         self.warn(&name, &*feed, &pumped, &watch, &counts, say);
         self.choices.first_row += pumped.rows;
-        pumped.count_in_rows(read, sent);
         self.choices.skip_rows = 0;
         let is_stopped = cluster.gauges.is_stopped();
         if is_stopped && overlap == Overlap::Replace {

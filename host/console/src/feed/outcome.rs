@@ -1,6 +1,7 @@
 //! What became of the rows of a file.
 
 use serde_json::{Value, json};
+use zepto_client::rows::TickCount;
 use zepto_client::{Client, ClientError};
 use zepto_feed::{Feed, FeedError, Flag, Unfinished};
 use zepto_load::corrections::Applied;
@@ -59,7 +60,7 @@ impl Outcome {
             account.refused.iter().map(|(why, n)| (why.to_string(), json!(n))).collect();
         let mut object = json!({
             "file": name,
-            "stored_before": self.counts.stored_before,
+            "stored_before": self.counts.stored_before.rows(),
             "sent": account.accepted,
             "acked": account.settled,
             "refused": refused,
@@ -76,7 +77,7 @@ impl Outcome {
             "ticks_per_s": format::per_second(account.settled, pumped.elapsed),
             "seconds": pumped.elapsed.as_millis() as f64 / 1e3,
         });
-        overlap::add_json(&mut object, &self.counts);
+        overlap::add_json(&mut object, &self.counts, TickCount::rows);
         object
     }
 
@@ -91,21 +92,14 @@ impl Outcome {
             format::count(account.in_flight + account.parked),
             format::seconds(*elapsed),
             format::count(format::per_second(account.settled, *elapsed)),
-            overlap::clauses(&self.counts),
+            overlap::clauses(&self.counts, TickCount::rows),
             corrections::clauses(self.applied),
         )
     }
 
     /// Fails unless every row was acknowledged, and says what to do.
     pub async fn check(&self, client: &Client) -> Result<(), Failure> {
-        let is_estimated = self.feed.width().parts > 0 && unacknowledged(&self.pumped).is_some();
-        let checked = check(self).map_err(|failure| match failure {
-            Failure::Failed(why) if is_estimated => {
-                Failure::Failed(format!("{why}; these rows are estimated from their ticks"))
-            }
-            failure => failure,
-        });
-        match explain_refusals(client, &self.pumped.account, checked).await {
+        match explain_refusals(client, &self.pumped.account, check(self)).await {
             Err(_) if self.is_stopped => Err(Failure::Interrupted),
             Err(Failure::Failed(why)) if self.overlap == Overlap::Replace => {
                 Err(Failure::Failed(format!("{why}; {HALF_REPLACED}")))
@@ -123,7 +117,7 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
         }
         Err(PumpError::Feed(error)) if unacknowledged(pumped).is_none() => {
             let rows = pumped.rows;
-            let whole = format::count(rows.saturating_sub(feed.width().parts));
+            let whole = format::count(rows.saturating_sub(feed.ticks_of_rows().parts));
             let stored = format!("{error}; the {whole} rows before it are stored");
             let next = match error {
                 _ if !can_repeat => format!("{stored}; --skip-rows {rows} continues behind them"),

@@ -21,6 +21,11 @@ struct Held {
     copies: u64,
 }
 
+/// The least number of equal rows that these ticks are left of.
+fn rows_in(held: &[Held]) -> u64 {
+    held.iter().map(|held| held.copies).max().unwrap_or(0)
+}
+
 /// Takes the ticks of one table, and gives each row when the last of its ticks comes.
 ///
 /// Invariant: each tick is part of at most one row that is given.
@@ -33,6 +38,8 @@ pub struct Assembler {
     waiting: BTreeMap<Key, Vec<Held>>,
     /// The row that was given last.
     row: Vec<Tick>,
+    /// The number of rows that lacked ticks, and were forgotten.
+    forgotten: u64,
 }
 
 impl Assembler {
@@ -96,7 +103,14 @@ impl Assembler {
 
     /// Forgets the rows that lack ticks, apart from the latest one.
     pub fn forget_waiting(&mut self) {
+        self.forgotten += self.waiting.values().map(|held| rows_in(held)).sum::<u64>();
         self.waiting.clear();
+    }
+
+    /// How many rows have some ticks and lack others, also those that were forgotten.
+    pub fn incomplete(&self) -> u64 {
+        let all = self.waiting.values().chain([&self.held]);
+        self.forgotten + all.map(|held| rows_in(held)).sum::<u64>()
     }
 
     /// The rows of the next block of a scan or a replay, with their first `fields` fields.

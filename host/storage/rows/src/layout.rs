@@ -86,6 +86,20 @@ pub(crate) fn count_of(tick: &Tick) -> usize {
     (tick.user[0] >> COUNT_SHIFT) as usize
 }
 
+/// How many ticks the row of this tick has. A tick of no wide row stands alone.
+#[inline]
+pub fn ticks_of_row(tick: &Tick) -> usize {
+    if is_part(tick) || is_wide_head(tick) { count_of(tick) } else { 1 }
+}
+
+/// Whether `tick` belongs to the same wide row as `part`, or to an equal one, and is sent later.
+pub fn is_later_in_row(tick: &Tick, part: &Tick) -> bool {
+    let key = |it: &Tick| (it.table, it.symbol, it.event_time_ns, it.user[0]);
+    is_part(part)
+        && key(tick) == key(part)
+        && (is_wide_head(tick) || is_part(tick) && tick.kind > part.kind)
+}
+
 /// Gives `send` the ticks of a row, in the order in which they are sent. They have the symbol, the
 /// table and the event time of `key`. `words` has `None` for an empty field.
 ///

@@ -9,15 +9,15 @@
 
 mod assembler;
 mod block;
+mod count;
 mod layout;
 mod value;
-mod width;
 
 pub use assembler::Assembler;
 pub use block::{RowBlock, Words};
+pub use count::TickCount;
 pub use layout::{
-    HEAD, KINDS, NARROW_FIELDS, Row, WIDEST_ROW_TICKS, encode, is_of_row, is_part, is_wide_head,
-    without_values,
+    HEAD, KINDS, NARROW_FIELDS, Row, WIDEST_ROW_TICKS, encode, is_later_in_row, is_of_row, is_part,
+    is_wide_head, ticks_of_row, without_values,
 };
 pub use value::{Misfit, RowError, Value, words_of};
-pub use width::Width;

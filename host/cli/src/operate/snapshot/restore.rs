@@ -208,7 +208,7 @@ async fn restore_under_lease(
              those that the cluster lacks were added; --again adds all"
         );
     }
-    for warning in overlap::warnings("the snapshot", &counts.clone().with_absent_rows(), overlap) {
+    for warning in overlap::warnings("the snapshot", &counts, overlap) {
         remark!("zepto-host: {warning}");
     }
     let reported =
@@ -349,7 +349,7 @@ fn report(
     counts: &Counts,
     elapsed: Duration,
 ) -> Result<(), Failure> {
-    let Restored { account, ticks, end, .. } = restored;
+    let Restored { account, rows, ticks, end, .. } = restored;
     let name = &choice.manifest.name;
     let refused = account.refused_total();
     let unknown = account.in_flight + account.parked;
@@ -365,22 +365,21 @@ fn report(
             "damaged": damaged(choice),
             "missing_partitions": choice.missing.len(),
         });
-        overlap::add_json(&mut object, counts);
+        overlap::add_json(&mut object, counts, |it| it.ticks);
         format::print(&format!("{object}\n"))?;
     } else {
-        let of_rows = match counts.parts.sent {
-            0 => String::new(),
-            parts => {
-                format!(" of {}", format::counted(account.accepted.saturating_sub(parts), "row"))
-            }
+        let clauses = overlap::clauses(counts, |it| it.ticks);
+        let of_rows = if *rows < account.accepted {
+            format!(" of {}", format::counted(*rows, "row"))
+        } else {
+            String::new()
         };
         format::print(&format!(
-            "snapshot {name}: {}{of_rows} sent, {} acknowledged in {} ({} ticks/s){}\n",
+            "snapshot {name}: {}{of_rows} sent, {} acknowledged in {} ({} ticks/s){clauses}\n",
             format::counted(account.accepted, "tick"),
             format::count(account.settled),
             format::seconds(elapsed),
             format::count(format::per_second(account.settled, elapsed)),
-            overlap::clauses(counts),
         ))?;
     }
     let again = "repeat the command to continue";

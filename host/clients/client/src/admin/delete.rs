@@ -127,8 +127,18 @@ impl From<&str> for Symbols {
 pub struct Found {
     deletion: Option<Deletion>,
     deleted: Deleted,
+    incomplete_rows: u64,
     /// The error that ended the scan early. The deletion may then remove uncounted ticks.
     pub unread: Option<ClientError>,
+}
+
+/// What a deletion takes, or would take.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Removed {
+    /// The ticks or the whole rows.
+    pub deleted: Deleted,
+    /// The rows of which it takes only some ticks. The others were lost, or are still on their way.
+    pub incomplete_rows: u64,
 }
 
 impl Found {
@@ -147,7 +157,7 @@ impl Client {
         symbols: impl Into<Symbols>,
         range: impl RangeBounds<u64>,
     ) -> Result<Deleted, ClientError> {
-        self.ask_deletion(symbols.into(), range, true).await
+        Ok(self.ask_deletion(symbols.into(), range, true).await?.deleted)
     }
 
     /// Deletes the ticks in a range of event times for good, and returns when all running copies
@@ -178,7 +188,7 @@ impl Client {
         symbols: impl Into<Symbols>,
         range: impl RangeBounds<u64>,
     ) -> Result<Deleted, ClientError> {
-        self.ask_deletion(symbols.into(), range, false).await
+        Ok(self.ask_deletion(symbols.into(), range, false).await?.deleted)
     }
 
     /// As [`Client::delete`], but keeps the ticks that arrived after `cut`. The bounds of `range`
@@ -203,12 +213,14 @@ impl Client {
         self.check_version(Version::CORRECTIONS).await
     }
 
-    async fn ask_deletion(
+    /// [`Client::delete`], or with `is_dry` [`Client::count_to_delete`].
+    #[doc(hidden)]
+    pub async fn ask_deletion(
         &self,
         symbols: Symbols,
         range: impl RangeBounds<u64>,
         is_dry: bool,
-    ) -> Result<Deleted, ClientError> {
+    ) -> Result<Removed, ClientError> {
         let request = symbols
             .clone()
             .request((range.start_bound().cloned(), range.end_bound().cloned()), is_dry)?;
@@ -220,10 +232,13 @@ impl Client {
         // Nodes count ticks, and only a scan counts rows.
         if symbols.kinds != KindSet::ALL || symbols.single.is_some() || has_fields {
             let found = self.find_to_delete(None, symbols, range).await?.counted()?;
-            return if is_dry { Ok(found.deleted) } else { self.delete_found(found).await };
+            let incomplete_rows = found.incomplete_rows;
+            let deleted = if is_dry { found.deleted } else { self.delete_found(found).await? };
+            return Ok(Removed { deleted, incomplete_rows });
         }
         self.allow_time_for(Version::JOURNAL).await?;
-        answer!(self.ask(Request::Delete(request)).await?, Response::Deleted(deleted) => deleted)
+        let response = self.ask(Request::Delete(request)).await?;
+        answer!(response, Response::Deleted(deleted) => Removed { deleted, incomplete_rows: 0 })
     }
 
     /// Refuses a range whose bounds are not in nanoseconds although the stored times are. A start
@@ -318,7 +333,7 @@ impl Client {
         let ends = ends.map(|end| (end.partition, end.sequence)).collect();
         let ticks = if unread.is_some() { UNCOUNTED } else { ticks };
         let deletion = exists.then_some(Deletion { selector, cut: ends, seen: cut.index, ticks });
-        Ok(Found { deletion, deleted, unread })
+        Ok(Found { deletion, deleted, incomplete_rows: rows.incomplete(), unread })
     }
 
     /// Carries out a prepared deletion, including the ticks that its scan could not count.

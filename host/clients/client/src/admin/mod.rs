@@ -44,6 +44,8 @@ mod status;
 mod uploads;
 
 pub use crate::message::{Deleted, Operation};
+#[doc(hidden)]
+pub use delete::Removed;
 pub use delete::Symbols;
 pub use history::MemberHistory;
 pub use journal::MemberJournal;

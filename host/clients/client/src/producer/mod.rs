@@ -41,6 +41,7 @@ mod pauses;
 pub(crate) mod positions;
 mod refused;
 mod resend;
+mod rows;
 pub mod sending;
 pub(crate) mod tick_producer;
 mod tickets;
@@ -51,6 +52,8 @@ mod window;
 
 pub use account::Account;
 pub use refused::Refused;
+#[doc(hidden)]
+pub use rows::RowAccount;
 pub use tickets::Outcome;
 pub use window::Observer;
 
@@ -60,6 +63,7 @@ use feed::Feed;
 use marks::Marks;
 use parked::{LanePosition, Parked, Waiting};
 use pauses::Pauses;
+use rows::RefusedRows;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tickets::Tickets;
@@ -226,6 +230,7 @@ pub struct Producer<L: Lanes> {
     tickets: Option<Tickets>,
     /// Refused ticks that the program has not fetched, if it wants them.
     refused: Option<VecDeque<Refused>>,
+    refused_rows: RefusedRows,
 }
 
 impl<L: Lanes> Producer<L> {
@@ -260,6 +265,7 @@ impl<L: Lanes> Producer<L> {
             observer: None,
             tickets: None,
             refused: None,
+            refused_rows: RefusedRows::default(),
         }
     }
 

@@ -41,11 +41,12 @@ impl<L: Lanes> Producer<L> {
     /// Notes that a tick is refused for good.
     pub(super) fn refuse(&mut self, refused: &Waiting, reason: Refusal) {
         *self.account.refused.entry(reason).or_default() += 1;
+        let tick = slot::tick_of(&refused.slot);
+        self.refused_rows.add(&tick, reason);
         if let Some(tickets) = &mut self.tickets {
             tickets.refuse(refused.ticket, reason);
         }
         if let Some(kept) = self.refused.as_mut().filter(|kept| kept.len() < TICKETS_KEPT) {
-            let tick = slot::tick_of(&refused.slot);
             let sequence = if self.tickets.is_some() { refused.ticket } else { 0 };
             let tick = Tick { sequence, symbol: symbols::for_programs(tick.symbol), ..tick };
             kept.push_back(Refused { tick, reason });

@@ -246,7 +246,13 @@ impl<T: Transport> Window<T> {
         }
     }
 
-    /// Unsettled ticks that still count for this lane.
+    /// The unsettled ticks that still count for this lane.
+    pub fn unsettled(&self) -> impl Iterator<Item = Slot> {
+        let counts = |index: &u64| !self.excluded.contains(index);
+        (self.sender.released()..self.head()).filter(counts).filter_map(|index| self.slot(index))
+    }
+
+    /// The number of [`Self::unsettled`] ticks.
     pub fn in_flight(&self) -> u64 {
         let released = self.sender.released();
         self.head() - released - self.excluded.len() as u64

@@ -36,8 +36,8 @@ pub use encoder::RowEncoder;
 pub use joiner::{Joined, RowJoiner};
 pub use scan::RowScan;
 pub use zepto_rows::{
-    Assembler, KINDS, Misfit, NARROW_FIELDS, Row, RowBlock, RowError, Value, WIDEST_ROW_TICKS,
-    Width, Words,
+    Assembler, KINDS, Misfit, NARROW_FIELDS, Row, RowBlock, RowError, TickCount, Value,
+    WIDEST_ROW_TICKS, Words,
 };
 
 use crate::scan::{ColumnSet, Selection};

@@ -5,6 +5,7 @@ use super::checksums::Checksums;
 use super::extent::Extent;
 use super::pairing::{Equality, Sides};
 use super::sorter::Sorter;
+use super::wide::WholeRows;
 use super::{Names, OverlapError, Passed, grown};
 use crate::survey::despite_deletions;
 use std::collections::BTreeMap;
@@ -139,6 +140,7 @@ impl<'a> Comparison<'a> {
         let mut missing = equality.missing(sides, || cluster.check())?;
         let mut held = held.finish()?;
         let mut delayed = Superseding::default();
+        let mut rows = WholeRows::default();
         while let Some(slot) = held.pop()? {
             cluster.check()?;
             let tick = tick_of(&slot);
@@ -147,12 +149,13 @@ impl<'a> Comparison<'a> {
             if equality == Equality::Exact {
                 give(&tick, is_stored)?;
             } else if let Some((tick, is_stored)) = delayed.push(tick, is_stored) {
-                give(&tick, is_stored)?;
+                rows.take(&tick, is_stored, &mut give)?;
             }
         }
         while let Some((tick, is_stored)) = delayed.pop() {
-            give(&tick, is_stored)?;
+            rows.take(&tick, is_stored, &mut give)?;
         }
+        rows.flush(&mut give)?;
         Ok(others)
     }
 }

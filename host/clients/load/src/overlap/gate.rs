@@ -13,7 +13,6 @@ use super::mixture::{self, Before, Quoted};
 use super::pairing::Equality;
 use super::replace::Coverage;
 use super::retention::Room;
-use super::wide::WholeRows;
 use super::{Counts, Names, OverlapError, Passed, Replacement, record, review};
 use crate::deleted::Deleted;
 use crate::survey::deletions;
@@ -29,6 +28,7 @@ use zepto_core::Tick;
 use zepto_core::sale::limits_of;
 use zepto_core::version::Version;
 use zepto_feed::Position;
+use zepto_rows::TickCount;
 
 /// Time for the cut before an input. Only a warning depends on it.
 const CUT_WITHIN: Duration = Duration::from_secs(2);
@@ -101,8 +101,8 @@ struct StoredRows {
 /// What an input has touched. The review at its end compares that with the older ticks.
 #[derive(Default)]
 struct Footprint {
-    /// The number of ticks that were sent.
-    sent: u64,
+    /// The ticks that were sent.
+    sent: TickCount,
     /// Their symbols, kinds and times.
     extent: Extent,
     /// The books that the input changes.
@@ -136,8 +136,6 @@ pub struct Gate<'a> {
     footprint: Footprint,
     counts: Counts,
     rows_read: u64,
-    /// Whether the input has only whole rows with fields, unlike a snapshot or its export.
-    has_whole_rows: bool,
     /// Whether all nodes are known to count trades by their sale conditions.
     takes_conditions: bool,
 }
@@ -187,10 +185,11 @@ impl<'a> Gate<'a> {
     }
 
     /// Skips the rows before the position `from`. They count as stored before, unless a survey has
-    /// found them absent.
+    /// found them absent. Only a survey tells how many are parts of wide rows.
     pub(crate) fn continue_at(&mut self, from: &FeedPosition, first_row: u64) {
         self.pass_rows_below(first_row + from.rows);
-        self.counts.stored_before = from.rows.saturating_sub(self.counts.left_out());
+        let before = TickCount { ticks: from.rows, ..self.counts.stored_before };
+        self.counts.stored_before = before.without(self.counts.absent());
     }
 
     /// Also skips, for each partition, this many rows after the position.
@@ -260,11 +259,6 @@ impl<'a> Gate<'a> {
         self.rows_read
     }
 
-    /// Notes that the input has only whole rows with fields, each with its ticks together.
-    pub(crate) fn note_whole_rows(&mut self) {
-        self.has_whole_rows = true;
-    }
-
     pub(crate) fn add_rows_read(&mut self, rows: u64) {
         self.rows_read += rows;
     }
@@ -290,10 +284,13 @@ impl<'a> Gate<'a> {
         }
         if !matches!(self.mode, Mode::SkipStored { .. }) {
             debug_assert!(self.fed_before.is_none(), "missing rows would be left out");
-            debug_assert_eq!(self.counts.without_room, 0, "missing rows were left out");
+            debug_assert_eq!(self.counts.without_room.ticks, 0, "missing rows were left out");
         }
         if matches!(self.mode, Mode::Replace { .. }) {
-            debug_assert!(self.counts.stray <= self.footprint.sent, "a stray row was not sent");
+            debug_assert!(
+                self.counts.stray <= self.footprint.sent.ticks,
+                "a stray row was not sent"
+            );
         } else {
             debug_assert_eq!(self.counts.stray, 0, "stray rows without a replacement");
         }
@@ -359,7 +356,7 @@ impl<'a> Gate<'a> {
         tick: &Tick,
     ) -> Result<(), OverlapError> {
         // If rows were deleted, the review cannot rebuild the input's books from the stored ticks.
-        let lacks_rows = self.counts.deleted_since > 0;
+        let lacks_rows = self.counts.deleted_since.ticks > 0;
         if lacks_rows {
             self.footprint.quoted.add_compared(tick)?;
         }
@@ -367,7 +364,7 @@ impl<'a> Gate<'a> {
             sending.take(&names.resolve(tick))?;
         } else if self.take_further_row(names, tick) {
             sending.pass_found(&names.resolve(tick))?;
-            self.counts.stored_before += 1;
+            self.counts.stored_before.count(tick);
         } else {
             return self.send(sending, names, tick);
         }
@@ -401,10 +398,8 @@ impl<'a> Gate<'a> {
         }
         self.footprint.extent.add(tick);
         self.footprint.quoted.add_sent(tick);
-        self.footprint.sent += 1;
-        sending.take(&names.resolve(tick))?;
-        self.counts.parts.sent += u64::from(zepto_rows::is_part(tick));
-        Ok(())
+        self.footprint.sent.count(tick);
+        Ok(sending.take(&names.resolve(tick))?)
     }
 
     /// Sends a tick that the cluster lacks, unless it was fed and removed before, or has to wait
@@ -449,29 +444,24 @@ impl<'a> Gate<'a> {
         self.check();
         let Some(comparison) = self.comparison.take() else { return Ok(()) };
         let mut unasked = Some(comparison.cluster);
-        let mut rows = self.has_whole_rows.then(WholeRows::default);
-        let mut judged = |tick: &Tick, is_stored| {
+        comparison.finish(names, |tick, is_stored| {
             if let (Some(cluster), Some(before)) = (unasked.take(), &mut self.fed_before) {
                 before.follow_deletions(cluster)?;
             }
-            self.counts.stored_before += u64::from(is_stored);
+            if is_stored {
+                self.counts.stored_before.count(tick);
+            }
             self.footprint.quoted.add_compared(tick)?;
             if is_stored { Ok(()) } else { self.take_missing(sending, names, tick) }
-        };
-        comparison.finish(names, |tick, is_stored| match &mut rows {
-            Some(rows) => rows.take(tick, is_stored, &mut judged),
-            None => judged(tick, is_stored),
         })?;
         if let Mode::SkipStored { room } = &mut self.mode
             && let Some(room) = room.take()
         {
             sending.settle(STALLED_AFTER)?;
-            let without_room = room.finish(names, |tick| {
+            self.counts.without_room = room.finish(names, |tick| {
                 sending.go_to(tick.sequence);
                 self.send(sending, names, tick)
             })?;
-            self.counts.without_room = without_room.ticks;
-            self.counts.parts.without_room = without_room.parts;
         }
         self.check();
         Ok(())
@@ -495,7 +485,7 @@ impl<'a> Gate<'a> {
         self.check();
         match (replacement, self.record) {
             (Some(replacement), position) => {
-                replacement.add(self.footprint.sent + self.counts.stored_before, position);
+                replacement.add((self.footprint.sent + self.counts.stored_before).ticks, position);
             }
             (None, Some(position)) => record::keep(cluster, &position)?,
             (None, None) => {}
@@ -556,9 +546,14 @@ impl<'a> Gate<'a> {
                     review::overlapping(client, selection, cut, replaced, &passed_ns).await?;
             }
         }
-        self.counts.gone = self.footprint.sent.saturating_sub(stored);
+        self.counts.gone = self.footprint.sent.ticks.saturating_sub(stored);
         if skips_stored || replaced.is_some() || !self.footprint.quoted.is_empty() {
-            self.counts.concurrent = added.saturating_sub(self.footprint.sent);
+            let sent = self.footprint.sent;
+            self.counts.concurrent = if added > sent.ticks && sent.parts > 0 {
+                review::added_rows(client, selections, cut).await?.saturating_sub(sent.rows())
+            } else {
+                added.saturating_sub(sent.ticks)
+            };
         }
         let quoted = core::mem::take(&mut self.footprint.quoted);
         let before = Before { client, cut, replaced };

@@ -31,7 +31,7 @@ use zepto_core::symbols::for_cluster;
 use zepto_core::{PartitionId, Tick};
 use zepto_feed::Flag;
 use zepto_market::Venue;
-use zepto_rows::Width;
+use zepto_rows::TickCount;
 
 /// What happens where the cluster has ticks of the same symbols, kinds and times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,17 +58,17 @@ impl FromStr for Overlap {
     }
 }
 
-/// How the ticks of an input relate to those of the cluster.
+/// How the ticks of an input relate to those of the cluster. A plain tick is a row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Ticks that were not sent, because they were stored before.
-    pub stored_before: u64,
+    pub stored_before: TickCount,
     /// Ticks that were not sent, because they were stored and then deleted.
-    pub deleted_since: u64,
+    pub deleted_since: TickCount,
     /// Ticks that were not sent, because they were stored, and that are missing for another reason.
-    pub missing: u64,
+    pub missing: TickCount,
     /// Ticks that were not sent, because retention would have dropped newer ones for them.
-    pub without_room: u64,
+    pub without_room: TickCount,
     /// The least number of the sent ticks that were gone at the end, as by retention.
     pub gone: u64,
     /// Rows that were sent, although they may have been stored and deleted before.
@@ -76,30 +76,18 @@ pub struct Counts {
     /// Rows that were added between the first and the last old tick of their symbol and kind, as
     /// far as these are within the times of the input.
     pub overlapping: u64,
-    /// Ticks that other producers have stored in its symbols, kinds and times meanwhile.
+    /// Rows that other producers have stored in its symbols, kinds and times meanwhile.
     pub concurrent: u64,
     /// The books in which its ticks do not fit the old ones; `None` if that was not checked.
     pub mixed: Option<Vec<Mixed>>,
     /// Why a check has failed, so that `overlapping`, `concurrent` and `mixed` may be unknown.
     pub unchecked: Option<String>,
-    /// Old ticks that a replacement has deleted.
+    /// Old rows that a replacement has deleted.
     pub replaced: u64,
     /// Rows that a replacement has added outside the times that it replaces.
     pub stray: u64,
-    /// How many ticks of these counts belong to wide rows, and are not their heads.
-    pub parts: Parts,
     /// The inputs of that replacement that have spared ticks of other inputs.
     pub narrowed: Vec<Narrowed>,
-}
-
-/// The [parts](zepto_rows::is_part) among the ticks of some [`Counts`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Parts {
-    /// Among the ticks that were sent.
-    pub sent: u64,
-    deleted_since: u64,
-    missing: u64,
-    without_room: u64,
 }
 
 /// An order book whose stored ticks yield neither the input's book nor the previously stored book.
@@ -117,46 +105,18 @@ pub struct Mixed {
 
 impl Counts {
     /// The ticks that were left out on purpose.
-    pub fn left_out(&self) -> u64 {
-        self.stored_before + self.deleted_since + self.missing + self.without_room
+    pub fn left_out(&self) -> TickCount {
+        self.stored_before + self.absent()
     }
 
-    /// The counts in rows, for an input of which these ticks were `read` and `sent`.
-    #[must_use]
-    pub fn in_rows(mut self, read: Width, sent: Width) -> Self {
-        if read.parts == 0 {
-            return self;
-        }
-        let ticks = self.left_out();
-        // Without an error, each tick was either sent or left out.
-        let is_complete = ticks + sent.ticks == read.ticks;
-        let parts = read.parts.saturating_sub(sent.parts);
-        let rows = if is_complete { ticks.saturating_sub(parts) } else { read.rows_of(ticks) };
-        self = self.with_absent_rows();
-        self.stored_before = rows.saturating_sub(self.left_out() - self.stored_before);
-        self.concurrent = sent.rows_of(self.concurrent);
-        self
-    }
-
-    /// The same counts, with rows in place of the ticks that stayed out although they are absent.
-    #[must_use]
-    pub fn with_absent_rows(mut self) -> Self {
-        self.deleted_since -= core::mem::take(&mut self.parts.deleted_since);
-        self.missing -= core::mem::take(&mut self.parts.missing);
-        self.without_room -= core::mem::take(&mut self.parts.without_room);
-        self
+    /// Those of them that the cluster lacks.
+    pub(crate) fn absent(&self) -> TickCount {
+        self.deleted_since + self.missing + self.without_room
     }
 
     /// Counts a tick of an earlier feed that the cluster no longer has.
     pub(crate) fn add_absent(&mut self, tick: &Tick, is_deleted: bool) {
-        let parts = u64::from(zepto_rows::is_part(tick));
-        if is_deleted {
-            self.deleted_since += 1;
-            self.parts.deleted_since += parts;
-        } else {
-            self.missing += 1;
-            self.parts.missing += parts;
-        }
+        if is_deleted { self.deleted_since.count(tick) } else { self.missing.count(tick) }
     }
 }
 

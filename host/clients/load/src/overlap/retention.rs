@@ -2,7 +2,7 @@
 //!
 //! Retention drops the ticks of a series in the order in which they were stored. So missing ticks
 //! are buffered until the input ends. Ticks older than the stored data are then admitted, newest
-//! first, only while the retention limits leave room.
+//! first, only while the retention limits leave room. A wide row is admitted as a whole.
 
 use super::compare::summaries_of;
 use super::sorter::{Sorted, Sorter};
@@ -17,11 +17,13 @@ use zepto_client::sending::STALLED_AFTER;
 use zepto_cluster::topology::Member;
 use zepto_core::slot::{slot_of, tick_of};
 use zepto_core::{NodeId, Tick};
-use zepto_rows::{Width, is_part};
+use zepto_rows::{TickCount, is_later_in_row, is_wide_head, ticks_of_row};
 
 /// One part in this many of a byte limit stays unused, because memory comes and goes in entire
 /// segments.
 const SPARE_PART: u64 = 16;
+/// The result of [`bytes_of`] for a tick with all its words.
+const TICK_BYTES_MAX: u64 = TICK_BYTES_MIN + 3 * 8;
 /// How many of the first stored ticks of a series [`front_of`] samples.
 const FRONT_TICKS: u32 = 9;
 
@@ -69,7 +71,7 @@ impl<'a> Room<'a> {
         self,
         names: Names<'_>,
         mut give: impl FnMut(&Tick) -> Result<(), E>,
-    ) -> Result<Width, E> {
+    ) -> Result<TickCount, E> {
         let (mut fitting, others) = self.choose(names)?;
         while let Some(slot) = fitting.pop().map_err(OverlapError::from)? {
             give(&tick_of(&slot))?;
@@ -78,14 +80,16 @@ impl<'a> Room<'a> {
     }
 
     /// Returns the held ticks that fit, and the number of the others.
-    fn choose(self, names: Names<'_>) -> Result<(Sorted<8>, Width), OverlapError> {
+    fn choose(self, names: Names<'_>) -> Result<(Sorted<8>, TickCount), OverlapError> {
         let view = self.cluster.client.view();
         let mut bytes = self.bytes_left()?;
         let ticks_max = self.limits.iter().filter_map(|(it, _)| it.rows_per_series_max).min();
         let mut held = self.held.finish()?;
         let mut tables = Vec::<Vec<_>>::new();
         let mut fitting = Sorter::default();
-        let mut others = Width::default();
+        let mut others = TickCount::default();
+        // The head of a wide row comes before its parts here, and decides for them.
+        let mut last_head: Option<(Tick, bool)> = None;
         while let Some([_, _, slot @ ..]) = held.pop()? {
             self.cluster.check()?;
             let tick = tick_of(&slot);
@@ -100,15 +104,24 @@ impl<'a> Room<'a> {
             }
             let StoredSeries { first_ns, ticks, front_ns } = &mut stored[tick.symbol as usize];
             let size = bytes_of(&tick);
+            let width = ticks_of_row(&tick) as u64;
+            // An empty field makes a tick smaller, so the head does not tell the size of a part.
+            let needed = size + width.saturating_sub(1) * TICK_BYTES_MAX;
             let copies = view.placement().assignments[names.partition(&tick, &view).0 as usize];
-            let is_full = ticks_max.is_some_and(|most| *ticks >= most)
-                || copies.in_sync().any(|node| bytes.get(&node).is_some_and(|left| *left < size));
+            let is_full = ticks_max.is_some_and(|most| *ticks + width > most)
+                || copies.in_sync().any(|node| bytes.get(&node).is_some_and(|left| *left < needed));
             if is_full && front_ns.is_none() && first_ns.is_some_and(|it| it < tick.event_time_ns) {
                 *front_ns = Some(front_of(self.cluster, names, &tick)?);
             }
-            if is_full && Some(tick.event_time_ns) <= (*first_ns).max(*front_ns) {
-                others.ticks += 1;
-                others.parts += u64::from(is_part(&tick));
+            let fits = match last_head {
+                Some((head, fits)) if is_later_in_row(&head, &tick) => fits,
+                _ => !is_full || Some(tick.event_time_ns) > (*first_ns).max(*front_ns),
+            };
+            if is_wide_head(&tick) {
+                last_head = Some((tick, fits));
+            }
+            if !fits {
+                others.count(&tick);
                 continue;
             }
             *ticks += 1;

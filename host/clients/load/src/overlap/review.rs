@@ -1,8 +1,9 @@
-//! Counts the new ticks that lie among old ones. A row with fields counts once.
+//! Counts new ticks after an input has ended. A row with fields counts once.
 
 use std::collections::BTreeMap;
 use zepto_client::scan::{ColumnSet, Cut, Selection};
 use zepto_client::{Client, ClientError};
+use zepto_core::Tick;
 use zepto_core::symbols::for_cluster;
 
 /// The ticks of one series and kind so far.
@@ -53,6 +54,29 @@ pub(super) async fn overlapping(
                 count += core::mem::take(&mut tally.pending);
                 tally.old_ns = Some(tick.event_time_ns);
             }
+        }
+    }
+    Ok(count)
+}
+
+/// Counts the selected rows that were stored after `cut`.
+pub(super) async fn added_rows(
+    client: &Client,
+    selections: &[Selection],
+    cut: &Cut,
+) -> Result<u64, ClientError> {
+    let columns = ColumnSet(ColumnSet::SEQUENCE.0 | ColumnSet::KIND.0 | ColumnSet::FLAGS.0);
+    let view = client.view();
+    let is_added_row = |(_, tick): &(&str, Tick)| {
+        let partition = view.partition(tick.table, for_cluster(tick.symbol));
+        !zepto_rows::is_part(tick) && !cut.has(partition, tick.sequence)
+    };
+    let mut count = 0;
+    for selection in selections {
+        let selection = Selection { columns, ..selection.clone() };
+        let mut scan = client.uncounted_scan(None, selection).await?;
+        while let Some(block) = scan.next_block().await? {
+            count += block.ticks().filter(is_added_row).count() as u64;
         }
     }
     Ok(count)

@@ -5,30 +5,47 @@
 
 use super::OverlapError;
 use zepto_core::Tick;
-use zepto_rows::is_part;
+use zepto_rows::{is_later_in_row, is_part, ticks_of_row};
 
-/// Takes the ticks of a feed in their order, in which a row's parts precede its head.
+/// Takes ticks in the order of their input. A row is judged as a whole if all its ticks follow each
+/// other, as they do in a feed. In a snapshot, others may lie between them.
 #[derive(Default)]
 pub(super) struct WholeRows {
-    parts: Vec<Tick>,
-    lacks_part: bool,
+    /// The first ticks of a row, each with whether it is stored.
+    begun: Vec<(Tick, bool)>,
 }
 
 impl WholeRows {
-    /// Takes a tick. At the head of a row, gives all its ticks with whether all are stored.
+    /// Takes a tick, and gives those that need not wait any longer.
+    #[inline]
     pub fn take(
         &mut self,
         tick: &Tick,
         is_stored: bool,
-        mut give: impl FnMut(&Tick, bool) -> Result<(), OverlapError>,
+        give: &mut impl FnMut(&Tick, bool) -> Result<(), OverlapError>,
     ) -> Result<(), OverlapError> {
+        if self.begun.last().is_some_and(|(part, _)| !is_later_in_row(tick, part)) {
+            self.flush(give)?;
+        }
+        if self.begun.is_empty() && !is_part(tick) {
+            return give(tick, is_stored);
+        }
+        self.begun.push((*tick, is_stored));
         if is_part(tick) {
-            self.parts.push(*tick);
-            self.lacks_part |= !is_stored;
             return Ok(());
         }
-        let is_whole = !core::mem::take(&mut self.lacks_part) && is_stored;
-        self.parts.drain(..).try_for_each(|part| give(&part, is_whole))?;
-        give(tick, is_whole)
+        if self.begun.len() == ticks_of_row(tick) {
+            let is_whole = self.begun.iter().all(|(_, is_stored)| *is_stored);
+            self.begun.iter_mut().for_each(|(_, is_stored)| *is_stored = is_whole);
+        }
+        self.flush(give)
+    }
+
+    /// Gives the ticks that wait.
+    pub fn flush(
+        &mut self,
+        give: &mut impl FnMut(&Tick, bool) -> Result<(), OverlapError>,
+    ) -> Result<(), OverlapError> {
+        self.begun.drain(..).try_for_each(|(tick, is_stored)| give(&tick, is_stored))
     }
 }

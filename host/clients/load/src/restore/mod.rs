@@ -85,6 +85,8 @@ impl From<OverlapError> for RestoreError {
 pub struct Restored {
     /// The outcome of every tick that was sent.
     pub account: Account,
+    /// The rows that these ticks make. A plain tick is one.
+    pub rows: u64,
     /// Ticks of the snapshot that are stored or were sent, by this restore or an earlier one.
     pub ticks: u64,
     /// The error that ended it, if any.
@@ -201,7 +203,13 @@ impl Restore {
         let mut names = Vec::new();
         let mut ticks = 0;
         if let Err(error) = gate.begin(&mut sending) {
-            return Restored { account: Account::default(), ticks, end: Err(error.into()), names };
+            return Restored {
+                account: Account::default(),
+                rows: 0,
+                ticks,
+                end: Err(error.into()),
+                names,
+            };
         }
         let (full, batches) = sync_channel(BATCHES);
         let sent = std::thread::scope(|scope| {
@@ -218,7 +226,8 @@ impl Restore {
         let end = sent.and(settled).and_then(|()| Ok(sending.finish()?));
         sending.keep_position(sending.row(), self.id);
         let end = end.and_then(|()| Ok(sending.insist_on_position()?));
-        Restored { account: sending.producer.account(), ticks, end, names }
+        let rows = sending.row_account().account.accepted;
+        Restored { account: sending.producer.account(), rows, ticks, end, names }
     }
 
     /// Reads ahead of the sender.

@@ -7,11 +7,11 @@ mod gauges;
 mod known;
 mod position;
 
-pub use error::SendError;
+pub use error::{Place, SendError};
 pub use gauges::Gauges;
 pub use known::KnownPositions;
 
-use crate::producer::{Account, IngestError};
+use crate::producer::{Account, IngestError, RowAccount};
 use crate::{Client, ClientError, FeedPosition, TickProducer};
 use core::time::Duration;
 use position::Offer;
@@ -21,6 +21,7 @@ use tokio::task::JoinHandle;
 use zepto_cluster::view::View;
 use zepto_core::time::Nanos;
 use zepto_core::{Refusal, Tick, symbols};
+use zepto_rows::is_part;
 
 /// Time between two checks whether to stop, while the producer has no room.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -41,6 +42,15 @@ struct Progress {
     at: Nanos,
 }
 
+/// The [parts](is_part) of wide rows among the ticks that the producer has taken.
+#[derive(Default)]
+struct SentParts {
+    count: u64,
+    last: Tick,
+    /// The number of ticks that it had taken with `last`.
+    accepted: u64,
+}
+
 /// Sends the rows of an input through one producer.
 pub struct Sending<'a> {
     /// The producer.
@@ -54,6 +64,9 @@ pub struct Sending<'a> {
     row: u64,
     /// Rows below this are not sent.
     first_sent_row: u64,
+    /// Whether the input has wide rows, so that the numbers above count ticks.
+    has_wide_rows: bool,
+    parts: SentParts,
     progress: Progress,
     /// The last position that the cluster was asked to keep.
     offer: Option<Offer>,
@@ -96,6 +109,8 @@ impl<'a> Sending<'a> {
             first_row: first,
             row: first,
             first_sent_row,
+            has_wide_rows: false,
+            parts: SentParts::default(),
             progress,
             offer: None,
             known: None,
@@ -111,8 +126,31 @@ impl<'a> Sending<'a> {
     }
 
     /// The place of the next row within its input, for errors.
-    fn row_of_input(&self) -> u64 {
-        self.row.saturating_sub(self.first_row)
+    fn row_of_input(&self) -> Place {
+        let number = self.row.saturating_sub(self.first_row);
+        if self.has_wide_rows { Place::Tick(number) } else { Place::Row(number) }
+    }
+
+    /// Notes that some rows of the input have several ticks. Errors then name a tick.
+    pub fn note_wide_rows(&mut self) {
+        self.has_wide_rows = true;
+    }
+
+    /// What happened to the rows so far, of which a wide one counts once.
+    pub fn row_account(&self) -> RowAccount {
+        let SentParts { count, last, accepted } = self.parts;
+        let producer = &self.producer.producer;
+        let unfinished = Tick { symbol: symbols::for_cluster(last.symbol), ..last };
+        producer.row_account(count, (accepted == producer.account.accepted).then_some(unfinished))
+    }
+
+    /// Call it when the producer has taken a tick.
+    #[inline]
+    fn note_sent(&mut self, tick: &Tick) {
+        if is_part(tick) {
+            let accepted = self.producer.producer.account.accepted;
+            self.parts = SentParts { count: self.parts.count + 1, last: *tick, accepted };
+        }
     }
 
     /// Sends the next row, or only counts it if an earlier feed has stored it.
@@ -172,7 +210,7 @@ impl<'a> Sending<'a> {
         if self.row < self.first_sent_row {
             return self.pass(tick);
         }
-        self.producer.ingest_wait(tick, CHECK_EVERY)
+        self.producer.ingest_wait(tick, CHECK_EVERY).map(|()| self.note_sent(tick))
     }
 
     /// Counts a row that was stored earlier. The producer sends it if it was lost since.
@@ -181,7 +219,11 @@ impl<'a> Sending<'a> {
         if self.from.is_none() {
             return Ok(());
         }
+        let accepted = self.producer.producer.account.accepted;
         let passed = self.producer.pass(tick);
+        if self.producer.producer.account.accepted > accepted {
+            self.note_sent(tick);
+        }
         if passed == Err(IngestError::Busy) {
             self.producer.rest(PASS_EVERY);
         }
