@@ -96,7 +96,7 @@ enum { ZP_CLOCK_MONO = 1, ZP_CLOCK_WALL = 2 };
 
 /* plugin kinds: bit numbers in zp_plugin_info.kinds */
 enum { ZP_KIND_DISCOVERY = 0, ZP_KIND_MIGRATION = 1, ZP_KIND_SNAPSHOT = 2,
-       ZP_KIND_DECODER = 3 /* 1.5 */ };
+       ZP_KIND_DECODER = 3 /* 1.5 */, ZP_KIND_TRANSFORM = 4 /* 1.5 */ };
 
 /* capabilities: bits in zp_plugin_info.caps/optional_caps and zp_open.granted_caps.
  * log, clock, timer, cancel, emit, reply, set_error, info, wake and partition_of need no grant. */
@@ -143,12 +143,22 @@ enum {
   ZP_TICK_ORDER_MODIFY = 7, /* the order has this price and size from now on */
   ZP_TICK_ORDER_CANCEL = 8, /* the order loses this size */
   ZP_TICK_ORDER_FILL = 9,   /* the order was filled; changes no book, so a cancellation follows */
-  ZP_TICK_ORDERS_CLEAR = 10 /* a book of orders begins, empty */
+  ZP_TICK_ORDERS_CLEAR = 10, /* a book of orders begins, empty */
+  ZP_TICK_QUOTE = 11,       /* a bid or an ask that does not say whether it is BEST or a LEVEL */
+  ZP_TICK_OTHER = 12        /* any other tick; id: its second user word */
 };
 enum { ZP_SIDE_BUY = 1, ZP_SIDE_SELL = 2 }; /* 1.5: zp_tick.side; a bid buys, an ask sells */
 /* 1.5: zp_tick.flags.  AFTER_GAP: the source has lost changes of the book before this one, so
  * queries warn until the book begins again. */
 enum { ZP_TICK_NO_PRICE = 1, ZP_TICK_AFTER_GAP = 2 };
+/* 1.5: zp_tick.flags of a trade, by its sale conditions: it is never the open, close or last price;
+ * it is never the high or low; it adds no volume; it would count fully in the regular hours. */
+enum { ZP_TICK_NO_LAST = 4, ZP_TICK_NO_RANGE = 8, ZP_TICK_NO_VOLUME = 16,
+       ZP_TICK_EXTENDED_HOURS = 32 };
+enum { ZP_VALUE_EMPTY = 0, ZP_VALUE_DECIMAL = 1, ZP_VALUE_FLOAT = 2 }; /* 1.5: zp_value.holds */
+enum { ZP_BATCH_IN_ORDER = 1, ZP_BATCH_END = 2 }; /* 1.5: zp_batch.flags */
+/* 1.5: results of zp_transform_next */
+enum { ZP_NEXT_END = 0, ZP_NEXT_TICK = 1, ZP_NEXT_ROW = 2, ZP_NEXT_ALARM = 3 };
 enum { ZP_INPUT_END = 1 }; /* 1.5: zp_input.flags */
 /* items of zp_info */
 enum { ZP_INFO_FEATURES = 1, ZP_INFO_NODE_ID = 2, ZP_INFO_LAST_ERROR = 3 };
@@ -169,7 +179,7 @@ typedef struct zp_msg {
 
 enum { /* message kinds that are not events */
   ZP_MSG_OPEN = 1, ZP_MSG_NODES = 2, ZP_MSG_PLAN = 3, ZP_MSG_HTTP_REQ = 4, ZP_MSG_BYTES = 5,
-  ZP_MSG_VETO = 6 /* 1.3 */, ZP_MSG_TICKS = 7 /* 1.5 */
+  ZP_MSG_VETO = 6 /* 1.3 */, ZP_MSG_TICKS = 7 /* 1.5 */, ZP_MSG_BATCH = 8 /* 1.5 */
 };
 enum { /* events.  Host never sends a kind newer than the plugin's abi_minor. */
   ZP_EV_START = 0x100,        /* begin work: after open, and again after STOP when the host goes
@@ -198,7 +208,9 @@ enum { /* events.  Host never sends a kind newer than the plugin's abi_minor. */
                                  if it writes more, in place of a node that died */
   ZP_EV_SNAP_DELETE = 0x145,  /* 1.2: before an old snapshot is deleted; reply ZP_OK / error = not yet */
   ZP_EV_SNAP_KEPT = 0x146,    /* 1.4: this node has a complete snapshot; see zp_snap for the reply */
-  ZP_EV_INPUT = 0x150         /* 1.5: body = zp_input; reply with ZP_MSG_TICKS; see zp_input */
+  ZP_EV_INPUT = 0x150,        /* 1.5: body = zp_input; reply with ZP_MSG_TICKS; see zp_input */
+  ZP_EV_FIELDS = 0x151,       /* 1.5: body = the input's fields; reply with the output's */
+  ZP_EV_BATCH = 0x152         /* 1.5: body = zp_batch; zp_emit the output; see zp_batch */
 };
 
 typedef struct zp_event {
@@ -465,9 +477,9 @@ typedef struct zp_tick {
   uint64_t size;            /* in units of 1e-9 */
   uint64_t id;              /* of the order or the trade; that of a trade is kept up to 48 bits */
   zp_span symbol;
-  uint8_t kind;             /* ZP_TICK_TRADE to ZP_TICK_ORDERS_CLEAR */
+  uint8_t kind;             /* ZP_TICK_TRADE to ZP_TICK_OTHER */
   uint8_t side;             /* ZP_SIDE_*, or 0 */
-  uint16_t flags;           /* ZP_TICK_NO_PRICE, ZP_TICK_AFTER_GAP */
+  uint16_t flags;           /* ZP_TICK_NO_PRICE to ZP_TICK_EXTENDED_HOURS */
   uint32_t reserved;
 } zp_tick;
 typedef struct zp_note {    /* records that give no tick; the feed adds them up for its user */
@@ -484,6 +496,56 @@ typedef struct zp_ticks {
   uint32_t consumed;        /* bytes at the start of zp_input.data */
   uint32_t malformed_bytes; /* that record's length, if --skip-bad can go on behind it; else 0 */
 } zp_ticks;
+
+/* 1.5: A transform derives ticks or rows from those of a table, in `zepto-host transform run`.  It
+ * gets ZP_EV_START, ZP_EV_FIELDS, and then ZP_EV_BATCH.  It has no grants and no timers, and its
+ * clocks stay at 0.  The helper zp_transform follows the rules below.
+ *
+ * Fields are text, such as "open,volume:0,delta:float"; no text means plain ticks.  The reply to
+ * ZP_EV_FIELDS comes within the handler, and an error refuses the input.
+ *
+ * For each ZP_EV_BATCH, the handler passes any number of zp_batch to zp_emit.  The alarm_ns of the
+ * last one comes back in the next event; without any, that is 0.  An alarm is due once event time
+ * has reached it: after the ticks or rows if time_ns says so, and with ZP_BATCH_IN_ORDER also before
+ * the first one of that time or a later one.  Handle it there, and set a later alarm or none.  At
+ * ZP_BATCH_END, the alarm that is left is due once.  Then the output depends neither on how the
+ * input is divided nor on when it arrives.
+ *
+ * The host saves the memory of a Wasm module.  To run live, native code has to answer
+ * ZP_EV_EXPORT_STATE, with up to zp_open.max_msg_bytes, and ZP_EV_IMPORT_STATE, which follows
+ * ZP_EV_FIELDS. */
+typedef struct zp_batch_tick {
+  zp_tick tick;
+  uint32_t symbol_index;    /* in the input: 0, 1, 2 and so on, as the symbols first appear */
+  uint16_t venue;           /* 0: none; 1 to 895: a vendor's number; 896 + a capital letter */
+  uint8_t other_kind;       /* for ZP_TICK_OTHER: the kind that is stored, 0 to 254 */
+  uint8_t reserved;
+} zp_batch_tick;
+typedef struct zp_value {
+  union {
+    int64_t units;          /* ZP_VALUE_DECIMAL: 1.25 has 125 units and 2 decimals */
+    double real;            /* ZP_VALUE_FLOAT */
+  };
+  uint8_t holds;            /* ZP_VALUE_* */
+  uint8_t decimals;
+  uint8_t reserved[6];
+} zp_value;
+typedef struct zp_row {
+  uint64_t time_ns;
+  zp_span symbol;
+  zp_list values;           /* zp_value[], of the first fields; the others are empty */
+  uint32_t symbol_index;    /* as in zp_batch_tick */
+  uint32_t reserved;
+} zp_row;
+typedef struct zp_batch {
+  zp_msg h;
+  zp_list ticks;            /* zp_batch_tick[], if there are no fields */
+  zp_list rows;             /* zp_row[], if there are fields */
+  uint64_t time_ns;         /* in the input: the event time that is reached after these, or 0 */
+  uint64_t alarm_ns;        /* an event time, or 0 for no alarm */
+  uint32_t flags;           /* in the input: ZP_BATCH_* */
+  uint32_t reserved;
+} zp_batch;
 
 /* The descriptor.  No pointers, 256 bytes, identical bytes in ELF and wasm. */
 typedef struct zp_plugin_info {
@@ -532,7 +594,8 @@ ZP_GREW(zp_plan, 40, 64);    ZP_LAYOUT(zp_http_req, 72);
 #endif
 ZP_LAYOUT(zp_record, 24);    ZP_LAYOUT(zp_records, 40);
 ZP_LAYOUT(zp_input, 40);     ZP_LAYOUT(zp_tick, 56);     ZP_LAYOUT(zp_note, 16);
-ZP_LAYOUT(zp_ticks, 72);
+ZP_LAYOUT(zp_ticks, 72);     ZP_LAYOUT(zp_batch_tick, 64); ZP_LAYOUT(zp_value, 16);
+ZP_LAYOUT(zp_row, 40);       ZP_LAYOUT(zp_batch, 72);
 ZP_LAYOUT(zp_http_resp, 48); ZP_LAYOUT(zp_udp_dgram, 32);ZP_LAYOUT(zp_plugin_info, 256);
 ZP_STATIC_ASSERT(offsetof(zp_event, token) == 24 && offsetof(zp_event, status) == 56 &&
                  offsetof(zp_event, body) == 64, "zp_event");
@@ -598,7 +661,7 @@ ZP_STATIC_ASSERT(offsetof(zp_plugin_info, caps) == 32 && offsetof(zp_plugin_info
  *   state.  ZP_E_CONFLICT: revision is not above the last accepted one since ZP_EV_START, or an id
  *   occurs twice.  ZP_E_TOO_BIG: more than zp_open.max_nodes.  ZP_E_INVALID: a malformed message,
  *   an invalid id, host or state, port 0, meta that is not a JSON object of at most 4,096 bytes, or
- *   removed ids in a full message.
+ *   removed ids in a full message.  1.5: within ZP_EV_BATCH, msg is a zp_batch instead.
  *
  * zp_reply(c, token, st, msg, n): answers the event with that token, whose needs_reply is 1, now or
  *   in a later event: within 2 s, ZP_EV_STOP within 5 s, and the events of a reload
@@ -1272,6 +1335,161 @@ static inline int32_t zp_ticks_reply(zp_ticks_writer *w, zp_ctx c, uint64_t toke
   zp_append_(w->buf, w->cap, &at, &w->status, head);
   if (w->status != ZP_OK) return zp_fail(c, w->status, "the ticks do not fit into their buffer");
   return zp_reply(c, token, ZP_OK, w->buf, w->used);
+}
+
+static inline zp_value zp_decimal(int64_t units, uint8_t decimals) {
+  zp_value v;
+  zp_zero_(&v, sizeof v);
+  v.units = units;
+  v.holds = ZP_VALUE_DECIMAL;
+  v.decimals = decimals;
+  return v;
+}
+static inline zp_value zp_float(double real) {
+  zp_value v = zp_decimal(0, 0);
+  v.real = real;
+  v.holds = ZP_VALUE_FLOAT;
+  return v;
+}
+static inline zp_value zp_empty(void) {
+  zp_value v = zp_decimal(0, 0);
+  v.holds = ZP_VALUE_EMPTY;
+  return v;
+}
+/* Answers a ZP_EV_FIELDS with the fields of the output; "" for plain ticks. */
+static inline int32_t zp_fields_reply(zp_ctx c, const zp_event *e, const char *fields) {
+  return zp_reply(c, e->token, ZP_OK, fields, zp_text_of(fields).n);
+}
+/* Handles a ZP_EV_BATCH: begin, call next until it returns ZP_NEXT_END, end.  The output passes
+ * through the plugin's buffer whenever that is full, up to 1,024 times for one event; 64 KiB suit. */
+typedef struct zp_transform {
+  /* The current step.  A tick has all but row, a row the first four, and an alarm only its time. */
+  uint64_t time_ns;
+  zp_text symbol;
+  uint32_t symbol_index;
+  const zp_row *row;
+  const zp_tick *tick;
+  uint16_t venue;
+  uint8_t other_kind;
+  uint64_t alarm_ns; /* set it at any step: the event time of the next ZP_NEXT_ALARM, or 0 */
+  int32_t status;    /* the first failure; it ends the steps, and zp_transform_end returns it */
+  const zp_batch *in_;
+  zp_batch out_;
+  zp_ctx ctx_;
+  unsigned char *buf_; /* the message, then names and values, and from half_ on ticks or rows */
+  uint32_t half_, used_, listed_, next_;
+  uint64_t rung_ns_;
+  int has_ended_;
+} zp_transform;
+static inline void zp_transform_clear_(zp_transform *t) {
+  zp_zero_(&t->out_, sizeof t->out_);
+  t->out_.h.struct_size = t->used_ = sizeof(zp_batch);
+  t->out_.h.kind = ZP_MSG_BATCH;
+  t->out_.ticks.off = t->out_.rows.off = t->half_;
+  t->out_.ticks.stride = sizeof(zp_batch_tick);
+  t->out_.rows.stride = sizeof(zp_row);
+  t->listed_ = 0;
+}
+static inline void zp_transform_begin(zp_transform *t, zp_ctx c, const void *p, uint32_t n,
+                                      uint64_t *buf, uint32_t cap) {
+  zp_zero_(t, sizeof *t);
+  t->in_ = (const zp_batch *)zp_body_of_(p, n, ZP_EV_BATCH, ZP_EV_BATCH, ZP_MSG_BATCH,
+                                         sizeof(zp_batch));
+  t->ctx_ = c;
+  t->buf_ = (unsigned char *)buf;
+  t->half_ = cap / 16 * 8;
+  zp_transform_clear_(t);
+  if (!t->in_) t->status = ZP_E_INVALID;
+  else if (t->half_ < sizeof(zp_batch)) t->status = zp_fail(c, ZP_E_TOO_BIG, "the buffer is tiny");
+  else t->alarm_ns = t->in_->alarm_ns;
+}
+/* Goes to the next tick, row or alarm, and returns ZP_NEXT_*. */
+static inline int zp_transform_next(zp_transform *t) {
+  const zp_batch *in = t->in_;
+  const zp_batch_tick *tick;
+  uint64_t reached;
+  int is_due;
+  if (t->status != ZP_OK) return ZP_NEXT_END;
+  if (t->alarm_ns != 0 && t->alarm_ns <= t->rung_ns_) {
+    t->status = zp_fail(t->ctx_, ZP_E_INVALID, "an alarm has set one that is not later");
+    return ZP_NEXT_END;
+  }
+  t->rung_ns_ = 0;
+  tick = (const zp_batch_tick *)zp_list_at(&in->h, in->ticks, t->next_, sizeof *tick);
+  t->tick = tick ? &tick->tick : (const zp_tick *)0;
+  t->row = tick ? (const zp_row *)0
+                : (const zp_row *)zp_list_at(&in->h, in->rows, t->next_, sizeof(zp_row));
+  t->time_ns = tick ? tick->tick.event_time_ns : t->row ? t->row->time_ns : in->time_ns;
+  reached = (tick || t->row) && !(in->flags & ZP_BATCH_IN_ORDER) ? 0 : t->time_ns;
+  is_due = t->alarm_ns != 0 && t->alarm_ns <= reached;
+  if (!is_due && !tick && !t->row) {
+    is_due = t->alarm_ns != 0 && (in->flags & ZP_BATCH_END) && !t->has_ended_;
+    t->has_ended_ = 1;
+    if (!is_due) return ZP_NEXT_END;
+  }
+  if (is_due) {
+    t->time_ns = t->rung_ns_ = t->alarm_ns;
+    t->alarm_ns = 0;
+    return ZP_NEXT_ALARM;
+  }
+  t->next_++;
+  t->symbol = zp_span_of(&in->h, tick ? tick->tick.symbol : t->row->symbol);
+  t->symbol_index = tick ? tick->symbol_index : t->row->symbol_index;
+  t->venue = tick ? tick->venue : (uint16_t)0;
+  t->other_kind = tick ? tick->other_kind : (uint8_t)0;
+  return tick ? ZP_NEXT_TICK : ZP_NEXT_ROW;
+}
+/* At ZP_NEXT_ROW: the value of the row's field with this index. */
+static inline zp_value zp_transform_value(const zp_transform *t, uint32_t field) {
+  const void *v = t->row ? zp_list_at(&t->in_->h, t->row->values, field, sizeof(zp_value)) : 0;
+  return v ? *(const zp_value *)v : zp_empty();
+}
+/* Emits the output that is left, and the alarm.  The handler returns this status. */
+static inline int32_t zp_transform_end(zp_transform *t) {
+  if (t->status != ZP_OK) return t->status;
+  t->out_.alarm_ns = t->alarm_ns;
+  t->out_.h.total_size = t->listed_ ? t->half_ + t->listed_ : t->used_;
+  *(zp_batch *)(void *)t->buf_ = t->out_;
+  t->status = zp_emit(t->ctx_, t->buf_, t->out_.h.total_size);
+  zp_transform_clear_(t);
+  return t->status;
+}
+/* Room for an element of a list, and for so many bytes of its name and values; or NULL. */
+static inline void *zp_transform_room_(zp_transform *t, uint32_t size, uint64_t bytes) {
+  if (t->used_ + bytes > t->half_ || t->listed_ + size > t->half_) zp_transform_end(t);
+  if (t->status == ZP_OK && t->used_ + bytes > t->half_)
+    t->status = zp_fail(t->ctx_, ZP_E_TOO_BIG, "a tick or row does not fit into half the buffer");
+  if (t->status != ZP_OK) return 0;
+  t->listed_ += size;
+  return t->buf_ + t->half_ + t->listed_ - size;
+}
+/* Adds a copy of a tick with this symbol to the output.  Returns it, to set its venue or other_kind
+ * at once; NULL after a failure. */
+static inline zp_batch_tick *zp_transform_add_tick(zp_transform *t, zp_text symbol,
+                                                   const zp_tick *tick) {
+  zp_batch_tick *copy = (zp_batch_tick *)zp_transform_room_(t, sizeof *copy, symbol.n);
+  if (!copy) return copy;
+  zp_zero_(copy, sizeof *copy);
+  copy->tick = *tick;
+  copy->tick.symbol = zp_append_(t->buf_, t->half_, &t->used_, &t->status, symbol);
+  t->out_.ticks.count++;
+  return copy;
+}
+/* Adds a row to the output, with the values of its first `count` fields. */
+static inline void zp_transform_add_row(zp_transform *t, zp_text symbol, uint64_t time_ns,
+                                        const zp_value *values, uint32_t count) {
+  uint64_t bytes = 7 + (uint64_t)count * sizeof *values + symbol.n;
+  zp_row *row = (zp_row *)zp_transform_room_(t, sizeof *row, bytes);
+  if (!row) return;
+  zp_zero_(row, sizeof *row);
+  row->time_ns = time_ns;
+  row->values.off = t->used_ = (t->used_ + 7) / 8 * 8;
+  row->values.count = count;
+  row->values.stride = sizeof *values;
+  for (uint32_t i = 0; i < count; i++, t->used_ += (uint32_t)sizeof *values)
+    *(zp_value *)(void *)(t->buf_ + t->used_) = values[i];
+  row->symbol = zp_append_(t->buf_, t->half_, &t->used_, &t->status, symbol);
+  t->out_.rows.count++;
 }
 #endif
 

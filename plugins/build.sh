@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 
 mode=${1:-}
 case $mode in '' | --write | --check) ;; *) echo "usage: plugins/build.sh [--write|--check]"; exit 2 ;; esac
-plugins=(dns gossip itch k8s migrate-family migrate-load migrate-steady s3 snapshot-veto static)
+plugins=(bars dns gossip itch k8s migrate-family migrate-load migrate-steady s3 snapshot-veto static)
 target=wasm32-unknown-unknown
 directory=${CARGO_TARGET_DIR:-target}/wasm
 built_by=plugins/COMPILER

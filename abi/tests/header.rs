@@ -9,13 +9,14 @@ use std::process::Command;
 use zepto_abi::plugin::{ABI_MINOR, CONSTANTS, FUNCTIONS, LAYOUTS, PluginStatus};
 
 /// Structs of the header that the two sides do not exchange.
-const FOR_AUTHORS: [&str; 6] = [
+const FOR_AUTHORS: [&str; 7] = [
     "zp_host_api",
     "zp_text",
     "zp_nodes_writer",
     "zp_plan_writer",
     "zp_http_writer",
     "zp_ticks_writer",
+    "zp_transform",
 ];
 /// Macros with a value that are not part of the interface.
 const OF_THE_COMPILER: [&str; 4] = ["ZP_TARGET_MINOR", "ZP_PLUGIN_FLAGS", "ZP_WASM", "ZP_E_"];

@@ -12,6 +12,7 @@
 
 extern crate alloc;
 
+mod batch;
 mod details;
 mod dns;
 mod event;
@@ -23,6 +24,7 @@ mod nodes;
 mod open;
 mod plan;
 mod read;
+mod row;
 mod schedule;
 mod snap;
 mod tick;
@@ -30,6 +32,7 @@ mod ticks;
 mod udp;
 mod write;
 
+pub use batch::{Batch, BatchWriter, NameAt, Time};
 pub use details::{Copy, Details, PartitionDetails, SymbolLoad};
 pub use dns::{Record, RecordType, Records};
 pub use event::Event;
@@ -41,9 +44,10 @@ pub use nodes::{Mode, Node, Nodes, write_nodes};
 pub use open::Open;
 pub use plan::{Move, NodeLoad, Partition, Plan, PlanRequest};
 pub use read::{Fields, List, Malformed, Message};
+pub use row::{Row, Value};
 pub use schedule::{Rest, Schedule, ScheduledMove};
 pub use snap::{Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, VetoAnswer};
-pub use tick::{MalformedTick, Side, Tick, TickKind};
+pub use tick::{MalformedTick, SaleLimits, Side, Tick, TickKind};
 pub use ticks::{Note, Refusal, Ticks, TicksWriter};
 pub use udp::Datagram;
 pub use write::Writer;

@@ -63,18 +63,15 @@ impl core::error::Error for Malformed {}
 pub struct Fields<'a> {
     /// The whole message: offsets count from its first byte.
     message: &'a [u8],
-    /// Offset of the fields in the message, and their size in bytes.
-    at: usize,
-    size: usize,
+    /// The bytes of the fields that the sender knows.
+    own: &'a [u8],
 }
 
 impl<'a> Fields<'a> {
     /// The bytes of one field; zeros if the sender did not know it.
-    #[inline]
+    #[inline(always)]
     fn array<const N: usize>(&self, offset: usize) -> [u8; N] {
-        let known = offset.checked_add(N).is_some_and(|end| end <= self.size);
-        let field = known.then(|| self.message.get(self.at + offset..self.at + offset + N));
-        field.flatten().and_then(|bytes| bytes.try_into().ok()).unwrap_or([0; N])
+        self.own.get(offset..).and_then(<[u8]>::first_chunk).copied().unwrap_or([0; N])
     }
 
     /// A number of 8 bits.
@@ -161,10 +158,7 @@ impl<'a> Message<'a> {
     /// # Errors
     /// The sizes do not match, or there are unknown flags.
     pub fn read(bytes: &'a [u8]) -> Result<Self, Malformed> {
-        let header = Fields { message: bytes, at: 0, size: HEADER };
-        if bytes.len() < HEADER {
-            return Err(Malformed::Size);
-        }
+        let header = Fields { message: bytes, own: bytes.get(..HEADER).ok_or(Malformed::Size)? };
         let size = header.u32(offset_of!(abi::Msg, struct_size)) as usize;
         let total = header.u32(offset_of!(abi::Msg, total_size)) as usize;
         let message = bytes.get(..total).ok_or(Malformed::Size)?;
@@ -175,7 +169,7 @@ impl<'a> Message<'a> {
         if flags != 0 {
             return Err(Malformed::Flags(flags));
         }
-        Ok(Self(Fields { message, at: 0, size }))
+        Ok(Self(Fields { message, own: &message[..size] }))
     }
 
     /// Reads the fixed part of a message that must have this kind.
@@ -222,9 +216,11 @@ impl<'a> List<'a> {
     }
 
     /// The elements.
+    #[inline]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = Fields<'a>> + use<'a> {
         let Self { message, off, stride, .. } = *self;
-        (0..self.len()).map(move |i| Fields { message, at: off + i * stride, size: stride })
+        let all = message.get(off..off + self.len() * stride).unwrap_or_default();
+        all.chunks_exact(stride.max(1)).map(move |own| Fields { message, own })
     }
 }
 

@@ -31,6 +31,7 @@ impl core::error::Error for MalformedTick {}
 /// What a tick means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
+#[non_exhaustive]
 pub enum TickKind {
     /// A trade. It may have an id, and the side of its taker.
     Trade = abi::TICK_TRADE,
@@ -52,9 +53,14 @@ pub enum TickKind {
     OrderFill = abi::TICK_ORDER_FILL,
     /// A book of orders begins, empty.
     OrdersClear = abi::TICK_ORDERS_CLEAR,
+    /// A bid or an ask that does not say whether it is a best price or a level.
+    Quote = abi::TICK_QUOTE,
+    /// Any other tick. Its id is its second user word.
+    Other = abi::TICK_OTHER,
 }
 
 impl TickKind {
+    #[inline]
     fn of(code: u8) -> Option<Self> {
         Some(match code {
             abi::TICK_TRADE => Self::Trade,
@@ -67,6 +73,8 @@ impl TickKind {
             abi::TICK_ORDER_CANCEL => Self::OrderCancel,
             abi::TICK_ORDER_FILL => Self::OrderFill,
             abi::TICK_ORDERS_CLEAR => Self::OrdersClear,
+            abi::TICK_QUOTE => Self::Quote,
+            abi::TICK_OTHER => Self::Other,
             _ => return None,
         })
     }
@@ -81,6 +89,22 @@ pub enum Side {
     /// An ask, or a taker that sells.
     Sell = abi::SIDE_SELL,
 }
+
+/// What the sale conditions of a trade keep it from counting for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SaleLimits {
+    /// It is never the open, the close or the last price.
+    pub no_last: bool,
+    /// It is never the high or the low.
+    pub no_range: bool,
+    /// It adds no volume.
+    pub no_volume: bool,
+    /// It would count for everything, had it happened in the regular hours.
+    pub is_extended_hours: bool,
+}
+
+/// All flags of a tick.
+const FLAGS: u16 = 2 * abi::TICK_EXTENDED_HOURS - 1;
 
 /// A tick. Begin with [`Self::new`], and set the fields that its kind has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,6 +128,14 @@ pub struct Tick<'a> {
     pub id: u64,
     /// Whether the source has lost changes of the book before this one.
     pub is_after_gap: bool,
+    /// What a trade does not count for.
+    pub limits: SaleLimits,
+    /// In the input of a transform: 0, 1, 2 and so on, as the symbols first appear.
+    pub symbol_index: u32,
+    /// For a transform: 0 for none, a vendor's number up to 895, or 896 plus a capital letter.
+    pub venue: u16,
+    /// For a transform and [`TickKind::Other`]: the kind that is stored.
+    pub other_kind: u8,
 }
 
 impl<'a> Tick<'a> {
@@ -120,15 +152,24 @@ impl<'a> Tick<'a> {
             side: None,
             id: 0,
             is_after_gap: false,
+            limits: SaleLimits {
+                no_last: false,
+                no_range: false,
+                no_volume: false,
+                is_extended_hours: false,
+            },
+            symbol_index: 0,
+            venue: 0,
+            other_kind: 0,
         }
     }
 
-    /// Reads an element of a list.
-    #[inline]
+    /// Reads an element of a list of ticks, of a decoder or of a transform.
+    #[inline(always)]
     pub(crate) fn read(fields: Fields<'a>) -> Result<Self, MalformedTick> {
         let kind = fields.u8(offset_of!(abi::Tick, kind));
         let flags = fields.u16(offset_of!(abi::Tick, flags));
-        if flags & !(TICK_NO_PRICE | TICK_AFTER_GAP) != 0 {
+        if flags & !FLAGS != 0 {
             return Err(MalformedTick::Other(Malformed::Flags(flags.into())));
         }
         let side = match fields.u8(offset_of!(abi::Tick, side)) {
@@ -148,27 +189,47 @@ impl<'a> Tick<'a> {
             side,
             id: fields.u64(offset_of!(abi::Tick, id)),
             is_after_gap: flags & TICK_AFTER_GAP != 0,
+            limits: SaleLimits {
+                no_last: flags & abi::TICK_NO_LAST != 0,
+                no_range: flags & abi::TICK_NO_RANGE != 0,
+                no_volume: flags & abi::TICK_NO_VOLUME != 0,
+                is_extended_hours: flags & abi::TICK_EXTENDED_HOURS != 0,
+            },
+            symbol_index: fields.u32(offset_of!(abi::BatchTick, symbol_index)),
+            venue: fields.u16(offset_of!(abi::BatchTick, venue)),
+            other_kind: fields.u8(offset_of!(abi::BatchTick, other_kind)),
         })
     }
 
-    /// The bytes of an element of a list, whose symbol is at this offset of the message.
-    #[inline]
-    pub(crate) fn bytes(&self, symbol_at: u32) -> [u8; size_of::<abi::Tick>()] {
-        let mut bytes = [0; size_of::<abi::Tick>()];
+    /// The bytes of an element of a list, whose symbol is at this place in the message. `N` is the
+    /// size of the ticks of a decoder, or of a transform.
+    #[inline(always)]
+    pub(crate) fn bytes<const N: usize>(&self, symbol_at: u32, symbol_len: u32) -> [u8; N] {
+        let mut bytes = [0; N];
         let mut put = |at: usize, field: &[u8]| bytes[at..at + field.len()].copy_from_slice(field);
         let symbol = offset_of!(abi::Tick, symbol);
-        let flags = if self.price.is_none() { TICK_NO_PRICE } else { 0 }
-            | if self.is_after_gap { TICK_AFTER_GAP } else { 0 };
+        let flag = |is_set: bool, flag: u16| if is_set { flag } else { 0 };
+        let flags = flag(self.price.is_none(), TICK_NO_PRICE)
+            | flag(self.is_after_gap, TICK_AFTER_GAP)
+            | flag(self.limits.no_last, abi::TICK_NO_LAST)
+            | flag(self.limits.no_range, abi::TICK_NO_RANGE)
+            | flag(self.limits.no_volume, abi::TICK_NO_VOLUME)
+            | flag(self.limits.is_extended_hours, abi::TICK_EXTENDED_HOURS);
         put(offset_of!(abi::Tick, event_time_ns), &self.event_time_ns.to_le_bytes());
         put(offset_of!(abi::Tick, receive_time_ns), &self.receive_time_ns.to_le_bytes());
         put(offset_of!(abi::Tick, price), &self.price.unwrap_or(0).to_le_bytes());
         put(offset_of!(abi::Tick, size), &self.size.to_le_bytes());
         put(offset_of!(abi::Tick, id), &self.id.to_le_bytes());
         put(symbol + offset_of!(abi::Span, off), &symbol_at.to_le_bytes());
-        put(symbol + offset_of!(abi::Span, len), &(self.symbol.len() as u32).to_le_bytes());
+        put(symbol + offset_of!(abi::Span, len), &symbol_len.to_le_bytes());
         put(offset_of!(abi::Tick, kind), &[self.kind as u8]);
         put(offset_of!(abi::Tick, side), &[self.side.map_or(0, |side| side as u8)]);
         put(offset_of!(abi::Tick, flags), &flags.to_le_bytes());
+        if N == size_of::<abi::BatchTick>() {
+            put(offset_of!(abi::BatchTick, symbol_index), &self.symbol_index.to_le_bytes());
+            put(offset_of!(abi::BatchTick, venue), &self.venue.to_le_bytes());
+            put(offset_of!(abi::BatchTick, other_kind), &[self.other_kind]);
+        }
         bytes
     }
 }

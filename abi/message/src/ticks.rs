@@ -98,7 +98,8 @@ impl TicksWriter {
             self.last_symbol = self.symbols.len();
             self.symbols.extend_from_slice(tick.symbol);
         }
-        self.ticks.push(tick.bytes((size_of::<abi::Ticks>() + self.last_symbol) as u32));
+        let symbol_at = (size_of::<abi::Ticks>() + self.last_symbol) as u32;
+        self.ticks.push(tick.bytes(symbol_at, tick.symbol.len() as u32));
     }
 
     /// Says that so many further bytes of the input are decoded.

@@ -45,6 +45,8 @@ constants! {
     KIND_SNAPSHOT: u32 = 2, "ZP_KIND_SNAPSHOT";
     /// Bit number of decoders. Since 1.5.
     KIND_DECODER: u32 = 3, "ZP_KIND_DECODER";
+    /// Bit number of transforms. Since 1.5.
+    KIND_TRANSFORM: u32 = 4, "ZP_KIND_TRANSFORM";
     /// Capability: random bytes.
     CAP_RANDOM: u64 = 1, "ZP_CAP_RANDOM";
     /// Capability: HTTP requests.
@@ -145,6 +147,10 @@ constants! {
     TICK_ORDER_FILL: u8 = 9, "ZP_TICK_ORDER_FILL";
     /// Kind of a tick: a book of orders begins. Since 1.5.
     TICK_ORDERS_CLEAR: u8 = 10, "ZP_TICK_ORDERS_CLEAR";
+    /// Kind of a tick: a bid or an ask that may be a best price or a level. Since 1.5.
+    TICK_QUOTE: u8 = 11, "ZP_TICK_QUOTE";
+    /// Kind of a tick: any other. Since 1.5.
+    TICK_OTHER: u8 = 12, "ZP_TICK_OTHER";
     /// Side of a bid, or of a taker that buys. Since 1.5.
     SIDE_BUY: u8 = 1, "ZP_SIDE_BUY";
     /// Side of an ask, or of a taker that sells. Since 1.5.
@@ -153,8 +159,34 @@ constants! {
     TICK_NO_PRICE: u16 = 1, "ZP_TICK_NO_PRICE";
     /// The source has lost changes of the book before this tick. Since 1.5.
     TICK_AFTER_GAP: u16 = 2, "ZP_TICK_AFTER_GAP";
+    /// The trade is never the open, the close or the last price. Since 1.5.
+    TICK_NO_LAST: u16 = 4, "ZP_TICK_NO_LAST";
+    /// The trade is never the high or the low. Since 1.5.
+    TICK_NO_RANGE: u16 = 8, "ZP_TICK_NO_RANGE";
+    /// The trade adds no volume. Since 1.5.
+    TICK_NO_VOLUME: u16 = 16, "ZP_TICK_NO_VOLUME";
+    /// The trade would count for everything in the regular hours. Since 1.5.
+    TICK_EXTENDED_HOURS: u16 = 32, "ZP_TICK_EXTENDED_HOURS";
     /// No bytes follow these. Since 1.5.
     INPUT_END: u32 = 1, "ZP_INPUT_END";
+    /// Type of a value: none. Since 1.5.
+    VALUE_EMPTY: u8 = 0, "ZP_VALUE_EMPTY";
+    /// Type of a value: an exact number. Since 1.5.
+    VALUE_DECIMAL: u8 = 1, "ZP_VALUE_DECIMAL";
+    /// Type of a value: a float. Since 1.5.
+    VALUE_FLOAT: u8 = 2, "ZP_VALUE_FLOAT";
+    /// Each tick or row also says that time has reached it. Since 1.5.
+    BATCH_IN_ORDER: u32 = 1, "ZP_BATCH_IN_ORDER";
+    /// No batch follows. Since 1.5.
+    BATCH_END: u32 = 2, "ZP_BATCH_END";
+    /// Step of a transform: none is left. Since 1.5.
+    NEXT_END: u32 = 0, "ZP_NEXT_END";
+    /// Step of a transform: a tick. Since 1.5.
+    NEXT_TICK: u32 = 1, "ZP_NEXT_TICK";
+    /// Step of a transform: a row. Since 1.5.
+    NEXT_ROW: u32 = 2, "ZP_NEXT_ROW";
+    /// Step of a transform: its alarm. Since 1.5.
+    NEXT_ALARM: u32 = 3, "ZP_NEXT_ALARM";
     /// Bitmap of the host's functions, in the order of the header.
     INFO_FEATURES: u32 = 1, "ZP_INFO_FEATURES";
     /// The node's text id.
@@ -179,6 +211,8 @@ constants! {
     MSG_VETO: u32 = 6, "ZP_MSG_VETO";
     /// Message: the ticks that a decoder has found. Since 1.5.
     MSG_TICKS: u32 = 7, "ZP_MSG_TICKS";
+    /// Message: the input or the output of a transform. Since 1.5.
+    MSG_BATCH: u32 = 8, "ZP_MSG_BATCH";
     /// Event: start.
     EV_START: u32 = 0x100, "ZP_EV_START";
     /// Event: stop; reply when done.
@@ -225,4 +259,8 @@ constants! {
     EV_SNAP_KEPT: u32 = 0x146, "ZP_EV_SNAP_KEPT";
     /// Event: bytes for a decoder; reply with ticks. Since 1.5.
     EV_INPUT: u32 = 0x150, "ZP_EV_INPUT";
+    /// Event: the fields of a transform's input; reply with those of its output. Since 1.5.
+    EV_FIELDS: u32 = 0x151, "ZP_EV_FIELDS";
+    /// Event: ticks, rows and time for a transform. Since 1.5.
+    EV_BATCH: u32 = 0x152, "ZP_EV_BATCH";
 }

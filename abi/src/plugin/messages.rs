@@ -408,11 +408,11 @@ super::layout::structs! {
         id: u64,
         /// The name of its symbol.
         symbol: Span,
-        /// From `TICK_TRADE` to `TICK_ORDERS_CLEAR`.
+        /// From `TICK_TRADE` to `TICK_OTHER`.
         kind: u8,
         /// `SIDE_*`, or 0.
         side: u8,
-        /// `TICK_NO_PRICE`, `TICK_AFTER_GAP`.
+        /// From `TICK_NO_PRICE` to `TICK_EXTENDED_HOURS`.
         flags: u16,
         /// 0.
         reserved: u32,
@@ -440,6 +440,60 @@ super::layout::structs! {
         consumed: u32,
         /// The length of the refused record, or 0 if the next one cannot be found.
         malformed_bytes: u32,
+    }
+    /// A tick of a transform.
+    BatchTick = "zp_batch_tick" {
+        /// What a decoder would say of it.
+        tick: Tick,
+        /// In the input: how many other symbols came before the first tick of its own.
+        symbol_index: u32,
+        /// The code of its venue, or 0.
+        venue: u16,
+        /// For `TICK_OTHER`: the kind that is stored.
+        other_kind: u8,
+        /// 0.
+        reserved: u8,
+    }
+    /// The value of a field.
+    FieldValue = "zp_value" {
+        /// The units of a decimal, or the bits of a float.
+        units: i64,
+        /// `VALUE_*`.
+        holds: u8,
+        /// The digits of a decimal that are behind its point.
+        decimals: u8,
+        /// 0.
+        reserved: [u8; 6],
+    }
+    /// A row of a transform.
+    Row = "zp_row" {
+        /// Its time, ns.
+        time_ns: u64,
+        /// The name of its symbol.
+        symbol: Span,
+        /// A list of `FieldValue`.
+        values: List,
+        /// As for `BatchTick`.
+        symbol_index: u32,
+        /// 0.
+        reserved: u32,
+    }
+    /// The input or the output of a transform.
+    Batch = "zp_batch" {
+        /// Kind: `MSG_BATCH`.
+        h: Msg,
+        /// A list of `BatchTick`.
+        ticks: List,
+        /// A list of `Row`.
+        rows: List,
+        /// In the input: the time that is reached after them, or 0.
+        time_ns: u64,
+        /// The time of the transform's alarm, or 0.
+        alarm_ns: u64,
+        /// In the input: `BATCH_*`.
+        flags: u32,
+        /// 0.
+        reserved: u32,
     }
     /// The description of a plugin, readable before any of its code runs.
     PluginInfo = "zp_plugin_info" {

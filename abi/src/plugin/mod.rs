@@ -13,8 +13,8 @@ pub use constants::*;
 pub use functions::{FUNCTIONS, Function, IMPORT_MODULE, IMPORT_MODULE_PREFIX, Value};
 pub use layout::{Field, Layout};
 pub use messages::{
-    Copy, Event, HttpRequest, HttpResponse, Input, KeyValue, LAYOUTS, List, Move, Msg, Node,
-    NodeLoad, Nodes, Note, Open, Partition, Plan, PlanRequest, PluginInfo, Record, Records, Snap,
-    SnapFile, Span, SymbolLoad, Tick, Ticks, UdpDatagram, Veto,
+    Batch, BatchTick, Copy, Event, FieldValue, HttpRequest, HttpResponse, Input, KeyValue, LAYOUTS,
+    List, Move, Msg, Node, NodeLoad, Nodes, Note, Open, Partition, Plan, PlanRequest, PluginInfo,
+    Record, Records, Row, Snap, SnapFile, Span, SymbolLoad, Tick, Ticks, UdpDatagram, Veto,
 };
 pub use status::PluginStatus;

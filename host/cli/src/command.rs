@@ -17,6 +17,7 @@ use crate::replay::{self, ReplayArgs};
 use crate::status::{self, StatusArgs};
 use crate::symbols::{self, SymbolsArgs};
 use crate::table::{self, TablesArgs};
+use crate::transform::{self, TransformArgs};
 use crate::watch::{self, WatchArgs};
 use zepto_console::failure::Failure;
 use zepto_demo::DemoArgs;
@@ -33,6 +34,7 @@ pub enum Command {
     Export(ExportArgs),
     Watch(WatchArgs),
     Replay(ReplayArgs),
+    Transform(TransformArgs),
     Delete(DeleteArgs),
     Status(StatusArgs),
     Rebalance(RebalanceArgs),
@@ -76,6 +78,7 @@ impl Command {
                 Self::Export(args) => export::run(args).await,
                 Self::Watch(args) => watch::run(args).await,
                 Self::Replay(args) => replay::run(args).await,
+                Self::Transform(args) => transform::run(args).await,
                 Self::Delete(args) => operate::delete(args).await,
                 Self::Status(args) => status::run(args).await,
                 Self::Rebalance(args) => operate::rebalance(args).await,

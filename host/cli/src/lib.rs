@@ -22,5 +22,6 @@ mod star;
 mod status;
 mod symbols;
 mod table;
+mod transform;
 pub mod ucx;
 mod watch;

@@ -39,9 +39,11 @@ impl Style {
         Self { text, widths: Vec::new(), zone }
     }
 
-    /// What comes before the first row with these fields.
-    pub fn row_header(&self, fields: &Fields) -> String {
-        self.text.map(|text| text.row_header(fields)).unwrap_or_default()
+    /// What comes before the first row with these fields, or without any before the first tick.
+    pub fn header(&self, fields: &Fields) -> String {
+        let of =
+            |text: Text| if fields.is_empty() { text.header() } else { text.row_header(fields) };
+        self.text.map(of).unwrap_or_default()
     }
 
     /// Formats the next rows.
@@ -93,12 +95,17 @@ impl TickPrinter {
     ) -> Result<Self, Failure> {
         let header = match &table.with_fields {
             _ if has_header => String::new(),
-            Some(table) => style.row_header(&table.fields),
-            None => style.text.map(Text::header).unwrap_or_default(),
+            Some(table) => style.header(&table.fields),
+            None => style.header(&Fields::default()),
         };
         print(header).await?;
         let joiner = table.with_fields.clone().map(|table| RowJoiner::new(client, table));
-        Ok(Self { names: BTreeMap::new(), lines: style.text.map(Lines::new), style, joiner })
+        Ok(Self { joiner, ..Self::new(style) })
+    }
+
+    /// A printer of plain ticks, which prints no header.
+    pub fn new(style: Style) -> Self {
+        Self { names: BTreeMap::new(), lines: style.text.map(Lines::new), style, joiner: None }
     }
 
     /// Asks the cluster for the names of those symbol ids that have none yet.
@@ -137,7 +144,8 @@ impl TickPrinter {
         Ok(Printed { text, lines: rows.len() as u64, ticks })
     }
 
-    fn plain(&mut self, ticks: &[Tick]) -> String {
+    /// Formats plain ticks.
+    pub fn plain(&mut self, ticks: &[Tick]) -> String {
         let name = |tick: &Tick| self.names.get(&tick.symbol).map_or("", String::as_str);
         if let Some(lines) = &mut self.lines {
             lines.clear();

@@ -81,6 +81,15 @@ impl Venue {
         chosen.is_none() || chosen == Extras::of_words(user).venue
     }
 
+    /// The venue with a [stored code](Self::code), if there is one.
+    pub fn of_stored_code(code: u16) -> Option<Self> {
+        match code.checked_sub(Self::LETTERS).map(u8::try_from) {
+            None => Self::numbered(code.into()),
+            Some(Ok(letter)) if letter.is_ascii_uppercase() => Self::of_code(&[letter]),
+            Some(_) => None,
+        }
+    }
+
     /// The stored code of a venue; 0 for none.
     #[inline]
     pub fn code(venue: Option<Self>) -> u16 {

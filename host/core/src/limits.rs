@@ -480,6 +480,12 @@ pub const PLUGIN_METRICS_MAX: usize = 256;
 pub const PLUGIN_METRIC_NAME_BYTES_MAX: usize = 64;
 /// Bytes of the state that an instance exports to its successor.
 pub const PLUGIN_STATE_BYTES_MAX: usize = 1 << 20;
+/// Ticks that a transform may emit for one batch of its input.
+pub const TRANSFORM_OUTPUT_TICKS_MAX: usize = 1 << 22;
+/// Ticks that wait to be sorted for a transform. Above it, the oldest go on before their time.
+pub const TRANSFORM_HELD_TICKS_MAX: usize = 1 << 21;
+/// Ticks of the file with which a transform is tried. They are sorted in memory.
+pub const TRANSFORM_TRIAL_TICKS_MAX: usize = 1 << 24;
 /// Percentage of the known nodes that one answer may remove without being repeated.
 pub const PLUGIN_REMOVE_PERCENT_MAX: usize = 30;
 /// Time after which a larger removal is accepted if the plugin repeats it.

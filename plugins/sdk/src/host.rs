@@ -142,7 +142,7 @@ impl Host {
         self.emit(&write_nodes(revision, Mode::Delta, nodes, removed))
     }
 
-    fn emit(&self, bytes: &[u8]) -> Result<(), Error> {
+    pub(crate) fn emit(&self, bytes: &[u8]) -> Result<(), Error> {
         self.explained(calls::emit(self.ctx, bytes), "emit")
     }
 

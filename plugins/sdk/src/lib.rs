@@ -44,8 +44,8 @@ pub use plugin::{About, Plugin, StopReason, capability};
 pub use zepto_abi::plugin as abi;
 pub use zepto_abi::plugin::PluginStatus as Status;
 pub use zepto_message::{
-    Copy, Datagram, Details, FileRange, Input, Mode, Move, Node, NodeLoad, Open, Partition,
-    PartitionDetails, Plan, PlanRequest, Record, RecordType, Records, Request, Response, Rest,
-    Schedule, ScheduledMove, Side, Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, SymbolLoad,
-    Tick, TickKind, TicksWriter, is_dns_name, is_host, is_node_id,
+    BatchWriter, Copy, Datagram, Details, FileRange, Input, Mode, Move, Node, NodeLoad, Open,
+    Partition, PartitionDetails, Plan, PlanRequest, Record, RecordType, Records, Request, Response,
+    Rest, Row, SaleLimits, Schedule, ScheduledMove, Side, Snap, SnapDetails, SnapFile, SnapFiles,
+    SnapKept, SymbolLoad, Tick, TickKind, TicksWriter, Value, is_dns_name, is_host, is_node_id,
 };

@@ -3,11 +3,12 @@
 use crate::error::{Error, Veto};
 use crate::host::{Host, Token};
 use zepto_abi::plugin::{
-    FLAG_STAY_ON_FAILURE, KIND_DECODER, KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT, PluginStatus,
+    FLAG_STAY_ON_FAILURE, KIND_DECODER, KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT,
+    KIND_TRANSFORM, PluginStatus,
 };
 use zepto_message::{
-    Datagram, Details, Info, Input, Open, Plan, PlanRequest, Records, Response, Rest, Schedule,
-    Snap, SnapDetails, SnapFiles, SnapKept, TicksWriter,
+    BatchWriter, Datagram, Details, Info, Input, Open, Plan, PlanRequest, Records, Response, Rest,
+    Row, Schedule, Snap, SnapDetails, SnapFiles, SnapKept, Tick, TicksWriter,
 };
 
 /// Why an instance stops.
@@ -88,6 +89,19 @@ impl About {
     /// Describes a decoder. Hosts before ABI 1.5 refuse it.
     pub const fn decoder(name: &'static str, version: &'static str, vendor: &'static str) -> Self {
         Self::of(KIND_DECODER, name, version, vendor)
+    }
+
+    /// Describes a transform. Hosts before ABI 1.5 refuse it.
+    pub const fn transform(
+        name: &'static str,
+        version: &'static str,
+        vendor: &'static str,
+    ) -> Self {
+        Self::of(KIND_TRANSFORM, name, version, vendor)
+    }
+
+    pub(crate) const fn is_transform(self) -> bool {
+        self.kinds & (1 << KIND_TRANSFORM) != 0
     }
 
     /// Adds required [`capability`]s. The host loads the plugin only if all of them are granted.
@@ -408,5 +422,54 @@ pub trait Plugin: Send + Sized + 'static {
         _out: &mut TicksWriter,
     ) -> Result<(), Error> {
         Err(Error::unsupported())
+    }
+
+    /// The fields of a transform's output, such as `mid,spread:float`, for an input with these. No
+    /// text means plain ticks.
+    ///
+    /// # Errors
+    /// The transform cannot take this input.
+    fn transform_fields(&mut self, _host: &Host, _input: &str) -> Result<String, Error> {
+        Ok(String::new())
+    }
+
+    /// Takes the next tick of the input.
+    ///
+    /// # Errors
+    /// The transform cannot go on. Nothing of the current batch is stored.
+    fn transform_tick(
+        &mut self,
+        _host: &Host,
+        _tick: &Tick<'_>,
+        _out: &mut BatchWriter,
+    ) -> Result<(), Error> {
+        Err(Error::invalid("it takes no plain ticks; name a table with fields"))
+    }
+
+    /// Takes the next row of the input.
+    ///
+    /// # Errors
+    /// As for `transform_tick`.
+    fn transform_row(
+        &mut self,
+        _host: &Host,
+        _row: &Row<'_>,
+        _out: &mut BatchWriter,
+    ) -> Result<(), Error> {
+        Err(Error::invalid("it takes no rows; name a table of plain ticks"))
+    }
+
+    /// Event time has reached the [alarm](BatchWriter::set_alarm), or a replay has ended. The next
+    /// alarm must be later.
+    ///
+    /// # Errors
+    /// As for `transform_tick`.
+    fn transform_alarm(
+        &mut self,
+        _host: &Host,
+        _time_ns: u64,
+        _out: &mut BatchWriter,
+    ) -> Result<(), Error> {
+        Err(Error::invalid("it has set an alarm, and has no transform_alarm"))
     }
 }

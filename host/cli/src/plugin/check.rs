@@ -12,10 +12,11 @@ use zepto_plugin::error::LoadError;
 use zepto_plugin::file::{PluginFile, Target};
 use zepto_plugin::grant::Grants;
 use zepto_plugin::loader::Loader;
-use zepto_plugin::stock;
 use zepto_plugin::verdict::{capability_names, kind_names};
 use zepto_plugin::wasm::is_closed;
+use zepto_plugin::{direct, stock};
 
+use super::flags::LimitChanges;
 use super::ticking::Ticking;
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -30,14 +31,15 @@ Examples:
   zepto-host plugin check ./mine.so --json | jq -e .ok
 
 A Wasm module is compiled, and runs in the sandbox without any grant to return its descriptor. No
-code of a native plugin runs. Exit code 0 means that a node, or for a decoder a feed, would load the
+code of a native plugin runs. Exit code 0 means that a node, a feed or `transform run` would load the
 plugin if everything that it needs is granted; 1 that it would not.")]
 pub struct CheckArgs {
     /// The plugin, .wasm or .so
     pub file: PathBuf,
-    /// Limits of the plugin [default: mem=8MiB,event=50ms,msg=4MiB,nodes=10000]
-    #[arg(long, value_name = "LIMITS", default_value_t, hide_default_value = true)]
-    pub limit: Limits,
+    /// Limits of the plugin [default: mem=8MiB,event=50ms,msg=4MiB,nodes=10000; of a decoder
+    /// or a transform, mem=1GiB,event=10s,msg=64MiB]
+    #[arg(long, value_name = "LIMITS", default_value = "", hide_default_value = true)]
+    pub limit: LimitChanges,
     /// Print one JSON object
     #[arg(long)]
     pub json: bool,
@@ -67,28 +69,32 @@ pub async fn check(args: CheckArgs) -> Result<(), Failure> {
 }
 
 /// The facts about a plugin, or why it cannot be loaded. The outer error is of this machine.
-async fn examine(path: &Path, limits: Limits) -> Result<Result<Value, LoadError>, Failure> {
+async fn examine(path: &Path, limits: LimitChanges) -> Result<Result<Value, LoadError>, Failure> {
     let failed = |error: String| Failure::failed("plugin check", error);
     let directory = tempfile::tempdir().map_err(|error| failed(error.to_string()))?;
     let loader = Loader::new(directory.path(), false, true);
     let ticking = Ticking::start(Arc::new(loader.map_err(|error| failed(error.to_string()))?));
     let (loader, path) = (Arc::clone(&ticking.loader), path.to_owned());
-    let examined = tokio::task::spawn_blocking(move || facts(&loader, &path, limits));
+    let examined = tokio::task::spawn_blocking(move || facts(&loader, &path, &limits));
     examined.await.map_err(|error| failed(error.to_string()))
 }
 
-fn facts(loader: &Loader, path: &Path, limits: Limits) -> Result<Value, LoadError> {
+fn facts(loader: &Loader, path: &Path, limits: &LimitChanges) -> Result<Value, LoadError> {
     let file = stock::open(path)?;
     let setting = Setting {
         name: PluginFile::stem(path),
         node_id: "check".into(),
         grants: Arc::new(Grants::default()),
-        limits,
+        limits: limits.applied_to(Limits::default()),
         env: Arc::new(Real::new()),
         waker: Arc::new(|| {}),
         partitions: Default::default(),
     };
-    let (info, scan) = loader.examine(&file, &setting)?;
+    let outside_nodes = || {
+        let setting = direct::setting(&file, limits.applied_to(direct::LIMITS));
+        loader.examine(&file, &setting).ok().filter(|(info, _)| info.kinds & !direct::KINDS == 0)
+    };
+    let (info, scan) = loader.examine(&file, &setting).or_else(|it| outside_nodes().ok_or(it))?;
     let scan = scan.unwrap_or_default();
     let (closed, wasi): (Vec<_>, Vec<_>) = scan.wasi.iter().partition(|name| is_closed(name));
     Ok(json!({

@@ -1,22 +1,19 @@
 //! The flags that name a decoder, and the decoder as a feed sees it.
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use tempfile::TempDir;
 use zepto_console::failure::Failure;
 use zepto_feed::PluginFailure;
 use zepto_message::Input;
-use zepto_plugin::config::PluginConfig;
-use zepto_plugin::decoder::{Decoder, Decoding, LIMITS};
-use zepto_plugin::loader::Loader;
+use zepto_plugin::direct::{Decoder, Decoding};
+use zepto_plugin::file::PluginFile;
 use zepto_plugin::stock;
 
-use super::Cause;
-use super::flags::{self, LimitChanges, unnamed};
-use super::ticking::Ticking;
+use super::flags::{LimitChanges, unnamed};
+use super::{Cause, Sandbox};
 
 /// The decoder of a feed.
 #[derive(Args, Clone, Debug)]
@@ -25,29 +22,37 @@ pub struct DecoderArgs {
     /// Plugin that turns the bytes into ticks, .wasm or .so; itch.wasm reads Nasdaq TotalView-ITCH
     /// 5.0, and needs no file
     #[arg(long, value_name = "FILE")]
-    pub(super) decoder: Option<PathBuf>,
+    decoder: Option<PathBuf>,
     /// Configuration of the decoder, in JSON
     #[arg(long, value_name = "JSON|@FILE", requires = "decoder")]
     #[arg(default_value = "", hide_default_value = true)]
-    pub(super) config: String,
+    config: String,
     /// Limits of the decoder [default: mem=1GiB,event=10s,msg=64MiB]
     #[arg(long, value_name = "LIMITS", value_parser = unnamed::<LimitChanges>)]
     #[arg(requires = "decoder", default_value = "", hide_default_value = true)]
-    pub(super) limit: LimitChanges,
+    limit: LimitChanges,
     /// Run a native decoder, which is not limited
     #[arg(long, requires = "decoder")]
-    pub(super) allow_native: bool,
+    allow_native: bool,
 }
 
 /// A decoder, and what it needs for as long as it is used.
 pub struct LoadedDecoder {
     decoder: Arc<OfFeed<Decoder>>,
-    _ticking: Ticking,
-    /// Has the copies of a library. A module needs none, so a feed that is killed leaves nothing.
-    _directory: Option<TempDir>,
+    _sandbox: Sandbox,
 }
 
 impl LoadedDecoder {
+    /// Loads a file. `config` is the value of `--config`.
+    pub(super) async fn load(
+        mut sandbox: Sandbox,
+        file: PluginFile,
+        config: &str,
+    ) -> Result<Self, Cause> {
+        let decoder = sandbox.load(file, config, Decoder::load).await?;
+        Ok(Self { decoder: Arc::new(OfFeed(decoder)), _sandbox: sandbox })
+    }
+
     /// The decoder for the options of a feed.
     pub fn decoder(&self) -> Arc<dyn zepto_feed::Decoder> {
         Arc::<OfFeed<Decoder>>::clone(&self.decoder)
@@ -62,25 +67,11 @@ impl DecoderArgs {
     pub async fn load(&self) -> Result<Option<LoadedDecoder>, Failure> {
         let Some(path) = &self.decoder else { return Ok(None) };
         let failed = |error| Failure::failed(&format!("--decoder {}", path.display()), error);
-        self.load_file(path).await.map(Some).map_err(failed)
-    }
-
-    /// Loads this file with the other flags.
-    pub(super) async fn load_file(&self, path: &Path) -> Result<LoadedDecoder, Cause> {
-        let config = flags::config(&self.config)?;
-        let config = PluginConfig { config, ..PluginConfig::of(String::new(), path.to_owned()) };
-        let limits = self.limit.applied_to(LIMITS);
-        let directory = tempfile::tempdir()?;
-        let loader = Arc::new(Loader::new(directory.path(), self.allow_native, true)?);
-        let ticking = Ticking::start(Arc::clone(&loader));
-        let load =
-            move || Decoder::load(loader, &stock::open(&config.file)?, config.json(), limits);
-        let decoder = Arc::new(OfFeed(tokio::task::spawn_blocking(load).await??));
-        Ok(LoadedDecoder {
-            decoder,
-            _ticking: ticking,
-            _directory: self.allow_native.then_some(directory),
-        })
+        let load = async {
+            let sandbox = Sandbox::new(&self.limit, self.allow_native)?;
+            LoadedDecoder::load(sandbox, stock::open(path)?, &self.config).await
+        };
+        load.await.map(Some).map_err(failed)
     }
 }
 

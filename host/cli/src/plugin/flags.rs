@@ -165,7 +165,7 @@ impl FromStr for LimitChanges {
 }
 
 /// Reads a value, which may have the plugin's name and a colon before it, as for a node.
-pub(super) fn unnamed<T: FromStr>(text: &str) -> Result<T, T::Err> {
+pub(crate) fn unnamed<T: FromStr>(text: &str) -> Result<T, T::Err> {
     let named = text.split_once(':').filter(|(name, _)| !name.contains('='));
     named.map_or(text, |(_, value)| value).parse()
 }

@@ -6,6 +6,7 @@ mod decoder;
 mod deploy;
 mod flags;
 mod new;
+mod sandbox;
 mod ticking;
 mod trial;
 
@@ -21,10 +22,12 @@ use zepto_console::table::{Table, or_dash};
 pub use check::{CheckArgs, check};
 pub use decoder::{DecoderArgs, LoadedDecoder};
 pub use flags::PluginFlags;
+pub(crate) use flags::{LimitChanges, unnamed};
+pub(crate) use sandbox::Sandbox;
 pub use trial::{TrialArgs, try_plugin};
 
 /// An error of another crate, which these commands only show.
-type Cause = Box<dyn core::error::Error + Send + Sync>;
+pub(crate) type Cause = Box<dyn core::error::Error + Send + Sync>;
 
 /// Time for a node to compile a large module and put it into service.
 const RELOAD_WITHIN: core::time::Duration = core::time::Duration::from_secs(120);

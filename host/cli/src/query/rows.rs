@@ -85,13 +85,11 @@ pub(super) async fn show(
         if rows.is_empty() {
             remark!("{NONE}");
         }
-        return format::print(
-            &(style.row_header(&table.fields) + &style.rows(&table.fields, &rows)),
-        );
+        return format::print(&(style.header(&table.fields) + &style.rows(&table.fields, &rows)));
     }
     let many = client.many_symbols(selection.clone()).await.map_err(failed)?;
     let table = client.row_table(&TableRef::Number(table)).await.map_err(failed)?;
-    format::print(&style.row_header(&table.fields))?;
+    format::print(&style.header(&table.fields))?;
     if many.series().is_empty() {
         remark!("{NONE}");
     }

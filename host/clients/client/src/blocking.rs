@@ -40,6 +40,14 @@ impl Blocking<'_> {
         })
     }
 
+    /// Waits for some time.
+    pub fn pause(&self, time: Duration) -> Result<(), ClientError> {
+        self.wait(async {
+            tokio::time::sleep(time).await;
+            Ok(())
+        })
+    }
+
     /// As [`Self::wait`], for calls that are harmless to repeat. They are repeated while nodes fail
     /// over or start.
     pub fn persist<T>(

@@ -7,6 +7,7 @@
 //! * A [`Join`] does the same, and gives each trade its quotes.
 //! * A [`Follower`] continues a book with ticks as they arrive.
 //! * An [`Overlay`] tells whether the ticks of two sources fit together.
+//! * [`plugin`] turns ticks into those of decoders and transforms, and back.
 //!
 //! Architecture invariant: the crate does no I/O.
 #![forbid(unsafe_code)]
@@ -23,6 +24,7 @@ mod image;
 mod join;
 mod levels;
 mod overlay;
+pub mod plugin;
 mod prices;
 mod search;
 mod thinning;

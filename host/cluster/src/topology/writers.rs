@@ -44,7 +44,11 @@ impl Scope {
         matches!(self, Self::Name(_))
     }
 
-    fn check(&self) -> Result<(), Refused> {
+    /// Checks its name or its table.
+    ///
+    /// # Errors
+    /// The rule that it breaks.
+    pub fn check(&self) -> Result<(), Refused> {
         match self {
             Self::Name(name)
                 if !(1..=PRODUCER_NAME_BYTES_MAX).contains(&name.len())

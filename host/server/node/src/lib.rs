@@ -36,6 +36,7 @@ pub use journal::restore::RestoreScope;
 pub use machine::cores::CoreSet;
 pub use membership::leave::{Abandoned, Cause};
 pub use node::{Node, StopReport};
+pub use observe::admin::metrics_page::MetricsPage;
 pub use shards::Round;
 pub use snapshots::kept_message;
 pub use start_error::StartError;

@@ -9,7 +9,7 @@
 //! * [`context`], [`calls`]: the host functions for both targets, without I/O.
 //! * [`vet`]: checks answers.
 //! * [`runner`], [`manager`], [`plugins`]: one instance, one plugin, all plugins of a node.
-//! * [`decoder`]: a plugin that a feed calls directly, outside any node.
+//! * [`direct`]: decoders and transforms, which a command calls outside any node.
 //! * [`stock`]: the plugins that come with zepto.
 //! * [`http`], [`dns`], [`kv`]: HTTP requests, lookups and stored values.
 #![deny(unsafe_op_in_unsafe_fn)]
@@ -17,7 +17,7 @@
 pub mod calls;
 pub mod config;
 pub mod context;
-pub mod decoder;
+pub mod direct;
 pub mod dns;
 pub mod error;
 pub mod file;

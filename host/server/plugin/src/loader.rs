@@ -83,6 +83,22 @@ impl Loader {
     /// # Errors
     /// When the compiler does not support this machine, or the directory cannot be used.
     pub fn new(directory: &Path, allow_native: bool, signals: bool) -> Result<Self, LoadError> {
+        Self::with(directory, allow_native, |cache| Engines::new(Some(cache), signals))
+    }
+
+    /// The same with [`Engines::for_ticks`].
+    ///
+    /// # Errors
+    /// As for [`Self::new`].
+    pub fn for_ticks(directory: &Path, allow_native: bool) -> Result<Self, LoadError> {
+        Self::with(directory, allow_native, |cache| Engines::for_ticks(Some(cache)))
+    }
+
+    fn with(
+        directory: &Path,
+        allow_native: bool,
+        engines: impl FnOnce(&Path) -> Result<Engines, LoadError>,
+    ) -> Result<Self, LoadError> {
         if let Err(error) = DirBuilder::new().recursive(true).mode(0o700).create(directory) {
             tracing::warn!(%error, directory = %directory.display(), "plugins cannot store files");
         }
@@ -94,7 +110,7 @@ impl Loader {
             // The copies of an earlier process are removed.
             _ => {}
         }
-        let engines = Engines::new(Some(&cache_directory(directory)), signals)?;
+        let engines = engines(&cache_directory(directory))?;
         Ok(Self { engines, directory: directory.to_owned(), allow_native })
     }
 

@@ -7,12 +7,13 @@ use crate::error::LoadError;
 use crate::instance::{Fault, FaultKind, Instance};
 use crate::kv::Kv;
 use crate::loader::Loaded;
+use crate::wasm::take_bytes;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use zepto_abi::plugin::{
-    ABI_MINOR, EV_CONFIG, EV_DISC_RESYNC, EV_DNS, EV_EXPORT_STATE, EV_HEALTH, EV_HTTP,
-    EV_IMPORT_STATE, EV_INPUT, EV_MIG_REFUSED, EV_SNAP_COMMIT, EV_SNAP_DELETE, EV_SNAP_KEPT,
-    EV_SNAP_PREPARED, EV_START, EV_STOP, EV_TIMER, EV_UDP, EV_WAKE, PluginStatus,
+    ABI_MINOR, EV_BATCH, EV_CONFIG, EV_DISC_RESYNC, EV_DNS, EV_EXPORT_STATE, EV_FIELDS, EV_HEALTH,
+    EV_HTTP, EV_IMPORT_STATE, EV_INPUT, EV_MIG_REFUSED, EV_SNAP_COMMIT, EV_SNAP_DELETE,
+    EV_SNAP_KEPT, EV_SNAP_PREPARED, EV_START, EV_STOP, EV_TIMER, EV_UDP, EV_WAKE, PluginStatus,
 };
 use zepto_message::{Datagram, Event, Open, Record, Records, Response};
 
@@ -38,7 +39,7 @@ pub const fn since(event: u32) -> u16 {
         EV_MIG_REFUSED => 1,
         EV_SNAP_PREPARED | EV_SNAP_DELETE => 2,
         EV_SNAP_KEPT => 4,
-        EV_INPUT => 5,
+        EV_INPUT | EV_FIELDS | EV_BATCH => 5,
         _ => 0,
     }
 }
@@ -275,7 +276,7 @@ impl Runner {
             // Forget the token first, since the handler may set the same timer again.
             context.forget(delivery.token);
         }
-        context.begin_event();
+        context.begin_event(delivery.kind);
         let question = if delivery.is_question { context.ask() } else { None };
         if delivery.is_question && question.is_none() {
             return Ok(self.done(None, None, now));
@@ -309,9 +310,10 @@ impl Runner {
         if status == PluginStatus::Panic.code() {
             return Err(self.panicked(within));
         }
-        // With "busy", a plugin may ask to be asked again. The error of a decoder ends its feed.
+        // With "busy", a plugin may ask to be asked again. The error of a decoder or a transform
+        // ends its command.
         let is_postponed = delivery.is_question && status == PluginStatus::Busy.code();
-        let is_logged = !is_postponed && delivery.kind != EV_INPUT;
+        let is_logged = !is_postponed && !matches!(delivery.kind, EV_INPUT | EV_FIELDS | EV_BATCH);
         if status < 0 && status != PluginStatus::Unsupported.code() && is_logged {
             self.instance.context().warn_of_status(delivery.kind, status);
         }
@@ -338,6 +340,28 @@ impl Runner {
         let effects = context.take_effects();
         let error = context.last_error().to_owned();
         Delivered { status, question, effects, kv_file, error, took_ns }
+    }
+
+    /// Allows the log lines of another second.
+    pub(crate) fn renew_log_lines(&mut self) {
+        self.instance.context().renew_log_lines();
+    }
+
+    /// All that a Wasm instance keeps between two events; `None` for native code.
+    pub(crate) fn image(&mut self) -> Option<Vec<u8>> {
+        let Instance::Wasm(instance) = &mut self.instance else { return None };
+        let mut image = Vec::from(self.seq.to_le_bytes());
+        instance.save(&mut image);
+        Some(image)
+    }
+
+    /// Continues from an [image](Self::image) of the same module; `None` for native code.
+    pub(crate) fn restore(&mut self, mut image: &[u8]) -> Option<Result<(), Fault>> {
+        let Instance::Wasm(instance) = &mut self.instance else { return None };
+        Some(take_bytes(&mut image).and_then(|seq| {
+            self.seq = u64::from_le_bytes(seq);
+            instance.restore(image)
+        }))
     }
 
     /// Forgets all timers, requests and sockets of the instance.

@@ -16,6 +16,7 @@ pub struct Stock {
 
 /// All stock plugins.
 pub const STOCK: &[Stock] = &[
+    Stock { name: "bars", bytes: include_bytes!("../../../../plugins/bars/bars.wasm") },
     Stock { name: "dns", bytes: include_bytes!("../../../../plugins/dns/dns.wasm") },
     Stock { name: "gossip", bytes: include_bytes!("../../../../plugins/gossip/gossip.wasm") },
     Stock { name: "itch", bytes: include_bytes!("../../../../plugins/itch/itch.wasm") },

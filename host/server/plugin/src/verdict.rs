@@ -5,16 +5,18 @@ use crate::error::LoadError;
 use zepto_abi::plugin::{
     ABI_MAJOR, ABI_MINOR, CAP_DNS, CAP_FILES, CAP_HTTP, CAP_KV, CAP_METRIC, CAP_RANDOM, CAP_UDP,
     FLAG_STAY_ON_FAILURE, KIND_DECODER, KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT,
+    KIND_TRANSFORM,
 };
 use zepto_message::Info;
 
 use crate::file::Target;
 
-const KINDS: [(u32, &str); 4] = [
+const KINDS: [(u32, &str); 5] = [
     (1 << KIND_DISCOVERY, "discovery"),
     (1 << KIND_MIGRATION, "migration_strategy"),
     (1 << KIND_SNAPSHOT, "snapshot_hooks"),
     (1 << KIND_DECODER, "decoder"),
+    (1 << KIND_TRANSFORM, "transform"),
 ];
 
 const CAPABILITIES: [(u64, &str); 7] = [

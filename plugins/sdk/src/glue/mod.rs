@@ -36,6 +36,7 @@ macro_rules! host_functions {
 pub(crate) mod imports;
 pub(crate) mod calls;
 mod serve;
+mod transform;
 
 #[cfg(not(target_family = "wasm"))]
 pub use imports::bind;

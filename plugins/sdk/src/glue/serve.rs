@@ -8,8 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use zepto_abi::plugin::{self as abi, PluginStatus};
 use zepto_message::{
-    Datagram, Details, Event, Input, Open, PlanRequest, Records, Response, Snap, SnapDetails,
-    SnapFiles, SnapKept, TicksWriter, VetoAnswer,
+    Batch, Datagram, Details, Event, Input, Open, PlanRequest, Records, Response, Snap,
+    SnapDetails, SnapFiles, SnapKept, TicksWriter, VetoAnswer,
 };
 
 /// Maximum number of elements in a list of the host.
@@ -216,6 +216,14 @@ fn handle<P: Plugin>(plugin: &mut P, host: &Host, event: &Event<'_>) -> Result<(
             plugin.decode(host, &Input::read(event.body).map_err(malformed)?, &mut out)?;
             Ok(out.write())
         }),
+        // The guards keep this code out of other modules.
+        abi::EV_FIELDS if const { P::ABOUT.is_transform() } => answer(host, event, |host| {
+            let input = String::from_utf8_lossy(event.body);
+            plugin.transform_fields(host, &input).map(String::into_bytes)
+        }),
+        abi::EV_BATCH if const { P::ABOUT.is_transform() } => {
+            super::transform::run(plugin, host, &Batch::read(event.body).map_err(malformed)?)
+        }
         _ => Err(Error::unsupported()),
     }
 }

@@ -40,9 +40,17 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
         Kind::Strategy => templates!("strategy"),
         Kind::Hook => templates!("hook"),
         Kind::Decoder => templates!("decoder"),
+        Kind::Transform => templates!("transform"),
     };
-    let is_decoder = kind == Kind::Decoder;
-    let run = if is_decoder { template!("decoder/run.md") } else { template!("run.md") };
+    let (run, sample) = match kind {
+        Kind::Decoder => {
+            (template!("decoder/run.md"), Some(("sample.txt", template!("decoder/sample.txt"))))
+        }
+        Kind::Transform => {
+            (template!("transform/run.md"), Some(("sample.csv", template!("transform/sample.csv"))))
+        }
+        _ => (template!("run.md"), None),
+    };
     let with_make = |makefile, source| vec![("Makefile", makefile), source];
     let (build, mut own) = match language {
         Language::C => {
@@ -62,7 +70,7 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
         ),
     };
     own.extend([("README.md", template!("README.md.in")), ("config.json", of_kind.config)]);
-    own.extend(is_decoder.then_some(("sample.txt", template!("decoder/sample.txt"))));
+    own.extend(sample);
     let library = name.replace('-', "_");
     let (wasm, native, carried) = match language {
         Language::C | Language::Cpp => (

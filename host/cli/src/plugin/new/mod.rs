@@ -45,6 +45,8 @@ pub enum Kind {
     Hook,
     /// Which ticks the bytes of a file stand for
     Decoder,
+    /// Which ticks or rows are derived from others
+    Transform,
 }
 
 /// The language of a new plugin.

@@ -8,28 +8,29 @@ use zepto_console::argument::show_kind;
 use zepto_console::format;
 use zepto_feed::{Feed, FeedError, Options};
 use zepto_load::pump::BATCH_ROWS;
+use zepto_plugin::file::PluginFile;
 
 use super::error::TrialError;
 use super::{Shown, TrialArgs};
 use crate::feed::preview::{FirstRows, ROWS_SHOWN};
-use crate::plugin::DecoderArgs;
+use crate::plugin::{LoadedDecoder, Sandbox};
 
-pub(super) async fn run(input: &Path, args: &TrialArgs) -> Result<Shown, TrialError> {
-    let flags = DecoderArgs {
-        decoder: None,
-        config: args.config.clone(),
-        limit: args.limit.clone(),
-        allow_native: args.allow_native,
-    };
-    let loaded = flags.load_file(&args.file).await.map_err(TrialError::Start)?;
+pub(super) async fn run(
+    sandbox: Sandbox,
+    file: PluginFile,
+    input: &Path,
+    args: &TrialArgs,
+) -> Result<Shown, TrialError> {
+    let loaded =
+        LoadedDecoder::load(sandbox, file, &args.config).await.map_err(TrialError::Start)?;
     let options =
         Options { decoder: Some(loaded.decoder()), date: args.date, ..Options::default() };
     let input = input.to_owned();
     let read = move || count(&mut *zepto_feed::open(&input, &options)?);
     let counted = tokio::task::spawn_blocking(read).await;
     counted
-        .map_err(|error| TrialError::Decoding(error.into()))?
-        .map_err(|error| TrialError::Decoding(error.into()))
+        .map_err(|error| TrialError::OnInput(error.into()))?
+        .map_err(|error| TrialError::OnInput(error.into()))
 }
 
 fn count(feed: &mut dyn Feed) -> Result<Shown, FeedError> {

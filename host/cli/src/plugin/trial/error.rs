@@ -68,13 +68,13 @@ pub(super) enum TrialError {
     #[error("a node would refuse the plan: {0}")]
     InvalidPlan(#[source] Cause),
 
-    // A decoder.
-    #[error("a decoder needs bytes; name a file with --input")]
+    // A decoder or a transform.
+    #[error("a decoder or a transform needs an input; name a file with --input")]
     NoInput,
-    #[error("--input is only for a decoder")]
+    #[error("--input is only for a decoder or a transform")]
     InputOfOtherKind,
     #[error(transparent)]
-    Decoding(Cause),
+    OnInput(Cause),
 
     // Snapshot hooks.
     #[error("{event}: {source}")]

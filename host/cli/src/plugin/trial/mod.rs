@@ -9,16 +9,20 @@ mod hook;
 mod running;
 mod snapshot;
 mod strategy;
+mod transform;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use jiff::civil::Date;
 use serde_json::Value;
-use zepto_abi::plugin::{KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT};
+use zepto_abi::plugin::{KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT, KIND_TRANSFORM};
+use zepto_client::tables::Fields;
 use zepto_plugin::grant::Grant;
+use zepto_plugin::stock;
 
+use super::Sandbox;
 use super::flags::{LimitChanges, unnamed};
 use super::new::Kind;
 use error::TrialError;
@@ -36,6 +40,7 @@ use zepto_console::signal::Signals;
   zepto-host plugin try migrate-load.wasm --event plan.json
   zepto-host plugin try snapshot-veto.wasm --snapshot snapshots/20261220T081500Z
   zepto-host plugin try itch.wasm --input day.itch.gz --date 2019-01-30
+  zepto-host plugin try bars.wasm --input trades.csv
 
 The plugin runs as on a node: its timers fire, and what is granted is really carried out. Its log
 lines go to standard error. Exit code 1 means that it failed, or that a node would refuse its
@@ -47,6 +52,9 @@ Snapshot hooks get the events of one snapshot, which is made up unless --snapsho
 is deleted or restored. A veto is shown, and is no failure.
 
 A decoder reads all of --input as in a feed. Its first ticks are shown, and all are counted.
+
+A transform gets the ticks of --input as in a replay. Its first output is shown, and all is counted.
+It runs twice, in batches of different sizes, and fails if that changes its output.
 
 A migration strategy is asked for a plan. Without --event, the cluster is this one; all but ids and
 owners may be left out, and zp_partition_of knows the symbols that are listed:
@@ -63,10 +71,14 @@ pub struct TrialArgs {
     /// For hooks: the directory of a snapshot
     #[arg(long, value_name = "DIR")]
     pub snapshot: Option<PathBuf>,
-    /// For a decoder: the file to decode; - is standard input
+    /// For a decoder: the file to decode; for a transform: one that `feed` reads; - is standard
+    /// input
     #[arg(long, value_name = "FILE", conflicts_with_all = ["event", "snapshot", "wait", "grant"])]
     pub input: Option<PathBuf>,
-    /// For a decoder that gives times of day: their date
+    /// For a transform of rows: the fields of the input, as for `table create`
+    #[arg(long, value_name = "FIELD,...", requires = "input")]
+    pub fields: Option<Fields>,
+    /// For an input with times of day: their date
     #[arg(long, value_name = "YYYY-MM-DD", requires = "input")]
     pub date: Option<Date>,
     /// How long discovery runs, hooks may work on the snapshot [default: 60s], or a strategy runs
@@ -79,8 +91,8 @@ pub struct TrialArgs {
     /// What the plugin may do, as for a node; may be repeated
     #[arg(long, value_name = "GRANT", value_parser = unnamed::<Grant>)]
     pub grant: Vec<Grant>,
-    /// Limits of the plugin [default: mem=8MiB,event=50ms,msg=4MiB,nodes=10000; of a decoder,
-    /// mem=1GiB,event=10s,msg=64MiB]
+    /// Limits of the plugin [default: mem=8MiB,event=50ms,msg=4MiB,nodes=10000; of a decoder
+    /// or a transform, mem=1GiB,event=10s,msg=64MiB]
     #[arg(long, value_name = "LIMITS", value_parser = unnamed::<LimitChanges>)]
     #[arg(default_value = "", hide_default_value = true)]
     pub limit: LimitChanges,
@@ -120,9 +132,11 @@ pub async fn try_plugin(args: TrialArgs) -> Result<(), Failure> {
 
 async fn run(args: &TrialArgs) -> Result<Shown, TrialError> {
     match (&args.input, args.kind) {
-        (Some(input), None | Some(Kind::Decoder)) => return decoder::run(input, args).await,
+        (Some(input), None | Some(Kind::Decoder | Kind::Transform)) => {
+            return run_on(input, args).await;
+        }
         (Some(_), Some(_)) => return Err(TrialError::InputOfOtherKind),
-        (None, Some(Kind::Decoder)) => return Err(TrialError::NoInput),
+        (None, Some(Kind::Decoder | Kind::Transform)) => return Err(TrialError::NoInput),
         (None, _) => {}
     }
     let cluster = cluster::Cluster::read(args.event.as_deref())?;
@@ -138,7 +152,7 @@ async fn run(args: &TrialArgs) -> Result<Shown, TrialError> {
         Kind::Discovery => discovery::run(&running, args.wait).await,
         Kind::Strategy => strategy::run(&running, &cluster, args.wait).await,
         Kind::Hook => hook::run(&running, &snapshot, args).await,
-        Kind::Decoder => Err(TrialError::NoInput),
+        Kind::Decoder | Kind::Transform => Err(TrialError::NoInput),
     };
     running.plugins.stop().await;
     let report = running.report();
@@ -146,6 +160,18 @@ async fn run(args: &TrialArgs) -> Result<Shown, TrialError> {
         return shown.and(Err(TrialError::FaultAtStop { last_error: report.last_error }));
     }
     shown
+}
+
+/// Tries a decoder or a transform.
+async fn run_on(input: &Path, args: &TrialArgs) -> Result<Shown, TrialError> {
+    let sandbox = Sandbox::new(&args.limit, args.allow_native).map_err(TrialError::Start)?;
+    let file = stock::open(&args.file).map_err(|error| TrialError::Start(error.into()))?;
+    let kinds = sandbox.examine(file.clone()).await.map_err(TrialError::Start)?.kinds;
+    if args.kind.map_or(kinds & (1 << KIND_TRANSFORM) != 0, |kind| kind == Kind::Transform) {
+        transform::run(sandbox, file, input, args).await
+    } else {
+        decoder::run(sandbox, file, input, args).await
+    }
 }
 
 /// The kind that the arguments ask for, or else the first that the plugin has.

@@ -120,6 +120,13 @@ impl Client {
         Ok(named)
     }
 
+    /// Checks that a producer can have a name in this cluster.
+    #[doc(hidden)]
+    pub async fn check_producer_name(&self, name: &str) -> Result<(), ClientError> {
+        Scope::Name(name.into()).check().map_err(|why| impossible(why.to_string()))?;
+        self.check_journal("a producer with a name").await
+    }
+
     /// The names of producers, in order.
     ///
     /// # Errors

@@ -2,15 +2,13 @@
 
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use zepto_abi::Kind;
-use zepto_market::word::{self, ID_MASK, mark, side};
-use zepto_message::{Side, Tick, TickKind, Ticks};
-use zepto_store::query::NO_PRICE;
+use zepto_market::plugin::Stored;
+use zepto_market::word::ID_MASK;
+use zepto_message::{Tick, TickKind, Ticks};
 
 use crate::books::{Books, Entry, Skips};
 use crate::error::{DecoderError, Fault, FeedError, Place, clip};
 use crate::file::{Account, Fact};
-use crate::publishers::set_order_id;
 use crate::{Clock, Options, Row, Rules, parse_zone};
 
 /// Makes the rows of one input.
@@ -129,60 +127,13 @@ impl Rows {
         let by_receipt = is_received && self.clock == Clock::Receive;
         let event_time_ns =
             if by_receipt { receive_time_ns } else { absolute(tick.event_time_ns)? };
-        let bare = Row { event_time_ns, receive_time_ns, ..Row::default() };
-        let flags = if tick.price.is_none() { NO_PRICE } else { 0 };
-        let row = Row { price: tick.price.unwrap_or(0), size: tick.size, flags, ..bare };
-        let side = match tick.side {
-            Some(Side::Buy) => side::BUY,
-            Some(Side::Sell) => side::SELL,
-            None => side::UNKNOWN,
-        };
-        let book_side =
-            || tick.side.map(|side| usize::from(side == Side::Sell)).ok_or(Fault::SideMissing);
-        let priced = || tick.price.ok_or(Fault::PriceMissing);
-        let clear = |word| Row { kind: Kind::CLEAR, flags: NO_PRICE, word, ..bare };
-        let notes = &mut self.account.notes;
-        let mut of_order = |kind, mark| {
-            book_side()?;
-            let mut row = Row { kind, word: word::of(mark, side, 0), ..row };
-            let id = Some(tick.id).filter(|id| *id != 0).ok_or(Fault::IdMissing)?;
-            set_order_id(&mut row, Some(id), Rules::Current, notes);
-            Ok::<_, Fault>(row)
-        };
-        let row = match tick.kind {
-            TickKind::OrderAdd => of_order(Kind::OTHER, mark::ADD)?,
-            TickKind::OrderModify => of_order(Kind::OTHER, mark::MODIFY)?,
-            TickKind::OrderCancel => of_order(Kind::OTHER, mark::CANCEL)?,
-            TickKind::OrderFill => of_order(Kind::FILL, mark::FILL)?,
-            TickKind::OrdersClear => clear(word::of(mark::RESET, side::UNKNOWN, 0)),
-            TickKind::LevelsClear => clear(word::of(mark::LEVEL, 0, 0)),
-            TickKind::Level => {
-                priced()?;
-                let kind = [Kind::BID, Kind::ASK][book_side()?];
-                Row { kind, word: word::of(mark::LEVEL, 0, 0), ..row }
-            }
-            TickKind::Best => {
-                let kind = [Kind::BID, Kind::ASK][book_side()?];
-                let size = if tick.price.is_some() { tick.size } else { 0 };
-                Row { kind, size, word: word::of(mark::BEST, 0, 0), ..row }
-            }
-            TickKind::Trade => {
-                priced()?;
-                if tick.id > ID_MASK {
-                    notes.count("trade whose id is not below 2^48, kept without it");
-                }
-                let word = match tick.id {
-                    1..=ID_MASK => word::of(mark::TRADE_WITH_ID, side, tick.id),
-                    _ => word::of(mark::TRADE, side, 0),
-                };
-                Row { kind: Kind::TRADE, word, ..row }
-            }
-            TickKind::TradeCancel if (1..ID_MASK).contains(&tick.id) => {
-                let word = word::of(mark::TRADE_CANCELLED, side, tick.id);
-                Row { kind: Kind::OTHER, word, ..row }
-            }
-            TickKind::TradeCancel => return Err(Fault::IdMissing),
-        };
+        let Stored { kind, flags, price, size, word, extras } =
+            Stored::of(tick).map_err(Fault::Unfit)?;
+        if tick.kind == TickKind::Trade && tick.id > ID_MASK {
+            self.account.notes.count("trade whose id is not below 2^48, kept without it");
+        }
+        let times = Row { event_time_ns, receive_time_ns, ..Row::default() };
+        let row = Row { kind, flags, price, size, word, extras, ..times };
         Ok(Entry { row, has_event: true, ..Entry::default() })
     }
 }

@@ -233,15 +233,9 @@ pub enum Fault {
     /// A decoder refuses the record, and gives its own reason.
     #[error("the decoder refuses the record")]
     RefusedByDecoder,
-    /// A decoder's quote or order has no side.
-    #[error("the decoder gives a quote or an order no side")]
-    SideMissing,
-    /// A decoder's trade or level has no price.
-    #[error("the decoder gives a trade or a level no price")]
-    PriceMissing,
-    /// A decoder's tick cannot name its order or trade.
-    #[error("the decoder gives an order no id, or the cancellation of a trade none below 2^48")]
-    IdMissing,
+    /// A decoder's tick lacks what its kind needs.
+    #[error("the decoder gives {0}")]
+    Unfit(zepto_market::plugin::Unfit),
     /// The file ends within the record.
     #[error("the file ends within the record")]
     RecordTruncated,

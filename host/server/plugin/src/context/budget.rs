@@ -33,6 +33,11 @@ impl PerSecond {
         has_room
     }
 
+    /// Forgets the actions of the current second.
+    pub fn renew(&mut self) {
+        self.taken = 0;
+    }
+
     /// The number of actions refused since the last call.
     pub fn take_refused(&mut self) -> u64 {
         core::mem::take(&mut self.refused)

@@ -11,6 +11,8 @@ use std::net::SocketAddr;
 pub enum Effect {
     /// A discovery plugin's answer, checked.
     Nodes(Answer),
+    /// Output of a transform, not yet checked.
+    Batch(Vec<u8>),
     /// The reply to a question.
     Reply {
         /// The token of the question.
@@ -70,7 +72,9 @@ impl Effect {
     pub(super) fn bytes(&self) -> usize {
         match self {
             Self::Nodes(answer) => answer.len(),
-            Self::Reply { bytes, .. } | Self::Send { bytes, .. } => bytes.len(),
+            Self::Batch(bytes) | Self::Reply { bytes, .. } | Self::Send { bytes, .. } => {
+                bytes.len()
+            }
             Self::Http { request, .. } => request.bytes(),
             Self::Resolve { lookup, .. } => lookup.name.len(),
             Self::Timer { .. } | Self::Cancel(_) | Self::Bind { .. } => 0,
@@ -88,6 +92,7 @@ impl fmt::Debug for Effect {
             Self::Timer { id, delay_ns, period_ns } => {
                 write!(f, "timer {id} in {delay_ns} ns, every {period_ns} ns")
             }
+            Self::Batch(bytes) => write!(f, "batch of {} bytes", bytes.len()),
             Self::Cancel(token) => write!(f, "cancel {token:#x}"),
             Self::Http { token, request } => write!(f, "http {token:#x}: {request:?}"),
             Self::Resolve { token, lookup } => {

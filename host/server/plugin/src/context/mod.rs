@@ -105,6 +105,8 @@ pub struct Context {
     handle: u64,
     next_token: u64,
     phase: Phase,
+    /// The kind of the last event.
+    event: u32,
     is_serving: bool,
     /// One bit for each kind of the plugin.
     kinds: u32,
@@ -138,6 +140,7 @@ impl Context {
             next_token: TOKEN_BIT | (u64::from(generation) << 32),
             setting,
             phase: Phase::Idle,
+            event: 0,
             is_serving: false,
             kinds: 0,
             effects: Vec::new(),
@@ -227,8 +230,14 @@ impl Context {
     }
 
     /// Clears the error of the previous event.
-    pub(crate) fn begin_event(&mut self) {
+    pub(crate) fn begin_event(&mut self, kind: u32) {
+        self.event = kind;
         self.error.clear();
+    }
+
+    /// Allows the log lines of another second.
+    pub(crate) fn renew_log_lines(&mut self) {
+        self.log_lines.renew();
     }
 
     /// Sets whether the instance is in service, as it is from START to STOP. Only then may it emit
@@ -325,7 +334,10 @@ impl Context {
         let bytes = self.effect_bytes + effect.bytes();
         let most = 4 * self.setting.limits.message.0 as usize;
         if self.effects.len() >= PLUGIN_EFFECTS_MAX || bytes > most {
-            let text = "too many effects of one handler; continue in a timer event";
+            let text = match effect {
+                Effect::Batch(_) => "it emits too much for one batch; emit fewer, larger messages",
+                _ => "too many effects of one handler; continue in a timer event",
+            };
             return Err(self.refuse("too_much", PluginStatus::Busy, text));
         }
         self.effect_bytes = bytes;

@@ -4,7 +4,7 @@ use super::effect::Effect;
 use super::{Context, Phase, clip};
 use crate::vet::Answer;
 use zepto_abi::plugin::{
-    CAP_METRIC, KIND_DISCOVERY, LOG_DEBUG, LOG_ERROR, LOG_INFO, LOG_TRACE, LOG_WARN,
+    CAP_METRIC, EV_BATCH, KIND_DISCOVERY, LOG_DEBUG, LOG_ERROR, LOG_INFO, LOG_TRACE, LOG_WARN,
     METRIC_COUNTER, METRIC_GAUGE, PluginStatus,
 };
 use zepto_core::limits::{
@@ -93,6 +93,9 @@ impl Context {
     /// `zp_emit`.
     pub(crate) fn emit(&mut self, bytes: Vec<u8>) -> CallResult {
         self.check_phase()?;
+        if self.event == EV_BATCH {
+            return self.push(Effect::Batch(bytes));
+        }
         if self.kinds & (1 << KIND_DISCOVERY) == 0 {
             let text = "only a discovery plugin may emit nodes";
             return Err(self.refuse("kind", PluginStatus::Unsupported, text));

@@ -304,6 +304,8 @@ impl Live {
         for effect in effects {
             match effect {
                 Effect::Nodes(answer) => outcome.answers.push(answer),
+                // Only an event that no node sends has this effect.
+                Effect::Batch(_) => {}
                 Effect::Reply { token, status, bytes } => {
                     outcome.replies.push(PluginReply { token, status, bytes });
                 }

@@ -153,10 +153,15 @@ impl Manager {
         let setting = parts.setting.clone();
         let loading = tokio::task::spawn_blocking(move || loader.load(&file, &setting));
         let loaded = loading.await.map_err(|error| LoadError::System(error.to_string()))??;
-        if loaded.info.kinds == 1 << KIND_DECODER {
-            let text = "it is a decoder, which runs in no node; give it to `feed --decoder`, or \
-                        try it with `plugin try --input FILE`";
-            return Err(LoadError::Kind(text.into()));
+        if loaded.info.kinds & !crate::direct::KINDS == 0 {
+            let (kind, command) = match loaded.info.kinds & (1 << KIND_DECODER) {
+                0 => ("transform", "transform run"),
+                _ => ("decoder", "feed --decoder"),
+            };
+            return Err(LoadError::Kind(format!(
+                "it is a {kind}, which runs in no node; give it to `{command}`, or try it with \
+                 `plugin try --input FILE`"
+            )));
         }
         let env = Arc::clone(&parts.setting.env);
         let is_discovery = loaded.info.kinds & (1 << KIND_DISCOVERY) != 0;

@@ -7,6 +7,7 @@ use super::scan::{Scan, scan};
 use super::ticker::Ticker;
 use crate::error::LoadError;
 use crate::file::PluginFile;
+use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 use std::sync::Arc;
 use wasmtime::{Config, Engine, InstancePre, Linker, OptLevel};
@@ -18,6 +19,10 @@ const RESERVED_BYTES: u64 = 8 << 20;
 /// Address space reserved for a larger memory to grow. When it is used up, the memory is copied.
 const GROWTH_BYTES: u64 = 64 << 20;
 const GUARD_BYTES: u64 = 64 << 10;
+/// Address space with which no access to a memory needs a check: all of 32 bits, and a guard for
+/// the offsets in instructions.
+const UNCHECKED_BYTES: u64 = 4 << 30;
+const UNCHECKED_GUARD_BYTES: u64 = 32 << 20;
 
 /// The compiler, linker, cache and ticker that all Wasm plugins of a process share.
 pub struct Engines {
@@ -34,7 +39,24 @@ impl Engines {
     /// # Errors
     /// When the compiler does not support this machine.
     pub fn new(cache: Option<&Path>, signals: bool) -> Result<Self, LoadError> {
-        let system = |error: wasmtime::Error| LoadError::System(error.to_string());
+        Self::with(&Self::config(signals), cache)
+    }
+
+    /// A compiler for a command whose plugin sees every tick. Unless the address space is limited,
+    /// its code checks no addresses. Its floats have the same bits on every processor.
+    ///
+    /// # Errors
+    /// As for [`Self::new`].
+    pub fn for_ticks(cache: Option<&Path>) -> Result<Self, LoadError> {
+        let mut config = Self::config(true);
+        config.cranelift_nan_canonicalization(true);
+        if getrlimit(Resource::As).current.is_none() {
+            config.memory_reservation(UNCHECKED_BYTES).memory_guard_size(UNCHECKED_GUARD_BYTES);
+        }
+        Self::with(&config, cache)
+    }
+
+    fn config(signals: bool) -> Config {
         let mut config = Config::new();
         config
             .cranelift_opt_level(OptLevel::Speed)
@@ -49,7 +71,11 @@ impl Engines {
             .wasm_tail_call(false)
             .wasm_relaxed_simd(false)
             .wasm_wide_arithmetic(false);
-        let engine = Engine::new(&config).map_err(system)?;
+        config
+    }
+
+    fn with(config: &Config, cache: Option<&Path>) -> Result<Self, LoadError> {
+        let engine = Engine::new(config).map_err(|error| LoadError::System(error.to_string()))?;
         let cache = cache.and_then(|directory| {
             let opened = Cache::open(directory, &engine);
             opened

@@ -12,7 +12,9 @@ use crate::error::LoadError;
 use crate::instance::{Fault, FaultKind};
 use core::time::Duration;
 use std::sync::Arc;
-use wasmtime::{Instance, Memory, Store, TypedFunc, UpdateDeadline, WasmParams, WasmResults};
+use wasmtime::{
+    Export, Global, Instance, Memory, Store, TypedFunc, UpdateDeadline, WasmParams, WasmResults,
+};
 use zepto_message::Info;
 
 /// Smallest size of the inbox, where the host writes messages.
@@ -34,25 +36,27 @@ pub(super) struct State {
 
 /// An instance of a Wasm plugin.
 pub struct WasmInstance {
-    machine: Machine,
-    memory: Memory,
+    pub(super) machine: Machine,
+    pub(super) memory: Memory,
+    /// The mutable globals that it exports.
+    pub(super) globals: Vec<Global>,
     functions: Functions,
-    inbox: Inbox,
-    handle: i64,
+    pub(super) inbox: Inbox,
+    pub(super) handle: i64,
 }
 
 /// The buffer in the plugin's memory into which the host writes messages.
 #[derive(Clone, Copy, Default)]
-struct Inbox {
+pub(super) struct Inbox {
     /// The address from the plugin's allocator; zero if there is no buffer.
-    at: u32,
-    capacity: u32,
+    pub at: u32,
+    pub capacity: u32,
 }
 
 /// Runs the code of an instance. It is separate from `Functions`, so that a call can borrow its
 /// function: a clone would change four reference counts that all threads share.
-struct Machine {
-    store: Store<State>,
+pub(super) struct Machine {
+    pub store: Store<State>,
     is_dead: bool,
 }
 
@@ -109,12 +113,15 @@ impl WasmInstance {
         let memory = instance.get_memory(&mut *store, "memory");
         let memory = memory.ok_or_else(|| LoadError::NotAPlugin("it has no memory".into()))?;
         store.data_mut().memory = Some(memory);
+        let mut globals =
+            Vec::from_iter(instance.exports(&mut *store).filter_map(Export::into_global));
+        globals.retain(|global| global.ty(&*store).mutability().is_var());
         if module.scan.is_reactor {
             let initialize = instance.get_typed_func::<(), ()>(store, INITIALIZE).map_err(link)?;
             let done = machine.call(limits.open(), Phase::Idle, &initialize, ());
             done.map_err(|fault| LoadError::Open(format!("{INITIALIZE}: {fault}")))?;
         }
-        Ok(Self { machine, memory, functions, inbox: Inbox::default(), handle: -1 })
+        Ok(Self { machine, memory, globals, functions, inbox: Inbox::default(), handle: -1 })
     }
 
     /// The host's state for this instance.

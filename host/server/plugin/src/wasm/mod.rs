@@ -3,6 +3,7 @@
 mod cache;
 mod engine;
 mod fault;
+mod image;
 mod imports;
 mod instance;
 mod limiter;
@@ -12,6 +13,7 @@ mod ticker;
 mod wasi;
 
 pub use engine::{Engines, Module};
+pub(crate) use image::{take_bytes, with_exported_globals};
 pub use instance::WasmInstance;
 pub use scan::{Scan, scan};
 pub use ticker::Ticker;

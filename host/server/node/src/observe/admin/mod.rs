@@ -6,6 +6,7 @@
 //! connection serves one request.
 
 mod login;
+pub(crate) mod metrics_page;
 mod pages;
 mod web;
 
@@ -65,7 +66,6 @@ impl Admin {
         let listener = listener.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         Self::check_address(config, address)?;
-        let (stop, stopped) = oneshot::channel();
         let port = OpenPort {
             is_loopback: address.ip().is_loopback(),
             secret: observer.local.secret.clone(),
@@ -75,9 +75,14 @@ impl Admin {
             router = router.layer(Extension(port));
         }
         let pages = Pages { router, access: observer.local.access.clone() };
-        let server = tokio::spawn(serve(listener, pages, stopped));
         tracing::info!(%address, "admin HTTP");
-        Ok(Some(Self { address, stop: Some(stop), server: Some(server) }))
+        Ok(Some(Self::serving(address, listener, pages)))
+    }
+
+    fn serving(address: SocketAddr, listener: TcpListener, pages: Pages) -> Self {
+        let (stop, stopped) = oneshot::channel();
+        let server = tokio::spawn(serve(listener, pages, stopped));
+        Self { address, stop: Some(stop), server: Some(server) }
     }
 
     /// Refuses a reachable address without TLS, unless `insecure_bind` is set: others could read

@@ -33,7 +33,7 @@ pub(super) fn router(observer: Arc<Observer>) -> Router {
 }
 
 /// Refuses every method except GET and HEAD, and every request with a body.
-async fn check_request(request: Request, next: Next) -> Response {
+pub(super) async fn check_request(request: Request, next: Next) -> Response {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         let text = format!("{} is not allowed; use GET\n", request.method());
         let mut response = answer(StatusCode::METHOD_NOT_ALLOWED, PLAIN, text);
@@ -50,8 +50,13 @@ async fn check_request(request: Request, next: Next) -> Response {
 }
 
 async fn metrics(State(observer): State<Arc<Observer>>, headers: HeaderMap) -> Response {
+    of_metrics(&headers, observer.metrics())
+}
+
+/// A page of OpenMetrics, in the format that a request prefers.
+pub(super) fn of_metrics(headers: &HeaderMap, page: Result<String, core::fmt::Error>) -> Response {
     let format = Format::of(headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()));
-    match observer.metrics() {
+    match page {
         Ok(page) => answer(StatusCode::OK, format.content_type(), format.convert(page)),
         Err(error) => failure(StatusCode::INTERNAL_SERVER_ERROR, error),
     }
