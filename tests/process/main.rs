@@ -58,6 +58,7 @@ mod startup;
 mod storm;
 mod tables;
 mod threads;
+mod transforms;
 mod ucx;
 mod upgrade;
 mod version;

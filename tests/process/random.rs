@@ -20,6 +20,7 @@ mod rows;
 mod space;
 mod subscriber;
 mod surroundings;
+mod transforms;
 
 use deploys::Deploys;
 use operator::Operator;

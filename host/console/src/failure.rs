@@ -25,6 +25,9 @@ pub enum Failure {
     /// No node of the cluster can be reached, or none is ready in time.
     #[error("{0}")]
     Unreachable(String),
+    /// Another process has taken over the work, so a restart would only take it back.
+    #[error("{0}")]
+    Fenced(String),
     /// A signal ended the command.
     #[error("interrupted")]
     Interrupted,
@@ -40,6 +43,7 @@ impl Failure {
             Self::Failed(_) | Self::Unreadable(_) | Self::OutputClosed => 1,
             Self::Usage(_) => 2,
             Self::Unreachable(_) => 3,
+            Self::Fenced(_) => 4,
             Self::Interrupted => 130,
         }
     }
@@ -58,6 +62,7 @@ impl Failure {
     #[must_use]
     pub fn during(self, doing: &str) -> Self {
         match self {
+            Self::Fenced(text) => Self::Fenced(format!("{doing}: {text}")),
             Self::Usage(why) => Self::Usage(format!("{doing}: {why}")),
             Self::Unreachable(why) => Self::Unreachable(format!("{doing}: {why}")),
             Self::Failed(_) | Self::Unreadable(_) => Self::failed(doing, self),

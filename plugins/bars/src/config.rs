@@ -64,8 +64,8 @@ impl Config {
     pub fn read(json: &str) -> Result<Self, Error> {
         let written =
             if json.is_empty() { Ok(Written::default()) } else { serde_json::from_str(json) };
-        let Written { interval, count, volume, value, extended_hours, all_trades, volume_decimals } =
-            written.map_err(|error| Error::invalid(error.to_string()))?;
+        let written: Written = written.map_err(|error| Error::invalid(error.to_string()))?;
+        let Written { interval, count, volume, value, extended_hours, all_trades, .. } = written;
         let by = |measure, amount: Option<u128>, key| match amount {
             Some(amount @ 1..) => Ok(Length::Amount { measure, amount }),
             _ => Err(Error::invalid(format!("{key} is a number above 0, with up to 9 decimals"))),
@@ -83,7 +83,7 @@ impl Config {
             }
             _ => return Err(Error::invalid("name only one of interval, count, volume and value")),
         };
-        let volume_decimals = volume_decimals.unwrap_or(DECIMALS);
+        let volume_decimals = written.volume_decimals.unwrap_or(DECIMALS);
         if volume_decimals > DECIMALS {
             return Err(Error::invalid("volume_decimals is a number from 0 to 9"));
         }

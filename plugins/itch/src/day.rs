@@ -89,6 +89,7 @@ impl Day {
             Body::End => {
                 self.has_ended = true;
                 out.note("system event, no tick");
+                self.note_unlisted(out);
                 return Ok(());
             }
             Body::Other(what) => {
@@ -137,6 +138,15 @@ impl Day {
         }
         self.listings[index] = Some(listing);
         Ok(())
+    }
+
+    /// Counts the chosen stocks that no message has named, such as a misspelled one.
+    #[cold]
+    fn note_unlisted(&self, out: &mut TicksWriter) {
+        let listed = self.listings.iter().flatten().filter(|listing| listing.is_chosen).count();
+        for _ in listed..self.chosen.as_ref().map_or(0, BTreeSet::len) {
+            out.note("name in `symbols` that this day does not have");
+        }
     }
 
     #[inline]

@@ -2,10 +2,10 @@
 
 use zepto_abi::plugin::NODE_ACTIVE;
 use zepto_message::{
-    Datagram, Details, Event, FileRange, Info, Input, Mode, Move, Node, NodeLoad, Nodes, Open,
-    Partition, PartitionDetails, Plan, PlanRequest, Records, Request, Response, Rest, Schedule,
-    ScheduledMove, Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, Tick, TickKind, Ticks,
-    TicksWriter, VetoAnswer, write_nodes,
+    Batch, BatchWriter, Datagram, Details, Event, FileRange, Info, Input, Mode, Move, Node,
+    NodeLoad, Nodes, Open, Partition, PartitionDetails, Plan, PlanRequest, Records, Request,
+    Response, Rest, Schedule, ScheduledMove, Snap, SnapDetails, SnapFile, SnapFiles, SnapKept,
+    Tick, TickKind, Ticks, TicksWriter, Time, Value, VetoAnswer, write_nodes,
 };
 use zepto_plugin::vet::{Answer, Question, Roster, vet_plan};
 
@@ -58,8 +58,21 @@ pub fn run(input: &[u8]) {
         ticks.ticks().flatten().for_each(|tick| writer.push(&tick));
         let bytes = writer.write();
         let again = Ticks::read(&bytes).expect("a written message");
-        assert!(again.ticks().eq(ticks.ticks().flatten().map(Ok)));
+        // The tick of a decoder has no room for what a wider element adds.
+        let shorter = |mut tick: Tick<'_>| {
+            (tick.symbol_index, tick.venue, tick.other_kind) = (0, 0, 0);
+            format!("{tick:?}")
+        };
+        assert!(again.ticks().flatten().map(shorter).eq(ticks.ticks().flatten().map(shorter)));
         assert!(ticks.notes().flatten().all(|note| note.what.len() <= input.len()));
+    }
+    if let Ok(batch) = Batch::read(input) {
+        let mut writer = BatchWriter::default();
+        batch.ticks().flatten().for_each(|tick| writer.push_tick(&tick));
+        let bytes = writer.write(batch.time);
+        let again = Batch::read(&bytes).expect("a written message");
+        assert!(again.time == batch.time && again.ticks().eq(batch.ticks().flatten().map(Ok)));
+        assert!(batch.rows().flatten().all(|row| row.values().flatten().count() <= input.len()));
     }
     if let Ok(snap) = Snap::read(input) {
         assert_eq!(Snap::read(&snap.write()), Ok(snap));
@@ -127,6 +140,13 @@ fn request() -> PlanRequest<'static> {
     }
 }
 
+fn batch_seed() -> Vec<u8> {
+    let mut writer = BatchWriter::default();
+    writer.push_tick(&Tick::new(TickKind::Trade, b"ES", 1));
+    writer.push_row(b"NQ", 2, &[Value::from(3), Value::Empty, Value::from(0.5)]);
+    writer.write(Time { is_in_order: true, reached_ns: 4, is_end: false })
+}
+
 fn seeds() -> Vec<Vec<u8>> {
     let node = Node { id: "a", host: "10.0.0.1", meta: "{}", port: 9000, ..Node::default() };
     let other = Node { id: "own", host: "h.example", port: 1, incarnation: 3, ..Node::default() };
@@ -166,6 +186,7 @@ fn seeds() -> Vec<Vec<u8>> {
     ticks.refuse("why", 2);
     vec![
         ticks.write(),
+        batch_seed(),
         Input { offset: 1, data: b"data", is_end: true }.write(),
         write_nodes(1, Mode::Full, &[node, other], &[]),
         write_nodes(2, Mode::Delta, &[node], &["b", "c"]),

@@ -109,7 +109,9 @@ fn itch_is_previewed_filtered_and_refused_where_it_is_damaged() {
         let input = ["--input", path, "--date", "2019-01-30", "--json", "--config", config];
         run([&["plugin", "try", "itch.wasm"][..], &input].concat(), LONG)
     };
-    assert_eq!(tried(r#"{"symbols": ["BRK.A"]}"#).code(0).json()["symbols"], 1);
+    let chosen = tried(r#"{"symbols": ["BRK.A", "BRK,B"]}"#).code(0).json();
+    let unlisted = &chosen["notes"]["name in `symbols` that this day does not have"];
+    assert_eq!([&chosen["symbols"], unlisted], [1, 1]);
     tried(r#"{"symbol": "A"}"#).code(1).reports(&["unknown field `symbol`"]);
     let at = day.offsets[300];
     day.bytes[at + 1] += 1;

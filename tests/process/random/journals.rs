@@ -36,6 +36,7 @@ pub const SLIPS: &[Operation] = &[
     row("tight-disk", 1, super::space::has_spare_node, super::space::tight_disk),
     row("cut-off", 1, surroundings::can_cut_off, surroundings::cut_off),
     row("rows", 1, |o| o.settings.program.is_none(), super::rows::killed_feed),
+    row("transform", 1, |o| o.settings.program.is_none(), super::transforms::killed_runner),
 ];
 
 /// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.

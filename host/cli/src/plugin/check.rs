@@ -31,8 +31,8 @@ Examples:
   zepto-host plugin check ./mine.so --json | jq -e .ok
 
 A Wasm module is compiled, and runs in the sandbox without any grant to return its descriptor. No
-code of a native plugin runs. Exit code 0 means that a node, a feed or `transform run` would load the
-plugin if everything that it needs is granted; 1 that it would not.")]
+code of a native plugin runs. Exit code 0 means that a node, a feed or `transform run` would load
+the plugin if everything that it needs is granted; 1 that it would not.")]
 pub struct CheckArgs {
     /// The plugin, .wasm or .so
     pub file: PathBuf,

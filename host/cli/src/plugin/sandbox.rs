@@ -16,7 +16,7 @@ use super::ticking::Ticking;
 /// What a plugin needs for as long as it is used.
 pub(crate) struct Sandbox {
     ticking: Ticking,
-    /// Has the copies of a library. A module needs none, so a command that is killed leaves nothing.
+    /// Has the copies of a library. A module needs none, so a killed command leaves nothing.
     directory: Option<TempDir>,
     limits: Limits,
 }

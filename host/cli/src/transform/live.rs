@@ -38,6 +38,9 @@ pub(super) async fn run(
     match progress::without_bar(signals, work).await? {
         Ok(()) => {}
         Err(RunError::Cluster(error)) => return args.cluster.explain(COMMAND, Err(error)),
+        Err(error) if error.is_fenced() => {
+            return Err(Failure::Fenced(format!("transform {name}: {error}")));
+        }
         Err(error) => return Err(Failure::failed(&format!("transform {name}"), error)),
     }
     let Counts { input, late, output, .. } = read(&status).counts;

@@ -68,7 +68,11 @@ enum Order {
 With --replay, it prints the output for the stored ticks, and ends. Otherwise it runs until Ctrl-C,
 and the same command continues where it ended, also after a crash. A second runner with the same
 name takes over from the first."#)]
-#[command(mut_args = with_help("from", "Begin with the stored ticks from this event time on; 0 is all [default: all in a replay, and otherwise only new ticks]"))]
+#[command(mut_args = with_help(
+    "from",
+    "Begin with the stored ticks from this event time on; 0 is all [default: all in a replay, and \
+     otherwise only new ticks]"
+))]
 #[command(mut_args = with_help("to", "End of a replay (exclusive)"))]
 struct RunArgs {
     /// The transform, .wasm or .so; bars.wasm needs no file

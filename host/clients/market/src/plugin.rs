@@ -122,7 +122,7 @@ fn flags_of(limits: SaleLimits) -> u8 {
 }
 
 /// What a transform sees of a stored tick. It does not see a change that is
-/// [restated](Extras::is_restated), because the same change follows at the time when it took effect.
+/// [restated](Extras::is_restated), because the same change follows when it took effect.
 #[inline(always)]
 pub fn shown<'a>(stored: &Tick, symbol: &'a [u8]) -> Option<message::Tick<'a>> {
     let extras = Extras::of(stored);

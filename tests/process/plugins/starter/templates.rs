@@ -1,4 +1,4 @@
-//! The twelve plugins of `plugin new` build for both targets, and do what their README says.
+//! The fifteen plugins of `plugin new` build for both targets, and do what their README says.
 
 use super::succeeds;
 use rustix::process::Signal;
@@ -12,7 +12,7 @@ use std::process::Command;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{Ended, Host, LONG, Process, SOON, eventually, run, skipped, system};
 
-const KINDS: [&str; 4] = ["discovery", "strategy", "hook", "decoder"];
+const KINDS: [&str; 5] = ["discovery", "strategy", "hook", "decoder", "transform"];
 const WASM: &str = "wasm32-unknown-unknown";
 /// An awkward name for a folder, and what it gives.
 const FOLDER: (&str, &str) = ("2 'Nodes' $é", "my-2-nodes");
@@ -67,6 +67,13 @@ fn works(kind: &str, folder: &Path, file: &Path) {
     let config = format!("@{}", folder.join("config.json").display());
     if kind == "decoder" {
         return decodes(file, &config, &folder.join("sample.txt"));
+    }
+    if kind == "transform" {
+        let sample = folder.join("sample.csv");
+        let found = start(file, &config, &["--input", &sample.to_string_lossy()]);
+        let averages = column(&found.wait(LONG).code(0).json()["rows"], "average");
+        let averages: Vec<f64> = serde_json::from_value(averages).expect("numbers");
+        return assert_eq!(averages, [210.0, 402.75, 210.5, 211.5]);
     }
     let found = start(file, &config, &[]).wait(LONG).code(0).json();
     match kind {
@@ -144,9 +151,10 @@ fn takes_new_configuration(kind: &str, file: &Path) {
 
 /// Checks what other configurations make a plugin do.
 fn follows_configuration(kind: &str, file: &Path) {
-    if kind == "decoder" {
-        let tried = start(file, r#"{"zone": 5}"#, &["--input", "-"]);
-        tried.wait(LONG).code(1).reports(&["zone must be a text"]);
+    if matches!(kind, "decoder" | "transform") {
+        let tried = start(file, r#"{"zone": 5, "trades": 0}"#, &["--input", "-"]);
+        let rule = if kind == "decoder" { "zone must be a text" } else { "trades must be a whole" };
+        tried.wait(LONG).code(1).reports(&[rule]);
         return;
     }
     takes_new_configuration(kind, file);

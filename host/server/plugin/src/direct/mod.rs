@@ -34,8 +34,8 @@ use zepto_message::Info;
 /// The bits of the kinds that run here, and in no node.
 pub const KINDS: u32 = 1 << KIND_DECODER | 1 << KIND_TRANSFORM;
 
-/// The default limits: the highest. An instance may hold all open orders of an exchange, and no node
-/// waits for it.
+/// The default limits: the highest. An instance may hold all open orders of an exchange, and no
+/// node waits for it.
 pub const LIMITS: Limits = Limits {
     memory: Size(PLUGIN_MEMORY_MAX),
     event: Duration::from_millis(PLUGIN_EVENT_MS_MAX),

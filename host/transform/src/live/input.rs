@@ -3,7 +3,7 @@
 use super::{RunError, Setting};
 use crate::clock::Clock;
 use crate::folder::Start;
-use crate::machine::{Entry, Machine};
+use crate::machine::{Entry, Machine, Progress};
 use crate::names::Symbol;
 use crate::stage::{BATCH_TICKS, StageError};
 use core::time::Duration;
@@ -57,9 +57,11 @@ impl<'a> Input<'a> {
             .persist(async || cluster.client.subscriber_from(options_of(start), &position).await)?;
         let table = cluster.persist(async || cluster.client.table_with_fields(plan.table).await)?;
         let mut clock = Clock::new(plan.wait);
-        let held_ns = machine.held.back().map(|tick| tick.event_time_ns);
-        let last_ns = Some(machine.progress.counts.last_ns).filter(|time_ns| *time_ns > 0);
-        held_ns.or(last_ns).into_iter().for_each(|time_ns| clock.arrive(time_ns));
+        let Progress { counts, reached_ns, .. } = machine.progress;
+        let held_ns = machine.held.back().map_or(0, |tick| tick.event_time_ns);
+        if let time_ns @ 1.. = held_ns.max(counts.last_ns).max(reached_ns) {
+            clock.arrive(time_ns);
+        }
         let wall = Real::new();
         Ok(Self {
             setting,
@@ -112,7 +114,8 @@ impl<'a> Input<'a> {
         let time_of = |tick: &Tick| tick.event_time_ns;
         let newest_ns = entry.ticks.iter().map(time_of).max();
         newest_ns.into_iter().for_each(|time_ns| self.clock.arrive(time_ns));
-        let waited_ns = if self.is_live() { self.clock.end_waits() } else { None };
+        let waited_ns =
+            if self.is_live() { self.clock.end_waits(self.wall.wall_ns()) } else { None };
         let mut reached_ns = if self.is_live() { self.clock.reached_ns() } else { 0 };
         let mut releases = false;
         if plan.is_sorted {

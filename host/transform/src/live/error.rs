@@ -94,6 +94,11 @@ impl From<IngestError> for RunError {
 }
 
 impl RunError {
+    /// Whether another runner has taken over.
+    pub fn is_fenced(&self) -> bool {
+        matches!(self, Self::Folder(FolderError::Taken) | Self::Refused(Refusal::Fenced))
+    }
+
     /// Whether it may pass without an operator's change to this transform.
     pub(super) fn is_temporary(&self) -> bool {
         use ClientError::{Missing, NotReady, Refused, Unreachable};

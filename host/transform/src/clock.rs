@@ -1,8 +1,9 @@
 //! Decides how far event time has got, from the times at which ticks arrive.
 //!
-//! It never compares an event time with the wall clock, so it also works for ticks of last year. A
-//! tick's time counts as reached once the wait has passed since it arrived. While no tick waits,
-//! event time goes on at the speed of the wall clock.
+//! It follows the ticks, so it also works for those of last year. A tick's time counts as reached
+//! once the wait has passed since it arrived. While no tick waits, event time goes on at the speed
+//! of the wall clock. An earlier tick does not set it back, unless it was in the future, where one
+//! wrong tick can put it.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -21,7 +22,7 @@ pub(crate) struct Clock {
     wait: Duration,
     now: Duration,
     waiting: VecDeque<Arrival>,
-    /// The last arrival whose wait has ended.
+    /// The arrival from which time goes on.
     last: Option<Arrival>,
 }
 
@@ -44,12 +45,15 @@ impl Clock {
         self.now += time;
     }
 
-    /// Ends the waits that are over, and returns the latest event time among them.
-    pub fn end_waits(&mut self) -> Option<u64> {
+    /// Ends the waits that are over, and returns the latest event time among them. `wall_ns` is
+    /// where the future begins.
+    pub fn end_waits(&mut self, wall_ns: u64) -> Option<u64> {
         let mut latest = None;
         while let Some(arrival) = self.waiting.pop_front_if(|it| it.until <= self.now) {
             latest = latest.max(Some(arrival.time_ns));
-            self.last = latest.map(|time_ns| Arrival { time_ns, ..arrival });
+            if self.last.is_none_or(|it| it.time_ns <= arrival.time_ns || it.time_ns > wall_ns) {
+                self.last = Some(arrival);
+            }
         }
         latest
     }
@@ -86,23 +90,23 @@ mod tests {
         clock.arrive(1000);
         clock.pass(ns(4));
         clock.arrive(1001);
-        assert_eq!((clock.end_waits(), clock.reached_ns()), (None, 0));
+        assert_eq!((clock.end_waits(2000), clock.reached_ns()), (None, 0));
         assert_eq!(clock.until_next(Some(1)), Some(ns(6)));
         clock.pass(ns(9));
-        assert_eq!((clock.end_waits(), clock.reached_ns()), (Some(1000), 1000));
+        assert_eq!((clock.end_waits(2000), clock.reached_ns()), (Some(1000), 1000));
         clock.pass(ns(51));
-        assert_eq!((clock.end_waits(), clock.reached_ns()), (Some(1001), 1051));
+        assert_eq!((clock.end_waits(2000), clock.reached_ns()), (Some(1001), 1051));
         assert_eq!(clock.until_next(Some(1060)), Some(ns(9)));
         assert_eq!(clock.until_next(None), None);
     }
 
     #[test]
-    fn tick_from_the_far_future_does_not_keep_time_there() {
+    fn earlier_tick_sets_time_back_only_from_the_future() {
         let mut clock = Clock::new(ns(10));
-        for time_ns in [u64::MAX, 5] {
+        for (time_ns, reached_ns) in [(u64::MAX, u64::MAX), (500, 500), (5, 510)] {
             clock.arrive(time_ns);
             clock.pass(ns(10));
-            assert_eq!((clock.end_waits(), clock.reached_ns()), (Some(time_ns), time_ns));
+            assert_eq!((clock.end_waits(2000), clock.reached_ns()), (Some(time_ns), reached_ns));
         }
     }
 }

@@ -11,8 +11,8 @@ use zepto_core::Tick;
 use zepto_message::Time;
 use zepto_rows::is_part;
 
-/// Some ticks as they arrived, and all decisions about them that depend on the wall clock. This is a
-/// stored format.
+/// Some ticks as they arrived, and all decisions about them that depend on the wall clock. This is
+/// a stored format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Entry {
     /// The position of the subscriber after them.
@@ -59,7 +59,7 @@ pub(crate) struct Progress {
     pub subscriber: String,
     pub counts: Counts,
     /// The latest time that the transform was told.
-    reached_ns: u64,
+    pub reached_ns: u64,
     /// The symbol of the last tick that went on in order at that time.
     reached_symbol: Option<u32>,
 }
