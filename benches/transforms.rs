@@ -160,7 +160,7 @@ fn main() -> Outcome<()> {
         return Err("the feed has failed".into());
     }
     let runtime = Runtime::new()?;
-    let client = runtime.block_on(Client::connect(ClientOptions::new([at])))?;
+    let client = runtime.block_on(Client::connect(ClientOptions::new([at]), WITHIN))?;
     replays(&runtime, &client, folder, native)?;
     delays(&runtime, &client, folder, at)
 }

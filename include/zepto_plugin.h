@@ -1361,7 +1361,7 @@ static inline int32_t zp_fields_reply(zp_ctx c, const zp_event *e, const char *f
   return zp_reply(c, e->token, ZP_OK, fields, zp_text_of(fields).n);
 }
 /* Handles a ZP_EV_BATCH: begin, call next until it returns ZP_NEXT_END, end.  The output passes
- * through the plugin's buffer whenever that is full, up to 1,024 times for one event; 64 KiB suit. */
+ * through the plugin's buffer whenever that is full; 64 KiB suit. */
 typedef struct zp_transform {
   /* The current step.  A tick has all but row, a row the first four, and an alarm only its time. */
   uint64_t time_ns;

@@ -2,8 +2,7 @@
 //!
 //! It follows the ticks, so it also works for those of last year. A tick's time counts as reached
 //! once the wait has passed since it arrived. While no tick waits, event time goes on at the speed
-//! of the wall clock. An earlier tick does not set it back, unless it was in the future, where one
-//! wrong tick can put it.
+//! of the wall clock. An earlier tick does not set it back.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -45,13 +44,12 @@ impl Clock {
         self.now += time;
     }
 
-    /// Ends the waits that are over, and returns the latest event time among them. `wall_ns` is
-    /// where the future begins.
-    pub fn end_waits(&mut self, wall_ns: u64) -> Option<u64> {
+    /// Ends the waits that are over, and returns the latest event time among them.
+    pub fn end_waits(&mut self) -> Option<u64> {
         let mut latest = None;
         while let Some(arrival) = self.waiting.pop_front_if(|it| it.until <= self.now) {
             latest = latest.max(Some(arrival.time_ns));
-            if self.last.is_none_or(|it| it.time_ns <= arrival.time_ns || it.time_ns > wall_ns) {
+            if self.last.is_none_or(|it| it.time_ns <= arrival.time_ns) {
                 self.last = Some(arrival);
             }
         }
@@ -90,23 +88,23 @@ mod tests {
         clock.arrive(1000);
         clock.pass(ns(4));
         clock.arrive(1001);
-        assert_eq!((clock.end_waits(2000), clock.reached_ns()), (None, 0));
+        assert_eq!((clock.end_waits(), clock.reached_ns()), (None, 0));
         assert_eq!(clock.until_next(Some(1)), Some(ns(6)));
         clock.pass(ns(9));
-        assert_eq!((clock.end_waits(2000), clock.reached_ns()), (Some(1000), 1000));
+        assert_eq!((clock.end_waits(), clock.reached_ns()), (Some(1000), 1000));
         clock.pass(ns(51));
-        assert_eq!((clock.end_waits(2000), clock.reached_ns()), (Some(1001), 1051));
+        assert_eq!((clock.end_waits(), clock.reached_ns()), (Some(1001), 1051));
         assert_eq!(clock.until_next(Some(1060)), Some(ns(9)));
         assert_eq!(clock.until_next(None), None);
     }
 
     #[test]
-    fn earlier_tick_sets_time_back_only_from_the_future() {
+    fn earlier_tick_does_not_set_time_back() {
         let mut clock = Clock::new(ns(10));
-        for (time_ns, reached_ns) in [(u64::MAX, u64::MAX), (500, 500), (5, 510)] {
+        for (time_ns, reached_ns) in [(500, 500), (5, 510)] {
             clock.arrive(time_ns);
             clock.pass(ns(10));
-            assert_eq!((clock.end_waits(2000), clock.reached_ns()), (Some(time_ns), reached_ns));
+            assert_eq!((clock.end_waits(), clock.reached_ns()), (Some(time_ns), reached_ns));
         }
     }
 }

@@ -26,3 +26,9 @@ pub use folder::{FolderError, kept_module};
 pub use output::{Output, OutputError};
 pub use stage::{BATCH_TICKS, Stage, StageError};
 pub use zepto_message::Time;
+
+/// A time for a message.
+fn shown(time_ns: u64) -> String {
+    let time = jiff::Timestamp::from_nanosecond(time_ns.into());
+    time.map_or_else(|_| time_ns.to_string(), |time| time.to_string())
+}

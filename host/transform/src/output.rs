@@ -51,7 +51,10 @@ pub enum OutputError {
     )]
     Field(String),
     /// There is too much of it.
-    #[error("it emits more than {TRANSFORM_OUTPUT_TICKS_MAX} ticks for one batch")]
+    #[error(
+        "it emits more than {TRANSFORM_OUTPUT_TICKS_MAX} ticks for one batch, as an alarm may that \
+         repeats through a long pause"
+    )]
     TooMuch,
 }
 

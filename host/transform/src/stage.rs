@@ -27,9 +27,23 @@ pub enum StageError {
     /// It keeps an alarm that is due.
     #[error("its alarm is due, and it has not handled that")]
     Alarm,
+    /// One of the others has happened in a batch.
+    #[error("{why}; its batch had the times {}", between(*first_ns, *last_ns))]
+    InBatch {
+        /// The event time of its first tick.
+        first_ns: u64,
+        /// That of its last one, or the time that it reaches.
+        last_ns: u64,
+        /// What has happened.
+        why: Box<Self>,
+    },
     /// A tick has a symbol that was not [named](Stage::add_name).
     #[error("the symbol id {0} has no name, or the identity has lost the right to it")]
     Unnamed(u32),
+}
+
+fn between(first_ns: u64, last_ns: u64) -> String {
+    [first_ns, last_ns].map(crate::shown).join(" to ")
 }
 
 /// A symbol in the batch that is being written.
@@ -115,6 +129,14 @@ impl Stage {
     /// # Errors
     /// The transform has failed, or its output is invalid.
     pub fn run(&mut self, ticks: &[Tick], time: Time) -> Result<&Output, StageError> {
+        let Err(why) = self.run_batch(ticks, time) else { return Ok(&self.output) };
+        let mut times = ticks.iter().map(|tick| tick.event_time_ns);
+        let first_ns = times.next().or(self.writer.alarm()).unwrap_or(time.reached_ns);
+        let last_ns = times.next_back().unwrap_or(first_ns).max(time.reached_ns);
+        Err(StageError::InBatch { first_ns, last_ns, why: Box::new(why) })
+    }
+
+    fn run_batch(&mut self, ticks: &[Tick], time: Time) -> Result<(), StageError> {
         self.batch += 1;
         self.placed.resize(self.names.list.len(), Placed::default());
         if self.input_fields.is_empty() {
@@ -133,7 +155,7 @@ impl Stage {
         if self.writer.alarm().is_some_and(|alarm_ns| alarm_ns <= time.reached_ns) {
             return Err(StageError::Alarm);
         }
-        Ok(&self.output)
+        Ok(())
     }
 
     fn write_ticks(&mut self, ticks: &[Tick]) -> Result<(), StageError> {

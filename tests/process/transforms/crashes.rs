@@ -65,7 +65,7 @@ fn transform_survives_a_power_cut_of_its_folder_at_every_step() {
     std::fs::write(site.path().join("bars.wasm"), bytes).expect("a file");
     for step in 1..=STEPS {
         feed(&site, (step - 1) * ROUND..step * ROUND);
-        let folder = site.path().join(format!("state/run-{step}"));
+        let folder = site.path().join(format!("state/zepto-run-{step}"));
         let disk = Disk::new(&site.path().join(format!("disk-{step}")), &folder);
         disk.faults.set(Fault::JournalKillsAt, step.cast_signed());
         disk.faults.set(Fault::JournalSyncMillis, 5);
@@ -85,7 +85,7 @@ fn transform_survives_a_power_cut_of_its_folder_at_every_step() {
         }
     }
     completes(&site, live(&site, &words()), STEPS * ROUND);
-    assert_eq!(system::entries(&site.path().join("state")), [format!("run-{}", STEPS + 1)]);
+    assert_eq!(system::entries(&site.path().join("state")), [format!("zepto-run-{}", STEPS + 1)]);
 }
 
 #[test]
@@ -111,6 +111,8 @@ fn power_cut_of_the_cluster_leaves_the_output_of_the_logged_input_and_asks_for_a
 fn second_runner_fences_the_first_also_while_that_stands_still() {
     let site = journaled(1, "");
     feed(&site, 0..3000);
+    let (host, _) = site.nodes[0].address.rsplit_once(':').expect("an address");
+    let words = || format!("{} --metrics {host}:23999", words());
     let first = live(&site, &words());
     let second = live(&site, &words());
     first.wait(LONG).code(4).reports(&["another runner has taken over"]);
@@ -120,7 +122,22 @@ fn second_runner_fences_the_first_also_while_that_stands_still() {
     second.signal(Signal::CONT);
     feed(&site, 6000..9000);
     second.wait(LONG).code(4).reports(&["another runner has taken over"]);
+    third.wait_for("metrics at", LONG);
     completes(&site, third, 9000);
+}
+
+#[test]
+fn runners_that_begin_together_double_nothing() {
+    let site = journaled(1, "");
+    feed(&site, 0..3000);
+    let expected = replayed(&site, BARS);
+    site.run(0, &["table", "create", "bars", "--fields", "open,high,low,close,volume,trades:0"])
+        .code(0);
+    let mut runners = [(); 3].map(|()| Process::spawn(command(&site, &words())));
+    eventually("at most one is left", LONG, || {
+        (runners.iter_mut().map(Process::is_running).filter(|it| *it).count() < 2).then_some(())
+    });
+    wait_for(&site, &mut live(&site, &words()), "bars", &expected);
 }
 
 #[test]
@@ -132,7 +149,7 @@ fn transform_ends_at_a_full_disk_and_continues_with_room() {
     let runner = live(&site, &words());
     disk.leave_free(100 << 10);
     feed(&site, 3000..9000);
-    runner.wait(LONG).code(1).reports(&["state/run-1", "No space left"]);
+    runner.wait(LONG).code(1).reports(&["state/zepto-run-1", "No space left"]);
     disk.leave_free(100 << 20);
     completes(&site, live(&site, &words()), 9000);
 }

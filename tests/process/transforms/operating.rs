@@ -105,7 +105,7 @@ fn folder_stays_bounded_and_keeps_the_module_of_its_release() {
     feed(&site, 0..300_000);
     wait_for(&site, &mut runner, "bars", &replayed(&site, bars));
     stop(runner);
-    let state = site.path().join("state/run-1");
+    let state = site.path().join("state/zepto-run-1");
     assert_eq!(system::entries(&state), ["module.wasm", "state"]);
     let bytes = fs::metadata(state.join("state")).expect("a file").len();
     assert!(bytes < 6 << 20, "{bytes} bytes are left of 19 MB");
@@ -115,7 +115,7 @@ fn folder_stays_bounded_and_keeps_the_module_of_its_release() {
     fs::write(site.path().join("bars.wasm"), &earlier).expect("a file");
     run(&site, &words).code(1).reports(&["began with another module"]);
     stop(live(&site, &format!("{words} --rebuild-from 0")));
-    fs::rename(site.path().join("bars.wasm"), site.path().join("state/run-2/module.wasm"))
+    fs::rename(site.path().join("bars.wasm"), site.path().join("state/zepto-run-2/module.wasm"))
         .expect("a file");
     assert!(live(&site, &words).stderr().contains("bars.wasm of an earlier release"));
 }
@@ -133,5 +133,43 @@ fn gap_in_the_input_stops_a_transform() {
     for _ in 0..2 {
         let ended = Process::spawn(command(&site, &words)).wait(LONG);
         ended.code(1).reports(&["the input has a gap", "retention", "--rebuild-from"]);
+    }
+}
+
+#[test]
+fn rebuild_deletes_no_output_whose_input_is_gone() {
+    let site = journaled(1, "");
+    let bars = r#"bars.wasm T* --config {"interval":"100ms"}"#;
+    feed(&site, 0..4000);
+    let mut runner = live(&site, &format!("{bars} {LIVE} --from 0"));
+    let expected = replayed(&site, bars);
+    wait_for(&site, &mut runner, "bars", &expected);
+    let from = (START_NS + 2000 * STEP_NS).to_string();
+    site.run(0, &["delete", "--all-symbols", "--to", &from, "--yes"]).code(0);
+    runner.wait_for("their output stays", LONG);
+    let refused = run(&site, &format!("{bars} {LIVE} --rebuild-from 0"));
+    refused.code(1).reports(&["whose input is no longer stored", "a later time"]);
+    stop(runner);
+    let mut runner =
+        live(&site, &format!("{bars} {LIVE} --rebuild-from {from} --metrics 127.0.0.1:0"));
+    let rebuilt = replayed(&site, bars).len() as f64;
+    eventually("the bars", LONG, || (metric(&runner, "output_total") == rebuilt).then_some(()));
+    wait_for(&site, &mut runner, "bars", &expected);
+}
+
+#[test]
+fn tick_from_the_future_makes_no_other_late() {
+    for order in ["arrival", "time"] {
+        let site = journaled(1, "");
+        let bars = r#"bars.wasm T* --config {"interval":"100ms"}"#;
+        let file = site.path().join("wrong.csv");
+        fs::write(&file, "time,symbol,price,size\n2200-01-01T00:00:00Z,T99,1,1\n").expect("a file");
+        site.feed(&file).wait(LONG).code(0);
+        feed(&site, 0..1000);
+        let mut runner = live(&site, &format!("{bars} {LIVE} --from 0 --order {order} --wait 2s"));
+        runner.wait_for("\"T99\" has the time 2200-01-01", LONG);
+        feed(&site, 3_600_000..3_601_000);
+        wait_for(&site, &mut runner, "bars", &replayed(&site, &format!("{bars} --to 2100-01-01")));
+        assert_eq!(stop(runner)["late"], 0, "{order}");
     }
 }

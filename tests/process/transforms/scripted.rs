@@ -136,7 +136,7 @@ fn unruly_transform_is_stopped_with_a_reason_and_stores_nothing_of_its_batch() {
         ("unheeded", "the message has 4294967295 bytes"),
         ("stuck", "an alarm has set one that is not later"),
     ] {
-        let module = format!(r#"s.wasm T* --config "{mode}" --limit event=300ms"#);
+        let module = format!(r#"s.wasm T* --config "{mode}" --limit event=300ms,msg=1MiB"#);
         run(&site, &format!("{module} --replay --csv")).code(1).reports(&[words]);
     }
     for _ in 0..2 {

@@ -1,7 +1,12 @@
 //! Runs a transform over live ticks until a signal comes, and serves its metrics meanwhile.
 
+use core::future::pending;
+use core::pin::pin;
+use core::time::Duration;
+use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use futures_util::FutureExt;
 use serde_json::json;
 use zepto_client::Client;
 use zepto_client::blocking::Blocking;
@@ -18,6 +23,9 @@ use zepto_transform::live::{self, Counts, Plan, RunError, Setting, Status};
 use super::{COMMAND, LiveArgs, Order, RunArgs, Source};
 use crate::progress;
 
+/// Time between two attempts to bind the address of the metrics.
+const BIND_EVERY: Duration = Duration::from_millis(500);
+
 pub(super) async fn run(
     args: &RunArgs,
     client: Client,
@@ -28,14 +36,26 @@ pub(super) async fn run(
     let plan = plan(args, source)?;
     let name = plan.name.clone();
     let status = Arc::new(Mutex::new(Status::default()));
-    let _page = args.live.metrics.as_deref().map(|address| serve(address, &status)).transpose()?;
+    let mut metrics = pin!(serve(args.live.metrics.as_deref(), &status));
+    // A wrong address fails before anything is done.
+    if let Some(failure) = metrics.as_mut().now_or_never() {
+        return Err(failure);
+    }
     let shared = Arc::clone(&status);
     let work = move |gauges: &Gauges| {
         let cluster = Blocking { client: &client, gauges };
         let say = &|text| remark!("zepto-host: {text}");
         live::run(Setting { cluster, transform: &transform, plan: &plan, status: &shared, say })
     };
-    match progress::without_bar(signals, work).await? {
+    let later_metrics = async {
+        remark!("zepto-host: warning: {}", metrics.await);
+        pending().await
+    };
+    let ended = tokio::select! {
+        ended = progress::without_bar(signals, work) => ended?,
+        never = later_metrics => never,
+    };
+    match ended {
         Ok(()) => {}
         Err(RunError::Cluster(error)) => return args.cluster.explain(COMMAND, Err(error)),
         Err(error) if error.is_fenced() => {
@@ -53,13 +73,29 @@ fn read(status: &Mutex<Status>) -> Status {
     *status.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn serve(address: &str, status: &Arc<Mutex<Status>>) -> Result<MetricsPage, Failure> {
+/// Serves the metrics for as long as it is polled. A runner that this one fences may have the
+/// address still.
+async fn serve(address: Option<&str>, status: &Arc<Mutex<Status>>) -> Failure {
+    let Some(address) = address else { return pending().await };
     let status = Arc::clone(status);
-    let page = MetricsPage::start(address, move || read(&status).metrics(Real::new().wall_ns()));
-    let page =
-        page.map_err(|why| Failure::failed(&format!("{COMMAND}: --metrics {address}"), why))?;
-    remark!("zepto-host: metrics at http://{}/metrics", page.address());
-    Ok(page)
+    let page = move || read(&status).metrics(Real::new().wall_ns());
+    let mut has_waited = false;
+    loop {
+        match MetricsPage::start(address, page.clone()) {
+            Ok(served) => {
+                remark!("zepto-host: metrics at http://{}/metrics", served.address());
+                return pending().await;
+            }
+            Err(why) if why.kind() != ErrorKind::AddrInUse => {
+                return Failure::failed(&format!("{COMMAND}: --metrics {address}"), why);
+            }
+            Err(_) if core::mem::replace(&mut has_waited, true) => {}
+            Err(_) => {
+                remark!("zepto-host: warning: {address} is in use; metrics follow when it is free")
+            }
+        }
+        tokio::time::sleep(BIND_EVERY).await;
+    }
 }
 
 fn plan(args: &RunArgs, Source { selection, fields }: Source) -> Result<Plan, Failure> {

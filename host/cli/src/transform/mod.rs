@@ -166,7 +166,7 @@ pub async fn run(TransformArgs { command }: TransformArgs) -> Result<(), Failure
     let doing = args.cluster.doing(COMMAND);
     let client = args.cluster.connect("transform", &doing, &mut signals).await?;
     let client = client.within(ANSWER_WITHIN);
-    let mut source = signals.unless_interrupted(args.source(&client)).await??;
+    let mut source = signals.unless_interrupted(args.source(&client.patient())).await??;
     source.selection.times = times;
     let Selection { table, symbols, .. } = &source.selection;
     let series = Series::only(*table, core::slice::from_ref(symbols));

@@ -1,4 +1,4 @@
-//! The folder of a transform that runs live. It has one subfolder, `run-N`:
+//! The folder of a transform that runs live. It has one subfolder, `zepto-run-N`:
 //!
 //! | file | content |
 //! |---|---|
@@ -25,7 +25,7 @@ use zepto_core::kinds::KindSet;
 
 /// The first line of a file. Its number is that of the format.
 const FORMAT: &[u8] = b"zepto transform 1\n";
-const RUN: &str = "run-";
+const RUN: &str = "zepto-run-";
 const STATE: &str = "state";
 const OLD_SYMBOLS: &str = "old-symbols";
 const MODULE: &str = "module.wasm";
@@ -81,6 +81,18 @@ pub(crate) struct Start {
     pub session: u64,
     /// Whether the cluster is known to have that session. Until then, there are no entries.
     pub has_name: bool,
+}
+
+impl Start {
+    /// Whether output for a symbol would be input again.
+    pub fn reads_back(&self, name: &str) -> bool {
+        self.into == self.definition.table
+            && match &self.symbols {
+                Symbols::All => true,
+                Symbols::Named(names) => names.iter().any(|it| it == name),
+                Symbols::Prefix(prefix) => name.starts_with(prefix),
+            }
+    }
 }
 
 /// The content of the file `state`.

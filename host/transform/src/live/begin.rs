@@ -5,7 +5,7 @@
 //! the two does not look like a lost folder.
 
 use super::input::options_of;
-use super::{RunError, Setting};
+use super::{RunError, Setting, rebuild};
 use crate::folder::{Definition, Folder, Start, State};
 use crate::machine::Machine;
 use crate::stage::Stage;
@@ -59,6 +59,7 @@ fn definition(Setting { plan, transform, .. }: Setting<'_>) -> Definition {
 fn check_unchanged(setting: Setting<'_>, start: &Start) -> Result<(), RunError> {
     let (now, was) = (definition(setting), &start.definition);
     let differences = [
+        ("--name", now.name != was.name),
         ("module", now.module_sha256 != was.module_sha256),
         ("--config", now.config != was.config),
         ("choice of symbols", now.words != was.words),
@@ -92,7 +93,7 @@ pub(super) fn check_name(setting: Setting<'_>, state: Option<&State>) -> Result<
         return if has_name { Err(RunError::Forgotten) } else { Ok(()) };
     };
     let state = state.ok_or(RunError::FolderLost)?;
-    if session < state.start.session && !state.start.has_name {
+    if session < state.start.session && state.start.is_rebuild && !state.start.has_name {
         Ok(())
     } else if session != state.start.session {
         Err(RunError::Superseded)
@@ -150,6 +151,7 @@ fn begin(setting: Setting<'_>) -> Result<Folder, RunError> {
     let mut stage = Stage::open(transform, plan.input_fields.clone())?;
     stage.save()?;
     let earlier = known_name(setting)?.map_or(0, |known| known.session);
+    let wall_ns = Real::new().wall_ns();
     let mut start = Start {
         definition: definition(setting),
         symbols: plan.symbols.clone(),
@@ -157,7 +159,7 @@ fn begin(setting: Setting<'_>) -> Result<Folder, RunError> {
         into: 0,
         from_ns: plan.from_ns,
         is_rebuild: plan.is_rebuild,
-        session: earlier.saturating_add(1).max(Real::new().wall_ns() / NANOS_PER_MILLI),
+        session: earlier.saturating_add(1).max(wall_ns / NANOS_PER_MILLI),
         has_name: false,
     };
     let subscriber = cluster.persist(async || match plan.from_ns {
@@ -165,8 +167,21 @@ fn begin(setting: Setting<'_>) -> Result<Folder, RunError> {
         None => cluster.client.subscriber(options_of(&start)).await,
     })?;
     start.into = prepare_table(setting, &mut stage)?;
+    if plan.is_rebuild {
+        rebuild::check(setting, &start)?;
+    }
+    if let Some(from_ns) = plan.from_ns.filter(|from_ns| *from_ns > wall_ns) {
+        let from = crate::shown(from_ns);
+        (setting.say)(format!("warning: the transform gets no tick before {from}, in the future"));
+    }
     let saved = Machine::new(stage, subscriber.position().to_string()).save()?;
     let folder = Folder::take(&plan.folder)?;
+    // Another runner may have begun since the folder was found empty.
+    if !plan.is_rebuild
+        && let Some(State { start, .. }) = folder.state()?
+    {
+        return check_unchanged(setting, &start).map(|()| folder);
+    }
     let file = transform.file();
     folder.keep_module(stock::which(file.sha256).map(|_| &*file.bytes))?;
     folder.checkpoint(&start, &saved)?;

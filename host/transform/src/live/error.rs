@@ -11,7 +11,7 @@ const REBUILD: &str = "--rebuild-from TIME begins again, and replaces the output
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The transform has failed. It would fail again at the same tick.
-    #[error("the transform has failed: {0}")]
+    #[error("{0}{advice}", advice = advice(.0))]
     Stage(#[from] StageError),
     /// The folder cannot be used.
     #[error(transparent)]
@@ -59,6 +59,20 @@ pub enum RunError {
     /// The transform emits rows, and the table has plain ticks.
     #[error("it emits rows, and the table of --into has plain ticks; name a new table")]
     PlainTable,
+    /// A rebuild would delete output that it cannot make again.
+    #[error(
+        "the table has output of {symbol:?} from {first} to {last}, whose input is no longer \
+         stored, so the rebuild would lose it; give --rebuild-from a later time, or `delete` that \
+         output first"
+    )]
+    InputGone {
+        /// The symbol of the output.
+        symbol: String,
+        /// The time of its first tick or row.
+        first: String,
+        /// That of the last one before the input.
+        last: String,
+    },
     /// Ticks of the input are gone.
     #[error("the input has a gap ({0}); {REBUILD}")]
     Gap(String),
@@ -71,6 +85,13 @@ pub enum RunError {
     /// The producer has not taken a tick.
     #[error("the output cannot be sent: {0}")]
     Ingest(IngestError),
+}
+
+fn advice(error: &StageError) -> String {
+    match error {
+        StageError::InBatch { .. } => format!("; after a change of the module, {REBUILD}"),
+        _ => String::new(),
+    }
 }
 
 fn describe(reason: Refusal) -> String {
@@ -97,6 +118,11 @@ impl RunError {
     /// Whether another runner has taken over.
     pub fn is_fenced(&self) -> bool {
         matches!(self, Self::Folder(FolderError::Taken) | Self::Refused(Refusal::Fenced))
+    }
+
+    /// Whether a signal may have caused it, by ending a wait.
+    pub(super) fn is_of_waiting(&self) -> bool {
+        self.is_temporary() || matches!(self, Self::Cluster(ClientError::Failed(_)))
     }
 
     /// Whether it may pass without an operator's change to this transform.

@@ -25,6 +25,10 @@ const BUSY_WAIT: Duration = Duration::from_millis(2);
 /// The most time that one round counts for. Ticks that have queued during a stall are not late.
 const ROUND_MAX: Duration = IDLE_WAIT.saturating_mul(2);
 
+/// A tick that is further ahead of the wall clock does not move event time. It would make all
+/// others late, and ring all alarms up to it.
+const AHEAD_NS_MAX: u64 = 60_000_000_000;
+
 pub(super) fn options_of(start: &Start) -> SubscriberOptions {
     SubscriberOptions {
         table: start.definition.table,
@@ -46,6 +50,7 @@ pub(super) struct Input<'a> {
     looked: Nanos,
     has_caught_up: bool,
     is_interrupted: bool,
+    has_warned_of_future: bool,
 }
 
 impl<'a> Input<'a> {
@@ -58,11 +63,11 @@ impl<'a> Input<'a> {
         let table = cluster.persist(async || cluster.client.table_with_fields(plan.table).await)?;
         let mut clock = Clock::new(plan.wait);
         let Progress { counts, reached_ns, .. } = machine.progress;
-        let held_ns = machine.held.back().map_or(0, |tick| tick.event_time_ns);
-        if let time_ns @ 1.. = held_ns.max(counts.last_ns).max(reached_ns) {
-            clock.arrive(time_ns);
-        }
         let wall = Real::new();
+        let times = machine.held.iter().map(|tick| tick.event_time_ns);
+        let times = times.chain([counts.last_ns, reached_ns]);
+        let plausible = 1..=wall.wall_ns() + AHEAD_NS_MAX;
+        times.filter(|time_ns| plausible.contains(time_ns)).for_each(|it| clock.arrive(it));
         Ok(Self {
             setting,
             subscriber,
@@ -72,6 +77,7 @@ impl<'a> Input<'a> {
             wall,
             has_caught_up: false,
             is_interrupted: false,
+            has_warned_of_future: false,
         })
     }
 
@@ -100,10 +106,10 @@ impl<'a> Input<'a> {
         if was_live && self.is_live() && entry.ticks.len() < ENTRY_TICKS {
             self.clock.pass(passed.min(ROUND_MAX));
         }
+        entry.symbols = new_symbols(self.setting, &entry.ticks, machine)?;
         if !self.decide(&mut entry, machine) {
             return Ok(None);
         }
-        entry.symbols = new_symbols(self.setting, &entry.ticks, machine)?;
         entry.subscriber = self.subscriber.position().to_string();
         Ok(Some(entry))
     }
@@ -112,10 +118,14 @@ impl<'a> Input<'a> {
     fn decide(&mut self, entry: &mut Entry, machine: &Machine) -> bool {
         let plan = self.setting.plan;
         let time_of = |tick: &Tick| tick.event_time_ns;
-        let newest_ns = entry.ticks.iter().map(time_of).max();
+        let future_ns = self.wall.wall_ns() + AHEAD_NS_MAX;
+        let newest_ns = entry.ticks.iter().map(time_of).filter(|it| *it <= future_ns).max();
+        if let Some(ahead) = entry.ticks.iter().find(|tick| time_of(tick) > future_ns) {
+            self.warn_of_future(ahead, &entry.symbols, machine);
+            entry.is_in_order &= plan.is_sorted;
+        }
         newest_ns.into_iter().for_each(|time_ns| self.clock.arrive(time_ns));
-        let waited_ns =
-            if self.is_live() { self.clock.end_waits(self.wall.wall_ns()) } else { None };
+        let waited_ns = if self.is_live() { self.clock.end_waits() } else { None };
         let mut reached_ns = if self.is_live() { self.clock.reached_ns() } else { 0 };
         let mut releases = false;
         if plan.is_sorted {
@@ -136,7 +146,20 @@ impl<'a> Input<'a> {
         if machine.alarm_ns().is_some_and(|alarm_ns| alarm_ns <= reached_ns) {
             entry.reached_ns = reached_ns;
         }
-        newest_ns.is_some() || releases || entry.reached_ns > 0
+        !entry.ticks.is_empty() || releases || entry.reached_ns > 0
+    }
+
+    #[cold]
+    fn warn_of_future(&mut self, tick: &Tick, new: &[Symbol], machine: &Machine) {
+        if !core::mem::replace(&mut self.has_warned_of_future, true) {
+            let symbol = name_of(tick.symbol, new, machine);
+            let meanwhile = if self.setting.plan.is_sorted { ", and holds it back" } else { "" };
+            (self.setting.say)(format!(
+                "warning: a tick of {symbol:?} has the time {}, in the future; the runner does not \
+                 let such a tick move event time{meanwhile}",
+                crate::shown(tick.event_time_ns)
+            ));
+        }
     }
 
     fn take(&mut self, event: Event, entry: &mut Entry, machine: &Machine) -> Result<(), RunError> {
@@ -158,7 +181,9 @@ impl<'a> Input<'a> {
                 self.is_interrupted = false;
                 say("ticks arrive again".into());
             }
-            Event::Deleted(deletion) => say(format!("warning: {deletion}; {STAYS}")),
+            Event::Deleted(deletion) => {
+                say(format!("warning: {}; {STAYS}", deletion.describe(crate::shown)))
+            }
             Event::UnknownDeletions => {
                 say(format!("warning: {}; {STAYS}", Event::UNKNOWN_DELETIONS))
             }
@@ -183,10 +208,7 @@ impl<'a> Input<'a> {
             return Ok(());
         };
         let new = new_symbols(self.setting, ticks, machine)?;
-        let name = |id| match new.binary_search_by_key(&id, |symbol| symbol.id) {
-            Ok(at) => new[at].name.clone(),
-            Err(_) => machine.stage.names.name(id).into(),
-        };
+        let name = |id| name_of(id, &new, machine).to_owned();
         let rows = self.setting.cluster.wait(joiner.join(ticks, usize::MAX, name))?.rows;
         let symbols =
             rows.series.iter().flat_map(|it| core::iter::repeat_n(it.symbol, it.rows as usize));
@@ -201,7 +223,14 @@ impl<'a> Input<'a> {
 }
 
 /// Ends the warning about a deletion in the input.
-const STAYS: &str = "what was derived from them stays, unless you use --rebuild-from";
+const STAYS: &str =
+    "their output stays, and ticks that replace them add to it; --rebuild-from mends that";
+
+/// The name of a symbol that a machine knows, or that is among the [`new_symbols`].
+fn name_of<'a>(id: u32, new: &'a [Symbol], machine: &'a Machine) -> &'a str {
+    let place = new.binary_search_by_key(&id, |symbol| symbol.id);
+    place.map_or_else(|_| machine.stage.names.name(id), |place| &new[place].name)
+}
 
 /// The symbols of some ticks that a machine does not know, sorted by id.
 fn new_symbols(

@@ -3,6 +3,7 @@
 mod begin;
 mod error;
 mod input;
+mod rebuild;
 mod sink;
 mod status;
 
@@ -18,6 +19,7 @@ use input::Input;
 use sink::Sink;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
+use zepto_client::Refusal;
 use zepto_client::blocking::Blocking;
 use zepto_client::scan::Symbols;
 use zepto_client::tables::{Fields, TableRef};
@@ -78,6 +80,15 @@ impl Setting<'_> {
         change(&mut self.status.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
+    /// Shows these counts, unless an earlier attempt has got further. Counters must not fall.
+    fn report(&self, counts: Counts) {
+        self.update(|status| {
+            if (counts.input, counts.output) >= (status.counts.input, status.counts.output) {
+                status.counts = counts;
+            }
+        });
+    }
+
     /// Counts and reports something that keeps the runner waiting.
     fn warn_of_error(&self, text: String) {
         self.update(|status| status.errors += 1);
@@ -91,22 +102,46 @@ impl Setting<'_> {
 /// # Errors
 /// What needs an operator. The output so far is the beginning of the right one.
 pub fn run(setting: Setting<'_>) -> Result<(), RunError> {
-    let Setting { cluster, .. } = setting;
-    let ended = begin::take_folder(setting).and_then(|folder| {
-        loop {
-            let Err(error) = Runner::recover(setting, &folder).and_then(Runner::follow) else {
-                return Ok(());
-            };
-            folder.check()?;
-            if !error.is_temporary() || cluster.gauges.is_stopped() {
-                return Err(error);
-            }
-            setting.update(|status| status.is_live = false);
-            setting.warn_of_error(format!("{error}; trying again"));
-            cluster.pause(RETRY_AFTER)?;
-        }
+    let ended = persist(setting, || begin::take_folder(setting)).and_then(|folder| {
+        persist(setting, || {
+            let ended = Runner::recover(setting, &folder).and_then(Runner::follow);
+            ended.map_err(|error| folder.check().map_or_else(RunError::from, |()| error))
+        })
     });
-    if cluster.gauges.is_stopped() { Ok(()) } else { ended }
+    match ended {
+        Err(error) if setting.cluster.gauges.is_stopped() && error.is_of_waiting() => Ok(()),
+        ended => ended,
+    }
+}
+
+/// Repeats an attempt while its errors may pass.
+fn persist<T>(
+    setting: Setting<'_>,
+    attempt: impl Fn() -> Result<T, RunError>,
+) -> Result<T, RunError> {
+    let Setting { cluster, say, .. } = setting;
+    let mut last_error = String::new();
+    loop {
+        let error = match attempt() {
+            Err(error) if error.is_temporary() && !cluster.gauges.is_stopped() => error,
+            ended => return ended,
+        };
+        let mut was_live = false;
+        setting.update(|status| {
+            status.errors += 1;
+            was_live = core::mem::take(&mut status.is_live);
+        });
+        let is_new = core::mem::replace(&mut last_error, error.to_string()) != last_error;
+        if is_new || was_live {
+            let mut text = last_error.clone();
+            if matches!(error, RunError::Refused(Refusal::Overloaded)) {
+                let full = async { Ok::<_, RunError>(cluster.client.explain_overload().await) };
+                text = format!("{text}; {}", cluster.wait(full)?);
+            }
+            say(format!("warning: {text}; trying again each second"));
+        }
+        cluster.pause(RETRY_AFTER)?;
+    }
 }
 
 /// One attempt, from the folder until an error.
@@ -127,6 +162,7 @@ impl<'a> Runner<'a> {
         begin::check_name(setting, Some(&state))?;
         let end = state.end();
         let State { mut start, saved, entries } = state;
+        setting.report(saved.progress.counts);
         let mut stage = Stage::open(setting.transform, start.input_fields.clone())?;
         stage.aim_at(begin::fields_of(setting, start.into)?)?;
         let machine = Machine::restore(stage, saved)?;
@@ -160,15 +196,14 @@ impl<'a> Runner<'a> {
             }
             if input.is_live() && self.machine.held.is_empty() && self.machine.alarm_ns().is_none()
             {
-                self.sink.warn_of_old_output();
+                self.sink.old.warn();
             }
             self.setting.update(|status| {
-                status.counts = self.machine.progress.counts;
                 status.is_live = input.is_live();
                 status.folder_bytes = log.checkpoint_bytes + log.bytes;
             });
         }
-        self.sink.warn_of_old_output();
+        self.sink.old.warn();
         Ok(())
     }
 
@@ -176,10 +211,12 @@ impl<'a> Runner<'a> {
         let Self { machine, sink, .. } = self;
         let end = machine.progress.position + entry.steps();
         if end <= sink.kept_before() {
-            return machine.apply(entry, |_| Ok(()));
+            machine.apply(entry, |_| Ok::<_, RunError>(()))?;
+        } else {
+            machine.apply(entry, |output| sink.send(output))?;
+            sink.mark(end)?;
         }
-        machine.apply(entry, |output| sink.send(output))?;
-        sink.mark(end)?;
+        self.setting.report(machine.progress.counts);
         let late = machine.progress.counts.late;
         if late >= self.warns_at_late {
             self.warns_at_late = late.saturating_mul(10);

@@ -1,17 +1,12 @@
-//! Sends the output through a named producer. In a rebuild, it deletes the old output of a symbol
-//! just before the first new one, so what others have stored in the table stays.
+//! Sends the output through a named producer.
 
+use super::rebuild::OldOutput;
 use super::{RunError, Setting};
 use crate::folder::{Folder, Start};
 use crate::output::Output;
 use core::time::Duration;
-use std::collections::BTreeSet;
-use zepto_client::admin;
 use zepto_client::producer::IngestError;
-use zepto_client::scan::{Selection, Symbols};
 use zepto_client::{ClientError, Durability, ProducerOptions, Tick, TickProducer};
-use zepto_core::limits::DELETED_SYMBOLS_MAX;
-use zepto_core::text::counted;
 
 /// Time between two looks for a signal, while the cluster takes no output.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -28,17 +23,12 @@ pub(super) struct Sink<'a> {
     producer: TickProducer,
     /// The position that the cluster had when the name was taken.
     kept_before: u64,
-    session: u64,
-    table: u16,
-    /// The symbols of the input, if that is in the same table.
-    input: Option<Symbols>,
+    start: Start,
     /// By the number of a symbol in the output: its id.
     ids: Vec<u32>,
     /// The time from which the output replaces the old one. Earlier output is left out.
     from_ns: u64,
-    /// The symbols that have old output from then on.
-    old_symbols: BTreeSet<String>,
-    has_warned_of_old: bool,
+    pub old: OldOutput<'a>,
     has_warned_of_early: bool,
 }
 
@@ -52,26 +42,15 @@ impl<'a> Sink<'a> {
             client.named_producer_in_session(&plan.name, start.session, durability, options);
         let producer = cluster.wait(named)?;
         let from_ns = start.from_ns.filter(|_| start.is_rebuild).unwrap_or(0);
-        if start.is_rebuild && !start.has_name {
-            let all = Selection { table: start.into, ..Selection::of(Symbols::All) };
-            let found = cluster.persist(async || {
-                client.uncounted_scan(None, all.clone().during(from_ns..)).await?.summaries().await
-            })?;
-            let old = found.into_iter().filter(|(_, summary)| summary.ticks > 0);
-            folder.keep_old_symbols(&old.map(|(name, _)| name).collect())?;
-        }
         Ok(Self {
             setting,
             folder,
             kept_before: producer.position(),
-            session: start.session,
             producer,
-            table: start.into,
-            input: (start.into == start.definition.table).then(|| start.symbols.clone()),
+            start: start.clone(),
             ids: Vec::new(),
             from_ns,
-            old_symbols: if start.is_rebuild { folder.old_symbols()? } else { BTreeSet::new() },
-            has_warned_of_old: false,
+            old: OldOutput::open(setting, folder, start)?,
             has_warned_of_early: false,
         })
     }
@@ -93,7 +72,8 @@ impl<'a> Sink<'a> {
                 self.warn_of_early_output();
                 continue;
             }
-            let tick = Tick { table: self.table, symbol: self.ids[tick.symbol as usize], ..*tick };
+            let tick =
+                Tick { table: self.start.into, symbol: self.ids[tick.symbol as usize], ..*tick };
             if !self.producer.ingest_now(&tick) {
                 self.persist(|producer| match producer.ingest_wait(&tick, CHECK_EVERY) {
                     Err(IngestError::Busy) => Ok(false),
@@ -149,44 +129,12 @@ impl<'a> Sink<'a> {
         if names.is_empty() {
             return Ok(());
         }
-        let is_input = |name: &&String| match &self.input {
-            None => false,
-            Some(Symbols::All) => true,
-            Some(Symbols::Named(input)) => input.contains(name),
-            Some(Symbols::Prefix(prefix)) => name.starts_with(prefix),
-        };
-        if let Some(name) = names.iter().find(is_input) {
+        if let Some(name) = names.iter().find(|name| self.start.reads_back(name)) {
             return Err(RunError::OwnInput(name.clone()));
         }
-        let old = Vec::from_iter(names.iter().filter(|name| self.old_symbols.contains(*name)));
-        let cluster = self.setting.cluster;
-        for some in old.chunks(DELETED_SYMBOLS_MAX) {
-            // A runner that was fenced must not delete the output of the next one.
-            self.folder.check()?;
-            super::begin::check_session(self.setting, self.session)?;
-            let symbols = admin::Symbols::named(self.table, some.iter().copied());
-            cluster.wait(cluster.client.within(DECIDE_WITHIN).delete(symbols, self.from_ns..))?;
-        }
-        if !old.is_empty() {
-            // Until this is kept, these symbols have no new output, so a repeated deletion is safe.
-            old.iter().for_each(|name| drop(self.old_symbols.take(*name)));
-            self.folder.keep_old_symbols(&self.old_symbols)?;
-        }
+        self.old.delete(&names)?;
         self.ids.extend(self.producer.symbols(&names, DECIDE_WITHIN)?);
         Ok(())
-    }
-
-    /// Says once which old output of a rebuild is not replaced so far.
-    pub fn warn_of_old_output(&mut self) {
-        if let Some(first) = self.old_symbols.first()
-            && !core::mem::replace(&mut self.has_warned_of_old, true)
-        {
-            (self.setting.say)(format!(
-                "warning: the table keeps what it had of {}, such as {first:?}, because the \
-                 rebuild has emitted nothing for them so far; if that is old output, `delete` it",
-                counted(self.old_symbols.len() as u64, "symbol")
-            ));
-        }
     }
 
     #[cold]

@@ -64,6 +64,7 @@ fn read(path: &Path, options: &Options, fields: Fields) -> Result<Input, Cause> 
             .into());
         }
     }
+    zepto_console::pumped::report_skipped(&*feed);
     let names = feed.names().to_vec();
     ticks.sort_by_key(|tick| (tick.event_time_ns, &names[tick.symbol as usize]));
     Ok(Input { fields, names, ticks })

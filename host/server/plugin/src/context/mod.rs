@@ -31,6 +31,9 @@ use zepto_core::limits::{
 };
 use zepto_message::is_hidden;
 
+/// Messages that a transform may emit for one batch. With buffers of 4 KiB, their bytes end first.
+const TRANSFORM_MESSAGES_MAX: usize = 1 << 17;
+
 /// All reasons for which calls and answers are refused: the labels in metrics.
 pub const REFUSALS: [&str; 28] = [
     "bad_address",
@@ -333,11 +336,14 @@ impl Context {
     fn push(&mut self, effect: Effect) -> Result<(), PluginStatus> {
         let bytes = self.effect_bytes + effect.bytes();
         let most = 4 * self.setting.limits.message.0 as usize;
-        if self.effects.len() >= PLUGIN_EFFECTS_MAX || bytes > most {
-            let text = match effect {
-                Effect::Batch(_) => "it emits too much for one batch; emit fewer, larger messages",
-                _ => "too many effects of one handler; continue in a timer event",
-            };
+        let (count_max, text) = match effect {
+            Effect::Batch(_) => (
+                TRANSFORM_MESSAGES_MAX,
+                "it emits too much for one batch, as an alarm may that repeats through a long pause",
+            ),
+            _ => (PLUGIN_EFFECTS_MAX, "too many effects of one handler; continue in a timer event"),
+        };
+        if self.effects.len() >= count_max || bytes > most {
             return Err(self.refuse("too_much", PluginStatus::Busy, text));
         }
         self.effect_bytes = bytes;

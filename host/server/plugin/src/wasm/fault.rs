@@ -6,6 +6,7 @@ use crate::context::clip;
 use crate::instance::{Fault, FaultKind};
 use core::fmt::Write;
 use wasmtime::{Error, FrameInfo, Trap, WasmBacktrace};
+use zepto_core::limits::PLUGIN_EVENT_MS_MAX;
 
 /// Functions of the stack that are named, and the bytes of each name.
 const FRAMES_MAX: usize = 8;
@@ -18,6 +19,9 @@ pub(super) fn fault_of(error: &Error, state: &State, complaint: Option<String>) 
     let name = &setting.name;
     let ms = state.deadline.within.as_millis();
     let (kind, mut text) = match (error.downcast_ref::<Trap>(), error.downcast_ref::<Quit>()) {
+        (Some(Trap::Interrupt), _) if ms >= PLUGIN_EVENT_MS_MAX.into() => {
+            (FaultKind::Deadline, format!("interrupted after {ms} ms, the most that it may take"))
+        }
         (Some(Trap::Interrupt), _) => (
             FaultKind::Deadline,
             format!("interrupted after {ms} ms; if it needs more, raise --limit {name}:event=..."),
