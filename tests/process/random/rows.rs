@@ -39,7 +39,10 @@ fn numbers(csv: &str) -> Vec<u64> {
 /// Feeds the file in two attempts, while an export and a watch read its rows.
 pub fn killed_feed(o: &mut Operator) {
     let fields = FIELDS.map(|name| format!("{name}:0")).join(",");
-    o.site.run(0, &["table", "create", "wide", "--fields", &fields]).code(0);
+    // The operation may come twice.
+    let name = format!("wide_{}", o.rng.below(u64::MAX));
+    let table = &*format!("--table={name}");
+    o.site.run(0, &["table", "create", &name, "--fields", &fields]).code(0);
     let mut text = format!("symbol,time,{}\n", FIELDS.join(","));
     for row in 0..ROWS {
         // Many rows of a symbol have the same time.
@@ -49,22 +52,21 @@ pub fn killed_feed(o: &mut Operator) {
     std::fs::write(&file, text).expect("a file");
     let from = START_NS.to_string();
     let limit = ROWS.to_string();
-    let mut watch =
-        vec!["watch", "R*", "--table=wide", "--csv", "--from", &from, "--limit", &limit];
+    let mut watch = vec!["watch", "R*", table, "--csv", "--from", &from, "--limit", &limit];
     watch.extend(o.site.nodes.iter().flat_map(|node| ["--at", &node.address]));
     let watch = o.site.spawn(&watch);
 
     o.note("a feed of rows is killed");
-    let feed = o.site.feed_with(&file, &["--table=wide"]);
+    let feed = o.site.feed_with(&file, &[table]);
     o.dawdle(400);
     feed.signal(Signal::KILL);
     o.has_killed_client = true;
     feed.wait_for_any_end(LONG);
-    let export = |o: &Operator| numbers(&o.site.run(0, &["export", "--table=wide"]).code(0).stdout);
+    let export = |o: &Operator| numbers(&o.site.run(0, &["export", table]).code(0).stdout);
     let stored = export(o).len();
     o.note(format!("{stored} rows are stored"));
 
-    let feed = o.site.feed_with(&file, &["--table=wide"]);
+    let feed = o.site.feed_with(&file, &[table]);
     let node = o.any_node();
     o.dawdle(400);
     o.kill(&[node]);
@@ -72,10 +74,10 @@ pub fn killed_feed(o: &mut Operator) {
     let has_ended = feed.wait(LONG).status.success();
     o.settle();
     if !has_ended {
-        o.site.feed_with(&file, &["--table=wide"]).wait(LONG).code(0);
+        o.site.feed_with(&file, &[table]).wait(LONG).code(0);
     }
     assert_eq!(export(o).len() as u64, ROWS, "the export lacks rows");
     assert_eq!(numbers(&watch.wait(LONG).code(0).stdout).len() as u64, ROWS);
     // The other operations count the ticks of all tables.
-    o.site.run(0, &["delete", "--all-symbols", "--table=wide", "--yes"]).code(0);
+    o.site.run(0, &["delete", "--all-symbols", table, "--yes"]).code(0);
 }
