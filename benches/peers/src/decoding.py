@@ -176,6 +176,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--messages", type=int, default=10_000_000, help="of the day that is timed")
     parser.add_argument("--native", help="libzepto_itch.so, to time it too")
+    parser.add_argument("--alone", help="the bench tick_plugins, to time only the decoder")
     arguments = parser.parse_args()
     # Only the plain messages of itchfeed take fields that their type lacks.
     os.environ["ITCH_NO_CPP"] = "1"
@@ -194,6 +195,8 @@ def main() -> None:
         }
         if arguments.native:
             runs["native"] = lambda: seconds_of([*ours, "--allow-native", arguments.native])
+        if arguments.alone:
+            runs["itch.wasm alone"] = lambda: seconds_of([arguments.alone, str(long)])
         rounds = [{name: run() for name, run in runs.items()} for _ in range(ROUNDS)]
     print(json.dumps({name: statistics.median(it[name] for it in rounds) for name in runs}))
 

@@ -10,8 +10,8 @@
 //!
 //! A subscriber alone would not do, because it orders symbols differently each time.
 //!
-//! Architecture invariant: only `folder` and `live` do I/O or read a clock, and the output depends
-//! on nothing but the entries.
+//! Architecture invariant: only `folder`, `live` and `read_ahead` do I/O or read a clock, and the
+//! output depends on nothing but the entries.
 #![forbid(unsafe_code)]
 
 mod clock;
@@ -20,10 +20,12 @@ pub mod live;
 mod machine;
 mod names;
 mod output;
+mod read_ahead;
 mod stage;
 
 pub use folder::{FolderError, kept_module};
 pub use output::{Output, OutputError};
+pub use read_ahead::ReadAhead;
 pub use stage::{BATCH_TICKS, Stage, StageError};
 pub use zepto_message::Time;
 

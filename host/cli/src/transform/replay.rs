@@ -6,7 +6,7 @@ use zepto_client::tables::Fields;
 use zepto_console::failure::Failure;
 use zepto_console::remark;
 use zepto_plugin::direct::Transform;
-use zepto_transform::{Output, Stage, StageError, Time};
+use zepto_transform::{BATCH_TICKS, Output, ReadAhead, Stage, StageError, Time};
 
 use super::{COMMAND, RunArgs, Source};
 use crate::printer::{Style, TickPrinter, print};
@@ -55,8 +55,9 @@ pub(super) async fn run(
         |error: StageError| Failure::failed(&format!("{COMMAND} {}", args.module.display()), error);
     let mut stage = Stage::open(transform, fields).map_err(failed)?;
     let to_ns = Some(selection.times.to_ns).filter(|to_ns| *to_ns != TimeRange::NO_END);
-    let mut replay = cluster.explain(COMMAND, client.replay(selection).await)?;
+    let replay = cluster.explain(COMMAND, client.replay(selection).await)?;
     replay.names().iter().for_each(|(id, name)| stage.add_name(*id, name.clone()));
+    let mut replay = ReadAhead::start(replay);
     let style = Style::new(args.csv, cluster.json, args.selection.zone());
     let mut text = style.header(stage.fields());
     let mut printer = OutputPrinter::new(stage.fields(), style);
@@ -65,9 +66,11 @@ pub(super) async fn run(
     let end = async {
         while let Some(ticks) = cluster.explain(COMMAND, replay.next_ticks().await)? {
             has_input = true;
-            text += &printer.format(stage.run(ticks, time).map_err(failed)?, usize::MAX);
-            if text.len() >= OUTPUT_BYTES {
-                print(core::mem::take(&mut text)).await?;
+            for batch in ticks.chunks(BATCH_TICKS) {
+                text += &printer.format(stage.run(batch, time).map_err(failed)?, usize::MAX);
+                if text.len() >= OUTPUT_BYTES {
+                    print(core::mem::take(&mut text)).await?;
+                }
             }
         }
         // An alarm at the end itself is left for the last one, so that none beyond it rings.

@@ -233,9 +233,6 @@ impl Pump<'_> {
             self.pace(*first_batch_at)?;
             let read = feed.next_batch(&mut rows, self.next_batch_rows(batch_rows));
             gate.add_rows_read(rows.len() as u64);
-            if feed.ticks_of_rows().parts > 0 {
-                self.sending.note_wide_rows();
-            }
             self.intern_new_names(feed)?;
             first_batch_at.get_or_insert(self.sending.producer.now());
             if !rows.is_empty() && self.sending.is_keep_due() {

@@ -148,7 +148,7 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
             };
             Err(Failure::Failed(format!("{error}; {advice}")))
         }
-        Err(error) => Err(Failure::Failed(with_counts(error, pumped))),
+        Err(error) => Err(Failure::Failed(with_counts(error, pumped, &**feed))),
         Ok(()) if pumped.rows == 0 && feed.skipped().total() > 0 => {
             Err(Failure::Failed("every row was malformed, so nothing was sent".into()))
         }
@@ -163,9 +163,17 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
     }
 }
 
-fn with_counts(error: &PumpError, pumped: &Pumped) -> String {
+fn with_counts(error: &PumpError, pumped: &Pumped, feed: &dyn Feed) -> String {
+    let mut text = error.to_string();
+    // A sender numbers ticks, and calls them rows.
+    if matches!(error, PumpError::Send(_))
+        && feed.ticks_of_rows().parts > 0
+        && let Some(rest) = text.strip_prefix("row ")
+    {
+        text = format!("tick {rest}");
+    }
     let acked = format::count(pumped.account.settled);
     let unacknowledged = unacknowledged(pumped)
         .map_or_else(String::new, |unacknowledged| format!(", {unacknowledged}"));
-    format!("{error}; {acked} rows before it were acknowledged{unacknowledged}")
+    format!("{text}; {acked} rows before it were acknowledged{unacknowledged}")
 }

@@ -6,60 +6,42 @@ use crate::producer::IngestError;
 use thiserror::Error;
 use zepto_core::text;
 
-/// Where in its input a sender has stopped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
-    /// At the row with this number.
-    Row(u64),
-    /// At the tick with this number, in an input whose rows may have several ticks.
-    Tick(u64),
-}
-
-impl core::fmt::Display for Place {
-    fn fmt(&self, out: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        match self {
-            Self::Row(number) => write!(out, "row {number}"),
-            Self::Tick(number) => write!(out, "tick {number}"),
-        }
-    }
-}
-
 /// Why not all rows were sent or acknowledged.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SendError {
     /// The partition of a row has no running owner; with a journal, it has had none for a long
     /// time. Rows before it were sent.
-    #[error("{row} cannot be sent: its partition is offline{}", gone(owner.as_deref()))]
+    #[error("row {row} cannot be sent: its partition is offline{}", gone(owner.as_deref()))]
     Offline {
         /// The row.
-        row: Place,
+        row: u64,
         /// The node that owned it.
         owner: Option<String>,
     },
     /// Another producer sends the same input.
-    #[error("{row} cannot be sent: another feed of the same file has taken over")]
+    #[error("row {row} cannot be sent: another feed of the same file has taken over")]
     Replaced {
         /// The row.
-        row: Place,
+        row: u64,
     },
     /// After a pause, nothing shows that no other producer has sent the same input meanwhile.
     #[error(
-        "{row} cannot be sent: this feed stood still, and the cluster no longer knows whether \
+        "row {row} cannot be sent: this feed stood still, and the cluster no longer knows whether \
          another one has sent the file meanwhile; run the same command again"
     )]
     Forgotten {
         /// The row.
-        row: Place,
+        row: u64,
     },
     /// The control log does not tell whether another producer sends the same input.
     #[error("the cluster does not tell whether another feed of the same file has taken over: {0}")]
     Unconfirmed(#[source] ClientError),
     /// A row was not taken.
-    #[error("{row} cannot be sent: {error}")]
+    #[error("row {row} cannot be sent: {error}")]
     Ingest {
         /// The row.
-        row: Place,
+        row: u64,
         /// Why.
         error: IngestError,
     },

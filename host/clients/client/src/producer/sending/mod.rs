@@ -7,7 +7,7 @@ mod gauges;
 mod known;
 mod position;
 
-pub use error::{Place, SendError};
+pub use error::SendError;
 pub use gauges::Gauges;
 pub use known::KnownPositions;
 
@@ -64,8 +64,6 @@ pub struct Sending<'a> {
     row: u64,
     /// Rows below this are not sent.
     first_sent_row: u64,
-    /// Whether the input has wide rows, so that the numbers above count ticks.
-    has_wide_rows: bool,
     parts: SentParts,
     progress: Progress,
     /// The last position that the cluster was asked to keep.
@@ -109,7 +107,6 @@ impl<'a> Sending<'a> {
             first_row: first,
             row: first,
             first_sent_row,
-            has_wide_rows: false,
             parts: SentParts::default(),
             progress,
             offer: None,
@@ -126,17 +123,12 @@ impl<'a> Sending<'a> {
     }
 
     /// The place of the next row within its input, for errors.
-    fn row_of_input(&self) -> Place {
-        let number = self.row.saturating_sub(self.first_row);
-        if self.has_wide_rows { Place::Tick(number) } else { Place::Row(number) }
-    }
-
-    /// Notes that some rows of the input have several ticks. Errors then name a tick.
-    pub fn note_wide_rows(&mut self) {
-        self.has_wide_rows = true;
+    fn row_of_input(&self) -> u64 {
+        self.row.saturating_sub(self.first_row)
     }
 
     /// What happened to the rows so far, of which a wide one counts once.
+    #[doc(hidden)]
     pub fn row_account(&self) -> RowAccount {
         let SentParts { count, last, accepted } = self.parts;
         let producer = &self.producer.producer;

@@ -1,5 +1,5 @@
 //! `bars.wasm` beside a bare replay and beside its native build, and the delay of a live transform.
-//! The README has the command and the method.
+//! With only a file of ITCH, it runs `itch.wasm` over that. The README has the commands.
 
 use std::error::Error;
 use std::io::{BufRead, BufReader, Write};
@@ -14,10 +14,11 @@ use zepto_client::subscriber::Event;
 use zepto_client::{Client, ClientOptions, ProducerOptions, SubscriberOptions, Tick};
 use zepto_core::Kind;
 use zepto_core::env::Env;
-use zepto_plugin::direct::{LIMITS, Transform};
+use zepto_message::{Input, Ticks};
+use zepto_plugin::direct::{Decoder, LIMITS, Transform};
 use zepto_plugin::loader::Loader;
 use zepto_plugin::stock;
-use zepto_transform::{BATCH_TICKS, Stage, Time};
+use zepto_transform::{BATCH_TICKS, ReadAhead, Stage, Time};
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -56,11 +57,14 @@ fn percentile(mut times: Vec<Duration>, percent: usize) -> Duration {
 /// Replays all ticks, through a transform if there is one.
 async fn replay(client: &Client, transform: Option<&Transform>) -> Outcome<()> {
     let mut replay = client.replay(Selection::of(Symbols::All)).await?;
-    let mut stage = transform.map(|it| stage_of(it, replay.names())).transpose()?;
+    let Some(transform) = transform else {
+        while replay.next_ticks().await?.is_some() {}
+        return Ok(());
+    };
+    let mut stage = stage_of(transform, replay.names())?;
+    let mut replay = ReadAhead::start(replay);
     while let Some(ticks) = replay.next_ticks().await? {
-        if let Some(stage) = &mut stage {
-            stage.run(ticks, IN_ORDER)?;
-        }
+        ticks.chunks(BATCH_TICKS).try_for_each(|batch| stage.run(batch, IN_ORDER).map(drop))?;
     }
     Ok(())
 }
@@ -140,8 +144,36 @@ fn delays(runtime: &Runtime, client: &Client, folder: &Path, at: &str) -> Outcom
     Ok(())
 }
 
+/// Decodes a file, and reads each tick, as a feed does before it looks at its symbol and its book.
+fn decode(file: &str) -> Outcome<()> {
+    const WINDOW_BYTES: usize = 32 << 10;
+    let folder = tempfile::tempdir()?;
+    let loader = Arc::new(Loader::for_ticks(folder.path(), false)?);
+    let decoder = Decoder::load(loader, stock::open("itch.wasm".as_ref())?, String::new(), LIMITS)?;
+    let mut decoding = decoder.open()?;
+    let bytes = std::fs::read(file)?;
+    let (mut offset, mut sizes) = (0, 0u64);
+    while offset < bytes.len() {
+        let data = &bytes[offset..bytes.len().min(offset + WINDOW_BYTES)];
+        let reply = decoding.decode(&Input { offset: offset as u64, data, is_end: false })?;
+        let ticks = Ticks::read(&reply)?;
+        for tick in ticks.ticks() {
+            sizes = sizes.wrapping_add(tick?.size);
+        }
+        if ticks.consumed == 0 || ticks.refusal.is_some() {
+            return Err(format!("the file is malformed after byte {offset}").into());
+        }
+        offset += ticks.consumed;
+    }
+    println!("the sizes add up to {sizes}");
+    Ok(())
+}
+
 fn main() -> Outcome<()> {
     let arguments = Vec::from_iter(std::env::args().skip(1).filter(|it| !it.starts_with('-')));
+    if let [file] = &arguments[..] {
+        return decode(file);
+    }
     let [file, native] = &arguments[..] else {
         println!("skipped: name a file of ticks and libzepto_bars.so, by their full paths");
         return Ok(());
