@@ -2,9 +2,8 @@
 
 use crate::names::{Names, Symbol};
 use crate::output::{Output, OutputError};
+use zepto_core::Tick;
 use zepto_core::fields::{FieldError, FieldType, Fields};
-use zepto_core::{Kind, Tick};
-use zepto_market::Extras;
 use zepto_market::plugin::shown;
 use zepto_message::{Batch, BatchWriter, NameAt, Time, Value};
 use zepto_plugin::direct::{CallError, Transform, Transforming};
@@ -160,39 +159,20 @@ impl Stage {
     }
 
     fn write_ticks(&mut self, ticks: &[Tick]) -> Result<(), StageError> {
-        for tick in ticks {
-            // Most ticks are such quotes, for which the compiler leaves out most of the work.
-            let is_usual = matches!(tick.kind, Kind::BID | Kind::ASK) && !Extras::are_in(tick.user);
-            let written = if is_usual { self.write_tick(tick) } else { self.write_any_tick(tick) };
-            if written.is_none() {
-                return Err(StageError::Unnamed(tick.symbol));
-            }
-        }
-        Ok(())
-    }
-
-    #[inline(never)]
-    fn write_any_tick(&mut self, stored: &Tick) -> Option<()> {
-        self.write_tick(stored)
-    }
-
-    /// Fails for a symbol without a name.
-    #[inline(always)]
-    fn write_tick(&mut self, stored: &Tick) -> Option<()> {
-        if let Some(mut tick) = shown(stored, &[]) {
+        for stored in ticks {
+            let Some(mut tick) = shown(stored, &[]) else { continue };
             let Placed { name, index, .. } = self.place(stored.symbol)?;
             tick.symbol_index = index;
             self.writer.push_named_tick(&tick, name);
         }
-        Some(())
+        Ok(())
     }
 
     fn write_rows(&mut self, ticks: &[Tick]) -> Result<(), StageError> {
         let mut rows = core::mem::take(&mut self.rows);
         for tick in ticks {
             let Some(row) = rows.take_sorted(tick) else { continue };
-            let Placed { name, index, .. } =
-                self.place(tick.symbol).ok_or(StageError::Unnamed(tick.symbol))?;
+            let Placed { name, index, .. } = self.place(tick.symbol)?;
             let fields = self.input_fields.iter().enumerate();
             let values = fields.map(|(at, field)| match (row.word(at), field.holds) {
                 (None, _) => Value::Empty,
@@ -209,13 +189,13 @@ impl Stage {
 
     /// Puts the name of a symbol into the batch, unless it is there.
     #[inline(always)]
-    fn place(&mut self, id: u32) -> Option<Placed> {
-        let place = self.names.place(id)?;
+    fn place(&mut self, id: u32) -> Result<Placed, StageError> {
+        let Some(place) = self.names.place(id) else { return Err(StageError::Unnamed(id)) };
         let placed = &mut self.placed[place];
         if placed.batch != self.batch {
             let name = self.writer.push_name(self.names.list[place].name.as_bytes());
             *placed = Placed { batch: self.batch, name, index: self.names.index(place) };
         }
-        Some(*placed)
+        Ok(*placed)
     }
 }
