@@ -26,7 +26,6 @@ use zepto_node::plugins::preset::{self, Environment};
 Usage: zepto-host [COMMAND] [FLAGS]; `zepto-host run --help` has those of a node
 {subcommands}
 Example: zepto-host query vwap ES --at HOST:PORT ($ZEPTO_AT, or 127.0.0.1:9000)
-Exit codes: 0 success, 1 failed or inexact, 2 usage, 3 unreachable, 130 Ctrl-C.
 "
 )]
 pub struct Cli {

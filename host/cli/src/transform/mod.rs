@@ -32,7 +32,7 @@ const COMMAND: &str = "transform run";
 /// Time for a node to answer. A failover may take three times as long.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
-/// Derive ticks or rows from others with a plugin, live or in a replay
+/// Derive ticks or rows with a plugin, live or in a replay
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Example:
