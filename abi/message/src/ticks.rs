@@ -94,9 +94,10 @@ impl TicksWriter {
     /// Adds a tick.
     #[inline]
     pub fn push(&mut self, tick: &Tick<'_>) {
-        if self.symbols[self.last_symbol..] != *tick.symbol {
+        // Byte by byte: in Wasm, a copy of unknown length calls the host, and symbols are short.
+        if !self.symbols[self.last_symbol..].iter().eq(tick.symbol) {
             self.last_symbol = self.symbols.len();
-            self.symbols.extend_from_slice(tick.symbol);
+            tick.symbol.iter().for_each(|byte| self.symbols.push(*byte));
         }
         let symbol_at = (size_of::<abi::Ticks>() + self.last_symbol) as u32;
         self.ticks.push(tick.bytes(symbol_at, tick.symbol.len() as u32));

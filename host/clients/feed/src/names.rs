@@ -24,11 +24,45 @@ pub(super) enum NameError {
     TooMany,
 }
 
+/// The length of a name and some of its bytes. That is all of a short name, which is thus found
+/// without a look at its text: with thousands of names, the text is not in the processor's cache.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Sketch {
+    len: u32,
+    first: u32,
+    last: u32,
+}
+
+impl Sketch {
+    /// Names up to this length are equal if their sketches are.
+    const WHOLE_BYTES_MAX: usize = 8;
+
+    #[inline]
+    fn of(name: &[u8]) -> Self {
+        let len = name.len() as u32;
+        if let (Some(first), Some(last)) = (name.first_chunk(), name.last_chunk()) {
+            return Self {
+                len,
+                first: u32::from_le_bytes(*first),
+                last: u32::from_le_bytes(*last),
+            };
+        }
+        Self { len, first: name.iter().fold(0, |all, byte| all << 8 | u32::from(*byte)), last: 0 }
+    }
+}
+
+/// A name in the hash table.
+struct Known {
+    sketch: Sketch,
+    /// Its place in the list.
+    index: u32,
+}
+
 /// Names in order of appearance.
 pub(super) struct Names {
     list: Vec<String>,
-    /// Indexes into `list`, by the hashes of the names.
-    index: HashTable<u32>,
+    /// By the hashes of the names.
+    index: HashTable<Known>,
     hasher: FixedState,
     /// The largest number of names.
     max: u32,
@@ -61,8 +95,13 @@ impl Names {
     /// The index of a name, unless it is new.
     #[inline]
     pub(super) fn find(&self, name: &[u8]) -> Option<u32> {
-        let is_it = |index: &u32| self.list[*index as usize].as_bytes() == name;
-        self.index.find(self.hasher.hash_one(name), is_it).copied()
+        let sketch = Sketch::of(name);
+        let is_it = |known: &Known| {
+            known.sketch == sketch
+                && (name.len() <= Sketch::WHOLE_BYTES_MAX
+                    || self.list[known.index as usize].as_bytes() == name)
+        };
+        self.index.find(self.hasher.hash_one(name), is_it).map(|known| known.index)
     }
 
     #[cold]
@@ -75,8 +114,8 @@ impl Names {
         }
         self.list.push(name.to_owned());
         let Self { list, index: map, hasher, .. } = self;
-        let rehash = |index: &u32| hasher.hash_one(list[*index as usize].as_bytes());
-        map.insert_unique(hash, index, rehash);
+        let rehash = |known: &Known| hasher.hash_one(list[known.index as usize].as_bytes());
+        map.insert_unique(hash, Known { sketch: Sketch::of(name.as_bytes()), index }, rehash);
         Ok(index)
     }
 }
@@ -112,6 +151,23 @@ mod tests {
         }
         assert_eq!(names.as_slice().len(), 1000);
         assert_eq!(names.as_slice()[7], "N7");
+    }
+
+    #[test]
+    fn names_that_differ_in_one_byte_or_in_length_have_their_own_indexes() {
+        let mut all = Vec::new();
+        for len in 1..=12 {
+            all.push(vec![b'A'; len]);
+            for (at, other) in (0..len).flat_map(|at| (b'B'..=b'z').map(move |other| (at, other))) {
+                let mut name = vec![b'A'; len];
+                name[at] = other;
+                all.push(name);
+            }
+        }
+        let mut names = Names::new();
+        for (index, name) in (0..).zip(&all).chain((0..).zip(&all)) {
+            assert_eq!(names.intern(name), Ok(index), "{name:?}");
+        }
     }
 
     #[test]

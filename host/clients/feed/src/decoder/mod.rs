@@ -1,27 +1,26 @@
 //! Feeds in a format that a plugin decodes.
 //!
-//! This module keeps the bytes that the decoder has not consumed, and checks its replies. It does
-//! not know how a plugin runs. Positions count rows, because a decoder has state: a feed resumes by
-//! decoding its input again, and only if that gives the same rows.
+//! A [thread](worker) gets the decoder's [replies], and that of the feed makes [rows] of them.
+//! Neither knows how a plugin runs. Positions count rows, because a decoder has state: a feed
+//! resumes by decoding its input again, and only if that gives the same rows.
 
 use std::collections::BTreeSet;
 use std::{fmt, io};
 
-use zepto_core::limits::{DECODER_NOTES_MAX, DECODER_RECORD_BYTES_MAX, DECODER_TEXT_BYTES_MAX};
+use zepto_core::limits::{DECODER_NOTES_MAX, DECODER_TEXT_BYTES_MAX};
 use zepto_message::{Input, Note, Refusal, Ticks};
 
-use crate::buffer::Buffer;
 use crate::error::{BadRow, DecoderError, Fault, FeedError, HeaderError, Place, clip_to};
 use crate::file::{Account, Fact, FileFeed, Format, Step};
 use crate::source::Source;
 use crate::{Options, Position, Proposal, Row, Rules};
+use replies::{Replies, Reply, Stop};
 use rows::Rows;
+use worker::{Event, Worker};
 
+mod replies;
 mod rows;
-
-/// Bytes that a decoder gets at a time, unless a record needs more. They and their ticks stay in
-/// the processor's cache.
-const WINDOW_BYTES: usize = 32 << 10;
+mod worker;
 
 /// Why a plugin does not open, or gives no reply.
 pub type PluginFailure = Box<dyn core::error::Error + Send + Sync>;
@@ -57,16 +56,13 @@ pub(crate) fn start(
         return Err(FeedError::header(source.file, HeaderError::OptionNotForDecoder { flag }));
     }
     let account = Account::new(source.file.clone(), options.on_bad_row);
-    let decoding =
-        decoder.open().map_err(|why| account.undecodable(0, DecoderError::Plugin(why)))?;
+    let failed = |why| account.undecodable(0, why);
+    let decoding = decoder.open().map_err(|why| failed(DecoderError::Plugin(why)))?;
     let decoded = Decoded {
         name: decoder.to_string(),
-        decoding,
-        buffer: Buffer::new(DECODER_RECORD_BYTES_MAX),
+        worker: Worker::start().map_err(|why| failed(DecoderError::Thread(why)))?,
         offset: 0,
-        window: WINDOW_BYTES,
-        to_skip: 0,
-        next: Next::Read,
+        next: Next::Read(Box::new(Replies::new(decoding, options.on_bad_row))),
         noted: BTreeSet::new(),
         rows: Rows::new(account, options),
         ready: Vec::new(),
@@ -77,8 +73,9 @@ pub(crate) fn start(
 
 /// What happens when all rows so far are given out.
 enum Next {
-    Decode,
-    Read,
+    /// The worker has the decoder, and reports what it gives.
+    Event,
+    Read(Box<Replies>),
     Fail(FeedError),
     End,
 }
@@ -86,14 +83,9 @@ enum Next {
 /// The reader of a feed with a decoder.
 pub(crate) struct Decoded {
     name: String,
-    decoding: Box<dyn Decoding>,
-    buffer: Buffer,
-    /// The offset in the input of the buffer's first byte.
+    worker: Worker,
+    /// The offset in the input up to which rows are made.
     offset: u64,
-    /// The most bytes that the decoder gets next.
-    window: usize,
-    /// Bytes of a skipped record that are still to be dropped.
-    to_skip: usize,
     next: Next,
     /// The texts of the decoder's notes.
     noted: BTreeSet<String>,
@@ -104,65 +96,36 @@ pub(crate) struct Decoded {
 }
 
 impl Decoded {
-    /// Gives the decoder the next bytes, and makes its rows ready, also those before an error.
-    fn decode(&mut self) -> Result<Next, FeedError> {
-        let skipped = self.to_skip.min(self.buffer.held().len());
-        self.advance(skipped);
-        self.to_skip -= skipped;
-        let held = self.buffer.held();
-        if held.is_empty() && !self.buffer.has_ended() {
-            return Ok(Next::Read);
+    /// Waits for the worker's next event, and follows it.
+    fn follow(&mut self) -> Result<Next, FeedError> {
+        match self.worker.next() {
+            Event::Reply(reply) => self.take(&reply).map(|()| Next::Event),
+            Event::Stopped { replies, reason } => {
+                self.offset = replies.offset();
+                Ok(match reason.map_err(|why| self.failure(why))? {
+                    Stop::Read => Next::Read(replies),
+                    Stop::End => Next::End,
+                })
+            }
         }
-        if self.to_skip > 0 {
-            return Err(self.failure(DecoderError::Cut));
-        }
-        let data = &held[..held.len().min(self.window)];
-        let given = data.len();
-        let is_all = given == held.len();
-        let is_end = is_all && self.buffer.has_ended();
-        let reply = self.decoding.decode(&Input { offset: self.offset, data, is_end });
-        let reply = reply.map_err(|why| self.failure(DecoderError::Plugin(why)))?;
-        let ticks = Ticks::read(&reply).map_err(|why| self.failure(why.into()))?;
-        let consumed = ticks.consumed;
-        if consumed > given {
-            return Err(self.failure(DecoderError::Overrun { consumed, given }));
-        }
-        if consumed == 0 && given > 0 && ticks.ticks().len() > 0 {
-            return Err(self.failure(DecoderError::NothingConsumed));
-        }
+    }
+
+    /// Makes the rows of a reply ready, also those before an error.
+    fn take(&mut self, reply: &Reply) -> Result<(), FeedError> {
+        self.offset = reply.offset;
+        let ticks = Ticks::read(&reply.message).map_err(|why| self.failure(why.into()))?;
         self.rows.take(&ticks, self.offset, &mut self.ready)?;
         for note in ticks.notes() {
             note.map_err(DecoderError::from)
                 .and_then(|note| self.note(note))
                 .map_err(|why| self.failure(why))?;
         }
-        self.advance(consumed);
-        if let Some(refusal) = ticks.refusal {
-            return self.refuse(refusal).map(|()| Next::Decode);
-        }
-        self.window = if consumed == 0 && !is_all { 2 * self.window } else { WINDOW_BYTES };
-        if consumed > 0 || !is_all {
-            Ok(Next::Decode)
-        } else if is_end {
-            if given > 0 { Err(self.failure(DecoderError::Cut)) } else { Ok(Next::End) }
-        } else if given == DECODER_RECORD_BYTES_MAX {
-            Err(self.failure(DecoderError::RecordTooLong))
-        } else {
-            Ok(Next::Read)
-        }
-    }
-
-    /// Skips the record at the start of the buffer, if the decoder and the user allow it.
-    #[cold]
-    fn refuse(&mut self, Refusal { why, bytes }: Refusal<'_>) -> Result<(), FeedError> {
-        let why = clip_to(why.as_bytes(), DECODER_TEXT_BYTES_MAX);
-        if bytes == 0 {
-            return Err(self.failure(DecoderError::Refused(why)));
-        }
-        let bad = BadRow { place: self.place(), fault: Fault::RefusedByDecoder, field: why };
-        self.rows.account.refuse_row(bad)?;
-        self.to_skip = bytes;
-        Ok(())
+        self.offset += ticks.consumed as u64;
+        // The worker reports a refused record without a length as an error.
+        let Some(Refusal { why, bytes: 1.. }) = ticks.refusal else { return Ok(()) };
+        let field = clip_to(why.as_bytes(), DECODER_TEXT_BYTES_MAX);
+        let bad = BadRow { place: self.place(), fault: Fault::RefusedByDecoder, field };
+        self.rows.account.refuse_row(bad)
     }
 
     fn note(&mut self, Note { what, count }: Note<'_>) -> Result<(), DecoderError> {
@@ -172,11 +135,6 @@ impl Decoded {
             self.noted.insert(what);
         }
         if self.noted.len() > DECODER_NOTES_MAX { Err(DecoderError::TooManyNotes) } else { Ok(()) }
-    }
-
-    fn advance(&mut self, bytes: usize) {
-        self.buffer.take(bytes);
-        self.offset += bytes as u64;
     }
 
     #[cold]
@@ -191,9 +149,9 @@ impl Format for Decoded {
             self.ready.clear();
             self.given = 0;
             self.next = match core::mem::replace(&mut self.next, Next::End) {
-                Next::Decode => self.decode().unwrap_or_else(Next::Fail),
-                Next::Read => {
-                    self.next = Next::Read;
+                Next::Event => self.follow().unwrap_or_else(Next::Fail),
+                read @ Next::Read(_) => {
+                    self.next = read;
                     return Ok(Step::More);
                 }
                 Next::Fail(error) => return Err(error),
@@ -211,8 +169,14 @@ impl Format for Decoded {
     }
 
     fn fill(&mut self, read: &mut dyn FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<()> {
-        self.next = Next::Decode;
-        self.buffer.fill(read)
+        match core::mem::replace(&mut self.next, Next::Event) {
+            Next::Read(mut replies) => {
+                replies.fill(read).inspect_err(|_| self.next = Next::End)?;
+                self.worker.lend(replies);
+            }
+            other => self.next = other,
+        }
+        Ok(())
     }
 
     fn place(&self) -> Place {

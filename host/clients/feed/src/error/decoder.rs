@@ -22,6 +22,9 @@ pub enum DecoderError {
     /// The plugin does not open, traps, or gives no reply.
     #[error("the decoder has failed: {0}")]
     Plugin(#[source] PluginFailure),
+    /// The system refuses its thread.
+    #[error("cannot start the thread of the decoder: {0}")]
+    Thread(#[source] std::io::Error),
     /// Its reply is no message of ticks.
     #[error("the decoder's reply is malformed: {0}")]
     Reply(#[from] Malformed),

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::io::Cursor;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use zepto_abi::Kind;
 use zepto_feed::{Clock, Decoder, Decoding, OnBadRow, Options, PluginFailure, Row, parse_zone};
@@ -169,6 +170,38 @@ fn wrong_decoder_ends_the_feed() {
     assert!(chatty.contains("more than 64 different notes"), "{chatty}");
     assert!(error(|_, out| out.refuse("never", 3)).contains("ends within the record"));
     assert!(error(|_, out| out.push(&tick(TickKind::Trade, 1))).contains("consumes no bytes"));
+}
+
+#[test]
+fn decoder_is_not_far_ahead_and_stops_with_its_feed() {
+    static REACHED: AtomicU64 = AtomicU64::new(0);
+    let script = Scripted(|input, out| {
+        REACHED.store(input.offset, Ordering::Relaxed);
+        lines(input, out);
+    });
+    let options = Options { decoder: Some(Arc::new(script)), ..Options::default() };
+    let bytes = Cursor::new(b"a\n".repeat(1 << 20));
+    let mut feed = zepto_feed::from_reader("in", bytes, &options).unwrap();
+    assert_eq!(feed.next_batch(&mut Vec::new(), 1).unwrap(), 1);
+    drop(feed);
+    assert!(REACHED.load(Ordering::Relaxed) < 256 << 10, "{REACHED:?}");
+}
+
+#[test]
+fn rows_before_a_fault_of_the_decoder_all_arrive() {
+    let read = read(&b"a\n".repeat(1 << 20), lenient(), |input, out| match input.offset {
+        ..0x18_0000 => lines(input, out),
+        _ => out.consume(usize::MAX),
+    });
+    let failed_at = format!("in: byte {}: the decoder has consumed", 2 * read.rows.len());
+    assert!(read.error.starts_with(&failed_at), "{}", read.error);
+    assert!(read.rows.len() >= 0xc_0000);
+}
+
+#[test]
+#[should_panic = "in the decoder"]
+fn panic_of_a_decoder_never_looks_like_the_end_of_the_input() {
+    read(b"a\n", lenient(), |_, _| panic!("in the decoder"));
 }
 
 #[test]
