@@ -3,8 +3,8 @@
 //! Each block of shell commands runs in bash beside a cluster of three nodes with journals, whose
 //! addresses replace those of the page. A command that would start a node only prints its
 //! configuration. Other programs (compilers, package managers, Kubernetes) are stand-ins that do
-//! nothing. `demo`, which may never end, only parses its flags. No command can reach another
-//! machine.
+//! nothing. `demo` and `gateway`, which may never end, only parse their flags. No command can reach
+//! another machine.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -45,7 +45,7 @@ const STAND_INS: &[&str] = &[
 const ZEPTO_HOST: &str = r#"#!/bin/sh
 case "$1" in
     --*) set -- "$@" --print-config ;;
-    demo) set -- "$@" --help ;;
+    demo | gateway) set -- "$@" --help ;;
 esac
 output=$("$PROGRAM" "$@" 2>&1)
 code=$?

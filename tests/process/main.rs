@@ -18,6 +18,7 @@ mod failover;
 mod feeds;
 mod fills;
 mod forks;
+mod gateway;
 mod guest;
 mod guide;
 mod history;

@@ -22,8 +22,7 @@ use zepto_node::plugins::preset::{self, Environment};
     args_conflicts_with_subcommands = true,
     // It has no list of flags: those of a node would fill three screens.
     help_template = "\
-{about}
-Usage: zepto-host [COMMAND] [FLAGS]; `zepto-host run --help` has those of a node
+Usage: zepto-host [COMMAND] [FLAGS], for a cluster that keeps market ticks
 {subcommands}
 Example: zepto-host query vwap ES --at HOST:PORT ($ZEPTO_AT, or 127.0.0.1:9000)
 "
@@ -54,7 +53,7 @@ pub enum Command {
     },
 }
 
-/// Run a node; this is the default command
+/// Run a node, also without a command; `run --help` has its flags
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:

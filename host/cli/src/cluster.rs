@@ -103,7 +103,11 @@ impl ClusterArgs {
                 }
                 _ => return Failure::of_client(&doing, &error),
             };
-            Failure::Failed(format!("{doing}: {error}; {hint}"))
+            let text = format!("{doing}: {error}; {hint}");
+            match Failure::from(&error) {
+                Failure::Because(cause, _) => Failure::Because(cause, text),
+                _ => Failure::Failed(text),
+            }
         })
     }
 

@@ -6,6 +6,7 @@ use core::pin::Pin;
 use crate::access::{self, AccessArgs, WhoamiArgs};
 use crate::export::{self, ExportArgs};
 use crate::feed::{self, FeedArgs};
+use crate::gateway::{self, GatewayArgs};
 use crate::operate::{
     self, CopiesArgs, DeleteArgs, DrainArgs, HistoryArgs, JournalArgs, LossesArgs, MemberArgs,
     PinArgs, ProducersArgs, RebalanceArgs, RecoverArgs, SnapshotArgs, UnpinArgs, WeightArgs,
@@ -35,6 +36,7 @@ pub enum Command {
     Watch(WatchArgs),
     Replay(ReplayArgs),
     Transform(TransformArgs),
+    Gateway(GatewayArgs),
     Delete(DeleteArgs),
     Status(StatusArgs),
     Rebalance(RebalanceArgs),
@@ -79,6 +81,7 @@ impl Command {
                 Self::Watch(args) => watch::run(args).await,
                 Self::Replay(args) => replay::run(args).await,
                 Self::Transform(args) => transform::run(args).await,
+                Self::Gateway(args) => gateway::run(args).await,
                 Self::Delete(args) => operate::delete(args).await,
                 Self::Status(args) => status::run(args).await,
                 Self::Rebalance(args) => operate::rebalance(args).await,

@@ -4,7 +4,7 @@
 use clap::Args;
 use zepto_client::Client;
 use zepto_client::query::Series;
-use zepto_console::failure::Failure;
+use zepto_console::failure::{Cause, Failure};
 use zepto_console::remark;
 
 /// The flag.
@@ -31,7 +31,7 @@ impl GapArgs {
         let report = |why: &String| {
             let text = incomplete(result, why);
             if self.fail_on_loss {
-                return Err(Failure::failed(doing, text));
+                return Err(Failure::Because(Cause::Gap, text).during(doing));
             }
             warn(&text);
             Ok(())

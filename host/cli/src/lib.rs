@@ -10,6 +10,7 @@ pub mod command;
 mod export;
 mod feed;
 mod gaps;
+mod gateway;
 mod loads;
 mod operate;
 pub mod plugin;

@@ -16,6 +16,7 @@ use clap::{CommandFactory, Parser};
 use std::io::{IsTerminal, Write, stderr};
 use std::process::ExitCode;
 use std::str::FromStr;
+use tokio::runtime::Builder;
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
@@ -54,7 +55,9 @@ fn is_node(cli: &Cli) -> bool {
 
 /// Runs a future on a new runtime, whose threads inherit the cores of this one.
 fn block_on(work: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Runtime::new();
+    // The gateway runs commands on other threads, which so need the stack of the main one.
+    const STACK_BYTES: usize = 8 << 20;
+    let runtime = Builder::new_multi_thread().enable_all().thread_stack_size(STACK_BYTES).build();
     let runtime = runtime.map_err(|error| Failure::failed("cannot start", error))?;
     let result = runtime.block_on(work);
     // Do not wait for the thread that reads standard input.

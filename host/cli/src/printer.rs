@@ -99,8 +99,13 @@ impl TickPrinter {
             None => style.header(&Fields::default()),
         };
         print(header).await?;
+        Ok(Self::of(client, table, style))
+    }
+
+    /// A printer of the ticks or rows of a table, which prints no header.
+    pub fn of(client: &Client, table: &ChosenTable, style: Style) -> Self {
         let joiner = table.with_fields.clone().map(|table| RowJoiner::new(client, table));
-        Ok(Self { joiner, ..Self::new(style) })
+        Self { joiner, ..Self::new(style) }
     }
 
     /// A printer of plain ticks, which prints no header.

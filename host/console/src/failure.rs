@@ -1,12 +1,12 @@
 //! Errors of commands: a message for the user, and an exit code for scripts.
 //!
-//! The help of `zepto-host` documents the exit codes. `zepto-host` prints an error once, before it
+//! The manual documents the exit codes. `zepto-host` prints an error once, before it
 //! exits; nothing is printed here.
 
 use std::io;
 
 use thiserror::Error;
-use zepto_client::ClientError;
+use zepto_client::{ClientError, Refusal};
 use zepto_feed::FeedError;
 
 /// Why a command failed.
@@ -19,6 +19,9 @@ pub enum Failure {
     /// The command did not succeed, or its result is not exact.
     #[error("{0}")]
     Failed(String),
+    /// The same, for a cause that a program can act on.
+    #[error("{1}")]
+    Because(Cause, String),
     /// The input of a feed cannot be read.
     #[error("{0}")]
     Unreadable(Box<FeedError>),
@@ -36,11 +39,24 @@ pub enum Failure {
     OutputClosed,
 }
 
+/// Why a command fails again if it is repeated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The identity is unknown, or lacks a right.
+    Denied,
+    /// The cluster has no symbol of that name.
+    UnknownSymbol,
+    /// The cluster cannot do that with its tables or ticks.
+    Impossible,
+    /// Ticks are known to be missing.
+    Gap,
+}
+
 impl Failure {
     /// The exit code of the process.
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::Failed(_) | Self::Unreadable(_) | Self::OutputClosed => 1,
+            Self::Failed(_) | Self::Because(..) | Self::Unreadable(_) | Self::OutputClosed => 1,
             Self::Usage(_) => 2,
             Self::Unreachable(_) => 3,
             Self::Fenced(_) => 4,
@@ -63,6 +79,7 @@ impl Failure {
     pub fn during(self, doing: &str) -> Self {
         match self {
             Self::Fenced(text) => Self::Fenced(format!("{doing}: {text}")),
+            Self::Because(cause, why) => Self::Because(cause, format!("{doing}: {why}")),
             Self::Usage(why) => Self::Usage(format!("{doing}: {why}")),
             Self::Unreachable(why) => Self::Unreachable(format!("{doing}: {why}")),
             Self::Failed(_) | Self::Unreadable(_) => Self::failed(doing, self),
@@ -85,6 +102,13 @@ impl From<&ClientError> for Failure {
             ClientError::NotReady(_) => Self::Unreachable(format!(
                 "{error}; `zepto-host status` shows which members are missing"
             )),
+            ClientError::Denied(_) => Self::Because(Cause::Denied, error.to_string()),
+            ClientError::Refused { reason: Refusal::UnknownSymbol, .. } => {
+                Self::Because(Cause::UnknownSymbol, error.to_string())
+            }
+            ClientError::Refused { reason: Refusal::Malformed, .. } => {
+                Self::Because(Cause::Impossible, error.to_string())
+            }
             _ => Self::Failed(error.to_string()),
         }
     }

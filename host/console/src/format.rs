@@ -67,9 +67,24 @@ macro_rules! remark {
     ($($arguments:tt)+) => { $crate::format::write_remark(format!($($arguments)+)) };
 }
 
+tokio::task_local! {
+    static LISTENER: Box<dyn Fn(&str) + Send>;
+}
+
+/// Runs `work`, whose [remarks](crate::remark) go to `listener` instead of standard error.
+pub async fn with_remarks_to<T>(
+    listener: impl Fn(&str) + Send + 'static,
+    work: impl Future<Output = T>,
+) -> T {
+    LISTENER.scope(Box::new(listener), work).await
+}
+
 /// The body of [`remark!`](crate::remark).
 #[doc(hidden)]
 pub fn write_remark(line: String) {
+    if LISTENER.try_with(|listener| listener(&line)).is_ok() {
+        return;
+    }
     #[expect(clippy::let_underscore_must_use, reason = "there is no other place to report it")]
     let _ = std::io::stderr().write_all((line + "\n").as_bytes());
 }

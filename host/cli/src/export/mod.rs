@@ -5,24 +5,25 @@ mod output;
 
 use core::cell::Cell;
 use core::time::Duration;
+use std::io::Write;
 
 use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
 use serde_json::json;
 use zepto_client::Client;
 use zepto_client::query::Series;
-use zepto_client::scan::{Cut, Selection, Symbols, block_of};
+use zepto_client::scan::{Selection, Symbols, block_of};
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::remark;
 use zepto_console::signal::Signals;
 use zepto_export::{Content, ExportError, Format, Output, Writer};
-use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
 use crate::gaps::GapArgs;
 use crate::progress;
+use crate::query::out::{Destination, unwritten};
 use crate::selection::{ChosenTable, KindArgs, SelectionArgs, with_help};
 use crate::star::StarArgs;
 use output::OutputArgs;
@@ -86,7 +87,7 @@ pub enum Order {
 /// # Errors
 /// The arguments are invalid, not all ticks were read, or not all were written.
 pub async fn run(args: ExportArgs) -> Result<(), Failure> {
-    let times = args.selection.nonempty_range("export")?;
+    args.selection.nonempty_range("export")?;
     let mut signals = Signals::listen()?;
     let output = signals.unless_interrupted(args.file.open()).await??;
     let format = args.file.format(&output, args.cluster.json)?;
@@ -97,7 +98,7 @@ pub async fn run(args: ExportArgs) -> Result<(), Failure> {
     let written = async {
         let table = ChosenTable::find(&client, args.selection.table()).await;
         let table = cluster.explain("export", table)?;
-        export(&args, &client, &table, times, output, format).await.map(|count| (count, table))
+        export(&args, &client, &table, output, format).await.map(|count| (count, table))
     };
     let (count, table) = signals.unless_interrupted(written).await??;
     let Some(path) = args.file.path().map(|path| path.display().to_string()) else { return Ok(()) };
@@ -115,45 +116,33 @@ async fn export(
     args: &ExportArgs,
     client: &Client,
     chosen: &ChosenTable,
-    times: TimeRange,
     mut output: Output,
     format: Format,
 ) -> Result<u64, Failure> {
-    let table = chosen.number;
-    let kinds = chosen.kinds("export", args.kinds)?;
-    let content = match &chosen.with_fields {
-        Some(_) if !args.file.with.is_empty() => return Err(chosen.refuse("export", "--with")),
-        Some(table) => Content::Rows(table.fields.clone().into()),
-        None => Content::Ticks(args.file.extras()),
+    let scans = Scans::of(args, client, chosen).await?;
+    let write = async |to: &Output, format| {
+        let file = to.file().map_err(|error| args.file.failure(error.into()))?;
+        let shown = || progress::bar(Some(0), progress::COUNT);
+        scans
+            .write(file, format, if to.is_terminal() { ProgressBar::hidden() } else { shown() })
+            .await
     };
-    let parts =
-        args.cluster.explain("export", args.star.resolve(client, table, &args.symbols).await)?;
-    let symbols = match args.order {
-        Order::Symbol => parts,
-        Order::Time => vec![args.cluster.explain("export", client.join_symbols(parts).await)?],
-    };
-    let series = Series::only(table, &symbols);
-    let of = |symbols| Selection { table, times, kinds, ..Selection::of(symbols) };
-    let selections: Vec<Selection> = symbols.into_iter().map(of).collect();
-    let work = async {
-        let cut = if selections.len() > 1 { Some(client.cut().await) } else { None };
-        let cut = args.cluster.explain("export", cut.transpose())?;
-        let scans = Scans { args, client, content, cut, selections, ticks: Cell::new(0) };
-        args.file.write(&mut output, format, async |to, format| scans.write(to, format).await).await
-    };
-    let doing = args.cluster.doing("export");
-    let Exported { ticks, missed } =
-        args.gaps.check(client, series.as_ref(), &doing, "export", work).await?;
+    let exported = scans.check_gaps(args.file.write(&mut output, format, write)).await?;
     args.file.on_output(|| output.complete()).await?;
-    if missed > 0 {
-        let why = format!(
-            "the export lacks {} that retention dropped before their symbols were read; read \
-             faster, or begin later with --from; or else the identity has lost symbols meanwhile",
-            format::counted(missed, "tick")
-        );
-        return Err(Failure::failed(&doing, why));
-    }
-    Ok(ticks)
+    exported.whole(args)
+}
+
+/// Writes an export to another place than its arguments name, where it cannot begin again.
+pub(crate) async fn send(
+    args: &ExportArgs,
+    client: &Client,
+    chosen: &ChosenTable,
+    to: Destination,
+) -> Result<(), Failure> {
+    let scans = Scans::of(args, client, chosen).await?;
+    let write =
+        async { scans.write(to.file, to.format, ProgressBar::hidden()).await?.map_err(unwritten) };
+    scans.check_gaps(write).await?.whole(args).map(drop)
 }
 
 /// The counts of an export.
@@ -164,31 +153,77 @@ struct Exported {
     missed: u64,
 }
 
+impl Exported {
+    /// The ticks or rows that were written, unless some are missing.
+    fn whole(self, args: &ExportArgs) -> Result<u64, Failure> {
+        if self.missed == 0 {
+            return Ok(self.ticks);
+        }
+        let why = format!(
+            "the export lacks {} that retention dropped before their symbols were read; read \
+             faster, or begin later with --from; or else the identity has lost symbols meanwhile",
+            format::counted(self.missed, "tick")
+        );
+        Err(Failure::failed(&args.cluster.doing("export"), why))
+    }
+}
+
 /// What an export reads.
 struct Scans<'a> {
     args: &'a ExportArgs,
     client: &'a Client,
     content: Content,
-    /// The cut of several scans. One scan takes its own, and asks only the owners of its symbols.
-    cut: Option<Cut>,
+    /// Set if it reads only one.
+    series: Option<Series>,
     selections: Vec<Selection>,
     /// The ticks that were read so far.
     ticks: Cell<u64>,
 }
 
-impl Scans<'_> {
+impl<'a> Scans<'a> {
+    /// Finds what the arguments select in a table.
+    async fn of(
+        args: &'a ExportArgs,
+        client: &'a Client,
+        chosen: &ChosenTable,
+    ) -> Result<Self, Failure> {
+        let cluster = &args.cluster;
+        let table = chosen.number;
+        let times = args.selection.nonempty_range("export")?;
+        let kinds = chosen.kinds("export", args.kinds)?;
+        let content = match &chosen.with_fields {
+            Some(_) if !args.file.with.is_empty() => return Err(chosen.refuse("export", "--with")),
+            Some(table) => Content::Rows(table.fields.clone().into()),
+            None => Content::Ticks(args.file.extras()),
+        };
+        let parts =
+            cluster.explain("export", args.star.resolve(client, table, &args.symbols).await)?;
+        let symbols = match args.order {
+            Order::Symbol => parts,
+            Order::Time => vec![cluster.explain("export", client.join_symbols(parts).await)?],
+        };
+        let series = Series::only(table, &symbols);
+        let of = |symbols| Selection { table, times, kinds, ..Selection::of(symbols) };
+        let selections = symbols.into_iter().map(of).collect();
+        Ok(Self { args, client, content, series, selections, ticks: Cell::new(0) })
+    }
+
+    /// Looks for lost ticks before and after `work`.
+    async fn check_gaps(
+        &self,
+        work: impl Future<Output = Result<Exported, Failure>>,
+    ) -> Result<Exported, Failure> {
+        let doing = self.args.cluster.doing("export");
+        self.args.gaps.check(self.client, self.series.as_ref(), &doing, "export", work).await
+    }
+
     /// Writes all selected ticks. The outer error is one of reading, the inner one of writing.
     async fn write(
         &self,
-        output: &Output,
+        file: impl Write + Send + 'static,
         format: Format,
+        bar: ProgressBar,
     ) -> Result<Result<Exported, ExportError>, Failure> {
-        let file = output.file().map_err(|error| self.args.file.failure(error.into()))?;
-        let bar = if output.is_terminal() {
-            ProgressBar::hidden()
-        } else {
-            progress::bar(Some(0), progress::COUNT)
-        };
         let mut writer = Writer::new(file, format, self.content.clone());
         self.ticks.set(0);
         let written = match (self.args.order, &self.selections[..]) {
@@ -237,10 +272,13 @@ impl Scans<'_> {
         bar: &ProgressBar,
     ) -> Result<Result<u64, ExportError>, Failure> {
         let cluster = &self.args.cluster;
+        // One scan takes its own cut, and asks only the owners of its symbols.
+        let cut = if self.selections.len() > 1 { Some(self.client.cut().await) } else { None };
+        let cut = cluster.explain("export", cut.transpose())?;
         // All scans begin before any is read, so that each notices what retention drops meanwhile.
         let mut scans = Vec::new();
         for selection in &self.selections {
-            let scan = match &self.cut {
+            let scan = match &cut {
                 Some(cut) => self.client.scan_at(cut, selection.clone()).await,
                 None => self.client.scan(selection.clone()).await,
             };

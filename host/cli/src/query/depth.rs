@@ -11,7 +11,7 @@ use zepto_store::query::TimeRange;
 use super::market::{level_json, note_venue, warn_of};
 use super::show::{MissingNodes, Pages, price, size};
 use super::subject::Subject;
-use super::{LIMIT_DEFAULT, csv};
+use super::{LIMIT_DEFAULT, records};
 
 const LEVELS_DEFAULT: u32 = 10;
 
@@ -26,14 +26,14 @@ pub(super) async fn show(subject: &Subject<'_>) -> Result<(), Failure> {
     let failed = |error| subject.failure(&error);
     let depths = client.depths(series.clone(), from_ns..to_ns, args.calendar()?, options).await;
     let mut depths = depths.map_err(failed)?;
-    let mut show = Pages::new(subject, "\"levels\"", csv::DEPTHS);
+    let mut show = Pages::new(subject, "\"levels\"");
     let mut is_empty = true;
     while let Some(page) = depths.next_page().await.map_err(failed)? {
         let rows = Vec::from_iter(page.iter().flat_map(Depth::rows));
         is_empty &= rows.is_empty();
-        show.page(&rows, row_json, csv::depths, table)?;
+        show.page(&rows, row_json, records::depth, table)?;
     }
-    warn_of(subject, depths.flaws());
+    warn_of(subject, depths.flaws())?;
     if is_empty {
         note_venue(subject);
     }

@@ -4,12 +4,11 @@ use zepto_client::Client;
 use zepto_client::query::Series;
 use zepto_client::scan::{Selection, Symbols};
 use zepto_console::failure::Failure;
-use zepto_console::format;
 use zepto_console::remark;
-use zepto_export::Text;
 
+use super::out::Out;
 use super::subject::{SharedTable, Subject};
-use super::{QueryArgs, QueryName, csv, one_symbol, trades, usage};
+use super::{QueryArgs, QueryName, one_symbol, usage};
 
 const QUERIES: &str = "ohlcv, depth, quotes, trades, last and rows";
 
@@ -70,6 +69,7 @@ pub(super) async fn show(
     client: &Client,
     table: u16,
     symbols: &Symbols,
+    out: Option<&Out>,
 ) -> Result<(), Failure> {
     let selection = Selection { table, times: args.times()?, ..Selection::of(symbols.clone()) };
     let many = client.many_symbols(selection).await.map_err(|error| args.failure(&error))?;
@@ -79,20 +79,12 @@ pub(super) async fn show(
              `zepto-host query summary` shows what there is"
         );
     }
-    if args.csv {
-        format::print(&match args.query {
-            QueryName::Ohlcv => csv::BARS.into(),
-            QueryName::Depth => csv::DEPTHS.into(),
-            QueryName::Quotes => csv::QUOTES.into(),
-            QueryName::Trades => trades::header(args),
-            _ => Text::Csv.header(),
-        })?;
-    }
     let name_width = many.series().iter().map(|it| it.symbol.chars().count()).max().unwrap_or(0);
     let shared = SharedTable { name_width, ..SharedTable::default() };
     for series in many.series() {
         let series = Series { kinds: args.kinds, ..series.clone() };
-        one_symbol(&Subject { args, client: many.client(), series, among: Some(&shared) }).await?;
+        one_symbol(&Subject { args, client: many.client(), out, series, among: Some(&shared) })
+            .await?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use zepto_client::market::{
 };
 use zepto_client::query::{KindSet, TradeRule};
 use zepto_console::argument::show_time_in;
-use zepto_console::failure::Failure;
+use zepto_console::failure::{Cause, Failure};
 use zepto_console::format;
 use zepto_console::remark;
 use zepto_console::table::{Table, or_dash};
@@ -15,7 +15,7 @@ use zepto_store::query::TimeRange;
 
 use super::show::{MissingNodes, Pages, number, price, size};
 use super::subject::Subject;
-use super::{LIMIT_DEFAULT, QueryArgs, QueryName, csv};
+use super::{LIMIT_DEFAULT, QueryArgs, QueryName, records};
 
 const RULES: &str = "--extended-hours or --all-trades counts more trades";
 
@@ -163,10 +163,15 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
     refusals.into_iter().find(|(applies, _)| *applies).map_or(Ok(()), |(_, text)| Err(text))
 }
 
-pub(super) fn warn_of(subject: &Subject<'_>, flaws: Flaws) {
-    for text in flaws.warnings(|time_ns| show_time_in(time_ns, &subject.args.zone())) {
-        remark!("zepto-host: warning: {}", subject.about(&text));
+/// Warns of the flaws of a book. One that lacks changes may be an error.
+pub(super) fn warn_of(subject: &Subject<'_>, flaws: Flaws) -> Result<(), Failure> {
+    let warnings = flaws.warnings(|time_ns| show_time_in(time_ns, &subject.args.zone()));
+    let warnings = Vec::from_iter(warnings.into_iter().map(|text| subject.about(&text)));
+    if !flaws.has_beginning() && subject.out.is_some_and(|out| out.needs_whole_books) {
+        return Err(Failure::Because(Cause::Gap, warnings.join("; ")));
     }
+    warnings.iter().for_each(|text| remark!("zepto-host: warning: {text}"));
+    Ok(())
 }
 
 /// Says why an answer is empty, if that may be because of `--venue`. Returns whether it has.
@@ -252,7 +257,7 @@ pub(super) async fn quotes(subject: &Subject<'_>) -> Result<(), Failure> {
         show.quotes(&page)?;
     }
     let has_more = quotes.next_ns().is_some();
-    warn_of(subject, quotes.flaws());
+    warn_of(subject, quotes.flaws())?;
     if is_empty {
         note_venue(subject);
     }
@@ -265,16 +270,18 @@ pub(super) async fn book(subject: &Subject<'_>) -> Result<(), Failure> {
     let Subject { args, client, ref series, .. } = *subject;
     let book = client.book(series.clone(), ..args.times()?.to_ns, args.market.kind()).await;
     let book = book.map_err(|error| subject.failure(&error))?;
-    warn_of(subject, book.flaws());
+    warn_of(subject, book.flaws())?;
     let is_empty = book.bids().chain(book.asks()).next().is_none();
     if is_empty && (book.changed_ns().is_some() || !note_venue(subject)) {
         remark!("zepto-host: the book is empty; if it should not be, check --to and --book");
     }
     let depth = args.market.depth.map_or(usize::MAX, |depth| depth as usize);
+    if let Some(out) = subject.out {
+        let levels = book_rows(&book, depth).map(|(side, rank, it)| records::level(side, rank, it));
+        return out.write(|encoder| encoder.records(levels));
+    }
     format::print(&if args.cluster.json {
         format!("{}\n", book_json(&series.symbol, &book, depth))
-    } else if args.csv {
-        csv::book(book_rows(&book, depth))
     } else {
         book_table(&book, depth)
     })

@@ -4,10 +4,11 @@
 //! may lack the results of some owners; the JSON and standard error name them. A range is read and
 //! printed page by page, so `--limit` bounds its length, not memory.
 
-mod csv;
 mod depth;
 mod many;
 pub(crate) mod market;
+pub(crate) mod out;
+pub(crate) mod records;
 mod rows;
 pub(crate) mod show;
 mod subject;
@@ -30,6 +31,7 @@ use crate::selection::{ChosenTable, SelectionArgs, with_help};
 use crate::star::StarArgs;
 use many::Asked;
 use market::MarketArgs;
+use out::{Destination, Out};
 use show::{MissingNodes, Pages};
 use subject::Subject;
 use zepto_console::argument::{parse_kinds, parse_offset, parse_wait, show_time_in};
@@ -160,7 +162,7 @@ impl QueryArgs {
         self.selection.zone()
     }
 
-    fn times(&self) -> Result<TimeRange, Failure> {
+    pub(crate) fn times(&self) -> Result<TimeRange, Failure> {
         self.selection.times.range(&self.zone()).map_err(|why| usage(&why.to_string()))
     }
 
@@ -179,7 +181,7 @@ impl QueryArgs {
         })
     }
 
-    fn failure(&self, error: &ClientError) -> Failure {
+    pub(crate) fn failure(&self, error: &ClientError) -> Failure {
         Failure::of_client(&self.cluster.doing("query"), error)
     }
 }
@@ -194,34 +196,49 @@ fn usage(text: &str) -> Failure {
 /// The arguments are invalid, no node answers, or an owner failed.
 pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     check(&args)?;
-    let client = args.cluster.client()?.within(args.timeout).at_venue(args.market.venue);
+    answer(&args, args.cluster.client()?, args.csv.then(Destination::standard)).await
+}
+
+/// Answers a query that is [checked](check): as records, or else as text or JSON on standard
+/// output.
+pub(crate) async fn answer(
+    args: &QueryArgs,
+    client: &Client,
+    to: Option<Destination>,
+) -> Result<(), Failure> {
+    let client = client.within(args.timeout).at_venue(args.market.venue);
     let client = client.with_trades(args.market.trades());
-    let client = if args.partial { client.partial() } else { client };
-    let chosen = ChosenTable::find(&client, args.selection.table()).await;
+    let client = &if args.partial { client.partial() } else { client };
+    let chosen = ChosenTable::find(client, args.selection.table()).await;
     let chosen = chosen.map_err(|error| args.failure(&error))?;
-    rows::check(&args, &chosen)?;
+    rows::check(args, &chosen)?;
     let table = chosen.number;
-    let asked = Asked::of(&args, &client, table).await?;
+    let asked = Asked::of(args, client, table).await?;
+    let records = to.zip(records::content(args, &chosen)).map(|(to, all)| Out::new(to, all));
+    let out = records.as_ref();
     let answer = async {
         match &asked {
-            _ if args.query == QueryName::Rows => rows::show(&args, &client, table, &asked).await,
-            _ if args.query == QueryName::Count && chosen.with_fields.is_some() => {
-                rows::count(&args, &client, table, &asked).await
+            _ if args.query == QueryName::Rows => {
+                rows::show(args, client, table, &asked, out).await
             }
-            Asked::All => all_symbols(&args, &client, table).await,
-            Asked::Many(symbols) => many::show(&args, &client, table, symbols).await,
+            _ if args.query == QueryName::Count && chosen.with_fields.is_some() => {
+                rows::count(args, client, table, &asked).await
+            }
+            Asked::All => all_symbols(args, client, table, out).await,
+            Asked::Many(symbols) => many::show(args, client, table, symbols, out).await,
             Asked::One(series) => {
                 let series = series.clone();
-                one_symbol(&Subject { args: &args, client: &client, series, among: None }).await
+                one_symbol(&Subject { args, client, out, series, among: None }).await
             }
         }
     };
     let series = if let Asked::One(series) = &asked { Some(series) } else { None };
-    args.gaps.check(&client, series, &args.cluster.doing("query"), "answer", answer).await
+    args.gaps.check(client, series, &args.cluster.doing("query"), "answer", answer).await?;
+    records.map_or(Ok(()), Out::finish)
 }
 
 /// Refuses flags that the query would ignore.
-fn check(args: &QueryArgs) -> Result<(), Failure> {
+pub(crate) fn check(args: &QueryArgs) -> Result<(), Failure> {
     let refuse = |text: &str| Err(usage(text));
     many::check(args)?;
     let SelectionArgs { times, timezone, .. } = &args.selection;
@@ -260,7 +277,12 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
 }
 
 /// Queries a summary or a count of all symbols of the table.
-async fn all_symbols(args: &QueryArgs, client: &Client, table: u16) -> Result<(), Failure> {
+async fn all_symbols(
+    args: &QueryArgs,
+    client: &Client,
+    table: u16,
+    out: Option<&Out>,
+) -> Result<(), Failure> {
     client.check_table(table).await.map_err(|error| args.failure(&error))?;
     let not_shown = |other: u16, symbols: u64| {
         if other != table && symbols > 0 {
@@ -283,7 +305,7 @@ async fn all_symbols(args: &QueryArgs, client: &Client, table: u16) -> Result<()
     answer.rows.dedup_by(|(_, name, more), (_, first, summary)| {
         (name == first).then(|| summary.merge(more)).is_some()
     });
-    summary::show(args, &answer.rows, &MissingNodes::warn(answer.missing))
+    summary::show(args, out, &answer.rows, &MissingNodes::warn(answer.missing))
 }
 
 /// Runs a query about one symbol.
@@ -298,7 +320,7 @@ async fn one_symbol(subject: &Subject<'_>) -> Result<(), Failure> {
         QueryName::Summary => {
             let (summary, missing) = subject.result(client.summary(series, range).await)?;
             let named = summary.map(|summary| (subject.series.table, symbol.clone(), summary));
-            summary::show(args, named.as_slice(), &missing)
+            summary::show(args, subject.out, named.as_slice(), &missing)
         }
         QueryName::Count => {
             let (ticks, missing) = subject.result(client.count(series, range).await)?;
@@ -346,7 +368,7 @@ async fn bars(subject: &Subject<'_>, range: Range<u64>, limit: u64) -> Result<()
         has_ticks |= page.iter().any(|bar| bar.aggregate.count > 0);
         show.bars(&page)?;
     };
-    market::warn_of(subject, bars.flaws());
+    market::warn_of(subject, bars.flaws())?;
     market::note_missing_bars(subject, bars.unpriced());
     if !has_ticks && missing.0.is_empty() && bars.unpriced() == 0 {
         match args.market.price {

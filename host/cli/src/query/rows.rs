@@ -2,9 +2,9 @@
 
 use serde_json::json;
 use zepto_client::query::TradeRule;
-use zepto_client::rows::RowScan;
+use zepto_client::rows::{RowBlock, RowScan};
 use zepto_client::scan::{Selection, Symbols};
-use zepto_client::tables::{TableError, TableRef};
+use zepto_client::tables::{Fields, TableError, TableRef};
 use zepto_client::{Client, ClientError};
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -12,6 +12,7 @@ use zepto_console::remark;
 use zepto_feed::csv::exported::field;
 
 use super::many::Asked;
+use super::out::Out;
 use super::{LIMIT_DEFAULT, QueryArgs, QueryName, usage};
 use crate::printer::Style;
 use crate::selection::ChosenTable;
@@ -76,20 +77,24 @@ pub(super) async fn show(
     client: &Client,
     table: u16,
     asked: &Asked,
+    out: Option<&Out>,
 ) -> Result<(), Failure> {
     let failed = |error: ClientError| args.failure(&error);
     let selection = selection(args, table, asked)?;
-    let mut style = Style::new(args.csv, args.cluster.json, args.zone());
+    let mut style = Style::new(false, args.cluster.json, args.zone());
+    let mut print = |fields: &Fields, rows: RowBlock| match out {
+        Some(out) => out.write(|encoder| encoder.rows(rows)),
+        None => format::print(&style.rows(fields, &rows)),
+    };
     if args.last {
         let (table, rows) = client.last_rows(selection).await.map_err(failed)?;
         if rows.is_empty() {
             remark!("{NONE}");
         }
-        return format::print(&(style.header(&table.fields) + &style.rows(&table.fields, &rows)));
+        return print(&table.fields, rows);
     }
     let many = client.many_symbols(selection.clone()).await.map_err(failed)?;
     let table = client.row_table(&TableRef::Number(table)).await.map_err(failed)?;
-    format::print(&style.header(&table.fields))?;
     if many.series().is_empty() {
         remark!("{NONE}");
     }
@@ -102,7 +107,7 @@ pub(super) async fn show(
             let has_more = rows.len() > left;
             rows.truncate(left);
             left -= rows.len();
-            format::print(&style.rows(&table.fields, &rows))?;
+            print(&table.fields, rows)?;
             if has_more {
                 remark!(
                     "{}: more rows follow; raise --limit, narrow --from and --to, or use export",

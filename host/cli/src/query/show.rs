@@ -8,17 +8,19 @@ use serde_json::{Map, Value, json};
 use zepto_abi::Tick;
 use zepto_client::market::Quote;
 use zepto_client::message::Missing;
+use zepto_client::scan::block_of;
 use zepto_console::remark;
 use zepto_store::query::{Aggregate, Bar, price_of};
 
 use super::subject::Subject;
-use super::{QueryArgs, csv};
+use super::{QueryArgs, records};
 use zepto_console::argument::{show_kind, show_time_in};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
 use zepto_core::lock::Lock;
-use zepto_export::Text;
+use zepto_export::records::Cell;
+use zepto_feed::csv::exported::field;
 use zepto_feed::decimal::Units;
 
 /// The nodes whose results an answer lacks.
@@ -54,6 +56,11 @@ fn print_object(mut object: Value, missing: &MissingNodes) -> Result<(), Failure
     format::print(&format!("{object}\n"))
 }
 
+/// A field of CSV.
+fn or_empty(value: Option<impl ToString>) -> String {
+    value.map_or_else(String::new, |value| value.to_string())
+}
+
 pub(super) fn count(
     args: &QueryArgs,
     symbol: Option<&str>,
@@ -64,7 +71,8 @@ pub(super) fn count(
         return print_object(json!({"symbol": symbol, "ticks": ticks}), missing);
     }
     if args.csv {
-        return format::print(&csv::count(symbol, ticks));
+        let [symbol, ticks] = [or_empty(symbol.map(field)), or_empty(ticks)];
+        return format::print(&format!("symbol,ticks\n{symbol},{ticks}\n"));
     }
     format::print(&format!("{}\n", or_dash(ticks)))
 }
@@ -89,7 +97,14 @@ pub(super) fn vwap(
         return print_object(object, missing);
     }
     if args.csv {
-        return format::print(&csv::vwap(symbol, aggregate, notional));
+        return format::print(&format!(
+            "symbol,vwap,ticks,volume,notional\n{},{},{},{},{}\n",
+            field(symbol),
+            or_empty(vwap.map(|vwap| Units(vwap.into()))),
+            or_empty(aggregate.map(|some| some.count)),
+            or_empty(aggregate.map(|some| size(some.size))),
+            or_empty(notional.map(format::notional)),
+        ));
     }
     let Some(aggregate) = aggregate else { return format::print("-\n") };
     let exact = vwap.map_or_else(|| "no volume".to_owned(), |vwap| format!("{vwap} x 1e-9"));
@@ -111,7 +126,7 @@ pub(super) fn last(
         let tick = tick.as_ref().map(tick_json);
         return print_object(json!({"symbol": subject.series.symbol, "tick": tick}), missing);
     }
-    if tick.is_none() && !subject.args.csv && subject.among.is_none() {
+    if tick.is_none() && subject.out.is_none() && subject.among.is_none() {
         return format::print("no tick\n");
     }
     Pages::of_ticks(subject).ticks(tick.as_slice())
@@ -120,7 +135,7 @@ pub(super) fn last(
 /// Prints rows page by page, and nothing before the first page, since the query may fail.
 pub(super) struct Pages<'a> {
     subject: &'a Subject<'a>,
-    /// The beginning of the JSON object, or the header, until it is printed.
+    /// The beginning of the JSON object, or the headings, until it is printed.
     start: String,
     has_rows: bool,
     widths: Vec<usize>,
@@ -130,46 +145,57 @@ impl<'a> Pages<'a> {
     /// Months have no length.
     pub(super) fn of_bars(subject: &'a Subject<'a>, length_ns: Option<u64>) -> Self {
         let length_ns = json!(length_ns);
-        Self::new(subject, &format!("\"interval_ns\":{length_ns},\"bars\""), csv::BARS)
+        Self::new(subject, &format!("\"interval_ns\":{length_ns},\"bars\""))
     }
 
     pub(super) fn of_ticks(subject: &'a Subject<'a>) -> Self {
-        Self::new(subject, "\"ticks\"", &Text::Csv.header())
+        Self::new(subject, "\"ticks\"")
     }
 
     pub(super) fn of_quotes(subject: &'a Subject<'a>) -> Self {
-        Self::new(subject, "\"quotes\"", csv::QUOTES)
+        Self::new(subject, "\"quotes\"")
     }
 
-    /// `list` opens the list of the JSON object, after any fields before it. The header of many
-    /// symbols is printed before all of them.
-    pub(super) fn new(subject: &'a Subject<'a>, list: &str, header: &str) -> Self {
-        let Subject { args, series, among, .. } = subject;
+    /// `list` opens the list of the JSON object, after any fields before it.
+    pub(super) fn new(subject: &'a Subject<'a>, list: &str) -> Self {
+        let Subject { args, series, .. } = subject;
         let start = match args.cluster.json {
             true => format!("{{\"symbol\":{},{list}:[", json!(series.symbol)),
-            false if args.csv && among.is_none() => header.to_owned(),
             false => String::new(),
         };
         Self { subject, start, has_rows: false, widths: Vec::new() }
     }
 
     pub(super) fn bars(&mut self, bars: &[Bar]) -> Result<(), Failure> {
-        self.page(bars, bar_json, csv::bars, bar_table)
+        self.page(bars, bar_json, records::bar, bar_table)
     }
 
     pub(super) fn ticks(&mut self, ticks: &[Tick]) -> Result<(), Failure> {
-        self.page(ticks, tick_json, csv::ticks, tick_table)
+        let Some(out) = self.subject.out else { return self.print(ticks, tick_json, tick_table) };
+        out.write(|encoder| encoder.ticks(block_of(ticks, |_| self.subject.series.symbol.clone())))
     }
 
     pub(super) fn quotes(&mut self, quotes: &[Quote]) -> Result<(), Failure> {
-        self.page(quotes, quote_json, csv::quotes, quote_table)
+        self.page(quotes, quote_json, records::quote, quote_table)
     }
 
     pub(super) fn page<'r, R>(
         &mut self,
         rows: &'r [R],
         object: impl Fn(&R) -> Value,
-        lines: impl Fn(&str, &[R]) -> String,
+        record: impl Fn(&str, &R) -> Vec<Cell>,
+        table: impl Fn(&'r [R], &TimeZone) -> Table<&'r R>,
+    ) -> Result<(), Failure> {
+        let Some(out) = self.subject.out else { return self.print(rows, object, table) };
+        let records = rows.iter().map(|row| record(&self.subject.series.symbol, row));
+        out.write(|encoder| encoder.records(records))
+    }
+
+    /// Prints a page as JSON or as text.
+    fn print<'r, R>(
+        &mut self,
+        rows: &'r [R],
+        object: impl Fn(&R) -> Value,
         table: impl Fn(&'r [R], &TimeZone) -> Table<&'r R>,
     ) -> Result<(), Failure> {
         let Subject { args, series, among, .. } = self.subject;
@@ -179,8 +205,6 @@ impl<'a> Pages<'a> {
                 let comma = if core::mem::replace(&mut self.has_rows, true) { "," } else { "" };
                 text += &format!("{comma}{}", object(row));
             }
-        } else if args.csv {
-            text += &lines(&series.symbol, rows);
         } else if let Some(shared) = among {
             if !rows.is_empty() {
                 let heading = format!("{:1$}", "SYMBOL", shared.name_width);
@@ -210,7 +234,7 @@ impl<'a> Pages<'a> {
         let start = self.start;
         if !self.subject.args.cluster.json {
             more.iter().for_each(|more| remark!("{}", self.subject.about(more)));
-            return format::print(&start);
+            return if start.is_empty() { Ok(()) } else { format::print(&start) };
         }
         let mut fields = missing.fields();
         fields.insert(key.into(), value);

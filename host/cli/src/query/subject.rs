@@ -5,16 +5,19 @@ use std::sync::Mutex;
 use zepto_client::market::{BookError, MarketError};
 use zepto_client::query::Series;
 use zepto_client::{Client, ClientError};
-use zepto_console::failure::Failure;
+use zepto_console::failure::{Cause, Failure};
 use zepto_console::remark;
 
 use super::QueryArgs;
+use super::out::Out;
 use super::show::MissingNodes;
 
 /// A symbol, and how to ask about it.
 pub(super) struct Subject<'a> {
     pub(super) args: &'a QueryArgs,
     pub(super) client: &'a Client,
+    /// Set if the answer is written as records.
+    pub(super) out: Option<&'a Out>,
     pub(super) series: Series,
     /// Set if it is one of many.
     pub(super) among: Option<&'a SharedTable>,
@@ -53,7 +56,8 @@ impl Subject<'_> {
             }
             MarketError::Book(_) => "",
         };
-        Failure::failed(&self.args.cluster.doing("query"), self.about(&format!("{error}{hint}")))
+        let failure = Failure::Because(Cause::Impossible, self.about(&format!("{error}{hint}")));
+        failure.during(&self.args.cluster.doing("query"))
     }
 
     /// The result of the owner, or with `--partial` the nodes that failed.

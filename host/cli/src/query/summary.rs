@@ -10,8 +10,9 @@ use zepto_console::table::Table;
 use zepto_demo::report::{self, SymbolReport};
 use zepto_store::query::Summary;
 
+use super::out::Out;
 use super::show::{MissingNodes, price, size};
-use super::{QueryArgs, csv};
+use super::{QueryArgs, records};
 
 /// Rows of a table that are aligned together. Columns only grow from one page to the next.
 const PAGE_ROWS: usize = 16_384;
@@ -30,15 +31,20 @@ fn total_ticks(rows: &[Row]) -> u64 {
 }
 
 /// Prints rows of one table that are sorted by name.
-pub(super) fn show(args: &QueryArgs, rows: &[Row], missing: &MissingNodes) -> Result<(), Failure> {
+pub(super) fn show(
+    args: &QueryArgs,
+    records: Option<&Out>,
+    rows: &[Row],
+    missing: &MissingNodes,
+) -> Result<(), Failure> {
+    if let Some(out) = records {
+        let cells = |(name, report)| records::summary(name, &report);
+        let write = |page| out.write(|encoder| encoder.records(reports(page).map(cells)));
+        return rows.chunks(PAGE_ROWS).try_for_each(write);
+    }
     let mut out = BufWriter::with_capacity(64 << 10, stdout().lock());
     if args.cluster.json {
         json(&mut out, rows, missing)?;
-    } else if args.csv {
-        out.write_all(csv::SUMMARIES.as_bytes())?;
-        for (name, report) in reports(rows) {
-            out.write_all(csv::summary(name, &report).as_bytes())?;
-        }
     } else {
         table(&mut out, rows)?;
     }

@@ -9,13 +9,13 @@ use zepto_abi::Tick;
 use zepto_client::market::word::{conditions_of, id_of, side_of};
 use zepto_client::market::{JoinOptions, Quote, TradeOptions, Venue};
 use zepto_client::query::Eligibility;
-use zepto_console::argument::{parse_wait, show_time, show_time_in};
+use zepto_console::argument::{parse_wait, show_time_in};
 use zepto_console::failure::Failure;
 use zepto_console::table::{Table, or_dash};
-use zepto_feed::csv::exported::field;
+use zepto_export::records::{Cell, Column, Holds};
 use zepto_store::query::{TimeRange, price_of};
 
-use super::csv::{self, or_empty};
+use super::records::{self, Heading};
 use super::show::{MissingNodes, Pages, price, quote_json, size};
 use super::subject::Subject;
 use super::{LIMIT_DEFAULT, QueryArgs, QueryName, market};
@@ -54,7 +54,13 @@ struct SaleColumns {
 }
 
 impl SaleColumns {
-    const HEADER: &str = ",venue,conditions,sets_last,sets_high_low,adds_volume";
+    const HEADINGS: [Heading; 5] = [
+        ("venue", Holds::Text),
+        ("conditions", Holds::Text),
+        ("sets_last", Holds::Flag),
+        ("sets_high_low", Holds::Flag),
+        ("adds_volume", Holds::Flag),
+    ];
 
     fn of(trade: &Tick) -> Self {
         Self {
@@ -64,14 +70,10 @@ impl SaleColumns {
         }
     }
 
-    fn fields(&self) -> String {
+    fn cells(&self) -> impl Iterator<Item = Cell> {
         let Eligibility { last, range, volume } = self.eligibility;
-        let conditions = self.conditions.as_deref().map(field);
-        format!(
-            ",{},{},{last},{range},{volume}",
-            or_empty(self.venue.as_ref()),
-            or_empty(conditions)
-        )
+        let texts = [&self.venue, &self.conditions].map(|it| it.clone().map(Cell::Text).into());
+        texts.into_iter().chain([last, range, volume].map(Cell::Flag))
     }
 
     fn counts_for(&self) -> String {
@@ -97,13 +99,18 @@ fn join_options(args: &QueryArgs) -> Option<JoinOptions> {
     with_quotes.then(|| JoinOptions { book: args.market.kind(), tolerance, after })
 }
 
-/// The first line of the CSV.
-pub(super) fn header(args: &QueryArgs) -> String {
-    let endings = join_options(args).as_ref().map(JoinOptions::endings).unwrap_or_default();
-    let names = ["quote_time", "bid", "bid_size", "ask", "ask_size"];
-    let columns = endings.iter().flat_map(|ending| names.map(|name| format!(",{name}{ending}")));
-    let of_sale = if args.join.with_conditions { SaleColumns::HEADER } else { "" };
-    format!("symbol,time,price,size,side,id{of_sale}{}\n", String::from_iter(columns))
+/// The columns of the records.
+pub(super) fn columns(args: &QueryArgs) -> Vec<Column> {
+    use Holds::{Count, Decimal, Text, Time};
+    let of_trade = [("price", Decimal), ("size", Decimal), ("side", Text), ("id", Count)];
+    let of_sale = if args.join.with_conditions { &SaleColumns::HEADINGS[..] } else { &[] };
+    let mut columns = records::columns(&[&[records::SYMBOL, records::TIME], &of_trade, of_sale]);
+    for ending in join_options(args).as_ref().map(JoinOptions::endings).unwrap_or_default() {
+        let named = |it: Column| Column { name: format!("{}{ending}", it.name).into(), ..it };
+        let of_quote = records::columns(&[&[("quote_time", Time)], &records::SIDES]);
+        columns.extend(of_quote.into_iter().map(named));
+    }
+    columns
 }
 
 pub(super) async fn show(subject: &Subject<'_>) -> Result<(), Failure> {
@@ -115,7 +122,7 @@ pub(super) async fn show(subject: &Subject<'_>) -> Result<(), Failure> {
     let failed = |error| subject.failure(&error);
     let mut trades =
         client.trades(series.clone(), from_ns..to_ns, options).await.map_err(failed)?;
-    let mut show = Pages::new(subject, "\"trades\"", &header(args));
+    let mut show = Pages::new(subject, "\"trades\"");
     let mut is_empty = true;
     while let Some(page) = trades.next_page().await.map_err(failed)? {
         is_empty &= page.trades.is_empty();
@@ -126,9 +133,9 @@ pub(super) async fn show(subject: &Subject<'_>) -> Result<(), Failure> {
         };
         let rows = Vec::from_iter(page.trades.iter().enumerate().map(row));
         let object = |row: &Row| object(row, &endings);
-        show.page(&rows, object, lines, |rows, zone| table(rows, &endings, zone))?;
+        show.page(&rows, object, record, |rows, zone| table(rows, &endings, zone))?;
     }
-    market::warn_of(subject, trades.flaws());
+    market::warn_of(subject, trades.flaws())?;
     if is_empty {
         market::note_venue(subject);
     }
@@ -159,25 +166,21 @@ fn object(Row { trade, quotes, sale }: &Row, endings: &[String]) -> Value {
     object
 }
 
-fn lines(symbol: &str, rows: &[Row]) -> String {
-    let quote = |quote: &Quote| {
-        let time = or_empty(quote.present().map(|it| show_time(it.time_ns)));
-        format!(",{time},{}", csv::sides(quote))
-    };
-    let line = |Row { trade, quotes, sale }: &Row| {
-        format!(
-            "{},{},{},{},{},{}{}{}\n",
-            field(symbol),
-            show_time(trade.event_time_ns),
-            csv::prices([price_of(trade)]),
-            size(trade.size.into()),
-            or_empty(side_of(trade)),
-            or_empty(id_of(trade)),
-            or_empty(sale.as_ref().map(SaleColumns::fields)),
-            String::from_iter(quotes.iter().map(quote)),
-        )
-    };
-    rows.iter().map(line).collect()
+fn record(symbol: &str, Row { trade, quotes, sale }: &Row) -> Vec<Cell> {
+    let mut cells = vec![
+        Cell::text(symbol),
+        Cell::Time(trade.event_time_ns),
+        records::price(price_of(trade)),
+        Cell::size(trade.size.into()),
+        side_of(trade).map(Cell::text).into(),
+        id_of(trade).map(Cell::Count).into(),
+    ];
+    cells.extend(sale.iter().flat_map(SaleColumns::cells));
+    for quote in quotes {
+        cells.push(quote.present().map(|it| Cell::Time(it.time_ns)).into());
+        cells.extend(records::sides(quote));
+    }
+    cells
 }
 
 fn table<'a>(rows: &'a [Row], endings: &[String], zone: &TimeZone) -> Table<&'a Row> {

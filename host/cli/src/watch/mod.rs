@@ -3,6 +3,7 @@
 mod books;
 mod missed;
 mod position_file;
+pub(crate) mod watched;
 
 use core::time::Duration;
 use std::path::PathBuf;
@@ -13,9 +14,8 @@ use jiff::tz::TimeZone;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 use zepto_client::market::Venue;
-use zepto_client::query::Series;
 use zepto_client::subscriber::Event;
-use zepto_client::{Client, ClientError, Refusal, Subscriber, SubscriberOptions};
+use zepto_client::{Client, ClientError, Subscriber};
 use zepto_console::argument::{TableArgs, WrittenTime, parse_time, parse_zone, show_time_in};
 use zepto_console::failure::Failure;
 use zepto_console::remark;
@@ -30,6 +30,7 @@ use crate::star::StarArgs;
 use crate::ucx::TransportArgs;
 use missed::Missed;
 use position_file::PositionFile;
+use watched::Watched;
 
 /// Time from an event until its position is saved.
 const SAVE_AFTER: Duration = Duration::from_millis(200);
@@ -100,14 +101,25 @@ pub struct WatchArgs {
     pub cluster: ClusterArgs,
 }
 
+impl WatchArgs {
+    pub(crate) fn zone(&self) -> TimeZone {
+        self.timezone.clone().unwrap_or(TimeZone::UTC)
+    }
+
+    /// The time of `--from`.
+    fn start_ns(&self) -> Result<Option<u64>, Failure> {
+        let from_ns = self.from.map(|from| from.nanoseconds(&self.zone())).transpose();
+        from_ns.map_err(|why| Failure::Usage(format!("watch: --from: {why}")))
+    }
+}
+
 /// Runs the command.
 ///
 /// # Errors
 /// The arguments are invalid, no node answers, or the output cannot be written.
 pub async fn run(args: WatchArgs) -> Result<(), Failure> {
-    let zone = args.timezone.clone().unwrap_or(TimeZone::UTC);
-    let from_ns = args.from.map(|from| from.nanoseconds(&zone)).transpose();
-    let from_ns = from_ns.map_err(|why| Failure::Usage(format!("watch: --from: {why}")))?;
+    let zone = args.zone();
+    args.start_ns()?;
     let file = args.position_file.as_deref().map(PositionFile::open).transpose()?;
     let mut signals = Signals::listen()?;
     let cluster = &args.cluster;
@@ -126,7 +138,7 @@ pub async fn run(args: WatchArgs) -> Result<(), Failure> {
             Ok(())
         };
         tokio::select! {
-            end = watch(&args, &client, from_ns, zone, file.as_ref(), &stop) => end,
+            end = watch(&args, &client, zone, file.as_ref(), &stop) => end,
             end = interrupted => end,
         }
     };
@@ -139,52 +151,29 @@ pub async fn run(args: WatchArgs) -> Result<(), Failure> {
 async fn watch(
     args: &WatchArgs,
     client: &Client,
-    from_ns: Option<u64>,
     zone: TimeZone,
     file: Option<&PositionFile>,
     stop: &Notify,
 ) -> Result<(), Failure> {
-    let chosen =
-        args.cluster.explain("watch", ChosenTable::find(client, &args.table.table).await)?;
-    let table = chosen.number;
-    let kinds = chosen.kinds("watch", args.kinds)?;
-    if args.book.is_some() && chosen.with_fields.is_some() {
-        return Err(chosen.refuse("watch", "--book"));
-    }
-    let selected =
-        args.cluster.explain("watch", args.star.resolve(client, table, &args.symbols).await)?;
-    let series = Series::only(table, &selected);
+    let watched = Watched::find(args, client).await?;
+    let series = watched.series();
     let doing = args.cluster.doing("watch");
     if args.book.is_some() {
-        let shown = books::watch(args, client, table, selected, &zone);
+        let shown = books::watch(args, client, watched.table.number, watched.symbols, &zone);
         return args.gaps.check(client, series.as_ref(), &doing, "book", shown).await;
     }
-    let options = selected.into_iter().map(|symbols| {
-        let all = SubscriberOptions::of(symbols);
-        SubscriberOptions { table, kinds, from_ns, issues_symbols: false, ..all }
-    });
     let saved = file.map_or(&[][..], |file| &file.positions);
-    let subscribers = match client.subscribers(options.collect(), saved).await {
-        Err(error @ ClientError::Refused { reason: Refusal::UnknownSymbol, .. }) => {
-            let hint =
-                "`zepto-host symbols` lists the known symbols, and 'NAME*' waits for new ones";
-            return Err(Failure::Failed(format!(
-                "{}: {error}; {hint}",
-                args.cluster.doing("watch")
-            )));
-        }
-        opened => args.cluster.explain("watch", opened)?,
-    };
+    let subscribers = watched.subscribe(args, client, saved).await?;
     let printing = Printing {
         command: "watch",
-        table: &chosen,
+        table: &watched.table,
         csv: args.csv,
         limit: args.limit,
         gaps: args.gaps,
         cluster: &args.cluster,
     };
     let shown = show(&printing, client, subscribers, zone, file, stop);
-    if from_ns.is_none() {
+    if args.from.is_none() {
         return shown.await;
     }
     args.gaps.check(client, series.as_ref(), &doing, "output", shown).await
@@ -202,7 +191,7 @@ pub(crate) struct Printing<'a> {
 }
 
 /// The next event, and the index of its subscriber.
-async fn next_of_any(subscribers: &mut [Subscriber]) -> (Event, usize) {
+pub(crate) async fn next_of_any(subscribers: &mut [Subscriber]) -> (Event, usize) {
     // Rotate the subscribers, so that a busy one does not starve the others.
     subscribers.rotate_left(1);
     let next = subscribers.iter_mut().map(|subscriber| Box::pin(subscriber.next()));

@@ -1,5 +1,6 @@
 //! Blocks as row groups of Parquet. Each is encoded in memory, on any thread, and then appended.
 
+use crate::job::File;
 use crate::{ExportError, Extras};
 use bytes::Bytes;
 use parquet::column::writer::ColumnCloseResult;
@@ -8,7 +9,6 @@ use parquet::file::metadata::RowGroupMetaDataPtr;
 use parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter, TrackedWrite};
 use parquet::schema::types::{SchemaDescriptor, Type};
 use std::borrow::Cow;
-use std::fs::File;
 use std::sync::Arc;
 use zepto_abi::Tick;
 use zepto_market::word::{id_of, side_of};

@@ -1,6 +1,7 @@
-//! Ticks and rows as CSV, JSON Lines and Parquet.
+//! Ticks, rows and other [records] as CSV, JSON Lines and Parquet.
 //!
 //! * [`Writer`] encodes the blocks of scans on several threads, and writes them in order.
+//! * [`Encoder`] writes an answer page by page, on the thread of its caller.
 //! * [`Lines`] makes the text of single ticks, and [`Text::rows`] that of rows with fields.
 //! * [`Output`] is a file that gets its name when it is complete, or a stream.
 //!
@@ -8,16 +9,22 @@
 #![forbid(unsafe_code)]
 
 mod digits;
+mod encoder;
 mod groups;
+mod job;
 mod lines;
 mod output;
+mod record_groups;
+pub mod records;
 mod row_groups;
 mod row_lines;
 mod writer;
 
+pub use encoder::Encoder;
+pub use job::Content;
 pub use lines::{Lines, Text};
 pub use output::Output;
-pub use writer::{Content, Writer};
+pub use writer::Writer;
 
 use parquet::errors::ParquetError;
 use std::io;

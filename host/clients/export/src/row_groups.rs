@@ -2,13 +2,13 @@
 
 use crate::ExportError;
 use crate::groups::{Group, LONG};
+use crate::job::File;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::errors::Result;
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter, TrackedWrite};
 use parquet::schema::parser::parse_message_type;
 use parquet::schema::types::{SchemaDescriptor, Type};
-use std::fs::File;
 use std::sync::Arc;
 use zepto_core::fields::{Field, FieldType, Fields};
 use zepto_rows::{RowBlock, Words};
@@ -36,7 +36,7 @@ fn columns(fields: &Fields, is_long: bool) -> Result<Arc<Type>> {
     parse_message_type(&message).map(Arc::new)
 }
 
-fn properties() -> Result<Arc<WriterProperties>> {
+pub(crate) fn properties() -> Result<Arc<WriterProperties>> {
     let properties = WriterProperties::builder()
         .set_created_by("zepto".to_owned())
         .set_compression(Compression::ZSTD(ZstdLevel::try_new(1)?))

@@ -3,17 +3,13 @@
 //! Blocks are collected into *jobs*. Each job encodes its blocks on a blocking thread of Tokio,
 //! waits for the job before it to hand over the file, writes, and hands the file on.
 
-use crate::groups::{self, Group};
-use crate::{ExportError, Extras, Format, Lines, row_groups};
-use parquet::file::writer::SerializedFileWriter;
+use crate::job::{Content, Encoded, Job, Sink};
+use crate::{ExportError, Format};
 use std::collections::VecDeque;
-use std::fs::File;
 use std::io::{self, Write};
-use std::sync::Arc;
 use tokio::sync::oneshot::{self, Receiver};
 use tokio::task::{JoinHandle, spawn_blocking};
-use zepto_core::fields::Fields;
-use zepto_rows::{Assembler, RowBlock};
+use zepto_rows::Assembler;
 use zepto_snapshot::schema::GROUP_ROWS;
 use zepto_store::reading::Block;
 
@@ -26,107 +22,6 @@ const TEXT_ROWS: usize = 16_384;
 const GROWTH_MAX: usize = 4;
 /// The row group size grows after every this many groups.
 const GROW_EVERY: usize = 64;
-
-/// What a file has of the ticks that are written.
-#[derive(Clone, Debug)]
-pub enum Content {
-    /// The ticks themselves, with these further columns.
-    Ticks(Extras),
-    /// The whole rows among them, with these fields.
-    Rows(Arc<Fields>),
-}
-
-/// The file, in the hands of one job at a time.
-enum Sink {
-    Empty(File),
-    Text(File),
-    Parquet(Box<SerializedFileWriter<File>>),
-}
-
-impl Sink {
-    /// Writes the beginning of the file, if it has none.
-    fn begun(self, format: Format, content: &Content) -> Result<Self, ExportError> {
-        let Self::Empty(mut file) = self else { return Ok(self) };
-        Ok(match (format, content) {
-            (Format::Text(text), content) => {
-                let header = match content {
-                    Content::Ticks(extras) => text.header_with(*extras),
-                    Content::Rows(fields) => text.row_header(fields),
-                };
-                file.write_all(header.as_bytes())?;
-                Self::Text(file)
-            }
-            (Format::Parquet { is_long }, Content::Ticks(extras)) => {
-                Self::Parquet(groups::begin(file, is_long, *extras)?.into())
-            }
-            (Format::Parquet { is_long }, Content::Rows(fields)) => {
-                Self::Parquet(row_groups::begin(file, is_long, fields)?.into())
-            }
-        })
-    }
-}
-
-/// The blocks of a job. Only those of the writer's [`Content`] are used.
-#[derive(Default)]
-struct Job {
-    ticks: Vec<Block>,
-    rows: Vec<RowBlock>,
-    /// The ticks that they were made of.
-    size: usize,
-}
-
-/// The bytes of a job.
-enum Encoded {
-    Ticks(Lines),
-    Rows(Vec<u8>),
-    Group(Group),
-}
-
-impl Job {
-    /// `spare` is the result of an earlier job, whose memory is used again.
-    fn encode(
-        self,
-        format: Format,
-        content: &Content,
-        spare: Option<Encoded>,
-    ) -> Result<Encoded, ExportError> {
-        Ok(match (format, content) {
-            (Format::Text(text), Content::Ticks(extras)) => {
-                let mut lines = match spare {
-                    Some(Encoded::Ticks(lines)) => lines,
-                    _ => Lines::with(text, *extras),
-                };
-                lines.clear();
-                self.ticks.iter().for_each(|block| lines.block(block));
-                Encoded::Ticks(lines)
-            }
-            (Format::Text(text), Content::Rows(fields)) => {
-                let mut bytes = if let Some(Encoded::Rows(bytes)) = spare { bytes } else { vec![] };
-                bytes.clear();
-                self.rows.iter().for_each(|block| text.rows(fields, block, &mut bytes));
-                Encoded::Rows(bytes)
-            }
-            (Format::Parquet { is_long }, Content::Ticks(extras)) => {
-                Encoded::Group(Group::of(&self.ticks, is_long, *extras)?)
-            }
-            (Format::Parquet { is_long }, Content::Rows(fields)) => {
-                Encoded::Group(row_groups::encode(&self.rows, is_long, fields)?)
-            }
-        })
-    }
-}
-
-impl Encoded {
-    /// Appends the bytes to a file of their format that has its beginning.
-    fn append_to(&self, sink: &mut Sink) -> Result<(), ExportError> {
-        match (self, sink) {
-            (Self::Ticks(lines), Sink::Text(file)) => Ok(file.write_all(lines.bytes())?),
-            (Self::Rows(bytes), Sink::Text(file)) => Ok(file.write_all(bytes)?),
-            (Self::Group(group), Sink::Parquet(file)) => Ok(group.append_to(file)?),
-            _ => unreachable!("a writer has one format"),
-        }
-    }
-}
 
 /// Writes blocks that have all columns. Needs a Tokio runtime.
 pub struct Writer {
@@ -146,9 +41,9 @@ pub struct Writer {
 
 impl Writer {
     /// A writer for a file. It writes nothing before it has ticks, or is finished.
-    pub fn new(file: File, format: Format, content: Content) -> Self {
+    pub fn new(file: impl Write + Send + 'static, format: Format, content: Content) -> Self {
         let (first, sink) = oneshot::channel();
-        drop(first.send(Sink::Empty(file)));
+        drop(first.send(Sink::Empty(Box::new(file))));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
             format,
@@ -205,10 +100,7 @@ impl Writer {
             self.end_job().await?;
         }
         let sink = self.sink.await.map_err(io::Error::other)?;
-        let end = spawn_blocking(move || match sink.begun(self.format, &self.content)? {
-            Sink::Parquet(file) => Ok(file.close().map(drop)?),
-            Sink::Empty(_) | Sink::Text(_) => Ok(()),
-        });
+        let end = spawn_blocking(move || sink.end(self.format, &self.content));
         end.await.map_err(io::Error::other)?
     }
 

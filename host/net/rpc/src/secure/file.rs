@@ -61,6 +61,12 @@ pub enum SecretError {
         /// What is wrong, and in which line.
         text: String,
     },
+    /// A text that was given as a key is none.
+    #[error(
+        "a key has {SECRET_KEY_CHARACTERS_MIN} to {SECRET_KEY_CHARACTERS_MAX} printable ASCII \
+         characters without white space"
+    )]
+    NoKey,
     /// A certificate, its key or an authority cannot be used.
     #[error("cannot use {} for TLS: {text}", path.display())]
     Tls {
@@ -93,7 +99,8 @@ pub struct ClusterSecret {
 }
 
 struct Inner {
-    path: PathBuf,
+    /// `None` for a key that has no file.
+    path: Option<PathBuf>,
     keys: Mutex<Arc<Keys>>,
     /// When the file was last read. Locked while it is read, so that one read serves all callers.
     read_at: tokio::sync::Mutex<Instant>,
@@ -134,14 +141,26 @@ impl ClusterSecret {
                 "the cluster secret can be read by others than its owner; chmod 600 is better"
             );
         }
+        Ok(Self { tls, ..Self::of_keys(Some(path.to_owned()), keys) })
+    }
+
+    /// The secret of a client that has the text of its key, and no file.
+    ///
+    /// # Errors
+    /// The text is no key.
+    pub fn of_key(text: &[u8]) -> Result<ClusterSecret, SecretError> {
+        Ok(Self::of_keys(None, Keys::parse(text).map_err(|_| SecretError::NoKey)?))
+    }
+
+    fn of_keys(path: Option<PathBuf>, keys: Keys) -> Self {
         let inner = Inner {
-            path: path.to_owned(),
+            path,
             keys: Mutex::new(Arc::new(keys)),
             read_at: tokio::sync::Mutex::new(Instant::now()),
             last_error: Mutex::default(),
             counters: Counters::default(),
         };
-        Ok(ClusterSecret { inner: Arc::new(inner), tls })
+        Self { inner: Arc::new(inner), tls: None }
     }
 
     /// The secret of a node, with mutual TLS beside it. The node reloads the certificates.
@@ -208,12 +227,12 @@ impl ClusterSecret {
 
     /// Reloads the file, unless another task has done so since `asked`.
     async fn reload(&self, asked: Instant) {
+        let Some(path) = self.inner.path.clone() else { return };
         let mut read_at = self.inner.read_at.lock().await;
         if *read_at > asked {
             return;
         }
         sleep_until(*read_at + REREAD_PAUSE).await;
-        let path = self.inner.path.clone();
         let in_file = self.tls(TlsMode::Require).filter(|_| self.key_ids().is_empty()).cloned();
         let read = move || match in_file {
             Some(certificates) => certificates.reload().map(|_| Keys::default()),

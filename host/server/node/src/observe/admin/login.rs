@@ -142,7 +142,8 @@ fn challenge(why: &str) -> Response {
     response
 }
 
-fn key_in(header: &HeaderValue) -> Option<Vec<u8>> {
+/// The key in a header `Authorization`: a bearer token, or the password of a basic login.
+pub fn key_in(header: &HeaderValue) -> Option<Vec<u8>> {
     let (scheme, rest) = header.to_str().ok()?.split_once(' ')?;
     match scheme.to_ascii_lowercase().as_str() {
         "bearer" => Some(rest.trim().into()),

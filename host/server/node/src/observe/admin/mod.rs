@@ -5,9 +5,9 @@
 //! request's head, and the size of an answer are limited. A request's body is refused unread. Each
 //! connection serves one request.
 
-mod login;
+pub(crate) mod login;
 pub(crate) mod metrics_page;
-mod pages;
+pub(crate) mod pages;
 mod web;
 
 use super::Observer;

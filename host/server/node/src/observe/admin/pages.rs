@@ -54,7 +54,7 @@ async fn metrics(State(observer): State<Arc<Observer>>, headers: HeaderMap) -> R
 }
 
 /// A page of OpenMetrics, in the format that a request prefers.
-pub(super) fn of_metrics(headers: &HeaderMap, page: Result<String, core::fmt::Error>) -> Response {
+pub fn of_metrics(headers: &HeaderMap, page: Result<String, core::fmt::Error>) -> Response {
     let format = Format::of(headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()));
     match page {
         Ok(page) => answer(StatusCode::OK, format.content_type(), format.convert(page)),

@@ -1,0 +1,99 @@
+//! Finds what answers a request.
+
+use core::time::Duration;
+
+use axum::http::header::{CONTENT_TYPE, ORIGIN};
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode, Version};
+use axum::response::{IntoResponse, Response};
+use futures_util::future::select_ok;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::parameters::Parameters;
+use super::problem::Problem;
+use super::routes::{Question, Route};
+use super::sessions::Login;
+use super::{Gateway, openapi, reads, stream};
+
+/// Time for a node to accept the connection of a probe.
+const PROBE_WITHIN: Duration = Duration::from_millis(900);
+
+/// The response to a request.
+pub(super) async fn respond(gateway: &Gateway, request: &Parts) -> Response {
+    let route = Route::at(request.uri.path());
+    let mut response = answer(gateway, request, route).await.into_response();
+    gateway.guard.mark(request.headers.get(ORIGIN).cloned(), response.headers_mut());
+    if let Some(route) = route {
+        gateway.metrics.count(route, response.status());
+    }
+    response
+}
+
+async fn answer(
+    gateway: &Gateway,
+    request: &Parts,
+    route: Option<&'static Route>,
+) -> Result<Response, Problem> {
+    let path = request.uri.path();
+    // Probes come by any name, and tell nothing.
+    if !matches!(path, "/healthz" | "/readyz") {
+        gateway.guard.check(&request.headers)?;
+    }
+    match request.method {
+        Method::GET | Method::HEAD => {}
+        Method::OPTIONS => return Ok(StatusCode::NO_CONTENT.into_response()),
+        _ => {
+            let text = "the gateway only reads; use GET, and `zepto-host feed` to write";
+            return Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, text));
+        }
+    }
+    match (path, route) {
+        (_, Some(route)) => ask(gateway, request, route).await,
+        ("/healthz", _) => Ok("alive\n".into_response()),
+        ("/readyz", _) => ready(&gateway.at).await,
+        ("/metrics", _) => Ok(zepto_node::of_metrics(&request.headers, gateway.metrics_page())),
+        ("/v1/openapi.json", _) => {
+            let text = format!("{:#}\n", openapi::document());
+            Ok(([(CONTENT_TYPE, "application/json")], text).into_response())
+        }
+        _ => {
+            let text = format!("there is no route {path:?}; /v1/openapi.json describes all");
+            Err(Problem::new(StatusCode::NOT_FOUND, text))
+        }
+    }
+}
+
+/// Asks the cluster with the caller's key.
+async fn ask(
+    gateway: &Gateway,
+    request: &Parts,
+    route: &'static Route,
+) -> Result<Response, Problem> {
+    if request.version < Version::HTTP_11 {
+        let text = "in HTTP/1.0, a broken answer would look whole; use HTTP/1.1, in nginx with \
+                    `proxy_http_version 1.1`";
+        return Err(Problem::new(StatusCode::HTTP_VERSION_NOT_SUPPORTED, text));
+    }
+    let parameters = Parameters::read(route, &request.uri)?;
+    let login = Login::of(&request.headers)?;
+    let answered = match route.question {
+        Question::Stream => stream::open(gateway, &login, &parameters, &request.headers).await,
+        _ => reads::answer(gateway, &login, &parameters).await,
+    };
+    // The key may be revoked, or another cluster may have the addresses.
+    let needs_login = [StatusCode::FORBIDDEN, StatusCode::SERVICE_UNAVAILABLE];
+    if answered.as_ref().is_err_and(|problem| needs_login.contains(&problem.status)) {
+        gateway.sessions.forget(&login);
+    }
+    answered
+}
+
+/// Whether a node listens. Without a key, the gateway can ask it nothing.
+async fn ready(nodes: &[String]) -> Result<Response, Problem> {
+    let any = select_ok(nodes.iter().map(|node| Box::pin(TcpStream::connect(node.as_str()))));
+    match timeout(PROBE_WITHIN, any).await {
+        Ok(Ok(_)) => Ok("ready\n".into_response()),
+        _ => Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "no node of --at listens")),
+    }
+}

@@ -1,0 +1,194 @@
+//! The routes that ask the cluster, and the parameters of each.
+
+use std::sync::LazyLock;
+
+use clap::{Args, Command};
+
+use crate::export::ExportArgs;
+use crate::query::QueryArgs;
+use crate::symbols::SymbolsArgs;
+use crate::watch::WatchArgs;
+
+/// What a route asks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Question {
+    Symbols,
+    Tables,
+    /// `export`, or with a limit `query range`.
+    Ticks,
+    /// `export`, or with a limit `query rows`.
+    Rows,
+    /// The query with this name.
+    Query(&'static str),
+    Stream,
+}
+
+/// A path below `/v1/`.
+#[derive(Debug)]
+pub(super) struct Route {
+    pub name: &'static str,
+    pub about: &'static str,
+    pub question: Question,
+    /// The names of its parameters, separated by spaces. Those that are not [`OWN`] are flags of
+    /// its command. No flag that names a file or a node is among them.
+    parameters: &'static str,
+}
+
+/// A parameter that is no flag of a command.
+pub(super) struct Own {
+    pub name: &'static str,
+    pub about: &'static str,
+    /// Its values; any if there are none.
+    pub values: &'static [&'static str],
+}
+
+pub(super) const OWN: [Own; 5] = [
+    Own {
+        name: "symbol",
+        about: "Names, or prefixes such as spot:*; repeated, or separated by commas",
+        values: &[],
+    },
+    Own {
+        name: "format",
+        about: "The format of the answer [default: json]",
+        values: &["json", "jsonl", "csv", "parquet"],
+    },
+    Own {
+        name: "gaps",
+        about: "Whether an answer that is known to lack ticks is given [default: refuse]",
+        values: &["refuse", "allow"],
+    },
+    Own {
+        name: "points",
+        about: "In place of interval: the shortest usual one that gives at most so many bars",
+        values: &[],
+    },
+    Own {
+        name: "position",
+        about: "Continue after the event with this id, or from this position",
+        values: &[],
+    },
+];
+
+pub(super) static ROUTES: [Route; 11] = [
+    Route {
+        name: "symbols",
+        about: "The names of symbols; `symbol` is one pattern, with * and ?",
+        question: Question::Symbols,
+        parameters: "symbol format",
+    },
+    Route {
+        name: "tables",
+        about: "The tables that have names, with their fields",
+        question: Question::Tables,
+        parameters: "format",
+    },
+    Route {
+        name: "ticks",
+        about: "Ticks, as from `export`; with `limit`, the first ones of one symbol",
+        question: Question::Ticks,
+        parameters: "symbol star table from to timezone kinds order with limit gaps format",
+    },
+    Route {
+        name: "rows",
+        about: "The rows of a table with fields",
+        question: Question::Rows,
+        parameters: "symbol star table from to timezone order limit last gaps format",
+    },
+    Route {
+        name: "bars",
+        about: "Bars: open, high, low, close, volume",
+        question: Question::Query("ohlcv"),
+        parameters: "symbol star table from to timezone interval points offset session kinds price \
+                     book venue fill all-trades extended-hours limit gaps format",
+    },
+    Route {
+        name: "last",
+        about: "The last trade of each symbol",
+        question: Question::Query("last"),
+        parameters: "symbol star table from to timezone kinds count venue all-trades \
+                     extended-hours gaps format",
+    },
+    Route {
+        name: "summary",
+        about: "Counts, extremes, volume and vwap of one symbol, or of all",
+        question: Question::Query("summary"),
+        parameters: "symbol table from to timezone venue all-trades extended-hours gaps format",
+    },
+    Route {
+        name: "book",
+        about: "The order book from all ticks before `to`",
+        question: Question::Query("book"),
+        parameters: "symbol table to timezone book venue depth gaps format",
+    },
+    Route {
+        name: "quotes",
+        about: "The best bid and ask, at each change or at each interval",
+        question: Question::Query("quotes"),
+        parameters: "symbol star table from to timezone interval offset session book venue limit \
+                     gaps format",
+    },
+    Route {
+        name: "trades",
+        about: "Trades with their sides and ids, and with their quotes",
+        question: Question::Query("trades"),
+        parameters: "symbol star table from to timezone venue with-quotes with-conditions book \
+                     tolerance after limit gaps format",
+    },
+    Route {
+        name: "stream",
+        about: "Ticks or rows as they arrive, as server-sent events",
+        question: Question::Stream,
+        parameters: "symbol star table kinds from timezone position gaps",
+    },
+];
+
+fn command<A: Args>() -> Command {
+    let mut command = A::augment_args(Command::new("").no_binary_name(true));
+    command.build();
+    command
+}
+
+pub(super) static EXPORT: LazyLock<Command> = LazyLock::new(command::<ExportArgs>);
+pub(super) static QUERY: LazyLock<Command> = LazyLock::new(command::<QueryArgs>);
+pub(super) static SYMBOLS: LazyLock<Command> = LazyLock::new(command::<SymbolsArgs>);
+pub(super) static WATCH: LazyLock<Command> = LazyLock::new(command::<WatchArgs>);
+
+impl Route {
+    pub(super) fn at(path: &str) -> Option<&'static Self> {
+        let name = path.strip_prefix("/v1/")?;
+        ROUTES.iter().find(|route| route.name == name)
+    }
+
+    pub(super) fn parameters(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.parameters.split(' ')
+    }
+
+    /// The flag that a parameter stands for; `None` for one of [`OWN`].
+    pub(super) fn flag(&self, name: &str) -> Option<&'static clap::Arg> {
+        let commands: &[&'static Command] = match self.question {
+            _ if OWN.iter().any(|own| own.name == name) => &[],
+            Question::Stream => &[&WATCH],
+            Question::Ticks | Question::Rows => &[&EXPORT, &QUERY],
+            _ => &[&QUERY],
+        };
+        commands.iter().flat_map(|it| it.get_arguments()).find(|it| it.get_long() == Some(name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_parameter_has_a_meaning_and_none_names_a_file_or_a_node() {
+        for (route, name) in ROUTES.iter().flat_map(|it| it.parameters().map(move |n| (it, n))) {
+            let Some(flag) = route.flag(name) else {
+                assert!(OWN.iter().any(|own| own.name == name), "{}: {name}", route.name);
+                continue;
+            };
+            let mut values = flag.get_value_names().unwrap_or_default().iter();
+            assert!(values.all(|it| !matches!(it.as_str(), "FILE" | "DIR" | "ADDR")), "{name}");
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Accepts connections, with or without TLS, and ends them in order.
+
+use core::convert::Infallible;
+use core::pin::pin;
+use core::time::Duration;
+use std::io;
+use std::sync::Arc;
+
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use rustix::net::sockopt::set_tcp_user_timeout;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+use zepto_rpc::secure::Certificates;
+
+use super::limits::{CONNECTIONS_MAX, HEAD_BYTES_MAX, HEAD_WITHIN, STALLED_AFTER};
+use super::{Gateway, router};
+
+/// Pause after an error while accepting.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Time between two looks at the certificate and at idle sessions.
+const TIDY_EVERY: Duration = Duration::from_secs(10);
+/// Time to finish open requests after a signal. Then their responses break.
+const STOP_WITHIN: Duration = Duration::from_secs(5);
+
+/// Serves until `end`.
+pub(super) async fn serve(
+    listener: TcpListener,
+    certificates: Option<Certificates>,
+    gateway: Arc<Gateway>,
+    end: impl Future<Output = ()>,
+) {
+    allow_many_files();
+    let mut end = pin!(end);
+    let mut tidying = pin!(tidy(&gateway, certificates.clone()));
+    let mut connections = JoinSet::new();
+    loop {
+        let has_room = connections.len() < CONNECTIONS_MAX + gateway.streams.all();
+        tokio::select! {
+            () = &mut end => break,
+            () = &mut tidying => {}
+            // A panic has printed its message, and ends only its connection.
+            Some(_) = connections.join_next() => {}
+            accepted = listener.accept(), if has_room => match accepted {
+                Ok((socket, _)) => {
+                    let tls = certificates.as_ref().map(|it| it.for_https().into());
+                    connections.spawn(serve_socket(socket, tls, Arc::clone(&gateway)));
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "the gateway cannot accept a connection; retrying");
+                    sleep(ACCEPT_PAUSE).await;
+                }
+            },
+        }
+    }
+    drop(listener);
+    gateway.stop.send_replace(true);
+    let finished = async { while connections.join_next().await.is_some() {} };
+    if timeout(STOP_WITHIN, finished).await.is_err() {
+        tracing::warn!(
+            responses = connections.len(),
+            "the gateway ends, and breaks open responses"
+        );
+    }
+}
+
+/// The usual soft limit of 1,024 open files is less than the connections need.
+fn allow_many_files() {
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
+}
+
+/// Forgets idle sessions, and reads a renewed certificate. It never returns.
+async fn tidy(gateway: &Gateway, certificates: Option<Certificates>) {
+    let mut reported = None;
+    loop {
+        sleep(TIDY_EVERY).await;
+        gateway.sessions.forget_idle();
+        let Some(certificates) = certificates.clone() else { continue };
+        let read = spawn_blocking(move || certificates.reload().and(certificates.check_own()));
+        let error = read.await.ok().and_then(Result::err).map(|error| error.to_string());
+        if let Some(error) = error.as_ref().filter(|_| error != reported) {
+            tracing::warn!(error, "the gateway keeps its last valid certificate");
+        }
+        reported = error;
+    }
+}
+
+async fn serve_socket(socket: TcpStream, tls: Option<TlsAcceptor>, gateway: Arc<Gateway>) {
+    let served = async {
+        socket.set_nodelay(true)?;
+        set_tcp_user_timeout(&socket, STALLED_AFTER.as_millis() as u32)?;
+        match tls {
+            Some(tls) => {
+                serve_http(timeout(HEAD_WITHIN, tls.accept(socket)).await??, gateway).await
+            }
+            None => serve_http(socket, gateway).await,
+        }
+    };
+    if let Err(error) = served.await {
+        tracing::debug!(%error, "a connection to the gateway has failed");
+    }
+}
+
+async fn serve_http(
+    socket: impl AsyncRead + AsyncWrite + Unpin,
+    gateway: Arc<Gateway>,
+) -> io::Result<()> {
+    let mut stop = gateway.stop.subscribe();
+    let service = service_fn(|request: hyper::Request<_>| {
+        let (gateway, (head, _)) = (Arc::clone(&gateway), request.into_parts());
+        async move { Ok::<_, Infallible>(router::respond(&gateway, &head).await) }
+    });
+    let mut connection = pin!(
+        http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(HEAD_WITHIN)
+            .max_buf_size(HEAD_BYTES_MAX)
+            .serve_connection(TokioIo::new(socket), service)
+    );
+    tokio::select! {
+        served = &mut connection => return served.map_err(io::Error::other),
+        _ = stop.wait_for(|is_stopped| *is_stopped) => {}
+    }
+    connection.as_mut().graceful_shutdown();
+    connection.await.map_err(io::Error::other)
+}

@@ -1,0 +1,114 @@
+//! One client for each key that callers have logged in with.
+//!
+//! The nodes check every request of a client, so a session grants nothing that its key has lost.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, StatusCode};
+use tokio::time::Instant;
+use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret};
+use zepto_console::failure::Failure;
+use zepto_core::lock::Lock;
+use zepto_rpc::secure::Key;
+
+use super::limits::{Slots, TURN_WITHIN};
+use super::problem::Problem;
+
+/// Sessions that are kept. A further one replaces the one that was not used for longest.
+const SESSIONS_MAX: usize = 256;
+/// Time after its last request for which a session, and so its key, is kept.
+const KEPT_FOR: Duration = Duration::from_mins(10);
+/// Logins at a time. They have their own limit, so that wrong keys delay no session.
+const LOGINS_MAX: u16 = 16;
+const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+
+/// The key of a request, if it has one.
+pub(super) struct Login(Option<Vec<u8>>);
+
+/// The whole hash of a key. Its id would not do, because logs show that.
+type Hash = Option<[u8; 32]>;
+
+impl Login {
+    pub(super) fn of(request: &HeaderMap) -> Result<Self, Problem> {
+        let key =
+            |header| zepto_node::key_in(header).ok_or_else(|| refused("the login is unknown"));
+        request.get(AUTHORIZATION).map(key).transpose().map(Self)
+    }
+
+    fn hash(&self) -> Hash {
+        self.0.as_deref().map(|text| *Key::new(text).hash())
+    }
+}
+
+fn refused(why: impl core::fmt::Display) -> Problem {
+    let text = format!("{why}; give a key as bearer token or as password");
+    Problem::new(StatusCode::UNAUTHORIZED, text)
+}
+
+struct Session {
+    client: Client,
+    used: Instant,
+}
+
+/// The sessions of a gateway.
+pub(super) struct Sessions {
+    seeds: Vec<String>,
+    open: Mutex<BTreeMap<Hash, Session>>,
+    logins: Slots,
+}
+
+impl Sessions {
+    pub(super) fn new(seeds: Vec<String>) -> Self {
+        Self { seeds, open: Mutex::default(), logins: Slots::new(LOGINS_MAX, "logins", "") }
+    }
+
+    /// The client that has the rights of a login.
+    pub(super) async fn client(&self, login: &Login) -> Result<Client, Problem> {
+        let hash = login.hash();
+        if let Some(client) = self.known(hash) {
+            return Ok(client);
+        }
+        let secret = login.0.as_deref().map(ClusterSecret::of_key).transpose().map_err(refused)?;
+        let _turn = self.logins.take(TURN_WITHIN).await?;
+        if let Some(client) = self.known(hash) {
+            return Ok(client);
+        }
+        let name = "gateway".to_owned();
+        let options = ClientOptions { name, secret, ..ClientOptions::new(&self.seeds) };
+        let client =
+            Client::connect(options, CONNECT_WITHIN).await.map_err(|error| match error {
+                ClientError::Denied(why) => refused(why),
+                error => Failure::from(&error).into(),
+            })?;
+        let mut open = self.open.locked();
+        if open.len() >= SESSIONS_MAX
+            && let Some((&oldest, _)) = open.iter().min_by_key(|(_, session)| session.used)
+        {
+            open.remove(&oldest);
+        }
+        Ok(open.entry(hash).or_insert(Session { client, used: Instant::now() }).client.clone())
+    }
+
+    fn known(&self, hash: Hash) -> Option<Client> {
+        let mut open = self.open.locked();
+        let session = open.get_mut(&hash)?;
+        session.used = Instant::now();
+        Some(session.client.clone())
+    }
+
+    /// Lets the next request log in again. Requests that run keep their client.
+    pub(super) fn forget(&self, login: &Login) {
+        self.open.locked().remove(&login.hash());
+    }
+
+    pub(super) fn forget_idle(&self) {
+        self.open.locked().retain(|_, session| session.used.elapsed() < KEPT_FOR);
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.open.locked().len()
+    }
+}

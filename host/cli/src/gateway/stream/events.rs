@@ -1,0 +1,176 @@
+//! The text of server-sent events, from the events of subscribers.
+//!
+//! Invariant: an id stands for exactly the ticks up to its event, and never for a position behind
+//! a gap or a deletion that was not sent before. Ticks are in no event without an id.
+
+use core::time::Duration;
+
+use serde_json::json;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, timeout_at};
+use zepto_client::subscriber::Event;
+use zepto_client::{Client, ClientError, Subscriber};
+use zepto_console::argument::show_time;
+use zepto_console::failure::{Cause, Failure};
+
+use super::ids::Issuer;
+use crate::gateway::body::separate;
+use crate::gateway::problem::Problem;
+use crate::printer::TickPrinter;
+use crate::watch::next_of_any;
+
+/// Separates the positions of several subscribers.
+pub(super) const BETWEEN_POSITIONS: &str = "~";
+/// Least time between two events, unless one is full. It bounds the work for their ids.
+const GATHER_FOR: Duration = Duration::from_millis(20);
+/// Bytes from which an event is full.
+const FULL_BYTES: usize = 64 << 10;
+/// Silence after which a comment shows both ends that the connection lives.
+const HEARTBEAT_AFTER: Duration = Duration::from_secs(15);
+/// Time between two events with a position that is too long for an id.
+const POSITION_EVERY: Duration = Duration::from_secs(5);
+/// Time for a node to say whether it still knows the key of an interrupted stream.
+const WHOAMI_WITHIN: Duration = Duration::from_secs(2);
+
+/// The subscribers of a stream.
+pub(super) struct Source {
+    pub client: Client,
+    pub subscribers: Vec<Subscriber>,
+    /// Makes JSON Lines.
+    pub printer: TickPrinter,
+}
+
+/// What is sent together.
+#[derive(Default)]
+struct Gathered {
+    /// Whole events, which come before the ticks.
+    notices: String,
+    /// JSON Lines.
+    ticks: Vec<u8>,
+    has_caught_up: bool,
+}
+
+/// An open stream.
+pub(super) struct Events {
+    source: Source,
+    issuer: Issuer,
+    allows_gaps: bool,
+    /// The subscribers that have not caught up.
+    behind: usize,
+    sent_at: Instant,
+    position_due: Instant,
+    _slot: OwnedSemaphorePermit,
+}
+
+fn notice(name: &str, text: &str) -> String {
+    format!("event: {name}\ndata: {}\n\n", json!({"text": text}))
+}
+
+impl Events {
+    pub(super) fn new(
+        source: Source,
+        issuer: Issuer,
+        allows_gaps: bool,
+        slot: OwnedSemaphorePermit,
+    ) -> Self {
+        let (behind, now) = (source.subscribers.len(), Instant::now());
+        Self { source, issuer, allows_gaps, behind, sent_at: now, position_due: now, _slot: slot }
+    }
+
+    /// The remarks of the opening, and an id, so that a caller who loses the connection before its
+    /// first tick misses none.
+    pub(super) fn first(&mut self, remarks: &[String]) -> String {
+        let note = |remark: &String| notice("note", remark.trim_start_matches("zepto-host: "));
+        String::from_iter(remarks.iter().map(note)) + &self.with_id("event: ready\ndata: {}")
+    }
+
+    /// Waits for the next events. After an error, what was gathered is lost with its position, so a
+    /// stream that continues gets it again.
+    pub(super) async fn next(&mut self) -> Result<String, Problem> {
+        let mut gathered = Gathered::default();
+        let mut until = Instant::now() + HEARTBEAT_AFTER;
+        while gathered.ticks.len() + gathered.notices.len() < FULL_BYTES
+            && !gathered.has_caught_up
+            && let Ok((event, index)) =
+                timeout_at(until, next_of_any(&mut self.source.subscribers)).await
+        {
+            self.take(event, index, &mut gathered).await?;
+            until = until.min(self.sent_at + GATHER_FOR);
+        }
+        let Gathered { notices: mut text, mut ticks, has_caught_up } = gathered;
+        if ticks.pop().is_some() {
+            separate(&mut ticks);
+            text += &self.with_id(&format!("data: [{}]", String::from_utf8_lossy(&ticks)));
+        } else if !text.is_empty() {
+            // The last notice gets the id, before the empty line that ends it.
+            text = self.with_id(text.trim_end());
+        }
+        if has_caught_up {
+            text += "event: caught_up\ndata: {}\n\n";
+        }
+        self.sent_at = Instant::now();
+        Ok(if text.is_empty() { ":\n\n".to_owned() } else { text })
+    }
+
+    async fn take(
+        &mut self,
+        event: Event,
+        index: usize,
+        gathered: &mut Gathered,
+    ) -> Result<(), Failure> {
+        let Source { client, subscribers, printer } = &mut self.source;
+        let failed = |error: ClientError| Failure::from(&error);
+        let mut tell = |name: &str, text: &str| gathered.notices += &notice(name, text);
+        match event {
+            Event::Ticks => {
+                let ticks = subscribers[index].ticks();
+                let ids = ticks.iter().map(|tick| tick.symbol);
+                printer.learn_names(client, ids).await.map_err(failed)?;
+                gathered
+                    .ticks
+                    .extend(printer.format(ticks, u64::MAX).await.map_err(failed)?.text.bytes());
+            }
+            Event::CaughtUp => {
+                self.behind = self.behind.saturating_sub(1);
+                gathered.has_caught_up = self.behind == 0;
+            }
+            Event::Gap(gap) => {
+                // The gap is told even if the name of its symbol cannot be found.
+                drop(printer.learn_names(client, gap.symbol.into_iter()).await);
+                let text = gap.describe(&printer.names);
+                if !self.allows_gaps {
+                    return Err(Failure::Because(Cause::Gap, text));
+                }
+                tell("gap", &text);
+            }
+            Event::Deleted(deletion) => tell("deleted", &deletion.describe(show_time)),
+            Event::UnknownDeletions => tell("deleted", Event::UNKNOWN_DELETIONS),
+            // A subscriber waits for a key to come back, but a removed one must not keep a stream.
+            Event::Interrupted(why) => match client.within(WHOAMI_WITHIN).whoami().await {
+                Err(denied @ ClientError::Denied(_)) => return Err(failed(denied)),
+                _ => tell("waiting", &why),
+            },
+            Event::Resumed => tell("resumed", "ticks arrive again"),
+            Event::Denied(why) => return Err(Failure::Because(Cause::Denied, why)),
+            Event::Failed(why) => return Err(Failure::Failed(why)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Ends an event with the id of the current position.
+    fn with_id(&mut self, event: &str) -> String {
+        let positions = self.source.subscribers.iter().map(|it| it.position().to_string());
+        // The subscribers take turns, but a position that keeps its order changes less.
+        let mut positions = Vec::from_iter(positions);
+        positions.sort_unstable();
+        let position = positions.join(BETWEEN_POSITIONS);
+        let id = self.issuer.id(&position);
+        let mut text = format!("{event}\nid: {id}\n\n");
+        if id != position && self.position_due <= Instant::now() {
+            self.position_due = Instant::now() + POSITION_EVERY;
+            text += &format!("event: position\ndata: {position}\n\n");
+        }
+        text
+    }
+}

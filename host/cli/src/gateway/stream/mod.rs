@@ -1,0 +1,114 @@
+//! `/v1/stream`: opens the subscribers of `watch`, and sends their [`events`].
+
+mod events;
+mod ids;
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, HeaderName, StatusCode};
+use axum::response::{IntoResponse, Response};
+use futures_util::{StreamExt, stream};
+use zepto_client::subscriber::Position;
+use zepto_console::failure::Failure;
+use zepto_console::format::with_remarks_to;
+
+use super::Gateway;
+use super::parameters::Parameters;
+use super::problem::Problem;
+use super::routes::WATCH;
+use super::sessions::Login;
+use crate::printer::{Style, TickPrinter};
+use crate::watch::WatchArgs;
+use crate::watch::watched::Watched;
+use events::{BETWEEN_POSITIONS, Events, Source};
+pub(super) use ids::Ids;
+use ids::Issuer;
+
+/// Tells nginx to pass each event on at once.
+const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
+/// Time for the last event of a stream that fails to leave, before its response breaks.
+const LAST_EVENT_WITHIN: Duration = Duration::from_millis(100);
+
+/// The response of a stream.
+pub(super) async fn open(
+    gateway: &Gateway,
+    login: &Login,
+    parameters: &Parameters,
+    request: &HeaderMap,
+) -> Result<Response, Problem> {
+    let mut args: WatchArgs = parameters.arguments(&WATCH, None)?;
+    args.cluster.at = gateway.at.clone();
+    args.gaps.fail_on_loss = !parameters.allows_gaps();
+    let client = gateway.sessions.client(login).await?;
+    let saved = positions(&gateway.ids, parameters, request)?;
+    let slot = gateway.streams.take(Duration::ZERO).await?;
+    let opening = async {
+        let watched = Watched::find(&args, &client).await?;
+        let subscribed = watched.subscribe(&args, &client, &saved);
+        let subscribers = if args.from.is_some() && saved.is_empty() {
+            let (series, doing) = (watched.series(), args.cluster.doing("watch"));
+            args.gaps.check(&client, series.as_ref(), &doing, "stream", subscribed).await?
+        } else {
+            subscribed.await?
+        };
+        let printer =
+            TickPrinter::of(&client, &watched.table, Style::new(false, true, args.zone()));
+        Ok::<_, Failure>(Source { client: client.clone(), subscribers, printer })
+    };
+    let (noted, notes) = std::sync::mpsc::channel();
+    let source =
+        with_remarks_to(move |remark| drop(noted.send(remark.to_owned())), opening).await?;
+    let issuer = Issuer::new(Arc::clone(&gateway.ids));
+    let mut events = Events::new(source, issuer, parameters.allows_gaps(), slot);
+    let first = events.first(&Vec::from_iter(notes.try_iter()));
+    let broken = gateway.metrics.broken.clone();
+    let later = stream::unfold(Some(events), |events| async {
+        let mut events = events?;
+        let next = events.next().await;
+        let goes_on = next.is_ok();
+        Some((next, goes_on.then_some(events)))
+    });
+    // A failure is an event, and then breaks the response.
+    let later = later.flat_map(move |next| {
+        let (text, problem) = match next {
+            Ok(text) => (text, None),
+            Err(problem) => {
+                broken.inc();
+                (format!("event: failure\ndata: {}\n\n", problem.json()), Some(problem))
+            }
+        };
+        stream::iter([Ok(text)]).chain(stream::iter(problem).then(|problem| async {
+            tokio::time::sleep(LAST_EVENT_WITHIN).await;
+            Err(problem)
+        }))
+    });
+    let mut stop = gateway.stop.subscribe();
+    let stopped = async move { drop(stop.wait_for(|is_stopped| *is_stopped).await) };
+    let all = stream::iter([Ok::<_, Problem>(first)]).chain(later).take_until(stopped);
+    let headers = [(CONTENT_TYPE, "text/event-stream"), (BUFFERING, "no")];
+    Ok((headers, Body::from_stream(all)).into_response())
+}
+
+/// The positions from which a request continues; none for a new stream. The header comes first,
+/// because a browser that connects again repeats the first URL.
+fn positions(
+    ids: &Ids,
+    parameters: &Parameters,
+    request: &HeaderMap,
+) -> Result<Vec<Position>, Problem> {
+    let header = request.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()));
+    let Some(id) = header.as_deref().filter(|id| !id.is_empty()).or(parameters.get("position"))
+    else {
+        return Ok(Vec::new());
+    };
+    let text = ids.position(id).ok_or_else(|| {
+        let text = "this gateway does not remember that id; continue from the data of the last \
+                    event `position`, or begin again with from";
+        Problem::new(StatusCode::GONE, text)
+    })?;
+    let parsed = text.split(BETWEEN_POSITIONS).map(str::parse);
+    parsed.collect::<Result<_, _>>().map_err(|why| Problem::invalid(format!("the id: {why}")))
+}
