@@ -46,8 +46,9 @@ install -d "$root/usr/lib/systemd/system"
 # The configuration of the package names the data directory.
 sed 's|/usr/local/bin/|/usr/bin/|; s| --data-dir .*||' host/cli/systemd/zepto-host.service \
     >"$root/usr/lib/systemd/system/zepto-host.service"
-sed 's|/usr/local/bin/|/usr/bin/|' host/cli/systemd/zepto-transform@.service \
-    >"$root/usr/lib/systemd/system/zepto-transform@.service"
+for unit in zepto-transform@.service zepto-gateway.service; do
+    sed 's|/usr/local/bin/|/usr/bin/|' "host/cli/systemd/$unit" >"$root/usr/lib/systemd/system/$unit"
+done
 
 install -m 755 -t "$root/DEBIAN" packaging/deb/postinst packaging/deb/prerm packaging/deb/postrm
 (cd "$root" && find etc -type f -printf '/%p\n' | sort) >"$root/DEBIAN/conffiles"

@@ -4,12 +4,16 @@ mod answers;
 mod failures;
 mod guards;
 mod streams;
+mod writes;
 
+use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::net::TcpStream;
+use std::path::PathBuf;
 use std::process::Command;
-use zepto_tests::harness::{LONG, Process, SOON, Site};
+use zepto_tests::harness::process::zepto_host;
+use zepto_tests::harness::{LONG, Process, SOON, Site, eventually};
 
 struct Gateway {
     process: Process,
@@ -97,7 +101,25 @@ impl Answer {
 
 #[track_caller]
 fn feed_text(site: &Site, name: &str, text: &str, flags: &[&str]) {
-    let file = site.path().join(Path::new(name));
+    let file = site.path().join(name);
     fs::write(&file, text).expect("a file");
     site.feed_with(&file, flags).wait(LONG).code(0);
+}
+
+#[test]
+fn demo_has_a_gateway_that_ends_with_it() {
+    let demo = Process::spawn(zepto_host(["demo", "--serve", "--json", "--nodes=1"]));
+    let said = eventually("the demo serves", LONG, || {
+        serde_json::from_str::<Value>(demo.stdout().lines().next_back()?).ok()
+    });
+    let folder = tempfile::tempdir().expect("a directory");
+    let url = said["gateway"].as_str().expect("a gateway").to_owned();
+    let gateway = Gateway { process: demo, url, folder: folder.path().into() };
+    eventually("a trade", LONG, || {
+        gateway.get("/v1/last?symbol=OAK").contains("OAK").then_some(())
+    });
+    gateway.process.signal(Signal::TERM);
+    let address = gateway.address().to_owned();
+    gateway.process.wait(LONG);
+    eventually("the gateway ends", SOON, || TcpStream::connect(&address).err());
 }

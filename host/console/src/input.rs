@@ -41,6 +41,9 @@ pub struct InputArgs {
     /// 'COND!=M,Q'; may be repeated. The other rows are counted
     #[arg(long = "where", value_name = "COLUMN=VALUE")]
     pub conditions: Vec<Condition>,
+    /// Read only this measurement of line protocol. The other lines are counted
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    pub measurement: Option<String>,
     /// Symbol of all rows
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub symbol: Option<String>,
@@ -110,6 +113,7 @@ impl InputArgs {
             field_columns: self.map_fields.clone(),
             on_bad_row: if self.skip_bad { OnBadRow::Skip } else { OnBadRow::Fail },
             columns: self.columns.clone(),
+            measurement: self.measurement.clone(),
             symbol: self.symbol.clone(),
             kind: self.kind,
             kind_names: self.map_kinds.clone(),

@@ -107,11 +107,12 @@ pub enum FlagConflict {
     /// `--skip-rows` beside `--overlap skip` or `--overlap replace`.
     #[error("--overlap skip and replace need all rows; leave out --skip-rows")]
     SkipRows,
-    /// `--where` beside a replacement whose times are not named.
+    /// `--where` or `--measurement` beside a replacement whose times are not named.
     #[error(
-        "a replacement also deletes the stored ticks of the rows that {} leaves out, such as those \
-         of other venues; if you mean that, name its times with {} and {}",
+        "a replacement also deletes the stored ticks of the rows that {} or {} leaves out, such as \
+         those of other venues; if you mean that, name its times with {} and {}",
         Flag::Named("where"),
+        Flag::Named("measurement"),
         Flag::Named("replace-from"),
         Flag::Named("replace-to")
     )]

@@ -14,6 +14,7 @@ mod cluster;
 mod crash;
 mod display;
 mod form;
+mod gateway;
 mod kill;
 mod market;
 mod node;

@@ -4,6 +4,7 @@ use crate::args::DemoArgs;
 use crate::cluster::{Cluster, Member};
 use crate::display::Display;
 use crate::form::form;
+use crate::gateway::Gateway;
 use crate::market::{Instrument, SYMBOLS};
 use crate::node::Node;
 use core::convert::Infallible;
@@ -57,11 +58,12 @@ pub(super) async fn serve(
         ids.iter().zip(SYMBOLS).map(|(id, (_, cents))| Instrument::new(*id, cents, args.seed));
     let members = cluster.members();
     let nodes = Vec::from_iter(members.iter().filter_map(|member| describe(cluster, &member.name)));
+    let gateway = Gateway::start(&addresses).await?;
     display.clear();
     format::print(&if args.json {
-        format!("{}\n", serde_json::json!({ "nodes": nodes }))
+        format!("{}\n", serde_json::json!({ "nodes": nodes, "gateway": gateway.url }))
     } else {
-        invitation(args, &nodes)
+        invitation(args, &nodes, &gateway.url)
     })?;
     tokio::select! {
         failed = send_market(&client, market.collect()) => failed,
@@ -81,7 +83,7 @@ fn describe(cluster: &Cluster, name: &str) -> Option<ServingNode> {
     })?
 }
 
-fn invitation(args: &DemoArgs, nodes: &[ServingNode]) -> String {
+fn invitation(args: &DemoArgs, nodes: &[ServingNode], gateway: &str) -> String {
     let Some((first, last)) = nodes.first().zip(nodes.last()) else { return String::new() };
     let mut text = format!("The cluster runs, and gets invented ticks. Open {}\n\n", first.page);
     for ServingNode { name, address, page, pid } in nodes {
@@ -91,9 +93,12 @@ fn invitation(args: &DemoArgs, nodes: &[ServingNode]) -> String {
     let program = std::env::args_os().next().unwrap_or_else(|| "zepto-host".into());
     let command =
         |words: &str| format!("{} {words}", format::shell_word(&program.to_string_lossy()));
+    let with_key = " --oauth2-bearer \"$(tail -n 1 \"$ZEPTO_CLUSTER_SECRET_FILE\")\"";
+    let key = if args.secret.secret_file.is_some() { with_key } else { "" };
     let mut tries = vec![
         (command("query book OAK --depth 5"), "the order book"),
         (command("watch OAK"), "ticks as they arrive"),
+        (format!("curl{key} '{gateway}/v1/last?symbol=OAK'"), "the last trade, over HTTP"),
         (command("snapshot create"), "save all ticks"),
         (format!("kill -9 {}", last.pid), "kill a node; the demo starts it again"),
     ];

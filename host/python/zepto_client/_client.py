@@ -153,7 +153,7 @@ class Client:
         complete: bool = False,
         **options: Unpack[ReadOptions],
     ) -> Written:
-        """Sends files or folders of CSV, JSON Lines, Parquet or DBN, as `zepto-host feed` does.
+        """Sends files or folders in any format that `zepto-host feed` reads without a decoder.
 
         A file that was fed before continues after its last stored row, unless `again` is set.
         `complete` sends a last line without its end. For `overlap` and `options`, see `write`.

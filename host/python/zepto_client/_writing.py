@@ -30,6 +30,8 @@ class ReadOptions(TypedDict, total=False):
     """Columns that are not looked at, whatever their names say."""
     where: Names
     """Conditions that a row must meet to be read: `["EX=N,P", "COND!=M"]`."""
+    measurement: str
+    """For a file of line protocol: the measurement that is read."""
     symbol: str
     """The symbol of all rows."""
     kind: str | int

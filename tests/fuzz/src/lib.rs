@@ -31,6 +31,7 @@ pub mod itch;
 pub mod journal;
 pub mod json;
 pub mod lane;
+pub mod line_protocol;
 pub mod mailbox_receiver;
 pub mod mailbox_sender;
 pub mod message;
@@ -70,7 +71,7 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 31] = [
+pub const TARGETS: [Target; 32] = [
     chunk::TARGET,
     access::TARGET,
     config::TARGET,
@@ -89,6 +90,7 @@ pub const TARGETS: [Target; 31] = [
     journal::TARGET,
     json::TARGET,
     lane::TARGET,
+    line_protocol::TARGET,
     mailbox_receiver::TARGET,
     mailbox_sender::TARGET,
     message::TARGET,

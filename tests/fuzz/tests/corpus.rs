@@ -94,6 +94,7 @@ targets! {
     fn arbitrary_journal_replays_or_is_damaged() = "journal";
     fn arbitrary_json_lines_are_read_to_their_end() = "json";
     fn arbitrary_lane_payload_breaks_no_rule() = "lane";
+    fn arbitrary_line_protocol_is_read_to_its_end() = "line_protocol";
     fn mailbox_receiver_survives_hostile_sender() = "mailbox_receiver";
     fn mailbox_sender_survives_hostile_receiver() = "mailbox_sender";
     fn arbitrary_message_decodes_or_fails() = "message";

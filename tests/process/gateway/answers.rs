@@ -153,7 +153,7 @@ fn wrong_request_gets_its_status_and_a_sentence() {
         let answer = gateway.ask(&format!("/v1/{route}"), &[]).is(status, words);
         assert!(answer.json()["error"].is_string(), "{route}");
     }
-    gateway.ask("/v1/ticks", &["--data", "x"]).is(405, "only reads");
+    gateway.ask("/v1/bars", &["--data", "x"]).is(405, "allow: GET");
     gateway.ask("/v1/ticks", &["--http1.0"]).is(505, "would look whole");
     assert_eq!(gateway.metric("responses_total{route=\"bars\",status=\"404\"}"), 1);
     let described = gateway.ask("/v1/openapi.json", &[]).json();

@@ -47,8 +47,8 @@ Examples:
   zepto-host feed day.itch.gz --decoder itch.wasm --date 2019-01-30 --to localhost:9000
   live | zepto-host feed - --to localhost:9000
 
-Files are CSV, JSON Lines, Parquet or DBN (Databento), plain or compressed with zstd, gzip or zip.
-A plugin reads other formats: see --decoder.
+Files are CSV, JSON Lines, Parquet, DBN (Databento) or InfluxDB's line protocol, plain or compressed
+with zstd, gzip or zip. A plugin reads other formats: see --decoder.
 Columns are found by their names; --dry-run shows how, which are ignored, and the first rows. A time
 in another unit than its column promises is an error.
 Exit code 0 means that every row was acknowledged and, in a cluster with a journal, is on the disks.
@@ -198,7 +198,7 @@ pub async fn run(args: FeedArgs) -> Result<(), Failure> {
     send_all(plan, inputs, &args, &client, &doing, signals).await
 }
 
-fn target_of(with_fields: Option<Table>) -> Target {
+pub(crate) fn target_of(with_fields: Option<Table>) -> Target {
     with_fields.map_or(Target::Ticks, |table| Target::Rows(table.fields))
 }
 

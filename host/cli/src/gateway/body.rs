@@ -8,8 +8,8 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
 use axum::body::{Body, Bytes};
+use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use prometheus_client::metrics::counter::Counter;
@@ -24,9 +24,6 @@ use super::problem::Problem;
 const PIECE_BYTES: usize = 256 << 10;
 /// Pieces that wait for the connection.
 const PIECES_MAX: usize = 2;
-/// Notes of a response, and characters of each. Proxies refuse long heads.
-const NOTES_MAX: usize = 6;
-const NOTE_CHARACTERS_MAX: usize = 500;
 
 /// The values of `format`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,14 +83,12 @@ pub(super) struct Answer {
     form: Form,
     /// The bytes that are not sent yet.
     held: Arc<Mutex<Vec<u8>>>,
-    notes: Arc<Mutex<Vec<HeaderValue>>>,
     pieces: mpsc::Sender<Piece>,
 }
 
 /// The end that makes the response.
 pub(super) struct Awaited {
     form: Form,
-    notes: Arc<Mutex<Vec<HeaderValue>>>,
     pieces: mpsc::Receiver<Piece>,
 }
 
@@ -101,25 +96,10 @@ pub(super) struct Awaited {
 pub(super) fn channel(form: Form) -> (Answer, Awaited) {
     let (sender, pieces) = mpsc::channel(PIECES_MAX);
     let held = Arc::new(Mutex::new(Vec::from_iter((form == Form::Json).then_some(b'['))));
-    let notes = Arc::default();
-    (
-        Answer { form, held, notes: Arc::clone(&notes), pieces: sender },
-        Awaited { form, notes, pieces },
-    )
+    (Answer { form, held, pieces: sender }, Awaited { form, pieces })
 }
 
 impl Answer {
-    /// Takes a remark of the command. It is lost if the response has begun.
-    pub(super) fn note(&self, remark: &str) {
-        let text = remark.trim_start_matches("zepto-host: ").chars();
-        let plain = |it: char| if matches!(it, ' '..='~') { it } else { '?' };
-        let text = String::from_iter(text.take(NOTE_CHARACTERS_MAX).map(plain));
-        let mut notes = self.notes.locked();
-        if notes.len() < NOTES_MAX {
-            notes.extend(HeaderValue::try_from(text).ok());
-        }
-    }
-
     /// Waits until the caller has gone.
     pub(super) async fn abandoned(&self) {
         self.pieces.closed().await;
@@ -188,11 +168,7 @@ impl Awaited {
                 Body::from_stream(stream::StreamExt::chain(stream::iter([Ok(first)]), rest))
             }
         };
-        let mut response = ([(CONTENT_TYPE, self.form.media_type())], body).into_response();
-        for note in self.notes.locked().iter() {
-            response.headers_mut().append("zepto-note", note.clone());
-        }
-        Ok(response)
+        Ok(([(CONTENT_TYPE, self.form.media_type())], body).into_response())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Keeps the pages of other web sites from reading through a user's browser.
+//! Keeps the pages of other web sites from reading and writing through a user's browser.
 //!
 //! A browser names the site of a script in `Origin`. A site can also point its own name at the
 //! gateway, and then it is the same origin; so without TLS, only known names are answered.
@@ -92,7 +92,9 @@ impl Guard {
         ];
         response.extend(always.map(|(name, value)| (name, HeaderValue::from_static(value))));
         if let Some(origin) = origin.filter(|origin| self.allows(origin)) {
-            let allowed = HeaderValue::from_static("Authorization, Last-Event-ID");
+            let allowed = HeaderValue::from_static(
+                "Authorization, Content-Encoding, Content-Type, Last-Event-ID",
+            );
             response.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
             response.insert(ACCESS_CONTROL_ALLOW_HEADERS, allowed);
             response.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("Zepto-Note"));

@@ -25,6 +25,17 @@ pub(super) const LAST_TICKS_MAX: u32 = 100_000;
 /// The most times in `after`. Each adds a quote to every trade.
 pub(super) const MARKOUTS_MAX: usize = 32;
 
+/// Writes at a time. Each has its body and all its ticks in memory.
+pub(super) const WRITES_MAX: u16 = 8;
+/// Bytes of a body, as it is sent and once it is unpacked.
+pub(super) const BODY_BYTES_MAX: usize = 32 << 20;
+pub(super) const UNPACKED_BYTES_MAX: usize = 128 << 20;
+pub(super) const BODY_TICKS_MAX: usize = 2_000_000;
+/// Different measurements of a body. It is read once for each.
+pub(super) const MEASUREMENTS_MAX: usize = 64;
+/// Time for a body to arrive.
+pub(super) const BODY_WITHIN: Duration = Duration::from_secs(60);
+
 /// Room for a number of things at a time.
 pub(super) struct Slots {
     free: Arc<Semaphore>,

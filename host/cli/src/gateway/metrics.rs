@@ -17,6 +17,8 @@ pub(super) struct Metrics {
     responses: Family<[(&'static str, String); 2], Counter>,
     /// Responses that have failed after their status was sent.
     pub broken: Counter,
+    /// Ticks of the writes that have succeeded.
+    pub written: Counter,
 }
 
 impl Metrics {
@@ -29,13 +31,15 @@ impl Metrics {
 impl Gateway {
     /// The metrics as OpenMetrics.
     pub(super) fn metrics_page(&self) -> Result<String, fmt::Error> {
-        let Metrics { responses, broken } = &self.metrics;
+        let Metrics { responses, broken, written } = &self.metrics;
         let mut registry = Registry::with_prefix("zepto_gateway");
         registry.register("responses", "Responses, by route and status", responses.clone());
         registry.register("broken", "Responses that have failed after status 200", broken.clone());
+        registry.register("written_ticks", "Ticks of writes with status 204", written.clone());
         for (name, help, count) in [
             ("queries", "Queries that run", self.requests.used()),
             ("streams", "Streams that are open", self.streams.used()),
+            ("writes", "Writes that run", self.writes.used()),
             ("sessions", "Keys that it has a client for", self.sessions.count()),
         ] {
             registry.register(name, help, ConstGauge::new(count as i64));

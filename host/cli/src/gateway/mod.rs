@@ -1,8 +1,9 @@
-//! `zepto-host gateway`: answers HTTP with what `query`, `export` and `watch` would print.
+//! `zepto-host gateway`: answers HTTP with what `query`, `export` and `watch` would print,
+//! and feeds what callers post.
 //!
 //! A request passes the [`guard`] against other web sites, gets the client of its key from
-//! [`sessions`], and has its [`parameters`] read as the flags of a command. [`reads`] and
-//! [`stream`] then run the code of that command.
+//! [`sessions`], and has its [`parameters`] read as the flags of a command. [`reads`],
+//! [`stream`] and [`write`](mod@write) then run the code of that command.
 //!
 //! Invariants: the gateway has no right of its own, and an answer that is not whole never ends
 //! like one that is.
@@ -11,6 +12,7 @@ mod body;
 mod guard;
 mod limits;
 mod metrics;
+mod notes;
 mod openapi;
 mod parameters;
 mod points;
@@ -21,6 +23,7 @@ mod routes;
 mod server;
 mod sessions;
 mod stream;
+mod write;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -31,8 +34,8 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use zepto_console::argument::addresses;
 use zepto_console::failure::Failure;
-use zepto_console::remark;
-use zepto_console::signal::Signals;
+use zepto_console::signal::{Signals, stdin_end};
+use zepto_console::{format, remark};
 use zepto_rpc::secure::{Certificates, TlsFiles};
 
 use guard::Guard;
@@ -40,17 +43,19 @@ use limits::Slots;
 use metrics::Metrics;
 use sessions::Sessions;
 use stream::Ids;
+use write::Mapping;
 
-/// Answer queries and stream ticks over HTTP
+/// Read, stream and write ticks over HTTP
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
   zepto-host gateway --listen 127.0.0.1:9800 --at 127.0.0.1:9000
   curl 'localhost:9800/v1/bars?symbol=ES&interval=1h&format=csv'
   curl -N 'localhost:9800/v1/stream?symbol=spot:*'
+  curl --data-binary @ticks.csv localhost:9800/v1/ticks
 
-/v1/openapi.json describes all routes. The gateway only reads, and has no secret: a caller gives its
-own key as a bearer token. SIGINT and SIGTERM end it with exit code 0.")]
+/v1/openapi.json describes all routes. The gateway has no secret: a caller gives its own key as a
+bearer token. SIGINT and SIGTERM end it with exit code 0.")]
 pub struct GatewayArgs {
     /// Address at which it answers; beyond loopback, it needs --tls-cert or --insecure-bind
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:9800")]
@@ -65,15 +70,19 @@ pub struct GatewayArgs {
     /// Its private key
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_key: Option<PathBuf>,
-    /// Listen beyond loopback without TLS, where others can read keys and ticks
+    /// Beyond loopback, do without TLS, and answer callers without a key if the cluster has none
     #[arg(long)]
     insecure_bind: bool,
-    /// Web site whose pages may read, such as https://charts.example.com; may be repeated
+    /// Web site whose pages may ask, such as https://charts.example.com; may be repeated
     #[arg(long, value_name = "ORIGIN", value_parser = guard::parse_origin)]
     allow_origin: Vec<String>,
     /// Name by which callers without TLS reach it, besides localhost and addresses; may be repeated
     #[arg(long, value_name = "NAME", value_parser = guard::parse_host)]
     allow_host: Vec<String>,
+    /// Where a measurement of line protocol goes, with the parameters of POST /v1/ticks, such as
+    /// 'trades?table=0&columns=symbol=pair'; may be repeated [default: to the table of its name]
+    #[arg(long, value_name = "NAME?PARAMETERS", value_parser = write::parse_mapping)]
+    measurement: Vec<Mapping>,
     /// Most queries at a time; others wait for ten seconds
     #[arg(long, value_name = "N", default_value_t = 32)]
     #[arg(value_parser = value_parser!(u16).range(1..=limits::REQUESTS_MAX))]
@@ -81,6 +90,12 @@ pub struct GatewayArgs {
     /// Most streams at a time
     #[arg(long, value_name = "N", default_value_t = 256, value_parser = value_parser!(u16))]
     max_streams: u16,
+    /// Print its URL to standard output once it listens
+    #[arg(long)]
+    announce: bool,
+    /// End when standard input ends
+    #[arg(long)]
+    exit_with_stdin: bool,
 }
 
 /// What all requests share.
@@ -91,6 +106,8 @@ struct Gateway {
     sessions: Sessions,
     requests: Slots,
     streams: Slots,
+    writes: Slots,
+    mappings: Arc<[Mapping]>,
     ids: Arc<Ids>,
     metrics: Metrics,
     /// Becomes true when the gateway ends.
@@ -112,17 +129,31 @@ pub async fn run(args: GatewayArgs) -> Result<(), Failure> {
     let has_tls = certificates.is_some();
     let gateway = Arc::new(Gateway {
         guard: Guard::new(args.allow_origin, (!has_tls).then_some(args.allow_host)),
-        sessions: Sessions::new(args.at.clone()),
+        sessions: Sessions::new(
+            args.at.clone(),
+            !address.ip().is_loopback() && !args.insecure_bind,
+        ),
         at: args.at,
         requests: Slots::new(args.max_requests, "queries", "--max-requests"),
         streams: Slots::new(args.max_streams, "streams", "--max-streams"),
+        writes: Slots::new(limits::WRITES_MAX, "writes", ""),
+        mappings: args.measurement.into(),
         ids: Arc::new(Ids::new(args.max_streams.into())),
         metrics: Metrics::default(),
         stop: watch::Sender::new(false),
     });
     let scheme = if has_tls { "https" } else { "http" };
     remark!("zepto-host: gateway at {scheme}://{address}; try {scheme}://{address}/v1/symbols");
-    server::serve(listener, certificates, gateway, signals.next()).await;
+    if args.announce {
+        format::print(&format!("{scheme}://{address}\n"))?;
+    }
+    let end = async {
+        tokio::select! {
+            () = signals.next() => {}
+            () = stdin_end(args.exit_with_stdin) => {}
+        }
+    };
+    server::serve(listener, certificates, gateway, end).await;
     Ok(())
 }
 

@@ -3,21 +3,32 @@
 use serde_json::{Map, Value, json};
 
 use super::body::Form;
-use super::routes::{OWN, Question, ROUTES, Route};
+use super::routes::{Question, ROUTES, Route};
 
-const FAILURES: [(&str, &str); 7] = [
-    ("400", "A parameter is wrong, or does not suit the table or the ticks"),
+const FAILURES: [(&str, &str); 4] = [
+    ("400", "A parameter or the body is wrong, or does not suit the table or the ticks"),
     ("401", "The cluster does not accept the key, or needs one"),
     ("403", "The identity lacks a right, or the web page is of another site"),
+    ("503", "The cluster does not answer, or the gateway is at a limit; try again"),
+];
+const OF_READS: [(&str, &str); 3] = [
     ("404", "The symbol is unknown"),
     ("409", "Ticks are known to be missing; gaps=allow gives the others"),
-    ("410", "The gateway does not remember the id of the event"),
-    ("503", "The cluster does not answer, or the gateway is at a limit; try again"),
+    ("410", "The gateway does not remember the id of a stream's event"),
+];
+const OF_WRITES: [(&str, &str); 4] = [
+    ("408", "The body has not arrived in time"),
+    ("409", "The position is not the next one of the producer"),
+    ("413", "The body is too large"),
+    ("502", "A part of the body may be stored; after any other error, none is"),
 ];
 
 /// The whole description.
 pub(super) fn document() -> Value {
-    let path = |route: &Route| (format!("/v1/{}", route.name), json!({"get": operation(route)}));
+    let mut paths = json!({});
+    for route in &ROUTES {
+        paths[route.path][if route.is_write() { "post" } else { "get" }] = operation(route);
+    }
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -27,7 +38,7 @@ pub(super) fn document() -> Value {
                             as flags. A response without its last chunk has failed.",
         },
         "security": [{}, {"token": []}, {"password": []}],
-        "paths": Map::from_iter(ROUTES.iter().map(path)),
+        "paths": paths,
         "components": {
             "securitySchemes": {
                 "token": {"type": "http", "scheme": "bearer"},
@@ -52,23 +63,30 @@ fn operation(route: &Route) -> Value {
         true => json!({"text/event-stream": {}}),
         false => Map::from_iter(Form::ALL.map(of_form)).into(),
     };
-    let mut responses = json!({"200": {"description": route.about, "content": content}});
-    for (status, why) in FAILURES.into_iter().filter(|(status, _)| is_stream || *status != "410") {
-        let content =
-            json!({"application/json": {"schema": {"$ref": "#/components/schemas/Problem"}}});
-        responses[status] = json!({"description": why, "content": content});
-    }
-    json!({
+    let mut operation = json!({
         "operationId": route.name,
         "summary": route.about,
         "parameters": Value::from_iter(route.parameters().map(|name| parameter(route, name))),
-        "responses": responses,
-    })
+    });
+    let failures = if route.is_write() {
+        let bytes = json!({"schema": {"type": "string", "format": "binary"}});
+        operation["requestBody"] = json!({"content": {"application/octet-stream": bytes}});
+        operation["responses"]["204"] = json!({"description": "All is acknowledged"});
+        &OF_WRITES[..]
+    } else {
+        operation["responses"]["200"] = json!({"description": route.about, "content": content});
+        &OF_READS
+    };
+    let problem = json!({"application/json": {"schema": {"$ref": "#/components/schemas/Problem"}}});
+    for (status, why) in FAILURES.iter().chain(failures) {
+        operation["responses"][status] = json!({"description": why, "content": problem});
+    }
+    operation
 }
 
 fn parameter(route: &Route, name: &str) -> Value {
     let flag = route.flag(name);
-    let own = OWN.iter().find(|own| own.name == name);
+    let own = route.own(name);
     let about = match name {
         "limit" => Some("The most lines of each symbol [default: all]".to_owned()),
         _ => flag.and_then(clap::Arg::get_help).map(ToString::to_string),
@@ -81,9 +99,12 @@ fn parameter(route: &Route, name: &str) -> Value {
         _ if flag.is_some_and(|flag| !flag.get_action().takes_values()) => {
             json!({"type": "boolean"})
         }
-        "symbol" => json!({"type": "array", "items": {"type": "string", "minLength": 1}}),
+        "symbol" if own.is_some() => {
+            json!({"type": "array", "items": {"type": "string", "minLength": 1}})
+        }
         "points" => json!({"type": "integer", "minimum": 2}),
         "limit" | "count" | "depth" => json!({"type": "integer", "minimum": 1}),
+        "position" if own.is_none() => json!({"type": "integer", "minimum": 1}),
         _ if values.is_empty() => json!({"type": "string"}),
         _ => json!({"type": "string", "enum": values}),
     };
@@ -95,7 +116,7 @@ fn parameter(route: &Route, name: &str) -> Value {
         "name": name,
         "in": "query",
         "required": name == "symbol" && needs_symbol,
-        "description": about.or(own.map(|own| own.about.to_owned())),
+        "description": about.as_deref().or(own.map(|own| own.about)).unwrap_or("Ignored"),
         "schema": schema,
     })
 }

@@ -7,7 +7,7 @@ use axum::http::Uri;
 use clap::{Command, FromArgMatches};
 
 use super::problem::Problem;
-use super::routes::{OWN, Route};
+use super::routes::Route;
 
 /// The parameters of a request, all of which its route has.
 #[derive(Debug)]
@@ -33,16 +33,17 @@ impl Parameters {
         let invalid = |why: &str| Err(Problem::invalid(format!("parameter {given:?}: {why}")));
         let Some(name) = route.parameters().find(|name| *name == given.replace('_', "-")) else {
             let known = Vec::from_iter(route.parameters()).join(", ");
-            return invalid(&format!("/v1/{} has only {known}", route.name));
+            return invalid(&format!("{} has only {known}", route.path));
         };
         let is_switch = route.flag(name).is_some_and(|flag| !flag.get_action().takes_values());
-        let choices = OWN.iter().find(|own| own.name == name).map_or(&[][..], |own| own.values);
+        let choices = route.own(name).map_or(&[][..], |own| own.values);
+        let is_list = name == "symbol" && !route.is_write();
         let value = match value.as_str() {
             // An empty variable of a dashboard must not select all symbols.
             names if name == "symbol" && names.split(',').any(str::is_empty) => {
                 return invalid("a name is empty");
             }
-            names if name == "symbol" => {
+            names if is_list => {
                 symbols.extend(names.split(',').map(str::to_owned));
                 return Ok(());
             }
@@ -96,7 +97,8 @@ mod tests {
 
     fn trades(query: &str) -> Result<QueryArgs, Problem> {
         let uri = format!("/v1/trades?{query}").parse().unwrap();
-        Parameters::read(Route::at("/v1/trades").unwrap(), &uri)?.arguments(&QUERY, Some("trades"))
+        Parameters::read(Route::at(false, "/v1/trades").unwrap(), &uri)?
+            .arguments(&QUERY, Some("trades"))
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Why a request gets no answer: a status, and a sentence in JSON.
 
-use axum::http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
@@ -53,7 +53,6 @@ impl IntoResponse for Problem {
             (self.status, [(CONTENT_TYPE, "application/json")], body).into_response();
         let advice = match self.status {
             StatusCode::UNAUTHORIZED => Some((WWW_AUTHENTICATE, "Basic realm=\"zepto\"")),
-            StatusCode::METHOD_NOT_ALLOWED => Some((ALLOW, "GET, HEAD, OPTIONS")),
             StatusCode::SERVICE_UNAVAILABLE => Some((RETRY_AFTER, "1")),
             _ => None,
         };

@@ -13,6 +13,7 @@ use zepto_export::records::{Cell, Holds};
 
 use super::body::{self, Form};
 use super::limits::{LAST_TICKS_MAX, MARKOUTS_MAX, TURN_WITHIN};
+use super::notes::Notes;
 use super::parameters::Parameters;
 use super::problem::Problem;
 use super::routes::{EXPORT, QUERY, Question, SYMBOLS};
@@ -36,14 +37,14 @@ enum Read {
     Query { args: Box<QueryArgs>, points: Option<u64> },
 }
 
-/// The response to a request of any route but the stream.
+/// The response to a request of a route that reads, other than the stream.
 pub(super) async fn answer(
     gateway: &Gateway,
     login: &Login,
     parameters: &Parameters,
 ) -> Result<Response, Problem> {
     let read = Read::of(parameters, &gateway.at)?;
-    let client = gateway.sessions.client(login).await?;
+    let client = gateway.sessions.open(login).await?.client;
     let turn = gateway.requests.take(TURN_WITHIN).await?;
     let form = Form::named(parameters.get("format"));
     let (answer, awaited) = body::channel(form);
@@ -52,9 +53,10 @@ pub(super) async fn answer(
         format: form.format(),
         needs_whole_books: !parameters.allows_gaps(),
     };
+    let notes = Notes::default();
+    let noted = notes.clone();
     tokio::task::spawn_blocking(move || {
-        let noted = answer.clone();
-        let work = with_remarks_to(move |remark| noted.note(remark), read.run(&client, to));
+        let work = with_remarks_to(move |remark| noted.take(remark), read.run(&client, to));
         Handle::current().block_on(async {
             tokio::select! {
                 result = work => answer.end(result.map_err(Problem::from)).await,
@@ -63,7 +65,7 @@ pub(super) async fn answer(
         });
         drop(turn);
     });
-    awaited.response(gateway.metrics.broken.clone()).await
+    Ok(notes.add_to(awaited.response(gateway.metrics.broken.clone()).await?))
 }
 
 impl Read {

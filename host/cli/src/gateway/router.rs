@@ -2,7 +2,8 @@
 
 use core::time::Duration;
 
-use axum::http::header::{CONTENT_TYPE, ORIGIN};
+use axum::body::Body;
+use axum::http::header::{ALLOW, CONTENT_TYPE, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, Version};
 use axum::response::{IntoResponse, Response};
@@ -14,15 +15,15 @@ use super::parameters::Parameters;
 use super::problem::Problem;
 use super::routes::{Question, Route};
 use super::sessions::Login;
-use super::{Gateway, openapi, reads, stream};
+use super::{Gateway, openapi, reads, stream, write};
 
 /// Time for a node to accept the connection of a probe.
 const PROBE_WITHIN: Duration = Duration::from_millis(900);
 
 /// The response to a request.
-pub(super) async fn respond(gateway: &Gateway, request: &Parts) -> Response {
-    let route = Route::at(request.uri.path());
-    let mut response = answer(gateway, request, route).await.into_response();
+pub(super) async fn respond(gateway: &Gateway, request: &Parts, body: Body) -> Response {
+    let route = Route::at(request.method == Method::POST, request.uri.path());
+    let mut response = answer(gateway, request, route, body).await.into_response();
     gateway.guard.mark(request.headers.get(ORIGIN).cloned(), response.headers_mut());
     if let Some(route) = route {
         gateway.metrics.count(route, response.status());
@@ -34,22 +35,27 @@ async fn answer(
     gateway: &Gateway,
     request: &Parts,
     route: Option<&'static Route>,
+    body: Body,
 ) -> Result<Response, Problem> {
     let path = request.uri.path();
     // Probes come by any name, and tell nothing.
     if !matches!(path, "/healthz" | "/readyz") {
         gateway.guard.check(&request.headers)?;
     }
-    match request.method {
-        Method::GET | Method::HEAD => {}
-        Method::OPTIONS => return Ok(StatusCode::NO_CONTENT.into_response()),
-        _ => {
-            let text = "the gateway only reads; use GET, and `zepto-host feed` to write";
-            return Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, text));
-        }
+    let methods = match [false, true].map(|is_write| Route::at(is_write, path).is_some()) {
+        [true, true] => "GET, HEAD, POST, OPTIONS",
+        [false, true] => "POST, OPTIONS",
+        _ => "GET, HEAD, OPTIONS",
+    };
+    if request.method == Method::OPTIONS {
+        return Ok((StatusCode::NO_CONTENT, [(ALLOW, methods)]).into_response());
+    }
+    if !methods.split(", ").any(|method| request.method == method) {
+        let problem = Problem::new(StatusCode::METHOD_NOT_ALLOWED, format!("use one of {methods}"));
+        return Ok(([(ALLOW, methods)], problem).into_response());
     }
     match (path, route) {
-        (_, Some(route)) => ask(gateway, request, route).await,
+        (_, Some(route)) => ask(gateway, request, route, body).await,
         ("/healthz", _) => Ok("alive\n".into_response()),
         ("/readyz", _) => ready(&gateway.at).await,
         ("/metrics", _) => Ok(zepto_node::of_metrics(&request.headers, gateway.metrics_page())),
@@ -69,8 +75,9 @@ async fn ask(
     gateway: &Gateway,
     request: &Parts,
     route: &'static Route,
+    body: Body,
 ) -> Result<Response, Problem> {
-    if request.version < Version::HTTP_11 {
+    if request.version < Version::HTTP_11 && !route.is_write() {
         let text = "in HTTP/1.0, a broken answer would look whole; use HTTP/1.1, in nginx with \
                     `proxy_http_version 1.1`";
         return Err(Problem::new(StatusCode::HTTP_VERSION_NOT_SUPPORTED, text));
@@ -79,6 +86,7 @@ async fn ask(
     let login = Login::of(&request.headers)?;
     let answered = match route.question {
         Question::Stream => stream::open(gateway, &login, &parameters, &request.headers).await,
+        Question::File | Question::Lines => write::answer(gateway, &login, &parameters, body).await,
         _ => reads::answer(gateway, &login, &parameters).await,
     };
     // The key may be revoked, or another cluster may have the addresses.

@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use clap::{Args, Command};
 
+use super::write::WriteArgs;
 use crate::export::ExportArgs;
 use crate::query::QueryArgs;
 use crate::symbols::SymbolsArgs;
@@ -21,16 +22,22 @@ pub(super) enum Question {
     /// The query with this name.
     Query(&'static str),
     Stream,
+    /// A write in a format of `feed`.
+    File,
+    /// A write in line protocol, to the tables of its measurements.
+    Lines,
 }
 
-/// A path below `/v1/`.
+/// A method and a path.
 #[derive(Debug)]
 pub(super) struct Route {
+    /// What metrics call it.
     pub name: &'static str,
+    pub path: &'static str,
     pub about: &'static str,
     pub question: Question,
-    /// The names of its parameters, separated by spaces. Those that are not [`OWN`] are flags of
-    /// its command. No flag that names a file or a node is among them.
+    /// The names of its parameters, separated by spaces. Most are flags of its
+    /// command. No flag that names a file or a node is among them.
     parameters: &'static str,
 }
 
@@ -42,7 +49,11 @@ pub(super) struct Own {
     pub values: &'static [&'static str],
 }
 
-pub(super) const OWN: [Own; 5] = [
+/// What the clients of InfluxDB send, and zepto has no use for.
+const UNUSED: [&str; 6] = ["db", "rp", "consistency", "org", "orgID", "bucket"];
+
+/// Those of the routes that read.
+static OWN: [Own; 5] = [
     Own {
         name: "symbol",
         about: "Names, or prefixes such as spot:*; repeated, or separated by commas",
@@ -70,33 +81,38 @@ pub(super) const OWN: [Own; 5] = [
     },
 ];
 
-pub(super) static ROUTES: [Route; 11] = [
+pub(super) static ROUTES: [Route; 14] = [
     Route {
         name: "symbols",
+        path: "/v1/symbols",
         about: "The names of symbols; `symbol` is one pattern, with * and ?",
         question: Question::Symbols,
         parameters: "symbol format",
     },
     Route {
         name: "tables",
+        path: "/v1/tables",
         about: "The tables that have names, with their fields",
         question: Question::Tables,
         parameters: "format",
     },
     Route {
         name: "ticks",
+        path: "/v1/ticks",
         about: "Ticks, as from `export`; with `limit`, the first ones of one symbol",
         question: Question::Ticks,
         parameters: "symbol star table from to timezone kinds order with limit gaps format",
     },
     Route {
         name: "rows",
+        path: "/v1/rows",
         about: "The rows of a table with fields",
         question: Question::Rows,
         parameters: "symbol star table from to timezone order limit last gaps format",
     },
     Route {
         name: "bars",
+        path: "/v1/bars",
         about: "Bars: open, high, low, close, volume",
         question: Question::Query("ohlcv"),
         parameters: "symbol star table from to timezone interval points offset session kinds price \
@@ -104,6 +120,7 @@ pub(super) static ROUTES: [Route; 11] = [
     },
     Route {
         name: "last",
+        path: "/v1/last",
         about: "The last trade of each symbol",
         question: Question::Query("last"),
         parameters: "symbol star table from to timezone kinds count venue all-trades \
@@ -111,18 +128,21 @@ pub(super) static ROUTES: [Route; 11] = [
     },
     Route {
         name: "summary",
+        path: "/v1/summary",
         about: "Counts, extremes, volume and vwap of one symbol, or of all",
         question: Question::Query("summary"),
         parameters: "symbol table from to timezone venue all-trades extended-hours gaps format",
     },
     Route {
         name: "book",
+        path: "/v1/book",
         about: "The order book from all ticks before `to`",
         question: Question::Query("book"),
         parameters: "symbol table to timezone book venue depth gaps format",
     },
     Route {
         name: "quotes",
+        path: "/v1/quotes",
         about: "The best bid and ask, at each change or at each interval",
         question: Question::Query("quotes"),
         parameters: "symbol star table from to timezone interval offset session book venue limit \
@@ -130,6 +150,7 @@ pub(super) static ROUTES: [Route; 11] = [
     },
     Route {
         name: "trades",
+        path: "/v1/trades",
         about: "Trades with their sides and ids, and with their quotes",
         question: Question::Query("trades"),
         parameters: "symbol star table from to timezone venue with-quotes with-conditions book \
@@ -137,9 +158,33 @@ pub(super) static ROUTES: [Route; 11] = [
     },
     Route {
         name: "stream",
+        path: "/v1/stream",
         about: "Ticks or rows as they arrive, as server-sent events",
         question: Question::Stream,
         parameters: "symbol star table kinds from timezone position gaps",
+    },
+    Route {
+        name: "feed",
+        path: "/v1/ticks",
+        about: "Stores the ticks or rows of a body in a format of `feed`",
+        question: Question::File,
+        parameters: "table producer position symbol columns map-fields ignore where measurement kind \
+                     map-kinds time-unit time-format timezone date day-start empty-side order \
+                     price-scale size-scale round depth format time",
+    },
+    Route {
+        name: "write",
+        path: "/write",
+        about: "Stores line protocol, as InfluxDB 1 and QuestDB do",
+        question: Question::Lines,
+        parameters: "precision producer position db rp consistency",
+    },
+    Route {
+        name: "write_v2",
+        path: "/api/v2/write",
+        about: "Stores line protocol, as InfluxDB 2 does",
+        question: Question::Lines,
+        parameters: "precision producer position org orgID bucket",
     },
 ];
 
@@ -152,22 +197,37 @@ fn command<A: Args>() -> Command {
 pub(super) static EXPORT: LazyLock<Command> = LazyLock::new(command::<ExportArgs>);
 pub(super) static QUERY: LazyLock<Command> = LazyLock::new(command::<QueryArgs>);
 pub(super) static SYMBOLS: LazyLock<Command> = LazyLock::new(command::<SymbolsArgs>);
+pub(super) static WRITE: LazyLock<Command> = LazyLock::new(command::<WriteArgs>);
 pub(super) static WATCH: LazyLock<Command> = LazyLock::new(command::<WatchArgs>);
 
 impl Route {
-    pub(super) fn at(path: &str) -> Option<&'static Self> {
-        let name = path.strip_prefix("/v1/")?;
-        ROUTES.iter().find(|route| route.name == name)
+    pub(super) fn at(is_write: bool, path: &str) -> Option<&'static Self> {
+        ROUTES.iter().find(|route| route.path == path && route.is_write() == is_write)
+    }
+
+    /// `POST /v1/ticks`.
+    pub(super) fn of_files() -> &'static Self {
+        ROUTES.iter().find(|route| route.question == Question::File).expect("it is in the list")
+    }
+
+    pub(super) fn is_write(&self) -> bool {
+        matches!(self.question, Question::File | Question::Lines)
+    }
+
+    /// The parameter with this name, if it has a meaning but is no flag.
+    pub(super) fn own(&self, name: &str) -> Option<&'static Own> {
+        OWN.iter().find(|own| own.name == name && !self.is_write())
     }
 
     pub(super) fn parameters(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.parameters.split(' ')
     }
 
-    /// The flag that a parameter stands for; `None` for one of [`OWN`].
+    /// The flag that a parameter stands for; `None` for an [own](Self::own) or unused one.
     pub(super) fn flag(&self, name: &str) -> Option<&'static clap::Arg> {
         let commands: &[&'static Command] = match self.question {
-            _ if OWN.iter().any(|own| own.name == name) => &[],
+            _ if self.own(name).is_some() || UNUSED.contains(&name) => &[],
+            Question::File | Question::Lines => &[&WRITE],
             Question::Stream => &[&WATCH],
             Question::Ticks | Question::Rows => &[&EXPORT, &QUERY],
             _ => &[&QUERY],
@@ -184,7 +244,11 @@ mod tests {
     fn each_parameter_has_a_meaning_and_none_names_a_file_or_a_node() {
         for (route, name) in ROUTES.iter().flat_map(|it| it.parameters().map(move |n| (it, n))) {
             let Some(flag) = route.flag(name) else {
-                assert!(OWN.iter().any(|own| own.name == name), "{}: {name}", route.name);
+                assert!(
+                    route.own(name).is_some() || UNUSED.contains(&name),
+                    "{}: {name}",
+                    route.name
+                );
                 continue;
             };
             let mut values = flag.get_value_names().unwrap_or_default().iter();

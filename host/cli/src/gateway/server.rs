@@ -6,6 +6,7 @@ use core::time::Duration;
 use std::io;
 use std::sync::Arc;
 
+use axum::body::Body;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -114,9 +115,9 @@ async fn serve_http(
     gateway: Arc<Gateway>,
 ) -> io::Result<()> {
     let mut stop = gateway.stop.subscribe();
-    let service = service_fn(|request: hyper::Request<_>| {
-        let (gateway, (head, _)) = (Arc::clone(&gateway), request.into_parts());
-        async move { Ok::<_, Infallible>(router::respond(&gateway, &head).await) }
+    let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
+        let (gateway, (head, body)) = (Arc::clone(&gateway), request.into_parts());
+        async move { Ok::<_, Infallible>(router::respond(&gateway, &head, Body::new(body)).await) }
     });
     let mut connection = pin!(
         http1::Builder::new()

@@ -4,13 +4,14 @@
 
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
 use tokio::time::Instant;
 use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret};
 use zepto_console::failure::Failure;
+use zepto_console::feed::SpareProducer;
 use zepto_core::lock::Lock;
 use zepto_rpc::secure::Key;
 
@@ -48,9 +49,25 @@ fn refused(why: impl core::fmt::Display) -> Problem {
     Problem::new(StatusCode::UNAUTHORIZED, text)
 }
 
-struct Session {
-    client: Client,
+/// What the requests with one key share. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct Session {
+    pub client: Client,
+    pub has_key: bool,
+    /// One for each of its writes that have run at the same time.
+    producers: Arc<Mutex<Vec<SpareProducer>>>,
     used: Instant,
+}
+
+impl Session {
+    /// The producer of an earlier write, so that this one opens no lanes.
+    pub(super) fn spare(&self) -> SpareProducer {
+        self.producers.locked().pop().unwrap_or_default()
+    }
+
+    pub(super) fn keep(&self, spare: SpareProducer) {
+        self.producers.locked().push(spare);
+    }
 }
 
 /// The sessions of a gateway.
@@ -58,23 +75,33 @@ pub(super) struct Sessions {
     seeds: Vec<String>,
     open: Mutex<BTreeMap<Hash, Session>>,
     logins: Slots,
+    /// Whether a request without a key is refused, even if the cluster would take it.
+    needs_key: bool,
 }
 
 impl Sessions {
-    pub(super) fn new(seeds: Vec<String>) -> Self {
-        Self { seeds, open: Mutex::default(), logins: Slots::new(LOGINS_MAX, "logins", "") }
+    pub(super) fn new(seeds: Vec<String>, needs_key: bool) -> Self {
+        Self {
+            seeds,
+            needs_key,
+            open: Mutex::default(),
+            logins: Slots::new(LOGINS_MAX, "logins", ""),
+        }
     }
 
-    /// The client that has the rights of a login.
-    pub(super) async fn client(&self, login: &Login) -> Result<Client, Problem> {
+    /// The session that has the rights of a login.
+    pub(super) async fn open(&self, login: &Login) -> Result<Session, Problem> {
         let hash = login.hash();
-        if let Some(client) = self.known(hash) {
-            return Ok(client);
+        if hash.is_none() && self.needs_key {
+            return Err(refused("beyond loopback, the gateway answers only callers with a key"));
+        }
+        if let Some(session) = self.known(hash) {
+            return Ok(session);
         }
         let secret = login.0.as_deref().map(ClusterSecret::of_key).transpose().map_err(refused)?;
         let _turn = self.logins.take(TURN_WITHIN).await?;
-        if let Some(client) = self.known(hash) {
-            return Ok(client);
+        if let Some(session) = self.known(hash) {
+            return Ok(session);
         }
         let name = "gateway".to_owned();
         let options = ClientOptions { name, secret, ..ClientOptions::new(&self.seeds) };
@@ -89,14 +116,16 @@ impl Sessions {
         {
             open.remove(&oldest);
         }
-        Ok(open.entry(hash).or_insert(Session { client, used: Instant::now() }).client.clone())
+        let has_key = hash.is_some();
+        let session = Session { client, has_key, producers: Arc::default(), used: Instant::now() };
+        Ok(open.entry(hash).or_insert(session).clone())
     }
 
-    fn known(&self, hash: Hash) -> Option<Client> {
+    fn known(&self, hash: Hash) -> Option<Session> {
         let mut open = self.open.locked();
         let session = open.get_mut(&hash)?;
         session.used = Instant::now();
-        Some(session.client.clone())
+        Some(session.clone())
     }
 
     /// Lets the next request log in again. Requests that run keep their client.

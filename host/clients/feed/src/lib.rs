@@ -1,5 +1,5 @@
-//! Reads ticks from files and pipes (CSV, JSON Lines, Parquet, DBN, or whatever a [`Decoder`]
-//! reads), and from data frames.
+//! Reads ticks from files and pipes (CSV, JSON Lines, Parquet, DBN, line protocol, or whatever a
+//! [`Decoder`] reads), and from data frames.
 //!
 //! The caller reads a feed in batches. A feed uses a bounded amount of memory and skips nothing
 //! silently: a malformed line or record ends it, or is counted by reason if the caller chose that.
@@ -33,6 +33,8 @@ mod frame;
 pub mod generate;
 mod growth;
 mod json;
+pub mod line_protocol;
+mod loaded;
 mod names;
 pub mod notes;
 mod options;
@@ -58,6 +60,7 @@ pub use folder::files;
 pub use frame::Frame;
 pub use generate::GeneratedFeed;
 pub use growth::{SETTLES_AFTER, Unfinished};
+pub use loaded::Loaded;
 pub use notes::Notes;
 pub use options::{
     Clock, Column, Direction, EmptySide, KindName, OnBadRow, Options, Role, Target, Unit,
@@ -75,7 +78,7 @@ use zepto_abi::Tick;
 use zepto_market::{Extras, word};
 
 use dbn::DbnFeed;
-use source::{Content, Source};
+use source::{Content, Source, Treatment};
 
 /// Opens a file; the path `-` is standard input. The first bytes determine format and compression,
 /// not the name.
@@ -98,17 +101,52 @@ pub fn from_reader(
     start(Source::new(file, Box::new(reader), options.treatment())?, None, options)
 }
 
+/// Reads bytes that are in memory, as a file. Errors call it `file`.
+///
+/// # Errors
+/// As [`open`].
+pub fn from_bytes(
+    file: &str,
+    bytes: impl AsRef<[u8]> + Send + 'static,
+    options: &Options,
+) -> Result<Box<dyn Feed>, FeedError> {
+    start(Source::of_bytes(file, bytes, options.treatment())?, None, options)
+}
+
+/// Decompresses bytes of gzip or zstd, and returns others as they are. It returns `None` if they
+/// become more than `bytes_max`, or are compressed twice.
+///
+/// # Errors
+/// They are damaged.
+pub fn unpack(
+    file: &str,
+    bytes: bytes::Bytes,
+    bytes_max: usize,
+) -> Result<Option<bytes::Bytes>, FeedError> {
+    let open = |bytes: &bytes::Bytes| Source::of_bytes(file, bytes.clone(), Treatment::Raw);
+    let mut source = open(&bytes)?;
+    if source.compression.is_none() {
+        return Ok(Some(bytes));
+    }
+    let Some(plain) = source.read_all(bytes_max)?.map(Into::into) else { return Ok(None) };
+    Ok(open(&plain)?.compression.is_none().then_some(plain))
+}
+
 fn start(
     source: Source,
     path: Option<&Path>,
     options: &Options,
 ) -> Result<Box<dyn Feed>, FeedError> {
+    if options.measurement.is_some() && source.content != Content::LineProtocol {
+        return Err(FeedError::header(source.file, HeaderError::MeasurementUnused));
+    }
     if let Some(decoder) = &options.decoder {
         return Ok(Box::new(decoder::start(source, &**decoder, options)?));
     }
     Ok(match source.content {
         Content::Csv => Box::new(csv::start(source, options)?),
         Content::Json => Box::new(json::start(source, options)?),
+        Content::LineProtocol => Box::new(line_protocol::start(source, None, options)?),
         Content::Dbn => Box::new(DbnFeed::start(source, options)?),
         Content::Parquet => Box::new(parquet::start(source, path, options)?),
     })

@@ -30,6 +30,8 @@ pub struct Options {
     pub ignored: Vec<Column>,
     /// Only records that meet all of these are read. The others are counted in the notes.
     pub conditions: Vec<Condition>,
+    /// Only the lines of line protocol with this measurement are read. The others are counted.
+    pub measurement: Option<String>,
     /// The symbol of every row.
     pub symbol: Option<String>,
     /// The kind of every row.
@@ -136,6 +138,7 @@ impl Options {
         self.has_fields()
             || self.decoder.is_some()
             || !self.conditions.is_empty()
+            || self.measurement.is_some()
             || !self.kind_names.is_empty()
             || self.size_exponent != 0
             || self.price_exponent > Some(0)

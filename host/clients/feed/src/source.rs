@@ -13,17 +13,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use encoding_rs_io::DecodeReaderBytes;
-use zepto_core::limits::ZSTD_WINDOW_LOG_MAX;
+use zepto_core::limits::{CSV_BUFFER_BYTES, ZSTD_WINDOW_LOG_MAX};
 
 use super::archive;
 use super::csv::BYTE_ORDER_MARK;
 use super::error::{FeedError, Place};
 use super::filters::{LineEnds, Members};
+use super::line_protocol;
 
 /// Enough to recognise a format.
 const MAGIC_BYTES: usize = 12;
 /// The shortest magic number: a feed begins when so many bytes have arrived.
 const MAGIC_BYTES_MIN: usize = 4;
+/// Bytes in which the first line of line protocol must end.
+const FIRST_LINE_BYTES_MAX: usize = 16 << 10;
 const COMPRESSED_CHUNK_BYTES: usize = 128 << 10;
 
 type Bytes = Box<dyn Read + Send>;
@@ -59,6 +62,7 @@ pub(super) enum Treatment {
 pub(super) enum Content {
     Csv,
     Json,
+    LineProtocol,
     Dbn,
     Parquet,
 }
@@ -207,14 +211,59 @@ impl Source {
         if matches!(source.content, Content::Csv | Content::Json) {
             source.input = Box::new(LineEnds::new(source.input));
         }
+        if source.content == Content::Csv && source.is_line_protocol()? {
+            source.content = Content::LineProtocol;
+        }
         Ok(source)
+    }
+
+    /// Looks at the first line, which stays in the input.
+    fn is_line_protocol(&mut self) -> Result<bool, FeedError> {
+        // It takes all that is there, as the reader would: a short piece would look like a pause.
+        let mut start = vec![0; CSV_BUFFER_BYTES];
+        let mut held = 0;
+        let is_it = loop {
+            let read = self.read(&mut start[held..]);
+            let bytes = read.map_err(|error| self.error(Place::Line(0), error))?;
+            held += bytes;
+            let first = &start[..held.min(FIRST_LINE_BYTES_MAX)];
+            match line_protocol::is_format_of(first, bytes == 0) {
+                None if bytes > 0 && held < FIRST_LINE_BYTES_MAX => {}
+                is_it => break is_it == Some(true),
+            }
+        };
+        start.truncate(held);
+        self.put_back(start);
+        Ok(is_it)
+    }
+
+    fn put_back(&mut self, bytes: Vec<u8>) {
+        let rest = core::mem::replace(&mut self.input, Box::new(io::empty()));
+        self.input = Box::new(Cursor::new(bytes).chain(rest));
+    }
+
+    /// The source of bytes in memory, whose length is known.
+    pub(super) fn of_bytes(
+        file: &str,
+        bytes: impl AsRef<[u8]> + Send + 'static,
+        treatment: Treatment,
+    ) -> Result<Self, FeedError> {
+        let total_bytes = Some(bytes.as_ref().len() as u64);
+        Ok(Self { total_bytes, ..Self::new(file, Box::new(Cursor::new(bytes)), treatment)? })
+    }
+
+    /// All bytes, unless they are more than `bytes_max`.
+    pub(super) fn read_all(&mut self, bytes_max: usize) -> Result<Option<Vec<u8>>, FeedError> {
+        let mut all = Vec::new();
+        let read = (&mut self.input).take(bytes_max as u64 + 1).read_to_end(&mut all);
+        read.map_err(|error| self.error(Place::Line(0), error))?;
+        Ok((all.len() <= bytes_max).then_some(all))
     }
 
     /// The first decompressed bytes. They stay in the input.
     fn look(&mut self) -> Result<Vec<u8>, FeedError> {
         let magic = peek(&mut self.input).map_err(|error| self.error(Place::Line(0), error))?;
-        let rest = core::mem::replace(&mut self.input, Box::new(io::empty()));
-        self.input = Box::new(Cursor::new(magic.clone()).chain(rest));
+        self.put_back(magic.clone());
         Ok(magic)
     }
 

@@ -68,7 +68,8 @@ impl Plan {
             return Err(FlagConflict::SkipRows);
         }
         let guesses_times = choices.overlap == Overlap::Replace && choices.replaced_times.is_none();
-        if guesses_times && !choices.options.conditions.is_empty() {
+        let options = &choices.options;
+        if guesses_times && (!options.conditions.is_empty() || options.measurement.is_some()) {
             return Err(FlagConflict::Conditions);
         }
         Ok(Self {

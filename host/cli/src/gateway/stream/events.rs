@@ -80,7 +80,7 @@ impl Events {
     /// The remarks of the opening, and an id, so that a caller who loses the connection before its
     /// first tick misses none.
     pub(super) fn first(&mut self, remarks: &[String]) -> String {
-        let note = |remark: &String| notice("note", remark.trim_start_matches("zepto-host: "));
+        let note = |remark: &String| notice("note", remark);
         String::from_iter(remarks.iter().map(note)) + &self.with_id("event: ready\ndata: {}")
     }
 

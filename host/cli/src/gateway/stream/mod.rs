@@ -16,6 +16,7 @@ use zepto_console::failure::Failure;
 use zepto_console::format::with_remarks_to;
 
 use super::Gateway;
+use super::notes::Notes;
 use super::parameters::Parameters;
 use super::problem::Problem;
 use super::routes::WATCH;
@@ -42,7 +43,7 @@ pub(super) async fn open(
     let mut args: WatchArgs = parameters.arguments(&WATCH, None)?;
     args.cluster.at = gateway.at.clone();
     args.gaps.fail_on_loss = !parameters.allows_gaps();
-    let client = gateway.sessions.client(login).await?;
+    let client = gateway.sessions.open(login).await?.client;
     let saved = positions(&gateway.ids, parameters, request)?;
     let slot = gateway.streams.take(Duration::ZERO).await?;
     let opening = async {
@@ -58,12 +59,12 @@ pub(super) async fn open(
             TickPrinter::of(&client, &watched.table, Style::new(false, true, args.zone()));
         Ok::<_, Failure>(Source { client: client.clone(), subscribers, printer })
     };
-    let (noted, notes) = std::sync::mpsc::channel();
-    let source =
-        with_remarks_to(move |remark| drop(noted.send(remark.to_owned())), opening).await?;
+    let notes = Notes::default();
+    let noted = notes.clone();
+    let source = with_remarks_to(move |remark| noted.take(remark), opening).await?;
     let issuer = Issuer::new(Arc::clone(&gateway.ids));
     let mut events = Events::new(source, issuer, parameters.allows_gaps(), slot);
-    let first = events.first(&Vec::from_iter(notes.try_iter()));
+    let first = events.first(&notes.all());
     let broken = gateway.metrics.broken.clone();
     let later = stream::unfold(Some(events), |events| async {
         let mut events = events?;

@@ -150,6 +150,12 @@ pub enum Fault {
     /// A line is no JSON.
     #[error("the line is no whole JSON object")]
     NotJson,
+    /// A line is no line protocol.
+    #[error("the line is not of the form `measurement,tag=value field=value time`")]
+    NotLineProtocol,
+    /// A line of line protocol has two values for one column.
+    #[error("the line has a tag or field twice, or one that is called `time`")]
+    RepeatedKey,
     /// Both commas and points are used as decimal marks.
     #[error("the decimal mark is a comma here and a point elsewhere, or vice versa")]
     DecimalMark,

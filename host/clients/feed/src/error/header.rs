@@ -11,6 +11,15 @@ use crate::options::{Column, Role, Vendor};
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum HeaderError {
+    /// No line of line protocol is left to read.
+    #[error("no line has the measurement of {}", Flag::Named("measurement"))]
+    NoMeasurement,
+    /// The user has named a measurement for another format.
+    #[error(
+        "{} is only for line protocol, with a time in its first line",
+        Flag::Named("measurement")
+    )]
+    MeasurementUnused,
     /// A folder has no files to feed.
     #[error("the folder has no files")]
     EmptyFolder,

@@ -96,8 +96,8 @@ pub enum FeedError {
     },
     /// The file is in a format that is recognised but not read. Nothing was read.
     #[error(
-        "{file}: is {what}; expected CSV, JSON Lines, Parquet or DBN, plain or compressed with \
-         zstd, gzip or zip"
+        "{file}: is {what}; expected CSV, JSON Lines, Parquet, DBN or line protocol, plain or \
+         compressed with zstd, gzip or zip"
     )]
     Format {
         /// The file as the user named it.

@@ -13,6 +13,25 @@ pub enum UnclearError {
     /// A line of JSON is longer than the limit.
     #[error("a line of JSON is longer than {JSON_LINE_BYTES_MAX} bytes; {NOT_LINES}")]
     LongJsonLine,
+    /// A line of line protocol is longer than the limit.
+    #[error("the line is longer than {JSON_LINE_BYTES_MAX} bytes")]
+    LongLine,
+    /// Line protocol has more keys than the limit.
+    #[error(
+        "the lines have more than {} different tags and fields",
+        crate::line_protocol::KEYS_MAX
+    )]
+    ManyKeys,
+    /// Line protocol has several measurements, and the user has not said what to do with them.
+    #[error(
+        "`{name}` is a second measurement; read one with {}, or take them as symbols with {}",
+        Flag::Named("measurement"),
+        Flag::With("columns", "symbol=measurement")
+    )]
+    SecondMeasurement {
+        /// Its name.
+        name: String,
+    },
     /// A key that the user has named appears after a similar one was read in its place.
     #[error(
         "the key `{key}` is not in the first lines, so `{other}` was read instead; write \

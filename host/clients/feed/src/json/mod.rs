@@ -113,7 +113,7 @@ fn is_named(path: &str, name: &str) -> bool {
 }
 
 /// The line at the start of some input, and its bytes with its end; `None` if it has not arrived.
-fn line_of(held: &[u8], has_ended: bool) -> Option<(&[u8], usize)> {
+pub(super) fn line_of(held: &[u8], has_ended: bool) -> Option<(&[u8], usize)> {
     let is_rest = has_ended && !held.is_empty() || held.len() > JSON_LINE_BYTES_MAX;
     let bytes = memchr(b'\n', held).map(|end| end + 1).or(is_rest.then_some(held.len()))?;
     let line = &held[..bytes];

@@ -50,7 +50,7 @@ pub(crate) struct Rows {
     pub(crate) account: Account,
     pub(crate) layout: Layout,
     pub(crate) order: Order,
-    pub(super) options: Options,
+    pub(crate) options: Options,
     pub(super) time: Times,
     pub(super) received: Option<Times>,
     pub(super) numbers: Numbers,

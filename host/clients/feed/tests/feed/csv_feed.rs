@@ -282,8 +282,8 @@ fn other_formats_are_named() {
     ];
     for (input, what) in formats {
         let expected = format!(
-            "in.csv: is {what}; expected CSV, JSON Lines, Parquet or DBN, plain or compressed with \
-             zstd, gzip or zip"
+            "in.csv: is {what}; expected CSV, JSON Lines, Parquet, DBN or line protocol, plain or \
+             compressed with zstd, gzip or zip"
         );
         assert_eq!(strict_error(input), expected);
     }

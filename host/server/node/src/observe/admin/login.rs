@@ -146,7 +146,8 @@ fn challenge(why: &str) -> Response {
 pub fn key_in(header: &HeaderValue) -> Option<Vec<u8>> {
     let (scheme, rest) = header.to_str().ok()?.split_once(' ')?;
     match scheme.to_ascii_lowercase().as_str() {
-        "bearer" => Some(rest.trim().into()),
+        // The clients of InfluxDB call it a token.
+        "bearer" | "token" => Some(rest.trim().into()),
         "basic" => {
             Some(STANDARD.decode(rest.trim()).ok()?.splitn(2, |it| *it == b':').nth(1)?.into())
         }

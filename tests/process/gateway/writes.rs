@@ -1,0 +1,143 @@
+//! A body is stored whole or not at all, and with a producer exactly once.
+
+use super::{Answer, Gateway};
+use crate::access::{add, key, protect};
+use crate::journal::assert_rows;
+use rustix::process::Signal;
+use std::fs;
+use std::ops::Range;
+use zepto_tests::harness::data::{self, START_NS};
+use zepto_tests::harness::{LONG, Site, eventually};
+
+impl Gateway {
+    #[track_caller]
+    fn post(&self, route: &str, body: impl AsRef<[u8]>, flags: &[&str]) -> Answer {
+        fs::write(self.folder.join("body"), body).expect("a file");
+        self.ask(route, &[&["-H", "Expect:", "--data-binary", "@body"], flags].concat())
+    }
+}
+
+/// These rows of the made file.
+fn made(site: &Site, rows: Range<u64>) -> Vec<u8> {
+    let file = site.path().join("made.csv");
+    data::write_made(&file, rows);
+    fs::read(file).expect("a file")
+}
+
+#[test]
+fn body_is_stored_whole_or_not_at_all() {
+    let mut site = Site::small(1).started();
+    let gateway = Gateway::start(&site, &[]);
+    let packed = |bytes: &[u8]| zstd::encode_all(bytes, 1).expect("zstd");
+    let rows = made(&site, 0..20_000);
+    let with_bad_end = [&rows[..], b"1,S1,trade,abc,1\n"].concat();
+    gateway.post("/v1/ticks", with_bad_end, &[]).is(400, "body:20002");
+    gateway.post("/v1/ticks", &packed(&rows)[..9000], &[]).is(400, "nothing is stored");
+    gateway.post("/v1/ticks", packed(&packed(&rows)), &[]).is(413, "twice");
+    gateway.post("/v1/ticks", packed(&vec![b'\n'; 129 << 20]), &[]).is(413, "128");
+    gateway.post("/v1/ticks?table=nothing", &rows, &[]).is(400, "nothing");
+    gateway.post("/v1/ticks?skip-bad", &rows, &[]).is(400, "has only");
+    gateway.post("/v1/ticks", &rows, &["-H", "Origin: https://other.test"]).is(403, "origin");
+    assert_eq!(gateway.get("/v1/symbols"), "[]\n");
+
+    gateway.post("/v1/ticks", packed(&rows), &[]).is(204, "");
+    for row in 20_000..20_050 {
+        gateway.post("/v1/ticks", made(&site, row..row + 1), &[]).is(204, "");
+    }
+    site.end([0], Signal::KILL);
+    gateway.post("/v1/ticks", &rows, &[]).is(503, "");
+    site.start([0]);
+    site.wait_calm();
+    gateway.post("/v1/ticks", made(&site, 20_050..20_100), &[]).is(204, "");
+    assert_rows(&mut site, 20_100);
+    assert_eq!(gateway.metric("written_ticks_total"), 20_100);
+}
+
+#[test]
+fn measurements_go_to_their_tables_or_by_their_mappings() {
+    let site = Site::small(1).started();
+    site.run(0, &["table", "create", "greeks", "--fields=delta:float,price,lots:0"]).code(0);
+    let gateway = Gateway::start(&site, &["--measurement=deals?table=0&columns=symbol=pair"]);
+    let ms = START_NS / 1_000_000;
+    let body = format!(
+        "# recorded\ngreeks,symbol=A\\ B delta=0.30000000000000004,price=0.30000000000000004 {ms}\n\
+         deals,pair=ES,host=h price=5300.25,size=2i {ms}\r\n\ngreeks,symbol=C lots=7i {ms}"
+    );
+    for (more, words) in [
+        ("other,symbol=A price=1", "\\\"other\\\" has no table"),
+        ("greeks,symbol=A gamma=1", "gamma"),
+        ("greeks,symbol=A price=0.1234567891", "body:6"),
+        ("greeks,symbol=A price=1,price=2", "twice"),
+        ("deals,pair=ES price=", "body:6"),
+        ("deals,pair=ES note=\"no price\"", "body:6"),
+    ] {
+        gateway.post("/write?precision=ms", format!("{body}\n{more}"), &[]).is(400, words);
+    }
+    gateway.post("/write", &body, &[]).is(400, "body:2");
+    assert_eq!(gateway.get("/v1/symbols"), "[]\n");
+
+    gateway.post("/api/v2/write?org=o&bucket=b&precision=ms", &body, &[]).is(204, "`host`");
+    let without_time = |route: &str| {
+        let text = gateway.get(route);
+        let fields = |line: &str| {
+            Vec::from_iter(line.split(',').enumerate().filter(|it| it.0 != 1).map(|it| it.1))
+                .join(",")
+        };
+        Vec::from_iter(text.lines().skip(1).map(fields))
+    };
+    let rows = without_time("/v1/rows?table=greeks&last&format=csv");
+    assert_eq!(rows, ["A B,0.30000000000000004,0.3,", "C,,,7"]);
+    assert_eq!(without_time("/v1/trades?symbol=ES&format=csv"), ["ES,5300.25,2,,"]);
+    gateway.post("/write?producer=p&position=1", "greeks,symbol=D lots=1i", &[]).is(400, "time");
+    gateway.post("/write", "greeks,symbol=D lots=1i", &[]).is(204, "");
+    assert!(gateway.get("/v1/rows?table=greeks&from=2026-01-01").contains("\"D\""));
+}
+
+#[test]
+fn producer_stores_each_body_once_across_kills_of_gateways_and_an_owner() {
+    const ROWS: u64 = 100_000;
+    let mut site = Site::small(3).started();
+    let mut gateway = Gateway::start(&site, &[]);
+    let route = |position: u64| format!("/v1/ticks?producer=desk&position={position}");
+    gateway.post(&route(2), made(&site, 0..1), &[]).is(409, "next position of the producer is 1");
+    for position in 1..=4 {
+        let body = made(&site, (position - 1) * ROWS..position * ROWS);
+        fs::write(site.path().join("cut"), &body).expect("a file");
+        let cut = gateway.curl(&route(position), &["--data-binary", "@cut"]);
+        let count = || site.run(0, &["query", "count"]).stdout.trim().parse::<u64>().ok();
+        eventually("ticks arrive", LONG, || count().filter(|it| *it > (position - 1) * ROWS));
+        match position {
+            1 | 2 => gateway = Gateway::start(&site, &[]),
+            3 => drop(site.end([1], Signal::KILL)),
+            _ => {}
+        }
+        eventually("the body is stored", LONG, || {
+            let answer = gateway.post(&route(position), &body, &[]);
+            assert!(matches!(answer.status, 204 | 502 | 503), "{}", answer.text());
+            (answer.status == 204).then_some(())
+        });
+        cut.wait(LONG);
+        gateway.post(&route(position), &body, &[]).is(204, "nothing is sent");
+    }
+    assert_rows(&mut site, 4 * ROWS);
+}
+
+#[test]
+fn body_with_a_symbol_of_another_desk_stores_nothing() {
+    let mut site = Site::small(1);
+    protect(&mut site);
+    add(&site, "ann", "reader");
+    add(&site, "gate", "producer --symbols S1*");
+    let site = site.started();
+    let gateway = Gateway::start(&site, &[]);
+    let post = |name: &str, rows| {
+        let key = fs::read_to_string(key(&site, name)).expect("a key");
+        let header = format!("Authorization: Token {}", key.lines().next_back().expect("a line"));
+        gateway.post("/v1/ticks", made(&site, rows), &["-H", &header])
+    };
+    gateway.post("/v1/ticks", made(&site, 10..20), &[]).is(401, "key");
+    post("ann", 10..20).is(403, "producer");
+    post("gate", 10..21).is(403, "S20");
+    post("gate", 10..20).is(204, "");
+    assert_eq!(site.run(0, &["query", "count"]).code(0).stdout, "10\n");
+}
