@@ -4,10 +4,11 @@ use core::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use std::io::{IsTerminal, stderr};
 use std::sync::Arc;
+use tokio::time::Instant;
 use zepto_client::sending::Gauges;
 use zepto_console::failure::Failure;
-use zepto_console::format;
 use zepto_console::signal::Signals;
+use zepto_console::{format, remark};
 
 /// Time between two updates of a bar.
 const DRAW_EVERY: Duration = Duration::from_millis(100);
@@ -33,6 +34,10 @@ pub fn bar(total: Option<u64>, amount: &str) -> ProgressBar {
     }
 }
 
+/// Time after a signal from which a user is told why the command goes on.
+const STOPS_WITHIN: Duration = Duration::from_secs(3);
+const STILL_WAITS: &str = "waiting for the input or the cluster; a second signal ends it at once";
+
 /// Runs `send` on a thread that may block, and shows its gauges in the bar. The first signal asks
 /// `send` to stop. It cannot stop while it waits for input, so a second signal abandons it.
 pub async fn while_sending<T: Send + 'static>(
@@ -46,14 +51,22 @@ pub async fn while_sending<T: Send + 'static>(
     let inside = Arc::clone(&gauges);
     let mut sending = tokio::task::spawn_blocking(move || send(&inside));
     let mut draw = tokio::time::interval(DRAW_EVERY);
+    let mut tell_at = None;
     let sent = loop {
         tokio::select! {
             sent = &mut sending => break sent,
             () = signals.next() => match gauges.is_stopped() {
                 true => return Err(Failure::Interrupted),
-                false => gauges.stop(),
+                false => {
+                    gauges.stop();
+                    tell_at = Some(Instant::now() + STOPS_WITHIN);
+                }
             },
             _ = draw.tick() => {
+                if tell_at.take_if(|at| *at <= Instant::now()).is_some() {
+                    let so_far = message(&gauges);
+                    bar.suspend(|| remark!("zepto-host: {so_far}{STILL_WAITS}"));
+                }
                 let speed = format::count(format::per_second(gauges.settled(), bar.elapsed()));
                 bar.set_position(before + gauges.input_done());
                 bar.set_message(format!("{}{speed} ticks/s", message(&gauges)));

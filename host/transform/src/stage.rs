@@ -129,9 +129,10 @@ impl Stage {
     /// # Errors
     /// The transform has failed, or its output is invalid.
     pub fn run(&mut self, ticks: &[Tick], time: Time) -> Result<&Output, StageError> {
+        let alarm = self.writer.alarm();
         let Err(why) = self.run_batch(ticks, time) else { return Ok(&self.output) };
         let mut times = ticks.iter().map(|tick| tick.event_time_ns);
-        let first_ns = times.next().or(self.writer.alarm()).unwrap_or(time.reached_ns);
+        let first_ns = times.next().or(alarm).unwrap_or(time.reached_ns);
         let last_ns = times.next_back().unwrap_or(first_ns).max(time.reached_ns);
         Err(StageError::InBatch { first_ns, last_ns, why: Box::new(why) })
     }

@@ -123,6 +123,7 @@ fn every_route_answers_as_the_command_line_in_every_format() {
     let tables = gateway.ask("/v1/tables", &[]).json();
     assert_eq!(tables, json!([{"number": 255, "name": "bars", "fields": "open,volume:0"}]));
     gateway.ask("/v1/bars?symbol=ES&points=20", &[]).is(200, "zepto-note: the interval is 2m");
+    gateway.ask("/v1/bars?symbol=ES&points=20&offset=17h", &[]).is(200, "the interval is 1d");
     gateway.ask("/v1/bars?symbol=ES&limit=1", &[]).is(200, "zepto-note: more bars follow");
 }
 

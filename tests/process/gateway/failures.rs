@@ -48,6 +48,10 @@ fn known_gap_is_an_error_of_the_gateway_unless_the_caller_allows_it() {
     gateway.ask("/v1/stream?symbol=S1&from=0", &[]).is(409, "gaps=allow");
     site.end([0], Signal::KILL);
     gateway.ask("/readyz", &[]).is(503, "no node");
+    let restarted = Gateway::start(&site, &[]);
+    restarted.ask("/v1/stream?symbol=S1", &[]).is(503, "no node");
+    let as_browser = ["-H", "Accept: text/event-stream"];
+    restarted.ask("/v1/stream?symbol=S1", &as_browser).is(200, "event: failure");
     gateway.ask("/healthz", &[]).is(200, "alive");
 }
 

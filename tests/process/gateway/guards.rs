@@ -12,7 +12,7 @@ use zepto_tests::harness::{LONG, SOON, Site, eventually};
 fn caller_of_the_gateway_has_the_rights_of_its_own_key() {
     let mut site = Site::small(1);
     protect(&mut site);
-    add(&site, "ann", "reader --symbols S7");
+    add(&site, "ann", "reader --symbols S7 --table 0");
     let site = site.started();
     feed(&site, 100);
     let gateway = Gateway::start(&site, &[]);
@@ -22,13 +22,16 @@ fn caller_of_the_gateway_has_the_rights_of_its_own_key() {
 
     gateway.ask("/v1/last?symbol=S8", &["--user", &format!("anyone:{root}")]).is(200, "S8");
     gateway.ask("/v1/last?symbol=S8", &[]).is(401, "www-authenticate");
-    for wrong in ["short", &"x".repeat(40)] {
-        gateway.ask("/v1/symbols", &["--oauth2-bearer", wrong]).is(401, "bearer token");
+    for (wrong, words) in [("short", "32 to 256"), (&"x".repeat(40), "does not accept")] {
+        gateway.ask("/v1/symbols", &["--oauth2-bearer", wrong]).is(401, words);
     }
     assert_eq!(as_ann("/v1/symbols").json(), json!([{"symbol": "S7"}]));
     assert_eq!(as_ann("/v1/ticks").json().as_array().map(Vec::len), Some(2));
     for route in ["last", "ticks", "bars", "stream"] {
         as_ann(&format!("/v1/{route}?symbol=S8")).is(403, "ann");
+    }
+    for route in ["rows?table=9", "rows?table=9&last"] {
+        as_ann(&format!("/v1/{route}")).is(403, "table 9");
     }
 
     let stream = gateway.curl("/v1/stream?symbol=S7", &["--oauth2-bearer", ann]);

@@ -22,8 +22,6 @@ pub(super) const STALLED_AFTER: Duration = Duration::from_secs(60);
 pub(super) const TURN_WITHIN: Duration = Duration::from_secs(10);
 /// The largest `count` of last ticks, which are in memory at once.
 pub(super) const LAST_TICKS_MAX: u32 = 100_000;
-/// The most times in `after`. Each adds a quote to every trade.
-pub(super) const MARKOUTS_MAX: usize = 32;
 
 /// Writes at a time. Each has its body and all its ticks in memory.
 pub(super) const WRITES_MAX: u16 = 8;

@@ -5,6 +5,7 @@
 use axum::response::Response;
 use tokio::runtime::Handle;
 use zepto_client::Client;
+use zepto_client::query::Period;
 use zepto_client::tables::TableError;
 use zepto_console::failure::Failure;
 use zepto_console::format::with_remarks_to;
@@ -12,7 +13,7 @@ use zepto_export::Content;
 use zepto_export::records::{Cell, Holds};
 
 use super::body::{self, Form};
-use super::limits::{LAST_TICKS_MAX, MARKOUTS_MAX, TURN_WITHIN};
+use super::limits::{LAST_TICKS_MAX, TURN_WITHIN};
 use super::notes::Notes;
 use super::parameters::Parameters;
 use super::problem::Problem;
@@ -98,16 +99,19 @@ impl Read {
         let mut args: Box<QueryArgs> = parameters.arguments(&QUERY, Some(query))?;
         args.cluster.at = at.into();
         args.gaps.fail_on_loss = !parameters.allows_gaps();
-        query::check(&args)?;
-        check_limits(&args)?;
-        // Nothing in CSV would show that a default limit has cut the answer.
-        args.limit = args.limit.or(Some(u64::MAX));
         let points = parameters.get("points").map(|text| match text.parse() {
             _ if args.interval.is_some() => Err("give points or interval, not both"),
             Ok(points @ 2..) => Ok(points),
             _ => Err("points is a whole number from 2 on"),
         });
-        Ok(Self::Query { points: points.transpose().map_err(Problem::invalid)?, args })
+        let points = points.transpose().map_err(Problem::invalid)?;
+        // The longest interval stands in until the cluster is asked.
+        args.interval = args.interval.or(points.map(|_| Period::Month));
+        query::check(&args)?;
+        check_limits(&args)?;
+        // Nothing in CSV would show that a default limit has cut the answer.
+        args.limit = args.limit.or(Some(u64::MAX));
+        Ok(Self::Query { args, points })
     }
 
     async fn run(self, client: &Client, to: Destination) -> Result<(), Failure> {
@@ -146,6 +150,7 @@ impl Read {
                     args.cluster.explain("export", ChosenTable::find(&client, name).await)?;
                 match (wants_rows, &table.with_fields) {
                     (true, None) => {
+                        args.cluster.explain("export", client.check_table(table.number).await)?;
                         Err(Failure::Usage(TableError::NoFields(name.clone()).to_string()))
                     }
                     (false, Some(_)) => {
@@ -174,8 +179,6 @@ fn check_limits(args: &QueryArgs) -> Result<(), Problem> {
     let is_prefix = args.symbols.iter().any(|name| name.ends_with('*'));
     let text = if args.market.count > Some(LAST_TICKS_MAX) {
         format!("count is at most {LAST_TICKS_MAX}; /v1/ticks gives any number")
-    } else if args.join.after.len() > MARKOUTS_MAX {
-        format!("after has at most {MARKOUTS_MAX} times")
     } else if args.query == QueryName::Range && is_prefix {
         "limit is for the ticks of one symbol; for a prefix, narrow from and to".to_owned()
     } else {

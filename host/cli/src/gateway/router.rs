@@ -94,7 +94,12 @@ async fn ask(
     if answered.as_ref().is_err_and(|problem| needs_login.contains(&problem.status)) {
         gateway.sessions.forget(&login);
     }
-    answered
+    match answered {
+        Err(problem) if route.question == Question::Stream => {
+            stream::for_browser(problem, &request.headers)
+        }
+        answered => answered,
+    }
 }
 
 /// Whether a node listens. Without a key, the gateway can ask it nothing.

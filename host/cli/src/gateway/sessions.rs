@@ -107,7 +107,13 @@ impl Sessions {
         let options = ClientOptions { name, secret, ..ClientOptions::new(&self.seeds) };
         let client =
             Client::connect(options, CONNECT_WITHIN).await.map_err(|error| match error {
-                ClientError::Denied(why) => refused(why),
+                // The node's own words are about the files of a command.
+                ClientError::Denied(_) if hash.is_none() => refused("the cluster needs a login"),
+                ClientError::Denied(_) => Problem::new(
+                    StatusCode::UNAUTHORIZED,
+                    "the cluster does not accept this key: it is unknown or has expired, or the \
+                     cluster has no secret, and takes no key",
+                ),
                 error => Failure::from(&error).into(),
             })?;
         let mut open = self.open.locked();

@@ -211,6 +211,10 @@ pub(crate) async fn answer(
     let client = &if args.partial { client.partial() } else { client };
     let chosen = ChosenTable::find(client, args.selection.table()).await;
     let chosen = chosen.map_err(|error| args.failure(&error))?;
+    if args.query == QueryName::Rows && chosen.with_fields.is_none() {
+        // An identity does not see the fields of a table that it may not read.
+        client.check_table(chosen.number).await.map_err(|error| args.failure(&error))?;
+    }
     rows::check(args, &chosen)?;
     let table = chosen.number;
     let asked = Asked::of(args, client, table).await?;

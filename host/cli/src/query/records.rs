@@ -104,7 +104,7 @@ pub(super) fn quote(symbol: &str, quote: &Quote) -> Vec<Cell> {
 
 /// A level with its side and its number there.
 pub(super) fn level(side: &str, rank: u64, level: Level) -> Vec<Cell> {
-    let orders = level.orders.map(|orders| Cell::Count(orders.into())).into();
+    let orders = level.orders.map(Cell::Count).into();
     let [price, size] = [Cell::price(level.price), Cell::size(level.size)];
     vec![Cell::text(side), Cell::Count(rank), price, size, orders]
 }

@@ -35,6 +35,8 @@ const WHOAMI_WITHIN: Duration = Duration::from_secs(2);
 /// The subscribers of a stream.
 pub(super) struct Source {
     pub client: Client,
+    /// The same, which waits for nodes that start again.
+    pub patient: Client,
     pub subscribers: Vec<Subscriber>,
     /// Makes JSON Lines.
     pub printer: TickPrinter,
@@ -118,14 +120,14 @@ impl Events {
         index: usize,
         gathered: &mut Gathered,
     ) -> Result<(), Failure> {
-        let Source { client, subscribers, printer } = &mut self.source;
+        let Source { client, patient, subscribers, printer } = &mut self.source;
         let failed = |error: ClientError| Failure::from(&error);
         let mut tell = |name: &str, text: &str| gathered.notices += &notice(name, text);
         match event {
             Event::Ticks => {
                 let ticks = subscribers[index].ticks();
                 let ids = ticks.iter().map(|tick| tick.symbol);
-                printer.learn_names(client, ids).await.map_err(failed)?;
+                printer.learn_names(patient, ids).await.map_err(failed)?;
                 gathered
                     .ticks
                     .extend(printer.format(ticks, u64::MAX).await.map_err(failed)?.text.bytes());

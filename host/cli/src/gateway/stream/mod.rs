@@ -7,7 +7,7 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
@@ -28,10 +28,28 @@ use events::{BETWEEN_POSITIONS, Events, Source};
 pub(super) use ids::Ids;
 use ids::Issuer;
 
+const EVENTS: &str = "text/event-stream";
+/// Time for which a stream waits for the name of a new symbol, or for new fields, while no node
+/// answers.
+const NAMES_WITHIN: Duration = Duration::from_mins(5);
 /// Tells nginx to pass each event on at once.
 const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 /// Time for the last event of a stream that fails to leave, before its response breaks.
 const LAST_EVENT_WITHIN: Duration = Duration::from_millis(100);
+
+fn failure_event(problem: &Problem) -> String {
+    format!("event: failure\ndata: {}\n\n", problem.json())
+}
+
+/// A browser gives a stream up after any status but 200. So it gets a failure that may pass as an
+/// event, and then connects again.
+pub(super) fn for_browser(problem: Problem, request: &HeaderMap) -> Result<Response, Problem> {
+    let is_browser = request.get(ACCEPT).is_some_and(|accept| accept == EVENTS);
+    if !is_browser || problem.status != StatusCode::SERVICE_UNAVAILABLE {
+        return Err(problem);
+    }
+    Ok(([(CONTENT_TYPE, EVENTS)], failure_event(&problem)).into_response())
+}
 
 /// The response of a stream.
 pub(super) async fn open(
@@ -55,9 +73,10 @@ pub(super) async fn open(
         } else {
             subscribed.await?
         };
+        let patient = client.patient().within(NAMES_WITHIN);
         let printer =
-            TickPrinter::of(&client, &watched.table, Style::new(false, true, args.zone()));
-        Ok::<_, Failure>(Source { client: client.clone(), subscribers, printer })
+            TickPrinter::of(&patient, &watched.table, Style::new(false, true, args.zone()));
+        Ok::<_, Failure>(Source { client: client.clone(), patient, subscribers, printer })
     };
     let notes = Notes::default();
     let noted = notes.clone();
@@ -78,7 +97,7 @@ pub(super) async fn open(
             Ok(text) => (text, None),
             Err(problem) => {
                 broken.inc();
-                (format!("event: failure\ndata: {}\n\n", problem.json()), Some(problem))
+                (failure_event(&problem), Some(problem))
             }
         };
         stream::iter([Ok(text)]).chain(stream::iter(problem).then(|problem| async {
@@ -89,7 +108,7 @@ pub(super) async fn open(
     let mut stop = gateway.stop.subscribe();
     let stopped = async move { drop(stop.wait_for(|is_stopped| *is_stopped).await) };
     let all = stream::iter([Ok::<_, Problem>(first)]).chain(later).take_until(stopped);
-    let headers = [(CONTENT_TYPE, "text/event-stream"), (BUFFERING, "no")];
+    let headers = [(CONTENT_TYPE, EVENTS), (BUFFERING, "no")];
     Ok((headers, Body::from_stream(all)).into_response())
 }
 

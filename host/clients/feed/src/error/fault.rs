@@ -109,7 +109,10 @@ pub enum Fault {
     #[error("symbol is not UTF-8")]
     SymbolNotUtf8,
     /// The symbol holds white space, a control character, a quotation mark or a comma.
-    #[error("symbol holds white space, a control character, a quotation mark or a comma")]
+    #[error(
+        "symbol holds white space other than spaces within it, a control character, a quotation \
+         mark or a comma"
+    )]
     SymbolCharacter,
     /// The kind is unknown.
     #[error(

@@ -1,0 +1,132 @@
+"""The HTTP gateway beside the commands that it stands for. benches/README.md has the method."""
+
+import argparse
+import json
+import os
+import socket
+import statistics
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from nodes import Node, host, node
+
+ROUNDS = 5
+LINES = 400_000
+STREAMS = 200
+CALLS = 5000
+START_NS = 1_723_161_600 * 10**9
+
+
+@contextmanager
+def gateway(at: str) -> Iterator[Node]:
+    """A gateway whose measurement `trades` goes to table 1."""
+    flags = ["--listen=127.0.0.1:0", "--announce", "--exit-with-stdin"]
+    command = [os.environ["ZEPTO_HOST"], "gateway", *flags, "--measurement=trades?table=1"]
+    pipe = subprocess.PIPE
+    with subprocess.Popen([*command, "--at", at], stdin=pipe, stdout=pipe, text=True) as process:
+        assert process.stdout
+        yield Node(process.stdout.readline().strip().removeprefix("http://"), process.pid)
+
+
+def medians(runs: dict[str, list[str]]) -> dict[str, float]:
+    """The seconds of whole processes, which take turns."""
+
+    def seconds(command: list[str]) -> float:
+        began = time.perf_counter()
+        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+        return time.perf_counter() - began
+
+    rounds = [{name: seconds(it) for name, it in runs.items()} for _ in range(ROUNDS)]
+    return {name: statistics.median(it[name] for it in rounds) for name in runs}
+
+
+def request(front: Node, route: str) -> Callable[[], socket.socket]:
+    """Opens a connection. The result sends a request on it."""
+    name, port = front.address.rsplit(":", 1)
+    connection = socket.create_connection((name, int(port)))
+
+    def send() -> socket.socket:
+        connection.sendall(f"GET {route} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+        return connection
+
+    return send
+
+
+def round_trip_us(front: Node, route: str) -> float:
+    """The median time of a request whose answer fits one packet, on an open connection."""
+    send, times = request(front, route), []
+    for _ in range(CALLS):
+        began = time.perf_counter()
+        answer = send().recv(65536)
+        times.append(time.perf_counter() - began)
+        assert answer.startswith(b"HTTP/1.1 200"), answer
+    return statistics.median(times) * 1e6
+
+
+def streams_mib(at: str, symbol: str) -> float:
+    """The resident memory of a new gateway with many streams, each of which has got ticks."""
+    with gateway(at) as front, ExitStack() as stack:
+        route = f"/v1/stream?symbol={symbol}&table=1"
+        streams = [stack.enter_context(request(front, route)()) for _ in range(STREAMS)]
+        for stream in streams:
+            assert stream.recv(65536).startswith(b"HTTP/1.1 200")
+        lines = "".join(f"trades,symbol={symbol} price=1,size=1\n" for _ in range(100))
+        subprocess.run([*curl(front, "/write"), "--data-binary", lines], check=True)
+        for stream in streams:
+            while b"price" not in stream.recv(65536):
+                pass
+        status = Path(f"/proc/{front.pid}/status").read_text()
+        return int(status.partition("VmRSS:")[2].split()[0]) / 1024
+
+
+def curl(front: Node, route: str) -> list[str]:
+    """The command of a request that must succeed."""
+    return ["curl", "-sSf", "--noproxy", "*", "-H", "Expect:", f"http://{front.address}{route}"]
+
+
+def writes(folder: Path, front: Node, at: str) -> dict[str, float]:
+    """The seconds to store the same trades as line protocol and as CSV."""
+    trades = [
+        (f"S{n % 100}", f"{5000 + n % 997}.25", n % 9 + 1, START_NS + n) for n in range(LINES)
+    ]
+    lines, csv = folder / "trades.lp", folder / "trades.csv"
+    lines.write_text("".join("trades,symbol={} price={},size={} {}\n".format(*it) for it in trades))
+    csv.write_text(
+        "symbol,price,size,time\n" + "".join("{},{},{},{}\n".format(*it) for it in trades)
+    )
+    feed = [os.environ["ZEPTO_HOST"], "feed", str(csv), "--again", "--table=1", "--to", at]
+    posted = [*curl(front, "/write"), "--data-binary", f"@{lines}"]
+    return medians({"feed of CSV": feed, "POST of line protocol": posted})
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("file", help="the ticks that are read")
+    parser.add_argument("symbol", help="one of their symbols")
+    arguments = parser.parse_args()
+    with (
+        tempfile.TemporaryDirectory() as name,
+        node(Path(name), "--data-dir=data") as server,
+        gateway(server.address) as front,
+    ):
+        host("feed", arguments.file, "--to", server.address)
+        server.wait_for_rest()
+        export = [os.environ["ZEPTO_HOST"], "export", "--at", server.address]
+        runs = {}
+        for form in ["csv", "parquet"]:
+            runs[f"export {form}"] = [*export, f"--format={form}"]
+            runs[f"GET {form}"] = curl(front, f"/v1/ticks?format={form}")
+        figures = medians(runs)
+        figures["healthz, us"] = round_trip_us(front, "/healthz")
+        figures["last, us"] = round_trip_us(front, f"/v1/last?symbol={arguments.symbol}")
+        figures |= writes(Path(name), front, server.address)
+        figures["streams, MiB"] = streams_mib(server.address, "S1")
+    print(json.dumps(figures))
+
+
+if __name__ == "__main__":
+    main()
