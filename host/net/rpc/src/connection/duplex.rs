@@ -340,7 +340,9 @@ impl<R: Role> Duplex<R> {
 
     fn fill_batch(&mut self) -> Result<(), CloseReason> {
         self.writing_since = self.now;
-        if R::READS_BEFORE_COMMIT && !self.outbox.is_empty() && self.role.is_idle() {
+        // Asked once: a first frame that is queued after this must wait for its own read.
+        let has_frames = !self.outbox.is_empty();
+        if R::READS_BEFORE_COMMIT && has_frames && self.role.is_idle() {
             self.read_before_commit()?;
         }
         if let Some(id) = self.pong_due.take() {
@@ -351,7 +353,9 @@ impl<R: Role> Duplex<R> {
             self.ping = Some(SentPing { id: self.pings, sent_at: self.now });
             self.batch.add_own(OutFrame::new(Kind::Ping, self.pings, Vec::new()));
         }
-        self.outbox.take(&mut self.taken);
+        if has_frames {
+            self.outbox.take(&mut self.taken);
+        }
         for mut frame in self.taken.drain(..) {
             if self.role.commit(&mut frame, self.now) {
                 self.batch.add(frame);
