@@ -32,7 +32,7 @@ def gateway(at: str) -> Iterator[Node]:
         yield Node(process.stdout.readline().strip().removeprefix("http://"), process.pid)
 
 
-def medians(runs: dict[str, list[str]]) -> dict[str, float]:
+def medians(rounds: list[dict[str, list[str]]]) -> dict[str, float]:
     """The seconds of whole processes, which take turns."""
 
     def seconds(command: list[str]) -> float:
@@ -40,8 +40,8 @@ def medians(runs: dict[str, list[str]]) -> dict[str, float]:
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
         return time.perf_counter() - began
 
-    rounds = [{name: seconds(it) for name, it in runs.items()} for _ in range(ROUNDS)]
-    return {name: statistics.median(it[name] for it in rounds) for name in runs}
+    times = [{name: seconds(it) for name, it in runs.items()} for runs in rounds]
+    return {name: statistics.median(it[name] for it in times) for name in times[0]}
 
 
 def request(front: Node, route: str) -> Callable[[], socket.socket]:
@@ -88,19 +88,22 @@ def curl(front: Node, route: str) -> list[str]:
     return ["curl", "-sSf", "--noproxy", "*", "-H", "Expect:", f"http://{front.address}{route}"]
 
 
-def writes(folder: Path, front: Node, at: str) -> dict[str, float]:
-    """The seconds to store the same trades as line protocol and as CSV."""
-    trades = [
-        (f"S{n % 100}", f"{5000 + n % 997}.25", n % 9 + 1, START_NS + n) for n in range(LINES)
-    ]
-    lines, csv = folder / "trades.lp", folder / "trades.csv"
-    lines.write_text("".join("trades,symbol={} price={},size={} {}\n".format(*it) for it in trades))
-    csv.write_text(
-        "symbol,price,size,time\n" + "".join("{},{},{},{}\n".format(*it) for it in trades)
-    )
-    feed = [os.environ["ZEPTO_HOST"], "feed", str(csv), "--again", "--table=1", "--to", at]
-    posted = [*curl(front, "/write"), "--data-binary", f"@{lines}"]
-    return medians({"feed of CSV": feed, "POST of line protocol": posted})
+def writes(folder: Path, front: Node, at: str, number: int) -> dict[str, list[str]]:
+    """The commands of a round. They store as many trades, each with times of its own."""
+
+    def write(name: str, header: str, line: str, first: int) -> str:
+        rows = range(first, first + LINES)
+        trades = ((n % 100, 5000 + n % 997, n % 9 + 1, START_NS + n) for n in rows)
+        (folder / name).write_text(header + "".join(line.format(*it) for it in trades))
+        return str(folder / name)
+
+    first = 2 * number * LINES
+    csv = write(f"{number}.csv", "symbol,price,size,time\n", "S{},{}.25,{},{}\n", first)
+    lines = write(f"{number}.lp", "", "trades,symbol=S{} price={}.25,size={} {}\n", first + LINES)
+    return {
+        "feed of CSV": [os.environ["ZEPTO_HOST"], "feed", csv, "--table=1", "--to", at],
+        "POST of line protocol": [*curl(front, "/write"), "--data-binary", f"@{lines}"],
+    }
 
 
 def main() -> None:
@@ -120,10 +123,10 @@ def main() -> None:
         for form in ["csv", "parquet"]:
             runs[f"export {form}"] = [*export, f"--format={form}"]
             runs[f"GET {form}"] = curl(front, f"/v1/ticks?format={form}")
-        figures = medians(runs)
+        figures = medians([runs] * ROUNDS)
         figures["healthz, us"] = round_trip_us(front, "/healthz")
         figures["last, us"] = round_trip_us(front, f"/v1/last?symbol={arguments.symbol}")
-        figures |= writes(Path(name), front, server.address)
+        figures |= medians([writes(Path(name), front, server.address, it) for it in range(ROUNDS)])
         figures["streams, MiB"] = streams_mib(server.address, "S1")
     print(json.dumps(figures))
 
