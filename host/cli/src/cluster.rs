@@ -22,6 +22,8 @@ pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 pub const DECIDE_WITHIN: Duration = Duration::from_secs(15);
 /// Time for the first node to answer [`connect`].
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+/// Time for which a service waits for nodes that start.
+const START_WITHIN: Duration = Duration::from_secs(30);
 
 /// The nodes to ask, and the format of the answer.
 #[derive(Args, Clone, Debug)]
@@ -40,6 +42,11 @@ pub struct ClusterArgs {
     client: OnceLock<Client>,
 }
 
+fn options(name: &str, seeds: &[String], secret: &SecretArgs) -> Result<ClientOptions, Failure> {
+    let secret = secret.read()?.cloned();
+    Ok(ClientOptions { name: name.to_owned(), secret, ..ClientOptions::new(seeds) })
+}
+
 /// Connects for a command that sends ticks to their owners, or reads many from them. `name` is the
 /// client's name in the logs of nodes, and `doing` begins an error.
 pub async fn connect(
@@ -49,9 +56,7 @@ pub async fn connect(
     secret: &SecretArgs,
     signals: &mut Signals,
 ) -> Result<Client, Failure> {
-    let name = name.to_owned();
-    let secret = secret.read()?.cloned();
-    let options = ClientOptions { name, secret, ..ClientOptions::new(seeds) };
+    let options = options(name, seeds, secret)?;
     let connected = signals.unless_interrupted(Client::connect(options, CONNECT_WITHIN)).await?;
     connected.map_err(|error| Failure::of_client(doing, &error))
 }
@@ -84,6 +89,19 @@ impl ClusterArgs {
         signals: &mut Signals,
     ) -> Result<Client, Failure> {
         connect(name, doing, &self.at, &self.secret, signals).await
+    }
+
+    /// The same for a service, which may start together with the nodes.
+    pub async fn connect_patiently(
+        &self,
+        name: &str,
+        doing: &str,
+        signals: &mut Signals,
+    ) -> Result<Client, Failure> {
+        let options = options(name, &self.at, &self.secret)?;
+        let connecting = Client::connect_patiently(options, START_WITHIN);
+        let connected = signals.unless_interrupted(connecting).await?;
+        connected.map_err(|error| Failure::of_client(doing, &error))
     }
 
     /// The result of a call of the command `what`. An error gets a hint where the node gives none.

@@ -164,7 +164,11 @@ pub async fn run(TransformArgs { command }: TransformArgs) -> Result<(), Failure
     let loading = sandbox.load(args.file().map_err(failed)?, &args.config, Transform::load);
     let transform = signals.unless_interrupted(loading).await?.map_err(failed)?;
     let doing = args.cluster.doing(COMMAND);
-    let client = args.cluster.connect("transform", &doing, &mut signals).await?;
+    let client = if args.replay {
+        args.cluster.connect("transform", &doing, &mut signals).await?
+    } else {
+        args.cluster.connect_patiently("transform", &doing, &mut signals).await?
+    };
     let client = client.within(ANSWER_WITHIN);
     let mut source = signals.unless_interrupted(args.source(&client.patient())).await??;
     source.selection.times = times;
@@ -177,7 +181,9 @@ pub async fn run(TransformArgs { command }: TransformArgs) -> Result<(), Failure
         return signals.unless_interrupted(checked).await?;
     }
     if reads_past {
-        args.gaps.check(&client, series.as_ref(), &doing, "output", async { Ok(()) }).await?;
+        let (patient, nothing) = (client.patient(), async { Ok(()) });
+        let checked = args.gaps.check(&patient, series.as_ref(), &doing, "output", nothing);
+        signals.unless_interrupted(checked).await??;
     }
     live::run(&args, client, transform, source, &mut signals).await
 }
