@@ -200,7 +200,9 @@ fn allocations(lane: fn(Destination) -> Lane, journals: Option<&Path>) -> usize 
     let [first, second] = [1, 2].map(|node| lane(Destination { node: NodeId(node), shard: 0 }));
     let terms = ReceiveLaneTerms { node: NodeId(1), incarnation: INCARNATION };
     assert!(
-        to_owner.send(ShardCommand::IngestLane(first.1, IngestLaneTerms::default(), None)).is_ok()
+        to_owner
+            .send(ShardCommand::IngestLane(first.1, IngestLaneTerms::default(), Default::default()))
+            .is_ok()
     );
     assert!(to_owner.send(ShardCommand::SendLane(second.0)).is_ok());
     assert!(to_replica.send(ShardCommand::ReceiveLane(second.1, terms)).is_ok());
@@ -328,7 +330,11 @@ fn replica_forgets_producers_that_have_ended() {
     assert!(to_owner.send(ShardCommand::SendLane(copies.0)).is_ok());
     assert!(to_replica.send(ShardCommand::ReceiveLane(copies.1, terms)).is_ok());
     let (opened, receiver) = lane(1);
-    assert!(to_owner.send(ShardCommand::IngestLane(receiver, Default::default(), None)).is_ok());
+    assert!(
+        to_owner
+            .send(ShardCommand::IngestLane(receiver, Default::default(), Default::default()))
+            .is_ok()
+    );
     let mut sender = opened.sender;
     let mut now = Nanos(0);
     for _ in 0..3 {

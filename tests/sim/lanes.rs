@@ -57,7 +57,7 @@ impl World {
         let (sender_gone, receiver_gone) = <(Arc<AtomicBool>, Arc<AtomicBool>)>::default();
         let terms = IngestLaneTerms { memory_only: plan.memory_only, is_synced: plan.is_synced };
         let receiver = LaneReceiver::new(lane.receiver, Silent(Arc::clone(&sender_gone)));
-        let command = ShardCommand::IngestLane(receiver, terms, None);
+        let command = ShardCommand::IngestLane(receiver, terms, Default::default());
         if !send(&self.machines[node], to.shard, command) {
             return self.exchange.borrow_mut().answers[producer].push_back(Err(to));
         }

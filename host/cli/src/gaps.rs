@@ -3,7 +3,7 @@
 
 use clap::Args;
 use zepto_client::Client;
-use zepto_client::query::Series;
+use zepto_client::query::{FailedCheck, Series};
 use zepto_console::failure::{Cause, Failure};
 use zepto_console::remark;
 
@@ -28,19 +28,31 @@ impl GapArgs {
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let check = client.check_gaps(series).await.map_err(|e| Failure::of_client(doing, &e))?;
-        let report = |why: &String| {
-            let text = incomplete(result, why);
-            if self.fail_on_loss {
-                return Err(Failure::Because(Cause::Gap, text).during(doing));
-            }
-            warn(&text);
-            Ok(())
-        };
         // A known gap comes first, because the output may end early.
-        check.known.iter().try_for_each(report)?;
+        self.report(Ok(check.known.clone()), doing, result)?;
         let done = work.await?;
-        check.end().await.iter().try_for_each(report)?;
+        self.report(check.try_end().await, doing, result)?;
         Ok(done)
+    }
+
+    /// Warns of what a check has found, or fails as [`Self::check`] does.
+    pub fn report(
+        self,
+        found: Result<Option<String>, FailedCheck>,
+        doing: &str,
+        result: &str,
+    ) -> Result<(), Failure> {
+        let failure = match found {
+            Ok(None) => return Ok(()),
+            Ok(Some(why)) => Failure::Because(Cause::Gap, incomplete(result, &why)),
+            // Unlike a gap, this may pass.
+            Err(failed) => Failure::Failed(incomplete(result, &failed.to_string())),
+        };
+        if self.fail_on_loss {
+            return Err(failure.during(doing));
+        }
+        warn(&failure.to_string());
+        Ok(())
     }
 }
 
@@ -50,7 +62,7 @@ pub async fn warn_afterwards(client: &Client, result: &str) {
     match client.check_gaps(None).await.map(|check| check.known) {
         Ok(None) => {}
         Ok(Some(why)) => warn(&incomplete(result, &why)),
-        Err(error) => warn(&format!("the check for lost ticks failed: {error}")),
+        Err(error) => warn(&FailedCheck::from(error).to_string()),
     }
 }
 
@@ -60,4 +72,18 @@ fn incomplete(result: &str, why: &str) -> String {
 
 fn warn(text: &str) {
     remark!("zepto-host: warning: {text}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zepto_client::ClientError;
+
+    #[test]
+    fn failed_check_is_no_gap() {
+        let report = |found| GapArgs { fail_on_loss: true }.report(found, "query", "answer");
+        let failed = ClientError::Unreachable("h:1".into()).into();
+        assert!(matches!(report(Err(failed)), Err(Failure::Failed(_))));
+        assert!(matches!(report(Ok(Some("lost".into()))), Err(Failure::Because(Cause::Gap, _))));
+    }
 }

@@ -114,6 +114,20 @@ impl ChosenTable {
         Ok(Self { number, with_fields: client.recent_table_with_fields(number).await? })
     }
 
+    /// As [`Self::find`]. An identity does not see the fields of a table that it may not read, so a
+    /// reader that wants rows is denied here, and is not told that the table has none.
+    pub async fn find_for(
+        client: &Client,
+        table: &TableRef,
+        wants_rows: bool,
+    ) -> Result<Self, ClientError> {
+        let found = Self::find(client, table).await?;
+        if wants_rows && found.with_fields.is_none() {
+            client.check_table(found.number).await?;
+        }
+        Ok(found)
+    }
+
     /// What its counts count.
     pub fn unit(&self) -> &'static str {
         if self.with_fields.is_some() { "row" } else { "tick" }

@@ -170,7 +170,8 @@ impl Connection {
     }
 
     fn noted_gap(&self, py: Python<'_>, has_answer: bool) -> PyResult<Option<String>> {
-        wait(py, self.client()?.noted_gap(has_answer))
+        let noted = wait(py, self.client()?.noted_gap(has_answer))?;
+        Ok(noted.unwrap_or_else(|failed| Some(failed.to_string())))
     }
 
     fn symbols(&self, py: Python<'_>, pattern: &str) -> PyResult<Vec<String>> {

@@ -22,7 +22,7 @@ use zepto_tests::harness::{SOON, Site, eventually};
 const TABLE: [&str; 6] = [
     "Ping Leader Version Status Commit SecondCluster Recovery Placement PlacementNews Gaps Emptied \
      Retention Journal History.Status Balance Jobs Outlook Plugins Loads Snapshot.List Whoami \
-     Activity News WaitingProducers History.Space Links Notices",
+     Activity News WaitingProducers History.Space Links Notices Clients",
     "Query Intern Deletions DeletionsAfter Gaps.OfSeries Read.Ends Read.PartialEnds Read.Step \
      Read.Subscribe Read.Find Read.Names Read.List ReadAt Mixtures Bundle Tables",
     "FeedPositions KeepFeedPosition Sync Writers Writer ProducerNames OpenLane.Producer \

@@ -57,7 +57,13 @@ fn body_is_stored_whole_or_not_at_all() {
 fn measurements_go_to_their_tables_or_by_their_mappings() {
     let site = Site::small(1).started();
     site.run(0, &["table", "create", "greeks", "--fields=delta:float,price,lots:0"]).code(0);
-    let gateway = Gateway::start(&site, &["--measurement=deals?table=0&columns=symbol=pair"]);
+    let gateway = Gateway::start(
+        &site,
+        &[
+            "--measurement=deals?table=0&columns=symbol=pair",
+            "--measurement=some?table=0&where=venue=x",
+        ],
+    );
     let ms = START_NS / 1_000_000;
     let body = format!(
         "# recorded\ngreeks,symbol=A\\ B delta=0.30000000000000004,price=0.30000000000000004 {ms}\n\
@@ -74,6 +80,7 @@ fn measurements_go_to_their_tables_or_by_their_mappings() {
         gateway.post("/write?precision=ms", format!("{body}\n{more}"), &[]).is(400, words);
     }
     gateway.post("/write", &body, &[]).is(400, "body:2");
+    gateway.post("/write", "some,symbol=ES,venue=y price=1,size=1", &[]).is(204, "1 x ");
     assert_eq!(gateway.get("/v1/symbols"), "[]\n");
 
     gateway.post("/api/v2/write?org=o&bucket=b&precision=ms", &body, &[]).is(204, "`host`");

@@ -164,7 +164,7 @@ impl World {
         if !send(
             &self.machines[node],
             from.shard,
-            ShardCommand::Subscriber(sender, lane.terms, None),
+            ShardCommand::Subscriber(sender, lane.terms, Default::default()),
         ) {
             return it.receiver.lanes().answers.push_back(refused("it is overloaded"));
         }

@@ -15,6 +15,7 @@ mod metrics;
 mod notes;
 mod openapi;
 mod parameters;
+mod parser;
 mod points;
 mod problem;
 mod reads;

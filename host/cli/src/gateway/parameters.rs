@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use axum::extract::Query;
 use axum::http::Uri;
-use clap::{Command, FromArgMatches};
+use clap::FromArgMatches;
 
+use super::parser::Parser;
 use super::problem::Problem;
 use super::routes::Route;
 
@@ -70,7 +71,7 @@ impl Parameters {
     /// The arguments of a command: the flags, then the name of a `query` if any, and the symbols.
     pub(super) fn arguments<A: FromArgMatches>(
         &self,
-        command: &Command,
+        parser: &Parser,
         query: Option<&str>,
     ) -> Result<A, Problem> {
         let flags = self.values.iter().filter(|(name, _)| self.route.flag(name).is_some());
@@ -80,8 +81,7 @@ impl Parameters {
             value => format!("--{name}={value}"),
         });
         let words = ["--"].into_iter().chain(query).map(str::to_owned).chain(self.symbols.clone());
-        let matches = command.clone().try_get_matches_from(flags.chain(words));
-        matches.and_then(|mut it| A::from_arg_matches_mut(&mut it)).map_err(|error| {
+        parser.parse(flags.chain(words)).map_err(|error| {
             let text = error.to_string();
             let sentence = text.trim_start_matches("error: ").split("\n\n").next().unwrap_or("");
             Problem::invalid(Vec::from_iter(sentence.lines().map(str::trim)).join(" "))

@@ -5,6 +5,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 use thiserror::Error;
+use zepto_client::ClientError;
 use zepto_console::failure::{Cause, Failure};
 
 /// A request that has failed.
@@ -43,6 +44,12 @@ impl From<Failure> for Problem {
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::new(status, failure.to_string())
+    }
+}
+
+impl From<ClientError> for Problem {
+    fn from(error: ClientError) -> Self {
+        Failure::from(&error).into()
     }
 }
 

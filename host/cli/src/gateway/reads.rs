@@ -56,16 +56,24 @@ pub(super) async fn answer(
     };
     let notes = Notes::default();
     let noted = notes.clone();
-    tokio::task::spawn_blocking(move || {
-        let work = with_remarks_to(move |remark| noted.take(remark), read.run(&client, to));
-        Handle::current().block_on(async {
-            tokio::select! {
-                result = work => answer.end(result.map_err(Problem::from)).await,
-                () = answer.abandoned() => {}
-            }
-        });
-        drop(turn);
-    });
+    let note = move |remark: &str| noted.take(remark);
+    match read {
+        Read::Query { args, .. } if is_one_tick(&args) => {
+            let result =
+                with_remarks_to(note, Box::pin(query::answer(&args, &client, Some(to)))).await;
+            answer.end(result.map_err(Problem::from)).await;
+        }
+        read => drop(tokio::task::spawn_blocking(move || {
+            let work = with_remarks_to(note, read.run(&client, to));
+            Handle::current().block_on(async {
+                tokio::select! {
+                    result = work => answer.end(result.map_err(Problem::from)).await,
+                    () = answer.abandoned() => {}
+                }
+            });
+            drop(turn);
+        })),
+    }
     Ok(notes.add_to(awaited.response(gateway.metrics.broken.clone()).await?))
 }
 
@@ -146,11 +154,10 @@ impl Read {
             Self::Export { args, wants_rows } => {
                 let client = client.within(args.timeout);
                 let name = args.selection.table();
-                let table =
-                    args.cluster.explain("export", ChosenTable::find(&client, name).await)?;
+                let table = ChosenTable::find_for(&client, name, wants_rows).await;
+                let table = args.cluster.explain("export", table)?;
                 match (wants_rows, &table.with_fields) {
                     (true, None) => {
-                        args.cluster.explain("export", client.check_table(table.number).await)?;
                         Err(Failure::Usage(TableError::NoFields(name.clone()).to_string()))
                     }
                     (false, Some(_)) => {
@@ -168,6 +175,12 @@ impl Read {
             }
         }
     }
+}
+
+/// Whether the answer is so short that it never waits for its caller, and needs no thread.
+fn is_one_tick(args: &QueryArgs) -> bool {
+    let is_one_name = matches!(&args.symbols[..], [name] if !name.ends_with('*'));
+    args.query == QueryName::Last && args.market.count.is_none() && is_one_name
 }
 
 fn table(to: Destination, headings: &[Heading]) -> Out {

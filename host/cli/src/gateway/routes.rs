@@ -2,8 +2,7 @@
 
 use std::sync::LazyLock;
 
-use clap::{Args, Command};
-
+use super::parser::Parser;
 use super::write::WriteArgs;
 use crate::export::ExportArgs;
 use crate::query::QueryArgs;
@@ -188,17 +187,11 @@ pub(super) static ROUTES: [Route; 14] = [
     },
 ];
 
-fn command<A: Args>() -> Command {
-    let mut command = A::augment_args(Command::new("").no_binary_name(true));
-    command.build();
-    command
-}
-
-pub(super) static EXPORT: LazyLock<Command> = LazyLock::new(command::<ExportArgs>);
-pub(super) static QUERY: LazyLock<Command> = LazyLock::new(command::<QueryArgs>);
-pub(super) static SYMBOLS: LazyLock<Command> = LazyLock::new(command::<SymbolsArgs>);
-pub(super) static WRITE: LazyLock<Command> = LazyLock::new(command::<WriteArgs>);
-pub(super) static WATCH: LazyLock<Command> = LazyLock::new(command::<WatchArgs>);
+pub(super) static EXPORT: LazyLock<Parser> = LazyLock::new(Parser::of::<ExportArgs>);
+pub(super) static QUERY: LazyLock<Parser> = LazyLock::new(Parser::of::<QueryArgs>);
+pub(super) static SYMBOLS: LazyLock<Parser> = LazyLock::new(Parser::of::<SymbolsArgs>);
+pub(super) static WRITE: LazyLock<Parser> = LazyLock::new(Parser::of::<WriteArgs>);
+pub(super) static WATCH: LazyLock<Parser> = LazyLock::new(Parser::of::<WatchArgs>);
 
 impl Route {
     pub(super) fn at(is_write: bool, path: &str) -> Option<&'static Self> {
@@ -225,14 +218,14 @@ impl Route {
 
     /// The flag that a parameter stands for; `None` for an [own](Self::own) or unused one.
     pub(super) fn flag(&self, name: &str) -> Option<&'static clap::Arg> {
-        let commands: &[&'static Command] = match self.question {
+        let commands: &[&'static Parser] = match self.question {
             _ if self.own(name).is_some() || UNUSED.contains(&name) => &[],
             Question::File | Question::Lines => &[&WRITE],
             Question::Stream => &[&WATCH],
             Question::Ticks | Question::Rows => &[&EXPORT, &QUERY],
             _ => &[&QUERY],
         };
-        commands.iter().flat_map(|it| it.get_arguments()).find(|it| it.get_long() == Some(name))
+        commands.iter().flat_map(|it| it.flags()).find(|it| it.get_long() == Some(name))
     }
 }
 

@@ -116,7 +116,8 @@ async fn serve_http(
 ) -> io::Result<()> {
     let mut stop = gateway.stop.subscribe();
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
-        let (gateway, (head, body)) = (Arc::clone(&gateway), request.into_parts());
+        let gateway = Arc::clone(&gateway);
+        let (head, body) = request.into_parts();
         async move { Ok::<_, Infallible>(router::respond(&gateway, &head, Body::new(body)).await) }
     });
     let mut connection = pin!(

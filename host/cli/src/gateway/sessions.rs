@@ -10,7 +10,6 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
 use tokio::time::Instant;
 use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret};
-use zepto_console::failure::Failure;
 use zepto_console::feed::SpareProducer;
 use zepto_core::lock::Lock;
 use zepto_rpc::secure::Key;
@@ -114,7 +113,7 @@ impl Sessions {
                     "the cluster does not accept this key: it is unknown or has expired, or the \
                      cluster has no secret, and takes no key",
                 ),
-                error => Failure::from(&error).into(),
+                error => error.into(),
             })?;
         let mut open = self.open.locked();
         if open.len() >= SESSIONS_MAX

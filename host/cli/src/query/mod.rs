@@ -5,6 +5,7 @@
 //! printed page by page, so `--limit` bounds its length, not memory.
 
 mod depth;
+mod last;
 mod many;
 pub(crate) mod market;
 pub(crate) mod out;
@@ -209,17 +210,22 @@ pub(crate) async fn answer(
     let client = client.within(args.timeout).at_venue(args.market.venue);
     let client = client.with_trades(args.market.trades());
     let client = &if args.partial { client.partial() } else { client };
-    let chosen = ChosenTable::find(client, args.selection.table()).await;
+    let wants_rows = args.query == QueryName::Rows;
+    let chosen = ChosenTable::find_for(client, args.selection.table(), wants_rows).await;
     let chosen = chosen.map_err(|error| args.failure(&error))?;
-    if args.query == QueryName::Rows && chosen.with_fields.is_none() {
-        // An identity does not see the fields of a table that it may not read.
-        client.check_table(chosen.number).await.map_err(|error| args.failure(&error))?;
-    }
     rows::check(args, &chosen)?;
     let table = chosen.number;
     let asked = Asked::of(args, client, table).await?;
     let records = to.zip(records::content(args, &chosen)).map(|(to, all)| Out::new(to, all));
     let out = records.as_ref();
+    if let Asked::One(series) = &asked
+        && args.query == QueryName::Last
+        && args.market.count.is_none()
+    {
+        let series = series.clone();
+        last::checked(&Subject { args, client, out, series, among: None }).await?;
+        return records.map_or(Ok(()), Out::finish);
+    }
     let answer = async {
         match &asked {
             _ if args.query == QueryName::Rows => {
@@ -336,13 +342,7 @@ async fn one_symbol(subject: &Subject<'_>) -> Result<(), Failure> {
         }
         QueryName::Last => match args.market.count {
             Some(count) => market::last(subject, count).await,
-            None => {
-                let (last, missing) = subject.result(client.last(series, range).await)?;
-                if last == Some(None) {
-                    market::note_unpriced(subject).await?;
-                }
-                show::last(subject, last.flatten(), &missing)
-            }
+            None => last::show(subject, client.last(series, range).await).await,
         },
         QueryName::Book => market::book(subject).await,
         QueryName::Depth => depth::show(subject).await,

@@ -1,9 +1,10 @@
 //! Where the records of an answer go: to standard output for `--csv`, or into a response.
 
-use std::cell::RefCell;
 use std::io::{self, Write};
+use std::sync::{Mutex, PoisonError};
 
 use zepto_console::failure::{Cause, Failure};
+use zepto_core::lock::Lock;
 use zepto_export::{Content, Encoder, ExportError, Format, Text};
 
 /// A file that an answer has not begun.
@@ -24,7 +25,7 @@ impl Destination {
 
 /// The records of one answer.
 pub(crate) struct Out {
-    encoder: RefCell<Encoder>,
+    encoder: Mutex<Encoder>,
     pub(super) needs_whole_books: bool,
 }
 
@@ -39,12 +40,16 @@ impl Out {
         &self,
         page: impl FnOnce(&mut Encoder) -> Result<(), ExportError>,
     ) -> Result<(), Failure> {
-        page(&mut self.encoder.borrow_mut()).map_err(unwritten)
+        page(&mut self.encoder.locked()).map_err(unwritten)
     }
 
     /// Ends an answer that is whole.
     pub(crate) fn finish(self) -> Result<(), Failure> {
-        self.encoder.into_inner().finish().map_err(unwritten)
+        self.encoder
+            .into_inner()
+            .unwrap_or_else(PoisonError::into_inner)
+            .finish()
+            .map_err(unwritten)
     }
 }
 

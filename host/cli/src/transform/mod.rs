@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use zepto_client::Client;
+use zepto_client::message::ClientKey;
 use zepto_client::query::Series;
 use zepto_client::scan::Selection;
 use zepto_client::tables::{Fields, TableRef};
@@ -167,7 +168,9 @@ pub async fn run(TransformArgs { command }: TransformArgs) -> Result<(), Failure
     let client = if args.replay {
         args.cluster.connect("transform", &doing, &mut signals).await?
     } else {
-        args.cluster.connect_patiently("transform", &doing, &mut signals).await?
+        let program =
+            ClientKey::program_of_transform(args.live.name.as_deref().unwrap_or_default());
+        args.cluster.connect_patiently(&program, &doing, &mut signals).await?
     };
     let client = client.within(ANSWER_WITHIN);
     let mut source = signals.unless_interrupted(args.source(&client.patient())).await??;

@@ -96,7 +96,7 @@ impl Lines {
     }
 
     /// Adds the lines of a block with all columns.
-    pub(crate) fn block(&mut self, block: &Block) {
+    pub fn block(&mut self, block: &Block) {
         let mut from = 0;
         for series in &block.series {
             let rows = from..from + series.rows as usize;

@@ -1,12 +1,13 @@
 //! What the rest of the node asks of a shard. Commands come over a bounded queue and are obeyed
 //! between two batches.
 
+use crate::clients::{LaneClient, LaneUse};
 use crate::contents::Uncounted;
 use crate::fetch::{Draft, Errands, Fetched, PageSize, Request};
-use crate::guard::Guard;
 use crate::ingest::lane::IngestLane;
 use crate::replicate::barriers::Barrier;
 use crate::replicate::receive::ReceiveLane;
+use crate::subscribers::lane::SubscriberLane;
 use crate::terms::{IngestLaneTerms, LaneOrigin, ReceiveLaneTerms};
 use crate::{Shard, stop};
 use std::sync::mpsc::SyncSender;
@@ -14,7 +15,7 @@ use zepto_cluster::controllers::stop::Last;
 use zepto_cluster::topology::writers::Numbers;
 use zepto_core::copying::ContentsOf;
 use zepto_core::fetch::{Fetch, NoPage};
-use zepto_core::limits::LANES_PER_SHARD_MAX;
+use zepto_core::limits::{LANES_PER_SHARD_MAX, SUBSCRIBERS_PER_SHARD_MAX};
 use zepto_core::slot::Control;
 use zepto_core::{Epoch, NodeId, PartitionId, ProducerId};
 use zepto_journal::Recorder;
@@ -29,7 +30,7 @@ pub type Reply<A> = Box<dyn FnOnce(A) + Send>;
 /// A command to a [`Shard`] of the same transports.
 pub enum ShardCommand<T: Transport> {
     /// Takes ticks from a producer.
-    IngestLane(LaneReceiver<T>, IngestLaneTerms, Option<Guard>),
+    IngestLane(LaneReceiver<T>, IngestLaneTerms, LaneClient),
     /// Takes ticks from an owner, as its replica.
     ReceiveLane(LaneReceiver<T>, ReceiveLaneTerms),
     /// Sends ticks to a replica that [`Shard::requests`] named.
@@ -37,7 +38,9 @@ pub enum ShardCommand<T: Transport> {
     /// Gives up the lane to a replica with this number, and asks for a new one.
     CloseLane(u32),
     /// Sends settled ticks to a subscriber.
-    Subscriber(LaneSender<T>, ShardRequest, Option<Guard>),
+    Subscriber(LaneSender<T>, ShardRequest, LaneClient),
+    /// Answers with the lanes of all producers and subscribers.
+    Lanes(Reply<Vec<LaneUse>>),
     /// Takes no more ticks for these partitions. Once their replicas have confirmed everything,
     /// answers with those that took none since. If that takes over a second, thaws them instead.
     Freeze(Vec<PartitionId>, Reply<Vec<PartitionId>>),
@@ -144,9 +147,9 @@ impl<T: Transport> Shard<T> {
             ShardCommand::ReceiveLane(..) if self.receive_lanes.len() >= LANES_PER_SHARD_MAX => {
                 self.ledger.counters_mut().refused_lanes += 1;
             }
-            ShardCommand::IngestLane(receiver, terms, guard) => {
+            ShardCommand::IngestLane(receiver, terms, client) => {
                 let number = self.next_number();
-                self.ingest_lanes.awake.push(IngestLane::new(number, receiver, terms, guard));
+                self.ingest_lanes.awake.push(IngestLane::new(number, receiver, terms, client));
             }
             ShardCommand::ReceiveLane(receiver, ReceiveLaneTerms { node, incarnation }) => {
                 let from = LaneOrigin { number: self.next_number(), node, incarnation };
@@ -156,9 +159,19 @@ impl<T: Transport> Shard<T> {
             }
             ShardCommand::SendLane(opened) => self.send_lanes.attach(opened, &self.ledger),
             ShardCommand::CloseLane(number) => self.send_lanes.close(number, &mut self.ledger),
-            ShardCommand::Subscriber(sender, terms, guard) => {
-                let partitions = self.view.load().partitions();
-                self.subscribers.add(sender, terms, guard, &mut self.ledger, partitions);
+            ShardCommand::Subscriber(_, terms, _)
+                if self.subscribers.count() == SUBSCRIBERS_PER_SHARD_MAX
+                    || !terms.is_valid(self.view.load().partitions()) =>
+            {
+                self.ledger.counters_mut().refused_lanes += 1;
+            }
+            ShardCommand::Subscriber(sender, terms, client) => {
+                let lane = SubscriberLane::new(self.next_number(), sender, terms, client);
+                self.subscribers.add(lane, self.view.load().partitions());
+            }
+            ShardCommand::Lanes(answer) => {
+                let producers = self.ingest_lanes.all().map(IngestLane::usage);
+                answer(producers.chain(self.subscribers.usage(&self.ledger)).collect());
             }
             ShardCommand::Freeze(partitions, answer) => {
                 self.barriers.begin(Barrier::Freeze(partitions, answer), &mut self.ledger);

@@ -10,6 +10,7 @@
 //! * [`subscribers`]: sends settled ticks to subscribers.
 //! * [`fetch`]: gets ticks from other copies, as chunks.
 //! * [`syncs`]: questions that are answered once the journal has synced everything.
+//! * [`clients`]: who is at the other end of each lane.
 //! * [`contents`]: count and checksum of a partition, to compare its copies.
 //! * [`cut`]: what snapshots and scans read. [`stop`]: what a node saves when it stops.
 //!
@@ -26,6 +27,7 @@
 #![forbid(unsafe_code)]
 
 mod agent;
+mod clients;
 mod command;
 mod contents;
 pub mod cut;
@@ -41,6 +43,7 @@ mod syncs;
 mod terms;
 
 pub use agent::{Agent, AgentCommand};
+pub use clients::{ClientLabel, LaneClient, LaneUse, LaneWork};
 pub use command::{Reply, Save, ShardCommand, Watermark};
 pub use contents::Uncounted;
 pub use guard::{Guard, Rights, Verdicts};

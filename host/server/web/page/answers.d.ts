@@ -4,13 +4,7 @@ interface Cluster {
   node: string;
   copies: number;
   symbols: number;
-  problems: {
-    text: string;
-    summary?: string;
-    steps?: string[];
-    node?: string;
-    is_severe?: boolean;
-  }[];
+  problems: { nodes: string[]; summary: string; steps: string[]; is_severe: boolean }[];
   nodes: ClusterNode[];
   rates: Rates;
   /** Each with its number of partitions. */
@@ -125,14 +119,58 @@ interface Symbols {
   has_more: boolean;
 }
 
-interface Ticks {
-  ticks: { time: string; kind: string; side: string | null; price: string | null; size: string }[];
-  warning: string | null;
+interface Holding {
+  /** Its name, or else its number. */
+  table: string;
+  symbols: number;
+  count: number;
+  unit: "tick" | "row";
+  dates: { first: string; last: string; age_s: number } | null;
+}
+
+interface Catalogue {
+  tables: (Holding & { fields: string[] })[];
+  symbols: (Holding & { name: string })[];
+  has_more: boolean;
+}
+
+interface Tick {
+  time: string;
+  kind: string;
+  side: string | null;
+  price: string | null;
+  size: string;
+}
+
+interface FieldRow {
+  time: string;
+  values: (string | null)[];
+}
+
+type Newest = { age_s: number | null; warning: string | null } & (
+  | { ticks: Tick[] }
+  | { fields: string[]; rows: FieldRow[] }
+);
+
+interface ChartWindow {
+  from: string;
+  to: string;
+  interval: string;
+  seconds: number;
+  /** Whether it ends before the chosen range. */
+  is_cut: boolean;
 }
 
 type Bar = { time: number } & Record<"open" | "high" | "low" | "close" | "volume", string>;
 
-type Bars = { bars: Bar[]; seconds: number; is_of_quotes: boolean } | { note: string };
+type Bars = { window?: ChartWindow } & ({ bars: Bar[]; is_of_quotes: boolean } | { note: string });
+
+interface SpreadSample {
+  time: number;
+  spread: string | null;
+}
+
+type Spread = { samples: SpreadSample[]; is_whole: boolean } | { note: string };
 
 interface Level {
   price: string;
@@ -141,5 +179,48 @@ interface Level {
 }
 
 type Book =
-  | { bids: Level[]; asks: Level[]; changed: string | null; has_beginning: boolean }
+  | {
+      bids: Level[];
+      asks: Level[];
+      changed: string | null;
+      spread: string | null;
+      is_crossed: boolean;
+      has_beginning: boolean;
+      flaws: string[];
+    }
   | { note: string };
+
+interface Flow {
+  /** The clients that share the row. */
+  count: number;
+  rate: number;
+  lag: number;
+}
+
+interface ClientRow {
+  program: string;
+  identity: string | null;
+  machine: string;
+  name: string | null;
+  table: string | null;
+  input: Flow | null;
+  output: Flow | null;
+}
+
+interface AccessEnd {
+  kind: string;
+  name: string;
+  at_s: number;
+  left_s: number;
+  is_soon: boolean;
+}
+
+interface Clients {
+  rows: Record<"producers" | "transforms" | "subscribers", ClientRow[]>;
+  /** The names of producers without lanes; null if the control log does not answer. */
+  idle: { name: string; identity: string | null }[] | null;
+  ends: AccessEnd[];
+  /** The nodes that have not told their clients. */
+  unknown: string[];
+  has_more: boolean;
+}

@@ -1,10 +1,10 @@
 // The view of the cluster.
 
-import { drawRates } from "./charts.js";
 import { badge, element, filled, message, show, table } from "./dom.js";
 import { bytes, count, counted, duration, someOf, sum, words } from "./format.js";
-import { drawMap, partitionsOf } from "./map.js";
+import { drawMap, partitionsOf, stateOf } from "./map.js";
 import { poll } from "./poll.js";
+import { drawRates } from "./rates.js";
 import { drawMoves, drawSnapshots } from "./work.js";
 
 /** Of nodes and plugins; other states are warnings. @type {Record<string, string>} */
@@ -43,11 +43,11 @@ function draw(cluster) {
 /** @param {Cluster} cluster */
 function drawProblems({ problems, nodes, node: own }) {
   const at = nodes.find(({ member }) => member.name === own)?.member.address;
-  const all = problems.map(({ node, text, summary, steps = [], is_severe }) =>
+  const all = problems.map(({ nodes: names, summary, steps, is_severe }) =>
     element(
       `div.notice.${is_severe ? "bad" : "warn"}`,
-      element("b", `${node ?? "Problem"}: `),
-      ...message(summary ?? text),
+      element("b", `${someOf(names) || "Problem"}: `),
+      ...message(summary),
       steps.length > 0 && element("ol", ...steps.map((step) => element("li", ...message(step)))),
     ),
   );
@@ -83,14 +83,6 @@ function drawTotals({ nodes, rates, symbols, groups, copies }) {
       element("div", element("dt.muted", name), element("dd", value, " ", element("small", more))),
     ),
   );
-}
-
-/** @param {ClusterNode} node */
-function stateOf({ member, figures }) {
-  const state = words(member.state);
-  if (state === "dead" || state === "joining") return state;
-  if (member.suspect) return "suspect";
-  return figures ? state : "no answer";
 }
 
 /** @param {string} state */
@@ -147,7 +139,7 @@ function drawNodes({ nodes }) {
 function drawRefusals({ nodes }) {
   const all = nodes.flatMap(({ figures }) => Object.entries(figures?.refusals ?? {}));
   const reasons = [...Map.groupBy(all, ([reason]) => reason)].map(
-    ([reason, counts]) => `${words(reason)} ${count(sum(counts.map(([, ticks]) => ticks)))}`,
+    ([reason, counts]) => `${count(sum(counts.map(([, ticks]) => ticks)))} × ${words(reason)}`,
   );
   const unknown = nodes
     .filter(({ figures }) => !figures?.refusals)

@@ -7,6 +7,9 @@ import { words } from "./format.js";
 /** An element of index.html. @param {string} id */
 export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
+/** An input or a list of index.html. @param {string} id */
+export const field = (id) => /** @type {HTMLInputElement} */ (byId(id));
+
 /** The colour of a variable in style.css. @param {string} name */
 export const colour = (name) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
 
@@ -41,6 +44,13 @@ function patch(shown, wanted) {
     else before.replaceWith(child);
   }
   for (const rest of old) rest.remove();
+}
+
+/** A link within the page. @param {string} text @param {string} address */
+export function link(text, address) {
+  const made = element("a", text);
+  made.setAttribute("href", address);
+  return made;
 }
 
 /** A message of a node, with its commands set apart. @param {string} text */

@@ -51,3 +51,14 @@ export function aligned(column) {
 /** The first names of a list. @param {string[]} names */
 export const someOf = (names) =>
   names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
+
+/** How long ago something was. @param {number} seconds */
+export const age = (seconds) =>
+  seconds < -5 ? `${duration(-seconds)} in the future` : `${duration(Math.max(0, seconds))} ago`;
+
+/** A time of the node, without its letters. @param {string} time */
+export const timeText = (time) => time.replace("T", " ").replace("Z", "");
+
+/** A message of a node as a sentence. @param {string} text */
+export const sentence = (text) =>
+  `${text.charAt(0).toUpperCase()}${text.slice(1).trim().replace(/\.$/, "")}.`;

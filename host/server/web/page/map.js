@@ -1,7 +1,7 @@
 // The map: partitions from left to right, a row for each node, and one for their state.
 
 import { byId, colour, element, font, show } from "./dom.js";
-import { count, counted, sum } from "./format.js";
+import { count, counted, sum, words } from "./format.js";
 
 const STATES = {
   complete: { tone: "good", text: "with all copies" },
@@ -21,6 +21,17 @@ let shown = { nodes: [], groups: [] };
 /** The partitions in some groups. @param {Cluster["groups"]} groups */
 export const partitionsOf = (groups) => sum(groups.map(([, partitions]) => partitions));
 
+/** The state of a node in a word or two. @param {ClusterNode} node */
+export function stateOf({ member, figures }) {
+  const state = words(member.state);
+  if (state === "dead" || state === "joining") return state;
+  if (member.suspect) return "suspect";
+  return figures ? state : "no answer";
+}
+
+/** Whether a node has failed, or seems to have. @param {ClusterNode} node */
+const isAbsent = (node) => ["dead", "suspect", "no answer"].includes(stateOf(node));
+
 /** Draws the map and its legend. @param {Cluster} cluster */
 export function drawMap(cluster) {
   shown = cluster;
@@ -28,7 +39,10 @@ export function drawMap(cluster) {
     const partitions = partitionsOf(cluster.groups.filter(([group]) => group.state === state));
     return partitions > 0 && element(`span.key.${tone}`, `${count(partitions)} ${text}`);
   });
-  show("map-legend", ...keys);
+  const absent = cluster.nodes
+    .filter(isAbsent)
+    .map((node) => element("b.toned.bad", `${node.member.name}: ${stateOf(node)}`));
+  show("map-legend", ...keys, ...absent);
   paint();
 }
 
@@ -93,6 +107,16 @@ function paint() {
       }
       box(tone, left, height - 13, across, 6);
     }
+  }
+  // The copies of an absent node serve nobody, so only their outline shows through.
+  pen.textAlign = "center";
+  for (const node of shown.nodes.filter(isAbsent)) {
+    const top = tops.get(node.member.node) ?? 0;
+    pen.globalAlpha = 0.88;
+    box("bad", NAMES_WIDTH, top, width, row);
+    pen.globalAlpha = 1;
+    pen.fillStyle = tones.ground;
+    if (row > 12) pen.fillText(stateOf(node), (NAMES_WIDTH + width) / 2, top + row / 2);
   }
 }
 

@@ -1,14 +1,35 @@
 // Keeps a part of the page up to date, or marks it as old.
 
-import { byId, element, message } from "./dom.js";
-import { clock } from "./format.js";
+import { byId, element, message, show } from "./dom.js";
+import { clock, sentence } from "./format.js";
 
 /** After this time without an answer, the part is marked. */
 const LATE_MS = 3000;
 /** A node ends each connection sooner. */
 const TIMEOUT_MS = 11000;
+/** A failed request is repeated after this time at most, unless it was costly. */
+const RETRY_MS = 2000;
 /** A costly answer is followed by a pause so many times as long, which spares the node. */
 const REST = 3;
+
+/**
+ * Why parts are old, with the time of what they show. They share one banner, because one failure
+ * mostly stops them all.
+ * @type {Map<HTMLElement, {why: string, drawnAt: number | null}>}
+ */
+const troubles = new Map();
+
+function drawBanner() {
+  const all = [...troubles.values()];
+  const stale = [...troubles].find(([part]) => part.classList.contains("stale"));
+  const times = all.flatMap(({ drawnAt }) => drawnAt ?? []);
+  show(
+    "failure",
+    ...message((stale?.[1] ?? all[0])?.why ?? ""),
+    times.length > 0 &&
+      element("b", ` The figures below are from ${clock(Math.min(...times))} UTC.`),
+  );
+}
 
 /**
  * Asks for a URL until the signal, and draws each answer into the element with this id. It rests
@@ -19,34 +40,35 @@ const REST = 3;
  */
 export async function poll({ id, url, everyMs, isCostly, signal }, draw) {
   const part = byId(id);
-  const notice = element("p.notice.failure.bad");
-  notice.role = "alert";
-  part.before(notice);
   part.hidden = true;
-  signal.addEventListener("abort", () => notice.remove());
   let drawnAt = 0;
+
+  /** Tells why the part is old; `null` if it is not. @param {string | null} why */
+  function tell(why) {
+    if (why === null) troubles.delete(part);
+    else troubles.set(part, { why, drawnAt: part.hidden ? null : drawnAt });
+    drawBanner();
+  }
+  signal.addEventListener("abort", () => tell(null));
 
   /** @param {string} why */
   function markOld(why) {
     if (signal.aborted) return;
     part.classList.add("stale");
-    const since =
-      !part.hidden && element("b", ` The figures below are from ${clock(drawnAt)} UTC.`);
-    const text = element("span", ...message(why), since);
-    if (!text.isEqualNode(notice.firstChild)) notice.replaceChildren(text);
+    tell(why);
   }
 
   while (!signal.aborted) {
     const begun = performance.now();
     const late = setTimeout(
-      () => notice.firstChild ?? markOld("The node has not answered yet."),
+      () => troubles.has(part) || markOld("The node has not answered yet."),
       LATE_MS,
     );
     const { status, text } = await get(url, signal);
     clearTimeout(late);
     if (signal.aborted) return;
-    let pauseMs = everyMs;
-    if (isCostly && status !== 0) pauseMs = Math.max(everyMs, REST * (performance.now() - begun));
+    const costMs = isCostly && status !== 0 ? REST * (performance.now() - begun) : 0;
+    let pauseMs = Math.max(everyMs, costMs);
     if (status === 200) {
       part.hidden = false;
       try {
@@ -57,14 +79,13 @@ export async function poll({ id, url, everyMs, isCostly, signal }, draw) {
       }
       drawnAt = Date.now();
       part.classList.remove("stale");
-      notice.replaceChildren();
-      if (pauseMs > everyMs + LATE_MS)
-        notice.append(`Answers are slow. This one is from ${clock(drawnAt)} UTC.`);
+      tell(pauseMs > everyMs + LATE_MS ? "Answers are slow." : null);
     } else {
       const isDenied = status === 401 || status === 403;
       part.hidden ||= isDenied;
-      markOld(`${text.charAt(0).toUpperCase()}${text.slice(1).trim()}.`);
+      markOld(sentence(text));
       if (isDenied) return;
+      if (status === 0 || status >= 500) pauseMs = Math.min(pauseMs, Math.max(RETRY_MS, costMs));
     }
     const due = Date.now() + pauseMs;
     // A hidden tab gets no frames.
@@ -74,7 +95,7 @@ export async function poll({ id, url, everyMs, isCostly, signal }, draw) {
 }
 
 /** The status is 0 without an answer. @param {string} url @param {AbortSignal} signal */
-async function get(url, signal) {
+export async function get(url, signal) {
   try {
     const limited = AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]);
     // The address of the page may have a login, which fetch refuses.

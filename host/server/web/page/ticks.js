@@ -1,141 +1,76 @@
-// The view of ticks. The address holds its choices, so that it can be bookmarked.
+// The view of ticks: the catalogue, or one symbol.
 
-import { drawBars } from "./charts.js";
-import { byId, element, filled, message, show, table } from "./dom.js";
-import { aligned, count } from "./format.js";
+import { drawBook, TONES } from "./book.js";
+import { drawBars, drawSpread } from "./candles.js";
+import { openCatalogue } from "./catalogue.js";
+import { choices, choose } from "./choices.js";
+import { byId, element, field, message, show, table } from "./dom.js";
+import { age, aligned, timeText } from "./format.js";
 import { poll } from "./poll.js";
+import { setRange } from "./range.js";
+import { openSearch } from "./search.js";
 
 /** The fields of the view, by id. */
-const DEFAULTS = { table: "0", interval: "1m", book: "" };
-/** A search waits this long for the next key. */
-const TYPING_MS = 120;
-/** @type {Record<string, string>} */
-const TONES = { bid: "good", buy: "good", ask: "bad", sell: "bad" };
-
-const field = (/** @type {string} */ id) => /** @type {HTMLInputElement} */ (byId(id));
-const choices = () => new URLSearchParams(location.hash.slice("#ticks".length));
-const links = () => [...byId("symbols").querySelectorAll("a")];
-
-/** It outlasts the choice of a symbol, so that the focus stays. @type {AbortController | null} */
-let searching = null;
-let typing = 0;
+const DEFAULTS = { table: "0", interval: "", book: "", from: "", to: "" };
+/** The least width of a bar, and that of the chart's axis and margins. */
+const BAR_PIXELS = 6;
+const MARGIN_PIXELS = 100;
 
 /** Shows the view until the signal. @param {AbortSignal} signal */
 export function openTicks(signal) {
-  if (!searching) search();
-  signal.addEventListener("abort", () => location.hash.startsWith("#ticks") || endSearch());
+  openSearch(signal);
   byId("ticks-link").setAttribute("href", location.hash);
   const query = choices();
   const symbol = query.get("symbol");
-  for (const link of links()) aim(link);
   byId("symbol").hidden = !symbol;
   byId("no-symbol").hidden = Boolean(symbol);
-  if (!symbol) return;
+  if (!symbol) return openCatalogue(signal);
   for (const [id, value] of Object.entries(DEFAULTS)) field(id).value = query.get(id) ?? value;
+  const hasEnd = query.has("to");
   show("name", symbol);
+  show("age");
   show("gaps");
-  const live = { everyMs: 1000, signal };
-  poll({ ...live, id: "bars", isCostly: true, url: `page/bars?${query}` }, drawBars);
-  poll({ ...live, id: "levels", isCostly: true, url: `page/book?${query}` }, drawBook);
-  poll({ ...live, id: "newest", url: `page/ticks?${query}` }, drawNewest);
+  show("book-title", hasEnd ? "Book at the end" : "Book");
+  setRange();
+  const room = (byId("symbol").clientWidth - MARGIN_PIXELS) / BAR_PIXELS;
+  query.set("points", String(Math.max(20, Math.floor(room))));
+  // The past rarely changes.
+  const often = { everyMs: hasEnd ? 30000 : 1000, isCostly: true, signal };
+  const rarely = { ...often, everyMs: Math.max(often.everyMs, 3000) };
+  poll({ ...often, id: "newest", url: `page/ticks?${query}`, isCostly: false }, drawNewest);
+  poll({ ...often, id: "bars", url: `page/bars?${query}` }, drawBars);
+  poll({ ...often, id: "levels", url: `page/book?${query}` }, drawBook);
+  poll({ ...rarely, id: "spreads", url: `page/spread?${query}` }, drawSpread);
 }
 
-/** The address with one other choice. @param {string} name @param {string} value */
-function addressWith(name, value) {
-  const query = choices();
-  if (value) query.set(name, value);
-  else query.delete(name);
-  return `#ticks?${query}`;
-}
-
-/** Points a link at the symbol that is its text. @param {HTMLElement} link */
-function aim(link) {
-  link.setAttribute("href", addressWith("symbol", link.textContent));
-  link.ariaCurrent = String(link.textContent === choices().get("symbol"));
-  return link;
-}
-
-function endSearch() {
-  clearTimeout(typing);
-  searching?.abort();
-  searching = null;
-}
-
-function search(opensFirst = false) {
-  endSearch();
-  searching = new AbortController();
-  const url = `page/symbols?${new URLSearchParams({ text: field("search").value })}`;
-  let opens = opensFirst;
-  poll(
-    { id: "symbols", url, everyMs: 10000, signal: searching.signal },
-    (/** @type {Symbols} */ { names, has_more }) => {
-      const remark =
-        names.length === 0 ? "No symbol matches." : has_more && "There are more. Keep typing.";
-      show(
-        "symbols",
-        ...names.map((name) => aim(element("a", name))),
-        remark && element("p.muted", remark),
-      );
-      if (opens) links()[0]?.click();
-      opens = false;
-    },
-  );
-}
-
-/** @param {Book} book */
-function drawBook(book) {
-  if ("note" in book) return show("levels", element("p.muted", book.note));
-  if (book.changed === null)
-    return show("levels", element("p.muted", "It has no quotes or orders."));
-  const rows = [
-    ...book.asks.map((level) => ({ ...level, side: "ask" })).reverse(),
-    ...book.bids.map((level) => ({ ...level, side: "bid" })),
-  ];
-  const price = aligned(rows.map((it) => it.price));
-  const size = aligned(rows.map((it) => it.size));
-  const largest = Math.max(...rows.map((it) => Number(it.size)));
-  const hasOrders = rows.some((it) => it.orders !== null);
-  const lack =
-    "The stored ticks lack the beginning of this book, or a deleted part of it. Prices may be missing or outdated.";
-  show(
-    "levels",
-    element("p.notice.warn", !book.has_beginning && lack),
-    table(rows, [
-      ["Side", (it) => it.side],
-      ["Price", (it) => element(`span.toned.${TONES[it.side]}`, price(it.price)), ".number"],
-      [
-        hasOrders ? "Size (orders)" : "Size",
-        (it) =>
-          filled(
-            element(
-              `div.depth.${TONES[it.side]}`,
-              size(it.size),
-              hasOrders && element("small", ` (${count(it.orders)})`),
-            ),
-            Number(it.size),
-            largest,
-          ),
-        ".number",
-      ],
-    ]),
-    element("p.muted", `Last change: ${timeText(book.changed)}`),
-  );
-}
-
-const timeText = (/** @type {string} */ time) => time.replace("T", " ").replace("Z", "");
-
-/** @param {Ticks} answer */
-function drawNewest({ ticks, warning }) {
-  show("gaps", ...message(warning ?? ""));
-  if (ticks.length === 0)
-    return show("newest", element("p.muted", "It has no ticks in this table."));
+/** @param {Newest} answer */
+function drawNewest(answer) {
+  show("gaps", ...message(answer.warning ?? ""));
+  const isNewest = answer.age_s !== null && !choices().has("to");
+  show("age", isNewest && `last tick ${age(answer.age_s ?? 0)}`);
+  show("newest-title", "rows" in answer ? "Last rows" : "Last ticks");
+  const all = "rows" in answer ? answer.rows : answer.ticks;
+  if (all.length === 0)
+    return show("newest", element("p.muted", "It has no ticks in this table and range."));
+  const day = all[0].time.slice(0, 10);
+  /** @type {[string, (it: {time: string}) => string]} */
+  const time = [`Time on ${day}`, (it) => timeText(it.time).replace(`${day} `, "")];
+  if ("rows" in answer) {
+    /** @type {[string, (row: FieldRow) => string, string][]} */
+    const columns = answer.fields.map((name, at) => [
+      name,
+      (it) => it.values[at] ?? "–",
+      ".number",
+    ]);
+    return show("newest", table(answer.rows, [time, ...columns]));
+  }
+  const { ticks } = answer;
   const price = aligned(ticks.map((it) => it.price));
   const size = aligned(ticks.map((it) => it.size));
-  const day = ticks[0].time.slice(0, 10);
   show(
     "newest",
     table(ticks, [
-      [`Time on ${day}`, (it) => timeText(it.time).replace(`${day} `, "")],
+      time,
       ["Kind", ({ kind, side }) => (side ? `${kind}, ${side}` : kind)],
       [
         "Price",
@@ -147,20 +82,5 @@ function drawNewest({ ticks, warning }) {
   );
 }
 
-for (const id of Object.keys(DEFAULTS)) {
-  field(id).addEventListener("change", () => {
-    if (field(id).reportValidity()) location.hash = addressWith(id, field(id).value);
-  });
-}
-field("search").addEventListener("input", () => {
-  clearTimeout(typing);
-  typing = setTimeout(search, TYPING_MS);
-});
-field("search").parentElement?.addEventListener("keydown", (event) => {
-  if (event.key === "Enter" && event.target === field("search")) search(true);
-  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-  if (!step) return;
-  event.preventDefault();
-  const stops = [byId("search"), ...links()];
-  stops[stops.indexOf(/** @type {HTMLElement} */ (event.target)) + step]?.focus();
-});
+for (const id of Object.keys(DEFAULTS))
+  field(id).addEventListener("change", () => choose({ [id]: field(id).value.trim() }));

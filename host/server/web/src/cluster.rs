@@ -6,7 +6,7 @@ use crate::{partitions, problems};
 use core::time::Duration;
 use futures_util::future::join_all;
 use jiff::Timestamp;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 use zepto_client::admin::Report;
 use zepto_client::message::{JobsReport, SnapshotList};
@@ -15,35 +15,27 @@ use zepto_cluster::topology::Placement;
 
 /// Time for a member to answer. The page shows the others without it.
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// How long all visitors get the same view.
-const SHARED_FOR: Duration = Duration::from_secs(1);
 /// How long the list of snapshots is cached while no snapshot runs and the log is unchanged. A new
 /// list makes all members read their folders.
 const SNAPSHOTS_KEPT_FOR: Duration = Duration::from_secs(10);
 /// Rows shown in each of the lists of jobs, moves and snapshots.
 const ROWS: usize = 4;
 
-/// The view of the cluster that all visitors of a node share.
+/// What the view of the cluster keeps between two requests.
 #[derive(Debug, Default)]
 pub struct ClusterView {
-    last: Option<(Instant, String)>,
     rates: Rates,
     snapshots: SnapshotCache,
 }
 
 impl ClusterView {
-    /// The JSON of the view, if it is new enough to be sent again.
-    pub fn current(&self) -> Option<String> {
-        self.last.as_ref().filter(|(at, _)| at.elapsed() < SHARED_FOR).map(|(_, it)| it.clone())
-    }
-
     /// Asks the members of a report, and returns the JSON of the new view.
     pub async fn gather(
         &mut self,
         client: &Client,
         report: &Report,
         placement: &Placement,
-    ) -> String {
+    ) -> Value {
         let status = &report.status;
         let asked_ms = Timestamp::now().as_millisecond();
         let (answers, jobs, snapshots) = tokio::join!(
@@ -70,7 +62,7 @@ impl ClusterView {
         problems.extend(jobs.iter().filter_map(|all| problems::of_jobs(all, placement)));
         problems.extend(snapshots.iter().filter_map(problems::of_snapshots));
         let failure = |error: ClientError| json!({ "error": error.to_string() });
-        let view = json!({
+        json!({
             "node": status.name,
             "copies": status.copies,
             "symbols": status.symbols,
@@ -81,8 +73,7 @@ impl ClusterView {
             "jobs": jobs.map_or_else(failure, |all| json!(all)),
             "snapshots": snapshots.map_or_else(failure, |list| json!(list.with_shown_states())),
             "uploads": report.uploads,
-        });
-        self.last.insert((Instant::now(), view.to_string())).1.clone()
+        })
     }
 }
 

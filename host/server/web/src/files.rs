@@ -35,8 +35,9 @@ macro_rules! files {
 
 /// All files.
 pub const FILES: &[File] = files! {
-    "text/javascript": "main.js" "charts.js" "cluster.js" "dom.js" "format.js" "map.js" "poll.js"
-        "ticks.js" "work.js" "uplot/uPlot.iife.min.js";
+    "text/javascript": "main.js" "book.js" "candles.js" "catalogue.js" "charts.js" "choices.js"
+        "clients.js" "cluster.js" "dom.js" "format.js" "map.js" "poll.js" "range.js" "rates.js"
+        "search.js" "ticks.js" "work.js" "uplot/uPlot.iife.min.js";
     "text/css": "style.css" "uplot/uPlot.min.css";
     "image/svg+xml": "icon.svg";
     "text/plain": "uplot/LICENSE";

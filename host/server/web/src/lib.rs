@@ -5,16 +5,28 @@
 
 #![forbid(unsafe_code)]
 
+mod book;
+mod catalogue;
+mod chart;
+mod clients;
 mod cluster;
+mod download;
 mod files;
+mod latest;
 mod members;
+mod newest;
 mod partitions;
 mod problems;
 mod rates;
 mod search;
-mod ticks;
+mod subject;
+mod text;
 
+pub use catalogue::CatalogueQuery;
+pub use clients::clients;
 pub use cluster::ClusterView;
+pub use download::Download;
 pub use files::{CONTENT_POLICY, FILES, File};
+pub use latest::Latest;
 pub use search::Search;
-pub use ticks::SymbolQuery;
+pub use subject::{Subject, SymbolQuery};

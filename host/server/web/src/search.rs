@@ -1,17 +1,15 @@
 //! Finds the symbols whose names best match a text, in constant memory.
 
-use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// Names in an answer.
-const SHOWN: usize = 40;
-
-/// A search for a part of a name, whatever the case of its ASCII letters.
+/// A search for a part of a name, whatever the case of its ASCII letters. Each name may come with
+/// something more, which also orders equal names.
 #[derive(Debug)]
-pub struct Search {
+pub struct Search<T> {
     text: String,
+    shown: usize,
     /// The best matches: one more than are shown, to tell whether there are more.
-    best: BTreeSet<(Match, String)>,
+    best: BTreeSet<(Match, String, T)>,
 }
 
 /// How well a name matches. Better matches sort first.
@@ -23,21 +21,24 @@ enum Match {
     Part,
 }
 
-impl Search {
-    /// A search that has seen no name. An empty text matches all.
-    pub fn new(text: &str) -> Self {
-        Self { text: text.trim().into(), best: BTreeSet::new() }
+impl<T: Ord> Search<T> {
+    /// A search for so many names, which has seen none. An empty text matches all.
+    pub fn new(text: &str, shown: usize) -> Self {
+        Self { text: text.trim().into(), shown, best: BTreeSet::new() }
     }
 
-    /// Considers a name for the result. Calls `is_allowed` only if the name ranks high enough.
-    pub fn offer(&mut self, name: &str, is_allowed: impl FnOnce() -> bool) {
+    /// Considers a name for the result. Calls `admit` only if the name ranks high enough, and
+    /// leaves the name out if that gives nothing.
+    pub fn offer(&mut self, name: &str, admit: impl FnOnce() -> Option<T>) {
         let Some(found) = self.match_of(name) else { return };
-        let worst = self.best.last().filter(|_| self.best.len() > SHOWN);
-        if worst.is_none_or(|(rank, other)| (found, name) < (*rank, other)) && is_allowed() {
-            if worst.is_some() {
+        let worst = self.best.last().filter(|_| self.has_more());
+        if worst.is_none_or(|(rank, other, _)| (found, name) <= (*rank, other))
+            && let Some(more) = admit()
+        {
+            self.best.insert((found, name.into(), more));
+            if self.best.len() > self.shown + 1 {
                 self.best.pop_last();
             }
-            self.best.insert((found, name.into()));
         }
     }
 
@@ -57,9 +58,13 @@ impl Search {
     }
 
     /// The best names so far.
-    pub fn answer(&self) -> Value {
-        let names = Vec::from_iter(self.best.iter().take(SHOWN).map(|(_, name)| name));
-        json!({ "names": names, "has_more": self.best.len() > SHOWN })
+    pub fn best(&self) -> impl Iterator<Item = (&str, &T)> {
+        self.best.iter().take(self.shown).map(|(_, name, more)| (name.as_str(), more))
+    }
+
+    /// Whether further names match.
+    pub fn has_more(&self) -> bool {
+        self.best.len() > self.shown
     }
 }
 
@@ -67,23 +72,25 @@ impl Search {
 mod tests {
     use super::*;
 
+    fn names(search: &Search<()>) -> Vec<&str> {
+        search.best().map(|(name, ())| name).collect()
+    }
+
     #[test]
     fn whole_name_comes_before_prefixes_and_parts() {
-        let mut search = Search::new(" Es ");
-        (0..1000).for_each(|number| search.offer(&format!("AES{number}"), || true));
-        ["ESZ5", "NQ", "E", "es", "ES", "Es"]
-            .into_iter()
-            .for_each(|name| search.offer(name, || true));
-        let answer = search.answer();
-        let names = answer["names"].as_array().unwrap();
-        assert_eq!(names[..5], ["Es", "ES", "es", "ESZ5", "AES0"]);
-        assert!(names.len() == SHOWN && answer["has_more"] == true);
+        let mut search = Search::new(" Es ", 5);
+        (0..1000).for_each(|number| search.offer(&format!("AES{number}"), || Some(())));
+        for name in ["ESZ5", "NQ", "E", "es", "ES", "Es"] {
+            search.offer(name, || Some(()));
+        }
+        assert_eq!(names(&search), ["Es", "ES", "es", "ESZ5", "AES0"]);
+        assert!(search.has_more());
     }
 
     #[test]
     fn forbidden_names_leave_no_trace() {
-        let mut search = Search::new("");
-        (0..1000).for_each(|number| search.offer(&format!("S{number}"), || number == 999));
-        assert_eq!(search.answer(), json!({ "names": ["S999"], "has_more": false }));
+        let mut search = Search::new("", 5);
+        (0..1000).for_each(|it| search.offer(&format!("S{it}"), || (it == 999).then_some(())));
+        assert_eq!((names(&search), search.has_more()), (vec!["S999"], false));
     }
 }

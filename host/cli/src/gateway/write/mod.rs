@@ -13,7 +13,6 @@ use clap::Args;
 use tokio::time::timeout;
 use zepto_client::message::Role;
 use zepto_console::argument::TableArgs;
-use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::input::InputArgs;
 
@@ -54,11 +53,12 @@ pub(super) async fn answer(
 ) -> Result<Response, Problem> {
     let args: WriteArgs = parameters.arguments(&WRITE, None)?;
     let session = gateway.sessions.open(login).await?;
-    session.client.check_role(Role::Producer).await.map_err(|error| Failure::from(&error))?;
+    session.client.check_role(Role::Producer).await?;
     let turn = gateway.writes.take(TURN_WITHIN).await?;
     let body = receive(body).await?;
     let mappings = (parameters.route.question == Question::Lines).then(|| gateway.mappings.clone());
-    let (notes, written) = (Notes::default(), gateway.metrics.written.clone());
+    let written = gateway.metrics.written.clone();
+    let notes = Notes::default();
     let noted = notes.clone();
     // It goes on if the caller leaves, so that a body is not stored in part.
     let work = tokio::task::spawn_blocking(move || {

@@ -3,9 +3,9 @@
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use tokio::runtime::Handle;
+use zepto_client::Client;
 use zepto_client::real::Real;
 use zepto_client::tables::TableRef;
-use zepto_client::{Client, ClientError};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_core::env::Env;
@@ -80,8 +80,8 @@ fn unpack(body: Bytes) -> Result<Bytes, Problem> {
     })
 }
 
-fn find(client: &Client, table: &TableRef) -> Result<ChosenTable, ClientError> {
-    Handle::current().block_on(ChosenTable::find(client, table))
+fn find(client: &Client, table: &TableRef) -> Result<ChosenTable, Problem> {
+    Ok(Handle::current().block_on(ChosenTable::find(client, table))?)
 }
 
 /// Reads a feed that may have so many ticks.
@@ -90,10 +90,15 @@ fn load(feed: Result<Box<dyn Feed>, FeedError>, most: usize) -> Result<Loaded, P
     loaded.ok_or_else(|| too_large(&format!("has more than {BODY_TICKS_MAX} ticks")))
 }
 
-fn note_ignored(feed: &Loaded, notes: &Notes) {
+/// Tells the caller what the feed has left out.
+fn note_omissions(feed: &Loaded, notes: &Notes) {
     let ignored = feed.ignored_columns();
     if !ignored.is_empty() {
         notes.take(&format!("ignored columns: `{}`", ignored.join("`, `")));
+    }
+    // Lines of other measurements have parts of their own.
+    for (what, count) in feed.notes().counts().iter().filter(|it| it.0 != line_protocol::OF_OTHER) {
+        notes.take(&format!("{count} x {what}"));
     }
 }
 
@@ -104,12 +109,11 @@ pub(super) fn of_file(
     args: &WriteArgs,
     notes: &Notes,
 ) -> Result<Vec<Part>, Problem> {
-    let table = find(client, &args.table.table).map_err(|error| Failure::from(&error))?;
+    let table = find(client, &args.table.table)?;
     let target = target_of(table.with_fields);
     let options = Options { target, keeps_first_word: true, ..args.reading.options() };
     let feed = load(zepto_feed::from_bytes(BODY, unpack(body)?, &options), BODY_TICKS_MAX)?;
-    note_ignored(&feed, notes);
-    feed.notes().counts().iter().for_each(|(what, count)| notes.take(&format!("{count} x {what}")));
+    note_omissions(&feed, notes);
     Ok(vec![Part { table: table.number, options, feed }])
 }
 
@@ -128,12 +132,14 @@ pub(super) fn of_lines(
             "a body has at most {MEASUREMENTS_MAX} measurements"
         )));
     }
-    let (unit, unit_ns) = match args.precision.as_deref() {
-        Some("s") => (Unit::Since1970(TimeUnit::Seconds), 1_000_000_000),
-        Some("ms") => (Unit::Since1970(TimeUnit::Milliseconds), 1_000_000),
-        Some("u" | "us") => (Unit::Since1970(TimeUnit::Microseconds), 1_000),
-        _ => (Unit::Nanoseconds, 1),
+    let coarse = match args.precision.as_deref() {
+        Some("s") => Some(TimeUnit::Seconds),
+        Some("ms") => Some(TimeUnit::Milliseconds),
+        Some("u" | "us") => Some(TimeUnit::Microseconds),
+        _ => None,
     };
+    let unit = coarse.map_or(Unit::Nanoseconds, Unit::Since1970);
+    let unit_ns = coarse.map_or(1, TimeUnit::nanoseconds);
     // A body that is sent again must give the same ticks.
     let now = args.producer.is_none().then(|| Real::new().wall_ns() / unit_ns);
     let mut parts = Vec::new();
@@ -142,13 +148,10 @@ pub(super) fn of_lines(
         let mapped = mappings.iter().find(|it| it.measurement == measurement).map(|it| &it.args);
         let name =
             mapped.map_or_else(|| table_called(&measurement), |it| Ok(it.table.table.clone()))?;
-        let table =
-            find(client, &name).map_err(|error| match Problem::from(Failure::from(&error)) {
-                problem if problem.status == StatusCode::BAD_REQUEST => {
-                    unmapped(&measurement, problem)
-                }
-                problem => problem,
-            })?;
+        let table = find(client, &name).map_err(|problem| match problem.status {
+            StatusCode::BAD_REQUEST => unmapped(&measurement, problem),
+            _ => problem,
+        })?;
         let given = mapped.unwrap_or(args).reading.options();
         let options = Options {
             target: target_of(table.with_fields),
@@ -157,7 +160,7 @@ pub(super) fn of_lines(
             ..given
         };
         let feed = load(line_protocol::from_bytes(BODY, body.clone(), now, &options), room)?;
-        note_ignored(&feed, notes);
+        note_omissions(&feed, notes);
         room -= feed.rows().len();
         parts.push(Part { table: table.number, options, feed });
     }
@@ -169,8 +172,7 @@ pub(super) fn check_rights(session: &Session, parts: &[Part]) -> Result<(), Prob
     if !session.has_key {
         return Ok(());
     }
-    let identity = Handle::current().block_on(session.client.whoami());
-    let identity = identity.map_err(|error| Failure::from(&error))?;
+    let identity = Handle::current().block_on(session.client.whoami())?;
     let rights = &identity.restriction;
     for Part { table, feed, .. } in parts {
         let lacking = match feed.names().iter().find(|name| !rights.has_symbol(name)) {

@@ -31,13 +31,9 @@ pub(super) fn partly(why: impl core::fmt::Display) -> Problem {
     Problem::new(StatusCode::BAD_GATEWAY, text)
 }
 
-fn of_client(error: ClientError) -> Problem {
-    Failure::from(&error).into()
-}
-
 /// Ticks that are sent during an automatic restore could double restored ones.
 fn check_no_restore(client: &Client) -> Result<(), Problem> {
-    if Handle::current().block_on(client.known_gaps(None)).map_err(of_client)?.returning > 0 {
+    if Handle::current().block_on(client.known_gaps(None))?.returning > 0 {
         return Err(Failure::Failed("the cluster restores ticks from snapshots".into()).into());
     }
     Ok(())
@@ -95,7 +91,7 @@ pub(super) fn once(
     let opening = client.named_producer(name, Durability::Replicated, ProducerOptions::default());
     let mut producer = Handle::current().block_on(opening).map_err(|error| match error {
         ClientError::Unsupported(_) => Problem::invalid(error.to_string()),
-        error => of_client(error),
+        error => error.into(),
     })?;
     let stored = producer.position();
     if position <= stored {

@@ -4,8 +4,8 @@ use super::{Problem, ProblemKind, Uploads};
 use crate::connection::ask::{TRY_PAUSES, answer, if_supported, mismatch};
 use crate::connection::placement::ANSWER_WITHIN;
 use crate::message::{
-    Activity, Emptied, Expiry, Gaps, HistoryStatus, JournalStatus, Links, MemberStatus, Request,
-    Response, RestoreReport, Retention, SecondCluster, Status,
+    Activity, Clients, Emptied, Expiry, Gaps, HistoryStatus, JournalStatus, Links, MemberStatus,
+    Request, Response, RestoreReport, Retention, SecondCluster, Status,
 };
 use crate::{Client, ClientError};
 use core::time::Duration;
@@ -266,6 +266,12 @@ impl Client {
     pub async fn activity(&self) -> Result<Option<Activity>, ClientError> {
         let response = if_supported(self.ask(Request::Activity).await)?;
         response.map(|it| answer!(it, Response::Activity(activity) => *activity)).transpose()
+    }
+
+    /// The producers and subscribers of any member.
+    #[doc(hidden)]
+    pub async fn clients(&self) -> Result<Clients, ClientError> {
+        answer!(self.ask(Request::Clients).await?, Response::Clients(clients) => clients)
     }
 
     /// Checks that a member answers, even one that has not joined yet.

@@ -81,6 +81,12 @@ impl Quotes {
         Ok(all)
     }
 
+    /// The orders and levels of the book that it holds.
+    #[doc(hidden)]
+    pub fn entries(&self) -> usize {
+        self.changes.builder.iter().flatten().map(Builder::entries).sum()
+    }
+
     /// After the last page: the time of the first quote beyond the limit, if there is one.
     pub fn next_ns(&self) -> Option<u64> {
         self.limit.next_ns

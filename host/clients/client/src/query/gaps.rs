@@ -29,13 +29,17 @@ impl GapCheck {
     /// What the answers may lack because partitions came back empty meanwhile, or that the check
     /// has failed. `None` if a gap was [`known`](Self::known) anyway.
     pub async fn end(&self) -> Option<String> {
+        self.try_end().await.unwrap_or_else(|failed| Some(failed.to_string()))
+    }
+
+    /// As [`Self::end`], but a failed check is an error.
+    #[doc(hidden)]
+    pub async fn try_end(&self) -> Result<Option<String>, FailedCheck> {
         if self.known.is_some() {
-            return None;
+            return Ok(None);
         }
-        match self.client.known_gaps(self.series.as_ref()).await {
-            Ok(after) => self.end_with(&after).await,
-            Err(error) => Some(failed_check(&error)),
-        }
+        let after = self.client.known_gaps(self.series.as_ref()).await?;
+        Ok(self.end_with(&after).await)
     }
 
     async fn end_with(&self, after: &Gaps) -> Option<String> {
@@ -44,9 +48,10 @@ impl GapCheck {
     }
 }
 
-fn failed_check(error: &ClientError) -> String {
-    format!("the check for lost ticks failed: {error}")
-}
+/// It is unknown whether an answer lacks ticks.
+#[derive(Debug, thiserror::Error)]
+#[error("the check for lost ticks failed: {0}")]
+pub struct FailedCheck(#[from] ClientError);
 
 /// The gaps around the reads of one series. Bundles bring them along, so that a small read and its
 /// check take one round trip.
@@ -85,21 +90,18 @@ impl Client {
     /// What the answers of a client that [notes gaps](Client::noting_gaps) may lack. After a call
     /// without an answer, it tells only what was known before that call.
     #[doc(hidden)]
-    pub async fn noted_gap(&self, has_answer: bool) -> Option<String> {
-        let GapNotes { series, seen } = self.gap_notes.as_deref()?;
+    pub async fn noted_gap(&self, has_answer: bool) -> Result<Option<String>, FailedCheck> {
+        let Some(GapNotes { series, seen }) = self.gap_notes.as_deref() else { return Ok(None) };
         let Seen { before, after } = seen.locked().clone();
         let check = match before {
             Some(before) => self.check_from(Some(series), before).await,
-            None if !has_answer => return None,
-            None => match self.check_gaps(Some(series)).await {
-                Ok(check) => return check.known,
-                Err(error) => return Some(failed_check(&error)),
-            },
+            None if !has_answer => return Ok(None),
+            None => return Ok(self.check_gaps(Some(series)).await?.known),
         };
         match after {
-            _ if check.known.is_some() || !has_answer => check.known,
-            Some(after) => check.end_with(&after).await,
-            None => check.end().await,
+            _ if check.known.is_some() || !has_answer => Ok(check.known),
+            Some(after) => Ok(check.end_with(&after).await),
+            None => check.try_end().await,
         }
     }
 

@@ -11,15 +11,20 @@ mod gaps;
 mod pages;
 mod route;
 mod session;
+mod usual;
 
 pub use bars::Bars;
 pub use calendar::{BarLength, Calendar, CalendarError, Period};
 pub(crate) use direct::DirectConnections;
+#[doc(hidden)]
+pub use gaps::FailedCheck;
 pub use gaps::GapCheck;
 pub(crate) use gaps::GapNotes;
 pub use pages::{TickPage, Ticks};
 pub use session::Session;
 pub(crate) use session::SessionFilter;
+#[doc(hidden)]
+pub use usual::UsualInterval;
 pub use zepto_core::counting::{Eligibility, TradeRule};
 pub use zepto_store::query::{
     Aggregate, Bar, Edge, KIND_NAMES, KindSet, Position, Summary, price_of,

@@ -6,7 +6,7 @@ use super::pages::Pages;
 use super::{Count, KindSet, TimeRange};
 use crate::connection::ask::{answer, if_supported};
 use crate::message::{Missing, ReadAnswer, ReadRequest, Request, Response};
-use crate::query::Summaries;
+use crate::query::{Summaries, Summary};
 use crate::{Client, ClientError};
 use std::collections::BTreeMap;
 use zepto_core::counting::Counting;
@@ -52,6 +52,23 @@ impl Client {
             return Ok(summaries);
         }
         self.summaries_at_once().await
+    }
+
+    /// Gives `take` the table, the name and the summary of every symbol, in no order. Unlike
+    /// [`Self::summaries`], it holds only a few pages.
+    #[doc(hidden)]
+    pub async fn each_summary(
+        &self,
+        mut take: impl FnMut(u16, String, Summary),
+    ) -> Result<(), ClientError> {
+        let mut pages = self.pages_of_all(Wanted::Summaries).await?;
+        pages
+            .all(|page| {
+                for (table, _, name, summary) in page.summaries {
+                    take(table, name, summary);
+                }
+            })
+            .await
     }
 
     async fn pages_of_all(&self, wanted: Wanted) -> Result<Pages, ClientError> {

@@ -46,14 +46,22 @@ pub(crate) fn is_format_of(start: &[u8], has_ended: bool) -> Option<bool> {
 /// The different measurements of some lines, in their order, but no more than `most`. An invalid
 /// one has replacement characters, or is empty.
 pub fn measurements(mut text: &[u8], most: usize) -> Vec<String> {
-    let (mut line, mut found) = (Line::default(), Vec::<String>::new());
+    let mut line = Line::default();
+    let mut found = Vec::<String>::new();
+    // The last measurement as it was written, with the byte that has ended it.
+    let mut last: &[u8] = b"\n";
     while found.len() < most
         && let Some((next, bytes)) = line_of(text, true)
     {
         text = &text[bytes..];
-        line.read_measurement(next);
+        if next.starts_with(last) || is_blank(next) {
+            continue;
+        }
+        if let Some([_, rest @ ..]) = line.read_measurement(next) {
+            last = &next[..next.len() - rest.len()];
+        }
         let name = String::from_utf8_lossy(&line.text);
-        if !is_blank(next) && !found.iter().any(|known| *known == name) {
+        if !found.iter().any(|known| *known == name) {
             found.push(name.into_owned());
         }
     }
@@ -127,7 +135,8 @@ pub(crate) fn start(
     Ok(FileFeed::new(source, Table::new(lines, rows)))
 }
 
-const OF_OTHER: &str = "line of another measurement, no tick";
+/// The note for a line that `Options::measurement` leaves out.
+pub const OF_OTHER: &str = "line of another measurement, no tick";
 
 /// By column: whether it is for a field that holds all digits of a float.
 fn keeps_noise(header: &Header, options: &Options) -> Vec<bool> {
@@ -135,11 +144,15 @@ fn keeps_noise(header: &Header, options: &Options) -> Vec<bool> {
     let Target::Rows(fields) = &options.target else { return keeps };
     let is_fine = |field: &&Field| !matches!(field.holds, FieldType::Decimal(..=9));
     for field in fields.iter().filter(is_fine) {
-        let named = options.field_columns.iter().find(|(name, _)| **name == *field.name);
-        let column = named.map_or_else(|| Column::Named(field.name.to_string()), |it| it.1.clone());
-        header.find(&column).into_iter().for_each(|at| keeps[at] = true);
+        header.find(&column_of(field, options)).into_iter().for_each(|at| keeps[at] = true);
     }
     keeps
+}
+
+/// The column that the user has given a field, or else that of its name.
+fn column_of(field: &Field, options: &Options) -> Column {
+    let named = options.field_columns.iter().find(|(name, _)| **name == *field.name);
+    named.map_or_else(|| Column::Named(field.name.to_string()), |(_, column)| column.clone())
 }
 
 /// The reader of line protocol.
@@ -211,14 +224,11 @@ impl Lines {
     fn add_fields(&mut self, options: &Options) {
         let Target::Rows(fields) = &options.target else { return };
         let header = Header::named(self.keys.clone());
-        for field in fields.iter() {
-            let named = options.field_columns.iter().find(|(name, _)| **name == *field.name);
-            let name = match named {
-                Some((_, Column::Named(name))) => name.clone(),
-                Some(_) => continue,
-                None => field.name.to_string(),
-            };
-            if header.find(&Column::Named(name.clone())).is_empty() && !self.keys.contains(&name) {
+        for column in fields.iter().map(|field| column_of(field, options)) {
+            if header.find(&column).is_empty()
+                && let Column::Named(name) = column
+                && !self.keys.contains(&name)
+            {
                 self.keys.push(name);
             }
         }
@@ -282,8 +292,9 @@ impl Lines {
 
 impl Reader for Lines {
     fn step(&mut self, rows: &mut Rows, out: &mut Vec<Row>) -> Result<Step, FeedError> {
-        let (held, has_ended) = (self.buffer.held(), self.buffer.has_ended());
-        let Some((_, bytes)) = line_of(held, has_ended) else {
+        let held = self.buffer.held();
+        let has_ended = self.buffer.has_ended();
+        let Some((text, bytes)) = line_of(held, has_ended) else {
             return Ok(if has_ended { Step::End } else { Step::More });
         };
         let place = Place::Line(self.number + 1);
@@ -294,7 +305,8 @@ impl Reader for Lines {
             return Ok(Step::End);
         }
         self.number += 1;
-        let text = line_of(self.buffer.take(bytes), true).map_or(&[][..], |(text, _)| text);
+        let text = held.subslice_range(text).unwrap_or_default();
+        let text = &self.buffer.take(bytes)[text];
         if is_blank(text) {
             return Ok(Step::Taken);
         }

@@ -149,6 +149,7 @@ impl Request {
             | Self::WaitingProducers
             | Self::Links
             | Self::Notices
+            | Self::Clients
             | Self::Recovery
             | Self::Placement { .. }
             | Self::PlacementNews { .. }

@@ -8,6 +8,7 @@
 
 mod access;
 mod bundle;
+mod clients;
 mod encoding;
 mod history;
 mod jobs;
@@ -28,6 +29,7 @@ pub use bundle::{
     BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, GapsAround, Questions,
     SeriesAtCut,
 };
+pub use clients::{AccessEnd, ClientGroup, ClientKey, ClientWork, Clients};
 pub use encoding::{MessageError, VERSION, decode, encode};
 pub use history::{
     HistoryAnswer, HistoryRequest, HistoryStatus, Keep, OldTicks, Shortfall, SpaceStatus,
@@ -278,6 +280,8 @@ pub enum Request {
         /// Whether the node first catches up with the log, which needs a leader.
         is_current: bool,
     },
+    /// The producers and subscribers of the node. The answer takes [`Clients::COUNTED_FOR`].
+    Clients,
 }
 
 impl Request {
@@ -300,6 +304,7 @@ impl Request {
             | Self::Mixtures { .. }
             | Self::Links
             | Self::Notices
+            | Self::Clients
             | Self::Bundle(_)
             | Self::Tables { .. }
             | Self::WaitingProducers => Version::CHECKS,
@@ -544,4 +549,6 @@ pub enum Response {
     Bundle(Box<BundleAnswer>),
     /// To [`Request::Tables`].
     Tables(zepto_core::tables::Tables),
+    /// To [`Request::Clients`].
+    Clients(Clients),
 }

@@ -101,6 +101,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             ticks::of_many_bars(),
             ticks::of_bundles(),
             ticks::of_tables(),
+            cluster::of_clients(),
         ])
         .collect()
 }
@@ -142,7 +143,7 @@ fn requests_keep_their_access() {
     };
     assert_eq!(
         group(Access::Read),
-        "Activity Balance Bundle Commit Deletions DeletionsAfter DeployReport Emptied \
+        "Activity Balance Bundle Clients Commit Deletions DeletionsAfter DeployReport Emptied \
          FeedPositions Gaps HashAt HistorySpace HistoryStatus Jobs Journal Leader Links Loads \
          Mixtures News Notices Outlook Ping Placement PlacementNews Plugins ProducerNames Query \
          Read ReadAt Recovery Retention SecondCluster SnapshotList Status Tables Version \

@@ -110,6 +110,16 @@ impl Caller {
         self.address.ip()
     }
 
+    /// The name of its identity.
+    pub fn name(&self) -> &str {
+        &self.identity().name
+    }
+
+    /// Whether its identity was removed or changed since its login.
+    pub fn has_ended(&self) -> bool {
+        self.login.ended.initialized()
+    }
+
     pub fn role(&self) -> Role {
         self.identity().role
     }

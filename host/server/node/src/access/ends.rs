@@ -4,7 +4,7 @@ use super::Access;
 use jiff::Timestamp;
 use std::collections::BTreeSet;
 use zepto_core::lock::Lock;
-use zepto_protocol::message::{Expiring, Expiry};
+use zepto_protocol::message::{AccessEnd, Expiring, Expiry};
 use zepto_rpc::Authentication;
 use zepto_rpc::secure::Facts;
 
@@ -16,19 +16,12 @@ const WARNING_PART: i64 = 4;
 /// Most ends of identities and their certificates that are reported.
 const ENDS_MAX: usize = 100;
 
-/// An end, and whether it is time to act.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct End {
-    pub expiry: Expiry,
-    pub is_soon: bool,
-}
-
 impl Access {
     /// The end of the node's certificate, and the next ends of identities and of the certificates
     /// that are logged in.
-    pub fn ends(&self) -> Vec<End> {
+    pub fn ends(&self) -> Vec<AccessEnd> {
         let now_s = Timestamp::now().as_second();
-        let end = |kind, name: &str, at_s: i64, warning_s: i64| End {
+        let end = |kind, name: &str, at_s: i64, warning_s: i64| AccessEnd {
             expiry: Expiry { at_s, kind, name: name.into() },
             is_soon: at_s - now_s < warning_s.min(WARNING_S),
         };
@@ -53,7 +46,7 @@ impl Access {
         all.retain(|end| end.expiry.at_s > now_s);
         all.sort();
         let mut seen = BTreeSet::new();
-        all.retain(|End { expiry, .. }| seen.insert((expiry.kind, expiry.name.clone())));
+        all.retain(|AccessEnd { expiry, .. }| seen.insert((expiry.kind, expiry.name.clone())));
         all.truncate(ENDS_MAX);
         let own = self.certificates.iter().map(|all| all.first_to_end());
         own.map(|it| of_certificate(Expiring::NodeCertificate, &self.node, it)).chain(all).collect()

@@ -6,8 +6,8 @@ use super::Caller;
 use zepto_cluster::topology::deletions::{Selector, UNCOUNTED};
 use zepto_cluster::topology::writers::Scope;
 use zepto_protocol::message::{
-    Answer, AnswerBody, Query, QueryKind, ReadAnswer, ReadRequest, Request, Response, Role,
-    SnapshotAnswer,
+    Answer, AnswerBody, Clients, Query, QueryKind, ReadAnswer, ReadRequest, Request, Response,
+    Role, SnapshotAnswer,
 };
 use zepto_rpc::HandlerError;
 
@@ -70,6 +70,7 @@ impl Caller {
             }
             Response::Mixtures(all) => all.retain(|it| has_id(&it.symbol)),
             Response::Tables(all) => all.retain(|number| own.has_table(number)),
+            Response::Clients(all) => *all = Clients::default(),
             Response::Notices(notices) => notices.expiries.clear(),
             Response::Deletions(known) => known.list.retain_mut(|(_, it)| concerns(it)),
             Response::DeletionsAfter(all) => all.retain_mut(|(_, it)| {

@@ -78,7 +78,7 @@ pub(crate) struct Permit {
 
 impl Supervisor for Permit {
     fn has_ended(&self) -> bool {
-        self.caller.login.ended.initialized()
+        self.caller.has_ended()
     }
 }
 
@@ -148,7 +148,7 @@ pub(crate) fn guard_sender(
 /// Whether an identity has half of the `permits` for lanes that have not connected yet.
 pub(crate) fn is_crowding<'a>(
     caller: Option<&Caller>,
-    waiting: impl Iterator<Item = &'a Option<Caller>>,
+    waiting: impl Iterator<Item = Option<&'a Caller>>,
     permits: usize,
 ) -> bool {
     caller.is_some_and(|own| {

@@ -20,7 +20,6 @@ mod logins;
 mod narrowing;
 
 pub(crate) use caller::{Caller, WEB_PAGE};
-pub(crate) use ends::End;
 pub use error::{AccessError, AccessFileError, IdentityError};
 pub use file::{AccessFile, Entry};
 pub(crate) use lanes::{Permit, Use, guard_receiver, guard_sender, is_crowding};

@@ -13,7 +13,6 @@ mod plugins;
 mod snapshots;
 
 use super::{Membership, Observer};
-use crate::access::End;
 use crate::transport;
 use core::fmt;
 use prometheus_client::collector::Collector;
@@ -30,7 +29,7 @@ use zepto_control::ControlLog;
 use zepto_core::counters::{Metric, MetricKind};
 use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::message::{
-    HeartbeatCounters, LogCounters, MemberStatus, ShardCounters, Status,
+    AccessEnd, HeartbeatCounters, LogCounters, MemberStatus, ShardCounters, Status,
 };
 use zepto_rpc::{BudgetCounters, ClusterSecret, PeerCounters, ServerCounters};
 
@@ -405,7 +404,7 @@ impl Numbers {
         let help = "Access files, certificates and audit logs that the node cannot use";
         page.gauge("zepto_access_problems", help, plain(problems as f64))?;
         let ends = Vec::from_iter(self.observer.local.access.iter().flat_map(|it| it.ends()));
-        let labels = |End { expiry, .. }: &End| {
+        let labels = |AccessEnd { expiry, .. }: &AccessEnd| {
             vec![("kind", expiry.kind.name().to_owned()), ("name", expiry.name.clone())]
         };
         let help = "When the node's certificate expires, and the next identities and certificates \

@@ -2,6 +2,7 @@
 
 mod activity;
 pub(crate) mod admin;
+mod clients;
 pub(crate) mod condition;
 pub(crate) mod disk;
 pub(crate) mod events;

@@ -35,7 +35,7 @@ use crate::service::symbols::{existing, intern};
 use crate::shards::retention;
 use crate::snapshots::Snapshots;
 use crate::storage::Storage;
-use crate::transport::{IncomingLanes, LaneKind};
+use crate::transport::{IncomingLanes, LaneKind, Opener};
 use core::time::Duration;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -136,8 +136,10 @@ impl Service {
     }
 
     /// Identifies a peer like [`Self::caller`], and checks that it may open the lane.
-    fn opener(&self, peer: &PeerInfo, lane: &LaneKind) -> Result<Option<Caller>, Rejection> {
-        self.caller(peer)?.map(|caller| caller.check_lane(lane).map(|()| caller)).transpose()
+    fn opener(&self, peer: &PeerInfo, lane: &LaneKind) -> Result<Opener, Rejection> {
+        let caller = self.caller(peer)?;
+        caller.iter().try_for_each(|caller| caller.check_lane(lane))?;
+        Ok(Opener::new(peer, caller.as_ref()))
     }
 
     /// As [`Self::answer`], but once this node has left, it sends the caller of a request that
@@ -146,8 +148,7 @@ impl Service {
     async fn answer_unless_left(
         &self,
         request: Request,
-        caller: Option<&Caller>,
-        deadline: Instant,
+        call: &Call<'_>,
     ) -> Result<Vec<u8>, HandlerError> {
         let time_to_end = time_after_leaving(&request);
         let has_left = async {
@@ -156,7 +157,7 @@ impl Service {
         };
         tokio::select! {
             biased;
-            answer = self.answer(request, caller, deadline) => answer,
+            answer = self.answer(request, call) => answer,
             () = has_left, if time_to_end.is_some() => {
                 Err(refused(Refusal::Draining, "the node is stopping"))
             }
@@ -164,12 +165,9 @@ impl Service {
     }
 
     /// The encoded answer to a request that its caller may send.
-    async fn answer(
-        &self,
-        request: Request,
-        caller: Option<&Caller>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, HandlerError> {
+    async fn answer(&self, request: Request, call: &Call<'_>) -> Result<Vec<u8>, HandlerError> {
+        let caller = call.caller.as_ref();
+        let deadline = call.deadline;
         let local = &self.local;
         let member = self.parts.get().map(|parts| &parts.joined);
         let joined = || self.parts().map(|parts| &parts.joined);
@@ -210,11 +208,10 @@ impl Service {
             }
             Request::Query(query) => return self.parts()?.queries.answer(query, deadline).await,
             Request::Read(request) => {
-                return reading::answer(self.parts()?, request, caller, deadline).await;
+                return reading::answer(self.parts()?, request, call).await;
             }
             Request::ReadAt(node, request) => {
-                return reading::forward(self.parts()?, peers, node, request, caller, deadline)
-                    .await;
+                return reading::forward(self.parts()?, peers, node, request, call).await;
             }
             Request::Bundle(_) => return Err(refused(Refusal::Malformed, "a bundle has a bundle")),
             Request::Whoami(_) => {
@@ -256,6 +253,7 @@ impl Service {
                 return Err(refused(Refusal::Draining, "the node is stopping"));
             }
             Request::Links => Response::Links(links::answer(joined()?)),
+            Request::Clients => Response::Clients(self.observer.clients(joined()?).await?),
             Request::Notices => Response::Notices(self.observer.notices().await),
             Request::Balance => {
                 let placement = Box::new(log()?.state().view().placement().clone());
@@ -339,7 +337,7 @@ impl Service {
                 return self.parts()?.queries.page(restriction, step, deadline).await;
             }
             Request::OfferLane(offer) => {
-                self.parts()?.lanes.accept_offer(offer, caller.cloned()).await?
+                self.parts()?.lanes.accept_offer(offer, call.opener()).await?
             }
             Request::NoteSecondCluster(second) => {
                 if second.second != joined()?.cluster || second.node != local.name {
@@ -380,7 +378,7 @@ impl Service {
             Request::Deploy(request) => {
                 self.deployer()?.answer(joined(), request, deadline).await?
             }
-            Request::OpenLane(request) => self.parts()?.lanes.expect(request, caller)?,
+            Request::OpenLane(request) => self.parts()?.lanes.expect(request, &call.opener())?,
             Request::Snapshot(request) => {
                 Response::Snapshot(self.parts()?.snapshots.answer(request).await?)
             }
@@ -392,14 +390,21 @@ impl Service {
 /// A call of a peer, which may consist of several requests.
 struct Call<'a> {
     service: &'a Service,
+    peer: &'a PeerInfo,
     caller: Option<Caller>,
     deadline: Instant,
 }
 
+impl Call<'_> {
+    fn opener(&self) -> Opener {
+        Opener::new(self.peer, self.caller.as_ref())
+    }
+}
+
 impl bundle::Asked for Call<'_> {
     async fn ask(&self, request: Request) -> Result<Vec<u8>, HandlerError> {
-        let Self { service, caller, deadline } = self;
-        let answer = |request| service.answer_unless_left(request, caller.as_ref(), *deadline);
+        let Self { service, caller, deadline, .. } = self;
+        let answer = |request| service.answer_unless_left(request, self);
         match caller {
             Some(caller) => caller.call(request, *deadline, answer).await,
             None => answer(request).await,
@@ -472,7 +477,7 @@ impl Handler for Service {
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
         let request = message::decode(&request).map_err(malformed)?;
-        let call = Call { service: self, caller: self.caller(&peer)?, deadline };
+        let call = Call { service: self, peer: &peer, caller: self.caller(&peer)?, deadline };
         match request {
             Request::Bundle(all) => Box::pin(bundle::answer(&call, *all)).await,
             request => bundle::Asked::ask(&call, request).await,
@@ -482,15 +487,15 @@ impl Handler for Service {
     fn take_lane(&self, peer: &PeerInfo, lane: OfferedLane) {
         let kind = LaneKind::of(&lane).map_err(malformed);
         let admitted = kind.and_then(|kind| Ok((self.opener(peer, &kind)?, kind, self.parts()?)));
-        let (caller, kind, Parts { lanes, direct, .. }) = match admitted {
+        let (opener, kind, Parts { lanes, direct, .. }) = match admitted {
             Ok(admitted) => admitted,
             Err(Rejection { reason, text }) => return lane.refuse(reason, &text),
         };
         match kind {
-            LaneKind::Queries => direct.take(lane, caller.as_ref()),
-            LaneKind::Ucx(wanted) => lanes.take_over_ucx(wanted, lane, caller),
-            LaneKind::Subscriber(nonce) => lanes.take_subscriber(nonce, lane, caller.as_ref()),
-            LaneKind::Ticks(request) => lanes.take(&request, lane, caller.as_ref()),
+            LaneKind::Queries => direct.take(lane, opener.caller.as_ref()),
+            LaneKind::Ucx(wanted) => lanes.take_over_ucx(wanted, lane, opener),
+            LaneKind::Subscriber(nonce) => lanes.take_subscriber(nonce, lane, &opener),
+            LaneKind::Ticks(request) => lanes.take(&request, lane, &opener),
         }
     }
 
@@ -501,7 +506,7 @@ impl Handler for Service {
         credit: Arc<Notify>,
     ) -> Result<Box<dyn LaneSink>, Rejection> {
         let request: message::LaneRequest = message::decode(open).map_err(malformed)?;
-        let caller = self.opener(peer, &LaneKind::Ticks(request.clone()))?;
-        self.parts()?.lanes.open_shared(&request, credit, caller.as_ref())
+        let opener = self.opener(peer, &LaneKind::Ticks(request.clone()))?;
+        self.parts()?.lanes.open_shared(&request, credit, &opener)
     }
 }

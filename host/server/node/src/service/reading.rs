@@ -1,9 +1,9 @@
 //! Passes the requests of readers to the parts that answer them, here or at another node.
 
 use crate::access::Caller;
-use crate::service::Parts;
 use crate::service::refusal::refused;
 use crate::service::symbols;
+use crate::service::{Call, Parts};
 use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::version::Version;
@@ -13,23 +13,24 @@ use zepto_protocol::{AskError, ask_living};
 use zepto_rpc::{HandlerError, Peers};
 
 /// The encoded answer of this node.
-pub(crate) async fn answer(
+pub(super) async fn answer(
     Parts { joined, lanes, queries, .. }: &Parts,
     request: ReadRequest,
-    caller: Option<&Caller>,
-    deadline: Instant,
+    call: &Call<'_>,
 ) -> Result<Vec<u8>, HandlerError> {
+    let deadline = call.deadline;
     let log = &joined.log;
     let left = deadline.saturating_duration_since(Instant::now());
     let answer = match request {
         ReadRequest::Ends(partitions) => queries.ends(&partitions, deadline).await?,
         ReadRequest::PartialEnds(partitions) => queries.partial_ends(&partitions, deadline).await?,
         ReadRequest::Step(step) => {
-            let own = caller.and_then(Caller::restriction).cloned().unwrap_or_default();
+            let own =
+                call.caller.as_ref().and_then(Caller::restriction).cloned().unwrap_or_default();
             return queries.page(own, step, deadline).await;
         }
         ReadRequest::Subscribe(request) => {
-            lanes.subscribe(request, caller).await?;
+            lanes.subscribe(request, &call.opener()).await?;
             ReadAnswer::Subscribe
         }
         ReadRequest::Find(names) => ReadAnswer::Find(symbols::ids(log, &names, left).await?),
@@ -42,22 +43,21 @@ pub(crate) async fn answer(
 }
 
 /// The encoded answer of any node, for a reader that cannot reach it.
-pub(crate) async fn forward(
+pub(super) async fn forward(
     parts: &Parts,
     peers: &Peers,
     node: NodeId,
     request: ReadRequest,
-    caller: Option<&Caller>,
-    deadline: Instant,
+    call: &Call<'_>,
 ) -> Result<Vec<u8>, HandlerError> {
     if node == parts.joined.node {
-        return answer(parts, request, caller, deadline).await;
+        return answer(parts, request, call).await;
     }
     let state = parts.joined.log.state();
     let address = state.view().placement().member(node).map(|member| member.address.clone());
     let address = address.ok_or_else(|| refused(Refusal::Offline, "it is not a member"))?;
-    let left = deadline.saturating_duration_since(Instant::now());
-    let request = match (request, caller.and_then(Caller::restriction)) {
+    let left = call.deadline.saturating_duration_since(Instant::now());
+    let request = match (request, call.caller.as_ref().and_then(Caller::restriction)) {
         (ReadRequest::Step(step), Some(own)) => {
             Request::RestrictedStep(Box::new((own.clone(), step)))
         }

@@ -2,8 +2,8 @@
 //! beside the lane), and so no one-sided RDMA writes, no wakeups and no heartbeats: the ends
 //! exchange their addresses in one request.
 
+use super::Opener;
 use super::give_lane;
-use crate::access::Caller;
 use crate::context::Local;
 use crate::shards::ShardPort;
 use core::time::Duration;
@@ -121,7 +121,7 @@ pub async fn open_lane(
 pub fn accept_offer(
     port: &ShardPort,
     offer: LaneOffer,
-    caller: Option<Caller>,
+    opener: &Opener,
     listed: Listed,
 ) -> Result<Vec<u8>, Rejection> {
     let Some(ucx) = port.poller().ucx() else { return Ok(Vec::new()) };
@@ -149,7 +149,7 @@ pub fn accept_offer(
     // ends after a while.
     let receiver = LaneReceiver::new(receiver.into_transport(), Silent::default())
         .supervised_by(Box::new(listed));
-    if !give_lane(port, &lane, caller.as_ref(), receiver) {
+    if !give_lane(port, &lane, opener, receiver) {
         return Err(Rejection::new(Refusal::Overloaded, "too many lanes are being opened"));
     }
     Ok(own.0)

@@ -2,7 +2,7 @@
 
 use super::listener::ExpectedLanes;
 use super::subscribers::{ExpectedSubscribers, give_subscriber};
-use super::{check_owner, compat, give_lane};
+use super::{Opener, check_owner, compat, give_lane};
 use crate::access::{Caller, Use};
 use crate::context::{Joined, Local};
 use crate::log::Log;
@@ -95,14 +95,10 @@ impl IncomingLanes {
     }
 
     /// Tells a process on this machine where to open a lane over shared memory.
-    pub fn expect(
-        &self,
-        request: LaneRequest,
-        caller: Option<&Caller>,
-    ) -> Result<Response, HandlerError> {
-        self.port(&request, caller)?;
+    pub fn expect(&self, request: LaneRequest, opener: &Opener) -> Result<Response, HandlerError> {
+        self.port(&request, opener.caller.as_ref())?;
         let (socket, nonce) =
-            self.expected.expect(request, caller).map_err(|why| refused(why, TOO_MANY))?;
+            self.expected.expect(request, opener).map_err(|why| refused(why, TOO_MANY))?;
         Ok(Response::OpenLane { socket, nonce })
     }
 
@@ -110,13 +106,13 @@ impl IncomingLanes {
     pub async fn accept_offer(
         &self,
         offer: LaneOffer,
-        caller: Option<Caller>,
+        opener: Opener,
     ) -> Result<Response, HandlerError> {
-        let port = self.port(&offer.lane, caller.as_ref())?.clone();
+        let port = self.port(&offer.lane, opener.caller.as_ref())?.clone();
         check_owner(&offer.lane, self.log.state().view().placement())?;
         let listed = self.list.add(self.role(&offer.lane));
         match tokio::task::spawn_blocking(move || {
-            compat::accept_offer(&port, offer, caller, listed)
+            compat::accept_offer(&port, offer, &opener, listed)
         })
         .await
         {
@@ -126,16 +122,16 @@ impl IncomingLanes {
     }
 
     /// Gives a shard a lane with its connection, or refuses it.
-    pub fn take(&self, request: &LaneRequest, offered: OfferedLane, caller: Option<&Caller>) {
-        match self.port(request, caller) {
+    pub fn take(&self, request: &LaneRequest, offered: OfferedLane, opener: &Opener) {
+        match self.port(request, opener.caller.as_ref()) {
             Ok(port) => {
                 if let Some(receiver) = accept_lane(
                     offered,
                     request.slots,
-                    self.take_further_lanes(request, caller.cloned()),
+                    self.take_further_lanes(request, opener.clone()),
                 ) {
                     let receiver = receiver.supervised_by(self.over_tcp(self.role(request)));
-                    give_lane(port, request, caller, receiver.into_transport());
+                    give_lane(port, request, opener, receiver.into_transport());
                 }
             }
             Err(Rejection { reason, text }) => offered.refuse(reason, &text),
@@ -144,7 +140,7 @@ impl IncomingLanes {
 
     /// Gives other shards the lanes that join the connection of a producer. They have the terms of
     /// its first lane.
-    fn take_further_lanes(&self, first: &LaneRequest, caller: Option<Caller>) -> Option<TakeLane> {
+    fn take_further_lanes(&self, first: &LaneRequest, opener: Opener) -> Option<TakeLane> {
         if first.purpose.is_replica() {
             return None;
         }
@@ -158,7 +154,7 @@ impl IncomingLanes {
                 give_lane(
                     port,
                     &LaneRequest { shard, ..first },
-                    caller.as_ref(),
+                    &opener,
                     receiver.into_transport(),
                 );
             }
@@ -170,13 +166,13 @@ impl IncomingLanes {
         &self,
         request: &LaneRequest,
         credit: Arc<Notify>,
-        caller: Option<&Caller>,
+        opener: &Opener,
     ) -> Result<Box<dyn LaneSink>, Rejection> {
-        let port = self.port(request, caller)?;
+        let port = self.port(request, opener.caller.as_ref())?;
         let (sink, receiver) =
             accept_shared_lane(request.slots, Arc::clone(port.poller()), credit)?;
         let receiver = receiver.supervised_by(self.over_tcp(self.role(request)));
-        if !give_lane(port, request, caller, receiver.into_transport()) {
+        if !give_lane(port, request, opener, receiver.into_transport()) {
             return Err(Rejection::new(Refusal::Overloaded, TOO_MANY));
         }
         Ok(sink)
@@ -186,29 +182,29 @@ impl IncomingLanes {
     pub async fn subscribe(
         &self,
         request: SubscribeRequest,
-        caller: Option<&Caller>,
+        opener: &Opener,
     ) -> Result<(), HandlerError> {
         let port = self.shard(request.node, request.incarnation, request.shard)?;
         self.subscribers
-            .subscribe(port, request, caller, self.log.state().view().partitions())
+            .subscribe(port, request, opener, self.log.state().view().partitions())
             .await
     }
 
     /// Gives a shard the lane of a subscriber with its connection, or refuses it.
-    pub fn take_subscriber(&self, nonce: u128, offered: OfferedLane, caller: Option<&Caller>) {
-        let (port, request) = match self.subscribers.take(nonce, caller) {
+    pub fn take_subscriber(&self, nonce: u128, offered: OfferedLane, opener: &Opener) {
+        let (port, request) = match self.subscribers.take(nonce, opener.caller.as_ref()) {
             Ok(expected) => expected,
             Err(Rejection { reason, text }) => return offered.refuse(reason, &text),
         };
         if let Some(sender) = accept_subscriber_lane(offered, request.slots) {
             let sender = sender.supervised_by(self.over_tcp(Role::Subscriber));
-            give_subscriber(&port, request, caller, sender.into_transport());
+            give_subscriber(&port, request, opener, sender.into_transport());
         }
     }
 
     /// Opens a lane over UCX with this side channel and gives it to its shard, or refuses it.
-    pub fn take_over_ucx(&self, wanted: Wanted, offered: OfferedLane, caller: Option<Caller>) {
-        let (port, ucx, role, admitted) = match self.admit(wanted, caller.as_ref()) {
+    pub fn take_over_ucx(&self, wanted: Wanted, offered: OfferedLane, opener: Opener) {
+        let (port, ucx, role, admitted) = match self.admit(wanted, opener.caller.as_ref()) {
             Ok(admitted) => admitted,
             Err(Rejection { reason, text }) => return offered.refuse(reason, &text),
         };
@@ -221,11 +217,11 @@ impl IncomingLanes {
                 }
                 Admitted::Lane(lane) => {
                     let open = open_receiver(ucx, side, lane.slots).await?;
-                    give_lane(&port, &lane, caller.as_ref(), open.finish(list.add(role)));
+                    give_lane(&port, &lane, &opener, open.finish(list.add(role)));
                 }
                 Admitted::Subscriber(request) => {
                     let open = open_sender(ucx, side, request.slots).await?;
-                    give_subscriber(&port, request, caller.as_ref(), open.finish(list.add(role)));
+                    give_subscriber(&port, request, &opener, open.finish(list.add(role)));
                 }
             }
             Ok(())

@@ -4,8 +4,8 @@
 //! answer has the name of the listener's socket and a nonce. The nonce identifies the lane and the
 //! shard; it is valid for one lane and for a few seconds.
 
-use super::give_lane;
-use crate::access::{Caller, is_crowding};
+use super::{Opener, give_lane};
+use crate::access::is_crowding;
 use crate::context::Local;
 use crate::shards::ShardPort;
 use crate::start_error::StartError;
@@ -32,7 +32,7 @@ const ACCEPT_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A lane, and who has asked for it.
 struct Expected {
     request: LaneRequest,
-    caller: Option<Caller>,
+    opener: Opener,
     since: Nanos,
 }
 
@@ -71,11 +71,7 @@ impl ExpectedLanes {
     ///
     /// # Errors
     /// Too many lanes are expected already.
-    pub fn expect(
-        &self,
-        request: LaneRequest,
-        caller: Option<&Caller>,
-    ) -> Result<(String, u128), Refusal> {
+    pub fn expect(&self, request: LaneRequest, opener: &Opener) -> Result<(String, u128), Refusal> {
         if request.purpose.is_replica()
             && self.shards.iter().any(|port| port.poller().ucx().is_some())
         {
@@ -84,14 +80,14 @@ impl ExpectedLanes {
         let now = self.env.now();
         let mut expected = self.expected.locked();
         expected.retain(|_, lane| now.since(lane.since) < NONCE_LIFETIME);
-        let callers = expected.values().map(|lane| &lane.caller);
+        let callers = expected.values().map(|lane| lane.opener.caller.as_ref());
         if expected.len() >= LANES_PER_SHARD_MAX
-            || is_crowding(caller, callers, LANES_PER_SHARD_MAX)
+            || is_crowding(opener.caller.as_ref(), callers, LANES_PER_SHARD_MAX)
         {
             return Err(Refusal::Overloaded);
         }
         let nonce = (u128::from(self.env.random()) << 64) | u128::from(self.env.random());
-        expected.insert(nonce, Expected { request, caller: caller.cloned(), since: now });
+        expected.insert(nonce, Expected { request, opener: opener.clone(), since: now });
         Ok((self.socket.clone(), nonce))
     }
 
@@ -121,7 +117,7 @@ fn accept(offered: ConnectRequest, lanes: &ExpectedLanes) {
     let spec = offered.spec();
     let expected = lanes.take(spec.nonce).filter(|lane| lane.request.slots == spec.slots);
     let port = expected.as_ref().and_then(|lane| lanes.shards.get(usize::from(lane.request.shard)));
-    let Some((Expected { request, caller, .. }, port)) = expected.as_ref().zip(port) else {
+    let Some((Expected { request, opener, .. }, port)) = expected.as_ref().zip(port) else {
         tracing::warn!("rejected a shared-memory connection: no matching request");
         if let Err(error) = offered.refuse(Refusal::NotReady.code(), "no such lane is expected") {
             tracing::debug!(%error, "the rejected process has closed its socket");
@@ -133,5 +129,5 @@ fn accept(offered: ConnectRequest, lanes: &ExpectedLanes) {
         Ok(accepted) => accepted,
         Err(error) => return tracing::warn!(%error, "cannot share the memory of a lane"),
     };
-    give_lane(port, request, caller.as_ref(), LaneReceiver::from(accepted).into_transport());
+    give_lane(port, request, opener, LaneReceiver::from(accepted).into_transport());
 }

@@ -6,14 +6,16 @@
 mod compat;
 mod incoming;
 mod listener;
+mod opener;
 pub(crate) mod report;
 mod subscribers;
 
 pub(crate) use incoming::{IncomingLanes, LaneKind};
+pub(crate) use opener::Opener;
 pub use report::report;
 pub(crate) use report::{count_lanes, report_lanes};
 
-use crate::access::{Caller, guard_receiver};
+use crate::access::guard_receiver;
 use crate::config::Config;
 use crate::context::Local;
 use crate::shards::ShardPort;
@@ -100,10 +102,11 @@ impl OutgoingLanes {
 fn give_lane(
     port: &ShardPort,
     request: &LaneRequest,
-    caller: Option<&Caller>,
+    opener: &Opener,
     receiver: LaneReceiver<AnyTransport>,
 ) -> bool {
-    let Some((receiver, guard)) = guard_receiver(caller, request.shard, receiver) else {
+    let Some((receiver, guard)) = guard_receiver(opener.caller.as_ref(), request.shard, receiver)
+    else {
         return false;
     };
     let terms = match request.purpose {
@@ -114,7 +117,7 @@ fn give_lane(
                 .send(ShardCommand::ReceiveLane(receiver, ReceiveLaneTerms { node, incarnation }));
         }
     };
-    port.send(ShardCommand::IngestLane(receiver, terms, guard))
+    port.send(ShardCommand::IngestLane(receiver, terms, opener.client(guard)))
 }
 
 /// Checks that the owner that offers a lane is a running member: a transport trusts the address in

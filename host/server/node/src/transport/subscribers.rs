@@ -1,5 +1,6 @@
 //! Opens the lanes from this node's shards to subscribers.
 
+use super::Opener;
 use crate::access::{Caller, Use, guard_sender, is_crowding};
 use crate::service::refusal::refused;
 use crate::shards::ShardPort;
@@ -39,11 +40,11 @@ struct Expected {
 pub(super) fn give_subscriber(
     port: &ShardPort,
     request: SubscribeRequest,
-    caller: Option<&Caller>,
+    opener: &Opener,
     sender: LaneSender<AnyTransport>,
 ) -> bool {
-    guard_sender(caller, request.shard, sender).is_some_and(|(sender, guard)| {
-        port.send(ShardCommand::Subscriber(sender, request.terms, guard))
+    guard_sender(opener.caller.as_ref(), request.shard, sender).is_some_and(|(sender, guard)| {
+        port.send(ShardCommand::Subscriber(sender, request.terms, opener.client(guard)))
     })
 }
 
@@ -54,7 +55,7 @@ impl ExpectedSubscribers {
         &self,
         port: &ShardPort,
         request: SubscribeRequest,
-        caller: Option<&Caller>,
+        opener: &Opener,
         partitions: usize,
     ) -> Result<(), HandlerError> {
         if !request.terms.is_valid(partitions) || request.slots as usize > RPC_LANE_SLOTS {
@@ -67,15 +68,15 @@ impl ExpectedSubscribers {
             );
             return Err(refused(Refusal::LimitReached, &text));
         }
-        caller.map(|it| it.take(Use::Subscriber(request.shard))).transpose()?;
+        opener.caller.as_ref().map(|it| it.take(Use::Subscriber(request.shard))).transpose()?;
         if !request.is_shared {
-            return self.expect(port.clone(), request, caller);
+            return self.expect(port.clone(), request, opener.caller.as_ref());
         }
         let spec = LaneSpec { nonce: request.nonce, slots: request.slots };
         let failed = |error: &dyn ToString| HandlerError::Unknown(error.to_string());
         let connected = tokio::task::spawn_blocking(move || connect_to_subscriber(spec)).await;
         let sender = connected.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
-        let is_sent = give_subscriber(port, request, caller, sender.into_transport());
+        let is_sent = give_subscriber(port, request, opener, sender.into_transport());
         if is_sent { Ok(()) } else { Err(refused(Refusal::Overloaded, TOO_MANY)) }
     }
 
@@ -92,7 +93,11 @@ impl ExpectedSubscribers {
         let held: usize = all.values().map(|expected| expected.symbols).sum();
         if all.len() >= SUBSCRIBERS_PER_SHARD_MAX
             || held > SYMBOLS_MAX as usize
-            || is_crowding(caller, all.values().map(|it| &it.caller), SUBSCRIBERS_PER_SHARD_MAX)
+            || is_crowding(
+                caller,
+                all.values().map(|it| it.caller.as_ref()),
+                SUBSCRIBERS_PER_SHARD_MAX,
+            )
         {
             return Err(refused(Refusal::Overloaded, TOO_MANY));
         }

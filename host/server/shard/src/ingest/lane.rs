@@ -1,6 +1,7 @@
 //! A lane from a producer: takes batches, checks every tick, and settles what is safe.
 
 use super::replay::Replay;
+use crate::clients::{ClientLabel, LaneClient, LaneUse, LaneWork};
 use crate::fetch::{Errand, Errands};
 use crate::guard::Guard;
 use crate::ledger::role::PartitionRole;
@@ -9,6 +10,7 @@ use crate::replicate::send::SendLanes;
 use crate::run::{Run, RunBuffer};
 use crate::terms::{IngestLaneTerms, LaneEnd};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::task::Waker;
 use zepto_cluster::view::View;
 use zepto_core::limits::LANE_BATCH;
@@ -31,6 +33,7 @@ pub(crate) struct IngestLane<X: Transport> {
     taken_before: u64,
     lane: LaneReceiver<X>,
     terms: IngestLaneTerms,
+    label: Arc<ClientLabel>,
     pub(super) guard: Option<Guard>,
     /// Why all further ticks of the lane are refused. Set once the client has used a producer id
     /// that it has no right to, or has resent ticks that were not found in the store.
@@ -101,13 +104,14 @@ impl<X: Transport> IngestLane<X> {
         number: u32,
         lane: LaneReceiver<X>,
         terms: IngestLaneTerms,
-        guard: Option<Guard>,
+        LaneClient { label, guard }: LaneClient,
     ) -> Self {
         Self {
             number,
             taken_before: 0,
             lane,
             terms,
+            label,
             guard,
             denial: None,
             bound: Vec::new(),
@@ -188,6 +192,18 @@ impl<X: Transport> IngestLane<X> {
             published: self.lane.tail(),
             taken: self.lane.consumed(),
             settled: self.lane.settled(),
+        }
+    }
+
+    /// Its counts.
+    pub fn usage(&self) -> LaneUse {
+        let Progress { published, settled, .. } = self.progress();
+        LaneUse {
+            number: self.number,
+            label: Arc::clone(&self.label),
+            work: LaneWork::Produces(self.token),
+            slots: settled,
+            lag: published - settled,
         }
     }
 

@@ -2,10 +2,13 @@
 
 use super::Ends;
 use super::cold::{Validity, Window, Windows};
+use crate::clients::{ClientLabel, LaneClient, LaneUse, LaneWork};
 use crate::guard::Guard;
+use crate::ledger::Ledger;
 use crate::subscribers::recent::Recent;
 use core::ops::ControlFlow::{self, Break, Continue};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::{Epoch, PartitionId, Tick};
@@ -56,11 +59,13 @@ impl Step {
     }
 }
 
-pub(super) struct SubscriberLane<X: Transport> {
+pub(crate) struct SubscriberLane<X: Transport> {
+    number: u32,
+    label: Arc<ClientLabel>,
     sender: LaneSender<X>,
     request: ShardRequest,
     guard: Option<Guard>,
-    pub cold: Windows,
+    pub(super) cold: Windows,
     /// The cursors that must catch up from the store, in the order of their turns, and a flag for
     /// each cursor that says whether it is behind.
     behind: VecDeque<u32>,
@@ -74,12 +79,19 @@ pub(super) struct SubscriberLane<X: Transport> {
 }
 
 impl<X: Transport> SubscriberLane<X> {
-    pub fn new(sender: LaneSender<X>, request: ShardRequest, guard: Option<Guard>) -> Self {
+    pub fn new(
+        number: u32,
+        sender: LaneSender<X>,
+        request: ShardRequest,
+        LaneClient { label, guard }: LaneClient,
+    ) -> Self {
         let cursors = request.cursors.len();
         let behind = (0..cursors as u32).collect();
         let is_behind = vec![true; cursors];
         let noted = BTreeMap::new();
         Self {
+            number,
+            label,
             sender,
             request,
             guard,
@@ -95,6 +107,25 @@ impl<X: Transport> SubscriberLane<X> {
 
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> {
         self.request.cursors.iter().map(|cursor| cursor.partition)
+    }
+
+    /// Its counts. The lag is the unsent ticks of its partitions, wanted or not, and the unread
+    /// slots beyond the quarter of the lane that the subscriber may have read without telling.
+    pub fn usage(&mut self, ledger: &Ledger) -> LaneUse {
+        self.sender.link().receive();
+        let capacity = self.sender.capacity();
+        let unread = (capacity - self.reclaim()).saturating_sub(capacity.div_ceil(4));
+        let behind = self.request.cursors.iter().zip(&self.is_behind).filter(|(_, is)| **is);
+        let unsent = behind.filter_map(|(cursor, _)| {
+            Some(ledger.own_watermark(cursor.partition)?.saturating_sub(cursor.next))
+        });
+        LaneUse {
+            number: self.number,
+            label: Arc::clone(&self.label),
+            work: LaneWork::Subscribes(self.request.interest.table),
+            slots: self.sender.head(),
+            lag: unread + unsent.sum::<u64>(),
+        }
     }
 
     pub fn is_live(&self, at: usize) -> bool {
@@ -166,7 +197,7 @@ impl<X: Transport> SubscriberLane<X> {
     }
 
     /// Takes in what has arrived from the subscriber.
-    pub fn look(&mut self) -> Wait {
+    pub(super) fn look(&mut self) -> Wait {
         self.sender.link().receive();
         self.cold.next_cursor().into_iter().for_each(|at| self.behind.push_front(at));
         if self.is_broken || self.sender.is_left() {
@@ -179,7 +210,7 @@ impl<X: Transport> SubscriberLane<X> {
     }
 
     /// Sends some stored ticks. Adds to `held` the partitions whose last ticks are not final yet.
-    pub fn send_past<T: Transport>(
+    pub(super) fn send_past<T: Transport>(
         &mut self,
         ends: &Ends<'_, T>,
         slots: &mut Vec<Slot>,

@@ -12,12 +12,12 @@
 
 mod cold;
 pub(crate) mod discards;
-mod lane;
+pub(crate) mod lane;
 pub(crate) mod recent;
 mod turns;
 
+use crate::clients::LaneUse;
 use crate::fetch::{Errand, Errands};
-use crate::guard::Guard;
 use crate::ledger::Ledger;
 use crate::replicate::send::SendLanes;
 use discards::Discards;
@@ -26,11 +26,8 @@ use recent::Recent;
 use turns::Turns;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
-use zepto_core::limits::SUBSCRIBERS_PER_SHARD_MAX;
 use zepto_core::slot::Slot;
-use zepto_store::subscription::ShardRequest;
 use zepto_transport::Transport;
-use zepto_transport::mailbox::LaneSender;
 
 /// The lanes with news that a busy round visits, and as many that are behind.
 const VISITS_PER_ROUND: usize = 4;
@@ -102,28 +99,20 @@ impl<X: Transport> Subscribers<X> {
         self.count
     }
 
-    /// Takes a lane. One beyond the limit or with an invalid request is dropped, which its
-    /// subscriber notices.
-    pub fn add(
-        &mut self,
-        sender: LaneSender<X>,
-        request: ShardRequest,
-        guard: Option<Guard>,
-        ledger: &mut Ledger,
-        partitions: usize,
-    ) {
-        if self.count == SUBSCRIBERS_PER_SHARD_MAX || !request.is_valid(partitions) {
-            ledger.counters_mut().refused_lanes += 1;
-            return;
-        }
+    /// The counts of all lanes.
+    pub fn usage(&mut self, ledger: &Ledger) -> impl Iterator<Item = LaneUse> {
+        self.lanes.iter_mut().flatten().map(|lane| lane.usage(ledger))
+    }
+
+    /// Takes a lane whose request is valid in a cluster with this many partitions.
+    pub fn add(&mut self, lane: SubscriberLane<X>, partitions: usize) {
         let index = self.lanes.iter().position(Option::is_none).unwrap_or(self.lanes.len());
         self.lanes.resize_with(self.lanes.len().max(index + 1), || None);
         self.watchers.resize_with(self.watchers.len().max(partitions), Vec::new);
-        for (cursor, at) in request.cursors.iter().zip(0..) {
-            self.watchers[cursor.partition.0 as usize]
-                .push(Watcher { lane: index as u32, cursor: at });
+        for (partition, at) in lane.partitions().zip(0..) {
+            self.watchers[partition.0 as usize].push(Watcher { lane: index as u32, cursor: at });
         }
-        self.lanes[index] = Some(SubscriberLane::new(sender, request, guard));
+        self.lanes[index] = Some(lane);
         self.behind.add(index);
         self.count += 1;
     }

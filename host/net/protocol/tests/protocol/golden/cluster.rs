@@ -322,3 +322,26 @@ pub fn of_links() -> (Vec<Request>, Vec<Response>) {
         vec![Response::Links(links), Response::Notices(notices)],
     )
 }
+
+pub fn of_clients() -> (Vec<Request>, Vec<Response>) {
+    use zepto_protocol::message::{
+        AccessEnd, ClientGroup, ClientKey, ClientWork, Clients, Expiring, Expiry,
+    };
+    let group = |work| ClientGroup {
+        key: ClientKey {
+            program: "a".into(),
+            identity: Some("b".into()),
+            machine: "c".into(),
+            work,
+        },
+        count: 1,
+        rate: 2,
+        lag: 3,
+    };
+    let works =
+        [ClientWork::Producer { name: Some("d".into()) }, ClientWork::Subscriber { table: 4 }];
+    let expiry = Expiry { at_s: 6, kind: Expiring::Identity, name: "e".into() };
+    let ends = vec![AccessEnd { expiry, is_soon: true }];
+    let clients = Clients { groups: works.map(group).into(), left_out: 5, ends };
+    (vec![Request::Clients], vec![Response::Clients(clients)])
+}

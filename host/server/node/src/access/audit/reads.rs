@@ -66,12 +66,21 @@ impl Reads {
 }
 
 impl Caller {
+    fn as_reader(&self, request: &'static str, table: Option<u16>) -> Reader {
+        Reader { identity: self.name().into(), machine: self.machine(), request, table }
+    }
+
+    /// Notes that it reads the ticks of one symbol.
+    pub fn note_scan(&self, table: u16, symbol: &str, times: TimeRange) {
+        if let Some(id) = self.state().and_then(|state| state.symbol_id(symbol)) {
+            let read = Read { times, symbols: Some([id].into()) };
+            self.access.audit.reads.locked().add(self.as_reader("scan", Some(table)), read);
+        }
+    }
+
     /// Notes a request that returns ticks in bulk. Counts, bars and last ticks are not noted.
     pub(in crate::access) fn note_read(&self, request: &Request) {
-        let reader = |request, table| {
-            let identity = self.identity().name.clone();
-            Reader { identity, machine: self.machine(), request, table }
-        };
+        let reader = |request, table| self.as_reader(request, table);
         let add = |reader, read| self.access.audit.reads.locked().add(reader, read);
         match request {
             Request::Read(ReadRequest::Step(step))
@@ -104,10 +113,7 @@ impl Caller {
                     SeriesQuery::Since { .. } => TimeRange::ALL,
                     _ => return,
                 };
-                let Some(id) = self.state().and_then(|state| state.symbol_id(symbol)) else {
-                    return;
-                };
-                add(reader("scan", Some(*table)), Read { times, symbols: Some([id].into()) });
+                self.note_scan(*table, symbol, times);
             }
             _ => {}
         }

@@ -102,6 +102,11 @@ impl<S: Sync> FromRequestParts<S> for Reader {
 }
 
 impl Reader {
+    /// Its login, if the node has identities.
+    pub fn into_caller(self) -> Option<Caller> {
+        self.0
+    }
+
     pub fn has_symbol(&self, name: &str) -> bool {
         self.0.as_ref().and_then(Caller::restriction).is_none_or(|own| own.has_symbol(name))
     }

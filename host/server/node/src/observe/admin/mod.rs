@@ -3,8 +3,9 @@
 //! It has its own address, apart from the RPC. It only reads. Without TLS and a login, it
 //! stays on loopback unless configured otherwise. Connections, their time, the size and time of a
 //! request's head, and the size of an answer are limited. A request's body is refused unread. Each
-//! connection serves one request.
+//! connection serves one request. Only a [download] may be larger, and take longer.
 
+mod download;
 pub(crate) mod login;
 pub(crate) mod metrics_page;
 pub(crate) mod pages;
@@ -17,6 +18,7 @@ use crate::start_error::StartError;
 use axum::middleware::from_fn_with_state;
 use axum::{Extension, Router};
 use core::time::Duration;
+use download::TimeLimit;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
@@ -163,6 +165,8 @@ fn log_panic(ended: Result<(), tokio::task::JoinError>) {
 /// Serves one request.
 async fn serve_connection(stream: TcpStream, address: SocketAddr, pages: Pages) {
     let Pages { router, access } = pages;
+    let limit = TimeLimit::after(Duration::from_millis(ADMIN_CONNECTION_MS));
+    let router = router.layer(Extension(limit.clone()));
     let served = async {
         let Some(access) = access else { return serve_request(stream, router).await };
         let tls = access.certificates.as_ref().map(|it| TlsAcceptor::from(it.for_https()));
@@ -175,11 +179,12 @@ async fn serve_connection(stream: TcpStream, address: SocketAddr, pages: Pages) 
         let router = with_login(Chain::of_peer(stream.get_ref().1));
         serve_request(stream, router).await
     };
-    match timeout(Duration::from_millis(ADMIN_CONNECTION_MS), served).await {
-        Ok(Ok(())) => {}
-        // A fault of the client.
-        Ok(Err(error)) => tracing::debug!(%error, "a connection to the admin HTTP server failed"),
-        Err(_) => tracing::debug!("a connection to the admin HTTP server timed out"),
+    tokio::select! {
+        served = served => if let Err(error) = served {
+            // A fault of the client.
+            tracing::debug!(%error, "a connection to the admin HTTP server failed");
+        },
+        () = limit.reached() => tracing::debug!("a connection to the admin HTTP server timed out"),
     }
 }
 

@@ -103,13 +103,17 @@ pub(super) fn answer(status: StatusCode, content_type: &'static str, body: Strin
         let text = format!("the answer is too large: {} bytes\n", body.len());
         return (StatusCode::INTERNAL_SERVER_ERROR, text).into_response();
     }
-    let headers = [
+    (status, headers(content_type), body).into_response()
+}
+
+/// The headers of every answer.
+pub(super) fn headers(content_type: &'static str) -> [(&'static str, &'static str); 5] {
+    [
         ("content-type", content_type),
         // Caches must not keep the current state.
         ("cache-control", "no-store"),
         ("content-security-policy", zepto_web::CONTENT_POLICY),
         ("cross-origin-resource-policy", "same-origin"),
         ("x-content-type-options", "nosniff"),
-    ];
-    (status, headers, body).into_response()
+    ]
 }

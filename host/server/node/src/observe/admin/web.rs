@@ -1,18 +1,20 @@
 //! The routes of the web page. The page asks the cluster with the rights of the node, so each route
 //! with symbols first checks the rights of its [`Reader`].
 
+use super::download::{self, DOWNLOADS_MAX, TimeLimit};
 use super::login::Reader;
 use super::pages::{JSON, answer, failure, forbidden, unavailable};
+use crate::access::Caller;
 use crate::observe::Observer;
-use axum::Router;
 use axum::extract::{Query, Request, State};
-use axum::http::StatusCode;
+use axum::http::{StatusCode, Version};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use axum::routing::get;
+use axum::{Extension, Router};
 use core::time::Duration;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::timeout;
@@ -20,12 +22,12 @@ use zepto_client::{Client, ClientError, ClientOptions};
 use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::limits::{ADMIN_CONNECTION_MS, ADMIN_CONNECTIONS_MAX, ADMIN_HEADER_TIMEOUT_MS};
-use zepto_web::{ClusterView, FILES, Search, SymbolQuery};
+use zepto_web::{CatalogueQuery, ClusterView, FILES, Latest, Search, Subject, SymbolQuery};
 
 /// Requests at once. The other connections remain for probes and metrics.
 const REQUESTS_MAX: usize = ADMIN_CONNECTIONS_MAX / 2;
-/// Books that are built at once.
-const BOOKS_MAX: usize = 2;
+/// Books that are built at once, and as many spreads and catalogues.
+const COSTLY_MAX: usize = 2;
 const ANSWER_WITHIN: Duration =
     Duration::from_millis(ADMIN_CONNECTION_MS - ADMIN_HEADER_TIMEOUT_MS);
 /// Time for an owner to answer. Shorter than `ANSWER_WITHIN`, so that the error names a silent
@@ -33,14 +35,23 @@ const ANSWER_WITHIN: Duration =
 const OWNER_WITHIN: Duration = Duration::from_secs(5);
 /// Names that a search reads before it lets the control log and other tasks go on.
 const NAMES_AT_ONCE: u32 = 4096;
+/// Names in the answer of a search.
+const NAMES_SHOWN: usize = 40;
+/// The routes that check the rights of a [`Reader`], or have no data.
+const FOR_RESTRICTED: [&str; 8] =
+    ["visitor", "symbols", "catalogue", "ticks", "bars", "spread", "book", "csv"];
 
 struct Web {
     observer: Arc<Observer>,
     /// The client for the page's queries. It connects with the first request.
     client: Client,
-    cluster: Mutex<ClusterView>,
+    cluster: Mutex<(ClusterView, Latest)>,
+    clients: Mutex<Latest>,
     requests: Semaphore,
     books: Semaphore,
+    spreads: Semaphore,
+    catalogues: Semaphore,
+    downloads: Arc<Semaphore>,
 }
 
 type Answer = Result<Response, Response>;
@@ -56,10 +67,19 @@ pub(super) fn router(observer: Arc<Observer>) -> Router {
         client: client.within(OWNER_WITHIN),
         cluster: Mutex::default(),
         requests: Semaphore::new(REQUESTS_MAX),
-        books: Semaphore::new(BOOKS_MAX),
+        clients: Mutex::default(),
+        books: Semaphore::new(COSTLY_MAX),
+        spreads: Semaphore::new(COSTLY_MAX),
+        catalogues: Semaphore::new(COSTLY_MAX),
+        downloads: Semaphore::new(DOWNLOADS_MAX).into(),
     });
     let mut router = Router::new()
         .route("/page/cluster", get(cluster))
+        .route("/page/visitor", get(visitor))
+        .route("/page/clients", get(clients))
+        .route("/page/catalogue", get(catalogue))
+        .route("/page/spread", get(spread))
+        .route("/page/csv", get(csv))
         .route("/page/symbols", get(symbols))
         .route("/page/ticks", get(ticks))
         .route("/page/bars", get(bars))
@@ -72,10 +92,9 @@ pub(super) fn router(observer: Arc<Observer>) -> Router {
     router.with_state(web)
 }
 
-/// Whether an identity with only some symbols may request a path: the route has no data, or takes a
-/// `Reader`.
+/// Whether an identity with only some symbols may request a path.
 pub(super) fn allows_restricted(path: &str) -> bool {
-    matches!(path, "/page/symbols" | "/page/ticks" | "/page/bars" | "/page/book")
+    path.strip_prefix("/page/").is_some_and(|route| FOR_RESTRICTED.contains(&route))
         || FILES.iter().any(|file| file.path == path)
 }
 
@@ -89,16 +108,26 @@ async fn limit(State(web): State<Arc<Web>>, request: Request, next: Next) -> Ans
 
 async fn cluster(State(web): State<Arc<Web>>) -> Answer {
     let joined = &web.observer.membership().map_err(unavailable)?.joined;
-    let mut view = web.cluster.lock().await;
-    let text = match view.current() {
-        Some(text) => text,
-        None => {
-            let placed = joined.log.state().view();
-            let report = web.observer.report().await.map_err(unavailable)?;
-            view.gather(&web.client, &report, placed.placement()).await
-        }
+    let (view, latest) = &mut *web.cluster.lock().await;
+    let gather = async {
+        let placed = joined.log.state().view();
+        let report = web.observer.report().await.map_err(unavailable)?;
+        Ok::<_, Response>(view.gather(&web.client, &report, placed.placement()).await)
     };
-    Ok(answer(StatusCode::OK, JSON, text))
+    Ok(answer(StatusCode::OK, JSON, latest.or(gather).await?))
+}
+
+async fn clients(State(web): State<Arc<Web>>) -> Answer {
+    let gather = async {
+        let placed = web.observer.membership().map_err(unavailable)?.joined.log.state().view();
+        Ok::<_, Response>(zepto_web::clients(&web.client, placed.placement()).await)
+    };
+    Ok(answer(StatusCode::OK, JSON, web.clients.lock().await.or(gather).await?))
+}
+
+/// Tells the page which views to offer, so that it causes no denial.
+async fn visitor(caller: Option<Extension<Caller>>) -> Response {
+    json(Ok(json!({ "is_restricted": caller.is_some_and(|it| it.restriction().is_some()) })))
 }
 
 #[derive(Deserialize)]
@@ -110,56 +139,88 @@ struct SearchQuery {
 async fn symbols(State(web): State<Arc<Web>>, reader: Reader, query: Query<SearchQuery>) -> Answer {
     let joined = &web.observer.membership().map_err(unavailable)?.joined;
     let state = joined.log.state();
-    let mut search = Search::new(&query.text);
+    let mut search = Search::new(&query.text, NAMES_SHOWN);
     for first in (0..state.symbols_len()).step_by(NAMES_AT_ONCE as usize) {
         state.with_topology(|all| {
             for name in (first..first + NAMES_AT_ONCE).filter_map(|id| all.symbols.name(id)) {
-                search.offer(name, || reader.has_symbol(name));
+                search.offer(name, || reader.has_symbol(name).then_some(()));
             }
         });
         tokio::task::yield_now().await;
     }
-    Ok(json(Ok(search.answer())))
+    let names = Vec::from_iter(search.best().map(|(name, ())| name));
+    Ok(json(Ok(json!({ "names": names, "has_more": search.has_more() }))))
 }
 
-/// A query whose table is known, and whose series the reader may see.
+async fn catalogue(
+    State(web): State<Arc<Web>>,
+    reader: Reader,
+    query: Query<CatalogueQuery>,
+) -> Answer {
+    let _permit = web.catalogues.acquire().await.map_err(unavailable)?;
+    let has_table = |number| reader.has_table(number);
+    Ok(json(query.answer(&web.client, has_table, |name| reader.has_symbol(name)).await))
+}
+
+/// What a query is about, if the reader may see that.
 async fn allowed(
     web: &Web,
     reader: &Reader,
-    Query(mut query): Query<SymbolQuery>,
-) -> Result<SymbolQuery, Response> {
-    let found = query.find_table(&web.client, |number| reader.has_table(number)).await;
-    let table = found.map_err(|error| json(Err(error)))?;
-    reader.check(table, &query.symbol).map_err(forbidden)?;
-    Ok(query)
+    Query(query): Query<SymbolQuery>,
+) -> Result<Subject, Response> {
+    let subject = query.subject(&web.client, |number| reader.has_table(number)).await;
+    let subject = subject.map_err(of_error)?;
+    reader.check(subject.table, &subject.symbol).map_err(forbidden)?;
+    Ok(subject)
 }
 
 async fn ticks(State(web): State<Arc<Web>>, reader: Reader, query: Query<SymbolQuery>) -> Answer {
-    let query = allowed(&web, &reader, query).await?;
-    Ok(json(query.ticks(&web.client).await))
+    Ok(json(allowed(&web, &reader, query).await?.newest(&web.client).await))
 }
 
 async fn bars(State(web): State<Arc<Web>>, reader: Reader, query: Query<SymbolQuery>) -> Answer {
-    let query = allowed(&web, &reader, query).await?;
-    let calendar = query.calendar().map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
-    Ok(json(query.bars(&web.client, calendar).await))
+    Ok(json(allowed(&web, &reader, query).await?.bars(&web.client).await))
+}
+
+async fn spread(State(web): State<Arc<Web>>, reader: Reader, query: Query<SymbolQuery>) -> Answer {
+    let subject = allowed(&web, &reader, query).await?;
+    let _permit = web.spreads.acquire().await.map_err(unavailable)?;
+    Ok(json(subject.spread(&web.client).await))
 }
 
 async fn book(State(web): State<Arc<Web>>, reader: Reader, query: Query<SymbolQuery>) -> Answer {
-    let query = allowed(&web, &reader, query).await?;
+    let subject = allowed(&web, &reader, query).await?;
     let _permit = web.books.acquire().await.map_err(unavailable)?;
-    Ok(json(query.book(&web.client).await))
+    Ok(json(subject.book(&web.client).await))
+}
+
+async fn csv(
+    State(web): State<Arc<Web>>,
+    Extension(limit): Extension<TimeLimit>,
+    version: Version,
+    reader: Reader,
+    query: Query<SymbolQuery>,
+) -> Answer {
+    let subject = allowed(&web, &reader, query).await?;
+    let permit = download::admit(&web.downloads, version)?;
+    let file = subject.download(&web.client).await.map_err(of_error)?;
+    let caller = reader.into_caller();
+    caller.iter().for_each(|it| it.note_scan(subject.table, &subject.symbol, subject.times));
+    Ok(download::response(file, caller, limit, permit))
 }
 
 fn json(result: Result<Value, ClientError>) -> Response {
-    match result {
-        Ok(value) => answer(StatusCode::OK, JSON, value.to_string()),
-        Err(ClientError::Refused { reason: Refusal::UnknownSymbol, text }) => {
+    result.map_or_else(of_error, |value| answer(StatusCode::OK, JSON, value.to_string()))
+}
+
+fn of_error(error: ClientError) -> Response {
+    match error {
+        ClientError::Refused { reason: Refusal::UnknownSymbol, text } => {
             failure(StatusCode::NOT_FOUND, text)
         }
-        Err(ClientError::Refused { reason: Refusal::Malformed, text }) => {
+        ClientError::Refused { reason: Refusal::Malformed, text } => {
             failure(StatusCode::BAD_REQUEST, text)
         }
-        Err(error) => unavailable(error),
+        error => unavailable(error),
     }
 }
