@@ -76,3 +76,18 @@ impl SmallDisk {
         assert!(system::works("nsenter", &line));
     }
 }
+
+impl super::Site {
+    /// Restarts a node with its journal on a small disk.
+    #[track_caller]
+    pub fn move_journal(&mut self, node: usize, disk: &SmallDisk) {
+        let usual = self.path().join(&self.nodes[node].name).join("journal");
+        let small = disk.path().join("journal");
+        self.end([node], rustix::process::Signal::TERM);
+        let [from, to] = [&usual, &small].map(|it| it.to_str().expect("a path"));
+        assert!(super::system::works("mv", &[from, to]));
+        std::os::unix::fs::symlink(small, usual).expect("a link");
+        self.start([node]);
+        self.wait_calm();
+    }
+}

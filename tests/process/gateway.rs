@@ -3,6 +3,7 @@
 mod answers;
 mod failures;
 mod guards;
+mod starved;
 mod streams;
 mod writes;
 
@@ -15,7 +16,7 @@ use std::process::Command;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{LONG, Process, SOON, Site, eventually};
 
-struct Gateway {
+pub struct Gateway {
     process: Process,
     /// Such as `http://127.0.0.1:9800`.
     url: String,
@@ -23,8 +24,8 @@ struct Gateway {
 }
 
 #[derive(Debug)]
-struct Answer {
-    status: u16,
+pub struct Answer {
+    pub status: u16,
     head: String,
     body: Vec<u8>,
 }
@@ -32,7 +33,7 @@ struct Answer {
 impl Gateway {
     /// It gets the secret of the cluster in its environment, if there is one, and must not use it.
     #[track_caller]
-    fn start(site: &Site, flags: &[&str]) -> Self {
+    pub fn start(site: &Site, flags: &[&str]) -> Self {
         let mut arguments = vec!["gateway", "--listen=127.0.0.1:0"];
         arguments.extend(site.nodes.iter().flat_map(|node| ["--at", &node.address]));
         let process = site.spawn(&[&arguments, flags].concat());
@@ -43,7 +44,7 @@ impl Gateway {
     }
 
     /// Starts a request.
-    fn curl(&self, route: &str, flags: &[&str]) -> Process {
+    pub fn curl(&self, route: &str, flags: &[&str]) -> Process {
         let mut command = Command::new("curl");
         command.args(["-qsSgN", "--noproxy", "*"]).args(flags).arg(format!("{}{route}", self.url));
         command.current_dir(&self.folder);
@@ -51,7 +52,7 @@ impl Gateway {
     }
 
     #[track_caller]
-    fn ask(&self, route: &str, flags: &[&str]) -> Answer {
+    pub fn ask(&self, route: &str, flags: &[&str]) -> Answer {
         let file = self.folder.join("answer");
         fs::write(&file, "").expect("a file");
         let flags = [&["--max-time", "60", "-D", "-", "-o", "answer"], flags].concat();
@@ -81,7 +82,7 @@ impl Gateway {
 }
 
 impl Answer {
-    fn text(&self) -> String {
+    pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 

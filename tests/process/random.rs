@@ -10,6 +10,7 @@ mod corrections;
 mod deploys;
 mod export;
 mod folders;
+mod gateway;
 mod journals;
 mod nights;
 mod operations;

@@ -11,14 +11,14 @@ use zepto_tests::harness::{LONG, Site, eventually};
 
 impl Gateway {
     #[track_caller]
-    fn post(&self, route: &str, body: impl AsRef<[u8]>, flags: &[&str]) -> Answer {
+    pub fn post(&self, route: &str, body: impl AsRef<[u8]>, flags: &[&str]) -> Answer {
         fs::write(self.folder.join("body"), body).expect("a file");
         self.ask(route, &[&["-H", "Expect:", "--data-binary", "@body"], flags].concat())
     }
 }
 
 /// These rows of the made file.
-fn made(site: &Site, rows: Range<u64>) -> Vec<u8> {
+pub(super) fn made(site: &Site, rows: Range<u64>) -> Vec<u8> {
     let file = site.path().join("made.csv");
     data::write_made(&file, rows);
     fs::read(file).expect("a file")

@@ -32,7 +32,7 @@ fn small_read_and_its_check_for_gaps_take_one_request() {
         requests(&desk.0, || {
             let client = client.noting_gaps("A".into());
             assert_eq!(read(&client), rows);
-            assert_eq!(runtime.block_on(client.noted_gap(true)), None);
+            assert_eq!(runtime.block_on(client.noted_gap(true)).unwrap(), None);
         })
     };
     let scan = async |client: &Client| {

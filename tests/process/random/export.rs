@@ -62,7 +62,7 @@ pub fn check_bars(site: &Site, node: usize, exported: &Ticks) -> Result<(), Stri
     Ok(())
 }
 
-/// Checks that the web page has all running nodes and the last exported trades of a symbol, or
+/// Checks that the web page has all running nodes and the exported trades of a symbol, or
 /// tells why it has failed.
 #[track_caller]
 pub fn check_page(site: &Site, node: usize, exported: &Ticks) -> Result<(), String> {
@@ -76,5 +76,8 @@ pub fn check_page(site: &Site, node: usize, exported: &Ticks) -> Result<(), Stri
     let prices = answer["ticks"].as_array().expect("ticks").iter().map(|it| it["price"].clone());
     let newest = trades.iter().rev().take(20).map(|it| it.1.to_string());
     assert!(prices.eq(newest), "the page is wrong: {answer}");
+    let file = page::text(site, node, "watcher", &format!("csv?symbol={symbol}"))?;
+    let prices = file.lines().skip(1).map(|line| line.split(',').nth(3).expect("a price"));
+    assert!(prices.eq(trades.iter().map(|it| it.1.to_string())), "the download is wrong");
     Ok(())
 }

@@ -37,6 +37,7 @@ pub const SLIPS: &[Operation] = &[
     row("cut-off", 1, surroundings::can_cut_off, surroundings::cut_off),
     row("rows", 1, |o| o.settings.program.is_none(), super::rows::killed_feed),
     row("transform", 1, |o| o.settings.program.is_none(), super::transforms::killed_runner),
+    row("gateway", 1, |o| o.settings.program.is_none(), super::gateway::killed_gateways),
 ];
 
 /// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.

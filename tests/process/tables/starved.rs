@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use zepto_tests::harness::data::START_NS;
 use zepto_tests::harness::small_disk::SmallDisk;
-use zepto_tests::harness::{Cluster, LONG, Site, eventually, pause, system};
+use zepto_tests::harness::{Cluster, LONG, Site, eventually, pause};
 
 const CREATE: [&str; 5] = ["table", "create", "wide", "--fields", "a,b,c,d,e,f,g,h,i"];
 const COUNT: [&str; 3] = ["query", "count", "--table=wide"];
@@ -66,13 +66,7 @@ fn feed_completes_its_rows_after_a_full_disk_and_two_kills() {
     const ROWS: u64 = 300_000;
     let mut site = Site::small(1).started();
     let Some(disk) = SmallDisk::mount(&site.path().join("small")) else { return };
-    let [usual, small] = [site.path().join("a"), disk.path()].map(|it| it.join("journal"));
-    site.end([0], Signal::TERM);
-    let [from, to] = [&usual, &small].map(|it| it.to_str().expect("a path"));
-    assert!(system::works("mv", &[from, to]));
-    std::os::unix::fs::symlink(small, usual).expect("a link");
-    site.start([0]);
-    site.wait_calm();
+    site.move_journal(0, &disk);
     site.run(0, &CREATE).code(0);
     let file = write(site.path().join("rows.csv"), 0..ROWS, 20, |row| row % 3 > 0);
     let count = |site: &Site| number(&site.run(0, &COUNT).code(0).stdout);

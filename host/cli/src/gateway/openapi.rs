@@ -115,6 +115,7 @@ fn parameter(route: &Route, name: &str) -> Value {
     json!({
         "name": name,
         "in": "query",
+        "allowEmptyValue": name != "symbol",
         "required": name == "symbol" && needs_symbol,
         "description": about.as_deref().or(own.map(|own| own.about)).unwrap_or("Ignored"),
         "schema": schema,

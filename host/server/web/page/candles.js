@@ -127,7 +127,7 @@ function drawCandles() {
   const { bars } = shown;
   const prices = bars.flatMap((bar) => PRICES.map((name) => bar[name]));
   shown.priceStep = stepOf(prices);
-  shown.axisPixels = 14 + 7 * Math.max(5, ...prices.map((it) => priceLabel(Number(it)).length));
+  shown.axisPixels = 12 + 6.5 * Math.max(5, ...prices.map((it) => priceLabel(Number(it)).length));
   pane(
     "candles",
     {
@@ -139,7 +139,7 @@ function drawCandles() {
         Math.max((high - low) / 10, Math.min(shown.priceStep, Math.abs(high) / 1000)) || 1;
       return [low - margin, high + margin];
     },
-    { splits: priceLines, values: (_, all) => all.map(priceLabel) },
+    priceAxis(7, () => shown.priceStep),
   ).setData([
     bars.map((bar) => bar.time),
     bars.map((bar) => Number(bar.low)),
@@ -148,18 +148,21 @@ function drawCandles() {
 }
 
 /**
- * A few prices in a range that can occur.
- * @param {Plot} _plot @param {number} _axis @param {number} low @param {number} high
+ * An axis with at most so many lines, each at a price that can occur.
+ * @param {number} lines @param {() => number} priceStep @returns {import("uplot").Axis}
  */
-function priceLines(_plot, _axis, low, high) {
-  const steps = GRID_STEPS.map((it) => it * shown.priceStep);
-  const step = steps.find((it) => (high - low) / it <= 7) ?? high - low;
-  const first = Math.ceil(low / step);
-  return Array.from(
-    { length: Math.floor(high / step) - first + 1 },
-    (_, at) => (first + at) * step,
-  );
-}
+const priceAxis = (lines, priceStep) => ({
+  values: (_, all) => all.map(priceLabel),
+  splits(_plot, _axis, low, high) {
+    const steps = GRID_STEPS.map((it) => it * priceStep());
+    const step = steps.find((it) => (high - low) / it < lines) ?? high - low;
+    const first = Math.ceil(low / step);
+    return Array.from(
+      { length: Math.floor(high / step) - first + 1 },
+      (_, at) => (first + at) * step,
+    );
+  },
+});
 
 function drawVolumes() {
   const { bars } = shown;
@@ -187,7 +190,7 @@ export function drawSpread(answer) {
     "spread",
     { series: [{}, line], hooks: { setCursor: [spreadLegend], draw: [spreadLegend] } },
     withZero,
-    { values: (_, all) => all.map(priceLabel), space: 22 },
+    priceAxis(3, () => stepOf(shown.samples.flatMap((it) => it.spread ?? []))),
   ).setData([
     samples.map((it) => it.time),
     samples.map((it) => (it.spread === null ? null : Number(it.spread))),

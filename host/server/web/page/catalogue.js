@@ -27,7 +27,7 @@ const second = (time) => (time ? timeText(time).slice(0, 19) : "–");
 /** @type {[string, (row: Holding) => string, string?][]} */
 const SIZE_AND_DATES = [
   ["Count", (it) => counted(it.count, it.unit), ".number"],
-  ["Age of the last", ({ dates }) => (dates ? age(dates.age_s) : "–"), ".number"],
+  ["Last tick", ({ dates }) => (dates ? age(dates.age_s) : "–"), ".number"],
   ["First", ({ dates }) => second(dates?.first)],
   ["Last", ({ dates }) => second(dates?.last)],
 ];
@@ -45,6 +45,8 @@ function draw({ tables, symbols, has_more }) {
           ...SIZE_AND_DATES,
           ["Fields", (it) => it.fields.join(", ") || "–", ".wrap"],
         ]),
+    tables.some((it) => it.fields.length > 0 && it.unit === "tick") &&
+      element("p.muted", "A row of a table with more than five fields counts as several ticks."),
   );
   show("held-title", chosen ? `Symbols of table ${chosen}` : "Symbols");
   show(

@@ -24,7 +24,7 @@ export function chart(id, options, vertical, horizontal) {
     {
       width: 300,
       height: 100,
-      padding: [8, 16, 0, 0],
+      padding: [8, 22, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: false }, points: { show: false } },
       tzDate: (seconds) => uPlot.tzDate(new Date(seconds * 1000), "UTC"),
@@ -32,7 +32,7 @@ export function chart(id, options, vertical, horizontal) {
         {
           ...axis,
           size: 24,
-          space: 70,
+          space: 76,
           grid: { show: false },
           values: (_, times, _axis, _space, step) => times.map((time) => timeLabel(time, step)),
           ...horizontal,
@@ -58,7 +58,8 @@ export function chart(id, options, vertical, horizontal) {
 
 /** @param {number} seconds @param {number} step */
 function timeLabel(seconds, step) {
-  if (step >= DAY_S || seconds % DAY_S === 0) return dateTime(seconds * 1000).slice(0, 10);
+  if (step >= DAY_S) return dateTime(seconds * 1000).slice(0, 10);
+  if (seconds % DAY_S === 0) return dateTime(seconds * 1000).slice(5, 10);
   if (step < 1) return new Date(Math.round(seconds * 1000)).toISOString().slice(14, 23);
   return clock(seconds * 1000).slice(0, step < 60 ? 8 : 5);
 }

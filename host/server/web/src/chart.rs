@@ -16,6 +16,10 @@ use zepto_client::{Client, ClientError, Kind, Refusal};
 const POINTS_DEFAULT: u64 = 120;
 /// The most intervals of a chart.
 const POINTS_MAX: u64 = 1000;
+/// An interval is chosen so that a bar has about this many trades, or the chart has only a few bars.
+/// Bars of single trades are specks.
+const TRADES_PER_BAR: u64 = 5;
+const POINTS_OF_FEW_TRADES: u64 = 30;
 /// The time that a chart without a start and an interval covers at most.
 const RECENT_NS: u64 = 2 * 3600 * 1_000_000_000;
 /// After this time, the spread is shown as far as it is known. It needs every change of the book.
@@ -119,10 +123,14 @@ impl Subject {
             from_ns = to_ns.saturating_sub(span_ns);
         }
         let is_fixed = self.has_start && self.times.to_ns != TimeRange::NO_END;
+        let summary = client.summary(self.series(None), from_ns..to_ns).await?;
         if !is_fixed {
-            let summary = client.summary(self.series(None), from_ns..to_ns).await?;
             from_ns = summary.first_time_ns.unwrap_or(from_ns);
         }
+        let points = match summary.trades.count {
+            0 => points,
+            trades => points.min((trades / TRADES_PER_BAR).max(POINTS_OF_FEW_TRADES)),
+        };
         let usual = || UsualInterval::fitting(to_ns - from_ns, points, 0).name.to_owned();
         let interval = self.interval.clone().unwrap_or_else(usual);
         let calendar = calendar_of(&interval)?;

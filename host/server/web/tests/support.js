@@ -44,6 +44,15 @@ export async function zepto(line, input) {
   return (await running).stdout;
 }
 
+/** Starts a command against the first node, until the end of a test. */
+export function background(test, line, cwd) {
+  const env = { ...process.env, ZEPTO_AT: demo.nodes[0].address };
+  const child = spawn(ZEPTO_HOST, line.split(" "), { env, cwd, stdio: "ignore" });
+  const exit = once(child, "exit");
+  test.after(() => child.kill("SIGKILL") && exit);
+  return child;
+}
+
 /** Opens the page of a node until the end of a test. */
 export async function open(test, { node = 0, hash = "", ...options } = {}) {
   const address = demo.nodes[node].page;

@@ -9,7 +9,7 @@ use zepto_client::market::word::{self, mark};
 use zepto_client::{Client, ClientError, Durability, ProducerOptions, Refusal};
 use zepto_console::failure::Failure;
 use zepto_console::feed::Plan;
-use zepto_console::pumped::unacknowledged;
+use zepto_console::pumped::{explain_refusals, unacknowledged};
 use zepto_load::inputs::{Input, Rows};
 use zepto_load::pump::{self, Finished, Gauges, PumpError, Target};
 use zepto_load::route::{Choices, Route};
@@ -124,7 +124,8 @@ pub(super) fn once(
         if let Some(why) =
             pumped.end.as_ref().err().map(ToString::to_string).or(unacknowledged(&pumped))
         {
-            return Err(again(why));
+            let explained = explain_refusals(client, &pumped.account, Err(Failure::Failed(why)));
+            Handle::current().block_on(explained).map_err(|why| again(why.to_string()))?;
         }
         ticks += pumped.rows;
     }
