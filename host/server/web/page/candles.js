@@ -185,7 +185,7 @@ export function drawSpread(answer) {
     isCut && "The book has too many changes to show all; choose a shorter range.",
   );
   if (!hasSpread) return show("spread-legend");
-  const line = { stroke: () => colour("accent"), width: 1.5, points: { show: false } };
+  const line = { stroke: () => colour("accent"), width: 1.5, points: { show: true, size: 3 } };
   pane(
     "spread",
     { series: [{}, line], hooks: { setCursor: [spreadLegend], draw: [spreadLegend] } },

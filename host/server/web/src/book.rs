@@ -36,6 +36,9 @@ impl Subject {
 }
 
 fn best_levels(side: impl Iterator<Item = Level>) -> Vec<Value> {
-    let level = |it: Level| json!({ "price": decimal(it.price), "size": decimal(it.size), "orders": it.orders });
     side.take(DEPTH).map(level).collect()
+}
+
+fn level(level: Level) -> Value {
+    json!({ "price": decimal(level.price), "size": decimal(level.size), "orders": level.orders })
 }

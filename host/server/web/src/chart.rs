@@ -16,10 +16,10 @@ use zepto_client::{Client, ClientError, Kind, Refusal};
 const POINTS_DEFAULT: u64 = 120;
 /// The most intervals of a chart.
 const POINTS_MAX: u64 = 1000;
-/// An interval is chosen so that a bar has about this many trades, or the chart has only a few bars.
-/// Bars of single trades are specks.
-const TRADES_PER_BAR: u64 = 5;
-const POINTS_OF_FEW_TRADES: u64 = 30;
+/// An interval is chosen so that a bar has about this many ticks, or the chart has only a few bars.
+/// Bars of single ticks are specks.
+const TICKS_PER_BAR: u64 = 5;
+const POINTS_OF_FEW_TICKS: u64 = 30;
 /// The time that a chart without a start and an interval covers at most.
 const RECENT_NS: u64 = 2 * 3600 * 1_000_000_000;
 /// After this time, the spread is shown as far as it is known. It needs every change of the book.
@@ -127,10 +127,8 @@ impl Subject {
         if !is_fixed {
             from_ns = summary.first_time_ns.unwrap_or(from_ns);
         }
-        let points = match summary.trades.count {
-            0 => points,
-            trades => points.min((trades / TRADES_PER_BAR).max(POINTS_OF_FEW_TRADES)),
-        };
+        let events = if summary.trades.count > 0 { summary.trades.count } else { summary.ticks };
+        let points = points.min((events / TICKS_PER_BAR).max(POINTS_OF_FEW_TICKS));
         let usual = || UsualInterval::fitting(to_ns - from_ns, points, 0).name.to_owned();
         let interval = self.interval.clone().unwrap_or_else(usual);
         let calendar = calendar_of(&interval)?;

@@ -39,7 +39,6 @@ test("the keyboard finds a symbol, whose ticks are live", async (t) => {
   await sees(page, "#name", "OAK");
   await sees(page, "#bars-legend", /close \d+.*volume \d/);
   await sees(page, "#levels", "Last change");
-  await sees(page, "#spread-legend", /spread \d/);
   const prices = (await rows(page, "#levels")).map(([, price]) => Number(price));
   assert.deepEqual(
     prices,
@@ -59,7 +58,7 @@ test("a symbol named <script> stays text, and its numbers stay exact", async (t)
   await zepto("feed -", `${HEADER}1723161600000000001,${name},trade,${price},${size}\n`);
   const page = await open(t, { hash: "#ticks" });
   await page.fill("#search", "<SCRIPT>");
-  await page.getByRole("link", { name }).click();
+  await page.locator("#held").getByRole("link", { name }).click();
   await sees(page, "#name", name);
   await sees(page, "#newest th", "2024-08-09");
   assert.deepEqual(await rows(page, "#newest"), [["00:00:00.000000001", "trade", price, size]]);
@@ -84,7 +83,7 @@ test("quotes that do not say what they are ask for the kind of book", async (t) 
   );
   await zepto("table create fx --number 2");
   await zepto("feed - --table 2", HEADER + quotes.join(""));
-  const page = await open(t, { hash: "#ticks?symbol=FX&table=fx" });
+  const page = await open(t, { hash: "#ticks?symbol=FX&table=fx&interval=1m" });
   await sees(page, "#levels", "Choose the kind of book");
   await page.selectOption("#book", "top");
   await sees(page, "#bars", /Mid price.*close 1.30/);
@@ -110,6 +109,7 @@ test("a crossed book is marked, and was not crossed before", async (t) => {
     ["ask crosses", "11", "5"],
     ["bid crosses", "12", "5"],
   ]);
+  await sees(page, "#spread-legend", "spread 1");
   await page.fill("#to", "2024-08-09 00:00:02");
   await page.press("#to", "Enter");
   await sees(page, "#levels .legend", /^spread 1$/);
