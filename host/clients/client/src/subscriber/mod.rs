@@ -252,7 +252,7 @@ impl Subscriber {
 
     fn find_event(&mut self) -> Option<Event> {
         self.receiver.lanes().follow_probe();
-        let notice = self.deletions.poll().or_else(|| self.receiver.lanes().event.take());
+        let notice = self.deletions.poll().or_else(|| self.take_event_of_lanes());
         if let Some(event) = notice.or_else(|| self.books.as_mut()?.poll()) {
             if self.held.is_none() {
                 self.ticks.clear();
@@ -269,7 +269,17 @@ impl Subscriber {
             }
         }
         // The lanes may learn of a denial only now, and its wakeup is used up.
-        self.take_above_floors().or_else(|| self.receiver.lanes().event.take())
+        self.take_above_floors().or_else(|| self.take_event_of_lanes())
+    }
+
+    /// A denial or a failure that the opener has met. It may be about a lane that the receiver no
+    /// longer needs, so the receiver must learn that it has an interruption to end.
+    fn take_event_of_lanes(&mut self) -> Option<Event> {
+        let event = self.receiver.lanes().event.take()?;
+        if matches!(event, Event::Interrupted(_)) {
+            self.receiver.note_interruption();
+        }
+        Some(event)
     }
 
     /// The next event of the lanes, without the ticks that come only because another symbol of

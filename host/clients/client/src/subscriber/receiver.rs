@@ -268,6 +268,11 @@ impl<L: Lanes> Receiver<L> {
         self.delivery.interest.symbols_from = Some(symbols_from);
     }
 
+    /// Notes that the program was told of an interruption, so that [`Event::Resumed`] follows.
+    pub(super) fn note_interruption(&mut self) {
+        self.is_interrupted = true;
+    }
+
     /// Replaces all lanes.
     pub fn reopen(&mut self) {
         self.followed = None;
