@@ -110,6 +110,9 @@ fn page_obeys_roles() {
     assert_eq!(get("ann", "symbols?text=es").unwrap()["names"], json!(["ESZ5"]));
     assert_eq!(get("ann", "ticks?symbol=ESZ5").unwrap()["ticks"][0]["price"], "3");
     assert!(!get("max", "cluster").unwrap().to_string().contains("ESZ5"));
+    assert_eq!([code("ann", "home?symbol=NQES"), code("max", "home?symbol=ESZ5")], ["403"; 2]);
+    let home = |name| get(name, "home?symbol=ESZ5&preferred=hidden").unwrap()["table"].clone();
+    assert_eq!(["ann", "root"].map(home), ["0", "hidden"]);
     let catalogue = get("ann", "catalogue").unwrap();
     assert_eq!([&catalogue["tables"][0]["count"], &catalogue["tables"][0]["symbols"]], [3, 1]);
     assert!(["NQES", "hidden"].iter().all(|name| !catalogue.to_string().contains(name)));

@@ -5,6 +5,8 @@ use crate::access::{add, key, protect};
 use crate::journal::assert_rows;
 use rustix::process::Signal;
 use std::fs;
+use std::io::Write as _;
+use std::net::TcpStream;
 use std::ops::Range;
 use zepto_tests::harness::data::{self, START_NS};
 use zepto_tests::harness::{LONG, Site, eventually};
@@ -61,7 +63,7 @@ fn measurements_go_to_their_tables_or_by_their_mappings() {
         &site,
         &[
             "--measurement=deals?table=0&columns=symbol=pair",
-            "--measurement=some?table=0&where=venue=x",
+            "--measurement=some?table=0&where=venue=x&time-unit=ms",
         ],
     );
     let ms = START_NS / 1_000_000;
@@ -80,6 +82,7 @@ fn measurements_go_to_their_tables_or_by_their_mappings() {
         gateway.post("/write?precision=ms", format!("{body}\n{more}"), &[]).is(400, words);
     }
     gateway.post("/write", &body, &[]).is(400, "body:2");
+    gateway.post("/write", "greeks,symbol=A", &[]).is(400, "line 1 is not line protocol");
     gateway.post("/write", "some,symbol=ES,venue=y price=1,size=1", &[]).is(204, "1 x ");
     assert_eq!(gateway.get("/v1/symbols"), "[]\n");
 
@@ -95,6 +98,7 @@ fn measurements_go_to_their_tables_or_by_their_mappings() {
     let rows = without_time("/v1/rows?table=greeks&last&format=csv");
     assert_eq!(rows, ["A B,0.30000000000000004,0.3,", "C,,,7"]);
     assert_eq!(without_time("/v1/trades?symbol=ES&format=csv"), ["ES,5300.25,2,,"]);
+    gateway.post("/write", "some,symbol=NQ,venue=x price=1,size=1", &[]).is(204, "");
     gateway.post("/write?producer=p&position=1", "greeks,symbol=D lots=1i", &[]).is(400, "time");
     gateway.post("/write", "greeks,symbol=D lots=1i", &[]).is(204, "");
     assert!(gateway.get("/v1/rows?table=greeks&from=2026-01-01").contains("\"D\""));
@@ -130,21 +134,45 @@ fn producer_stores_each_body_once_across_kills_of_gateways_and_an_owner() {
 }
 
 #[test]
-fn body_with_a_symbol_of_another_desk_stores_nothing() {
+fn body_beyond_the_rights_of_its_key_stores_nothing() {
     let mut site = Site::small(1);
     protect(&mut site);
     add(&site, "ann", "reader");
     add(&site, "gate", "producer --symbols S1*");
     let site = site.started();
     let gateway = Gateway::start(&site, &[]);
-    let post = |name: &str, rows| {
+    let login = |name: &str| {
         let key = fs::read_to_string(key(&site, name)).expect("a key");
-        let header = format!("Authorization: Token {}", key.lines().next_back().expect("a line"));
-        gateway.post("/v1/ticks", made(&site, rows), &["-H", &header])
+        format!("Authorization: Token {}", key.lines().next_back().expect("a line"))
     };
+    let post = |name, rows| gateway.post("/v1/ticks", made(&site, rows), &["-H", &login(name)]);
+    let cancelling =
+        "time,symbol,kind,price,size,id\n1723161600,S1,T,1,1,5\n1723161601,S1,C,1,1,5\n";
+    let route = "/v1/ticks?map-kinds=T=trade,C=cancel";
+    gateway.post(route, cancelling, &["-H", &login("gate")]).is(403, "role operator");
     gateway.post("/v1/ticks", made(&site, 10..20), &[]).is(401, "key");
     post("ann", 10..20).is(403, "producer");
     post("gate", 10..21).is(403, "S20");
     post("gate", 10..20).is(204, "");
     assert_eq!(site.run(0, &["query", "count"]).code(0).stdout, "10\n");
+}
+
+#[test]
+fn whole_body_is_stored_although_its_caller_leaves_at_once() {
+    let mut site = Site::small(1).started();
+    let gateway = Gateway::start(&site, &[]);
+    let send = |body: &[u8], length: usize| {
+        let head = format!(
+            "POST /v1/ticks HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n"
+        );
+        let mut socket = TcpStream::connect(gateway.address()).expect("a gateway");
+        socket.write_all(&[head.as_bytes(), body].concat()).expect("a request");
+    };
+    let cut_off = made(&site, 60_000..60_010);
+    send(&cut_off, cut_off.len() + 1);
+    for rows in [0..1, 1..2, 2..50_000] {
+        let body = made(&site, rows);
+        send(&body, body.len());
+    }
+    assert_rows(&mut site, 50_000);
 }

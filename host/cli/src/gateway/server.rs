@@ -1,12 +1,13 @@
 //! Accepts connections, with or without TLS, and ends them in order.
 
-use core::convert::Infallible;
 use core::pin::pin;
 use core::time::Duration;
 use std::io;
 use std::sync::Arc;
 
 use axum::body::Body;
+use axum::http::Method;
+use futures_util::FutureExt as _;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -14,6 +15,7 @@ use rustix::net::sockopt::set_tcp_user_timeout;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::RwLock;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -115,22 +117,36 @@ async fn serve_http(
     gateway: Arc<Gateway>,
 ) -> io::Result<()> {
     let mut stop = gateway.stop.subscribe();
+    // Each write holds it, so that a connection counts until its write has ended.
+    let writes = Arc::new(RwLock::new(()));
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
         let gateway = Arc::clone(&gateway);
         let (head, body) = request.into_parts();
-        async move { Ok::<_, Infallible>(router::respond(&gateway, &head, Body::new(body)).await) }
+        let is_write = head.method == Method::POST;
+        let response = async move { router::respond(&gateway, &head, Body::new(body)).await };
+        if !is_write {
+            return response.map(Ok).left_future();
+        }
+        // A response is dropped when its caller leaves, but a body that has arrived is stored.
+        let running = Arc::clone(&writes).try_read_owned();
+        tokio::spawn(response.inspect(|_| drop(running))).right_future()
     });
-    let mut connection = pin!(
-        http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(HEAD_WITHIN)
-            .max_buf_size(HEAD_BYTES_MAX)
-            .serve_connection(TokioIo::new(socket), service)
-    );
-    tokio::select! {
-        served = &mut connection => return served.map_err(io::Error::other),
-        _ = stop.wait_for(|is_stopped| *is_stopped) => {}
-    }
-    connection.as_mut().graceful_shutdown();
-    connection.await.map_err(io::Error::other)
+    let served = async {
+        let mut connection = pin!(
+            http1::Builder::new()
+                .timer(TokioTimer::new())
+                .header_read_timeout(HEAD_WITHIN)
+                .max_buf_size(HEAD_BYTES_MAX)
+                .serve_connection(TokioIo::new(socket), service)
+        );
+        tokio::select! {
+            served = &mut connection => return served,
+            _ = stop.wait_for(|is_stopped| *is_stopped) => {}
+        }
+        connection.as_mut().graceful_shutdown();
+        connection.await
+    };
+    let served = served.await;
+    drop(writes.write().await);
+    served.map_err(io::Error::other)
 }

@@ -42,8 +42,8 @@ pub struct LaneUse {
     pub label: Arc<ClientLabel>,
     /// Its purpose.
     pub work: LaneWork,
-    /// The slots that have gone through it.
-    pub slots: u64,
+    /// The ticks that were stored from it, or sent into it.
+    pub ticks: u64,
     /// A producer's slots that are not settled, or about the ticks that wait for a subscriber.
     pub lag: u64,
 }

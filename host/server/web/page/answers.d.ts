@@ -131,6 +131,7 @@ interface Holding {
 interface Catalogue {
   tables: (Holding & { fields: string[] })[];
   symbols: (Holding & { name: string })[];
+  warning: string | null;
   has_more: boolean;
 }
 

@@ -111,10 +111,7 @@ export function drawBars(answer) {
     ];
   }
   if (bars.length === 0) {
-    const why =
-      "note" in answer
-        ? sentence(answer.note)
-        : "This range has no trades with a size, and no best prices.";
+    const why = "note" in answer ? sentence(answer.note) : "This range has no trades with a size.";
     show("bars-legend", ...message(why));
   } else {
     drawCandles();
@@ -137,7 +134,9 @@ function drawCandles() {
     (_, low, high) => {
       const margin =
         Math.max((high - low) / 10, Math.min(shown.priceStep, Math.abs(high) / 1000)) || 1;
-      return [low - margin, high + margin];
+      // A float cannot tell prices apart that are closer than this.
+      const least = Math.abs(high) * 1e-13;
+      return [low - margin - least, high + margin + least];
     },
     priceAxis(7, () => shown.priceStep),
   ).setData([

@@ -1,7 +1,7 @@
 // The catalogue of tables and symbols.
 
 import { addressWith, choices } from "./choices.js";
-import { element, field, link, show, table } from "./dom.js";
+import { element, field, link, message, show, table } from "./dom.js";
 import { age, count, counted, timeText } from "./format.js";
 import { poll } from "./poll.js";
 
@@ -33,7 +33,8 @@ const SIZE_AND_DATES = [
 ];
 
 /** @param {Catalogue} catalogue */
-function draw({ tables, symbols, has_more }) {
+function draw({ tables, symbols, has_more, warning }) {
+  show("catalogue-gaps", ...message(warning ?? ""));
   const chosen = choices().get("table");
   show(
     "tables",

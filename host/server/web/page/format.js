@@ -61,4 +61,4 @@ export const timeText = (time) => time.replace("T", " ").replace("Z", "");
 
 /** A message of a node as a sentence. @param {string} text */
 export const sentence = (text) =>
-  `${text.charAt(0).toUpperCase()}${text.slice(1).trim().replace(/\.$/, "")}.`;
+  `${text.charAt(0).toUpperCase()}${text.slice(1).trimEnd().replace(/\.$/, "")}.`;

@@ -49,7 +49,10 @@ export async function poll({ id, url, everyMs, isCostly, signal }, draw) {
     else troubles.set(part, { why, drawnAt: part.hidden ? null : drawnAt });
     drawBanner();
   }
-  signal.addEventListener("abort", () => tell(null));
+  signal.addEventListener("abort", () => {
+    part.classList.remove("stale");
+    tell(null);
+  });
 
   /** @param {string} why */
   function markOld(why) {
@@ -85,7 +88,8 @@ export async function poll({ id, url, everyMs, isCostly, signal }, draw) {
       part.hidden ||= isDenied;
       markOld(sentence(text));
       if (isDenied) return;
-      if (status === 0 || status >= 500) pauseMs = Math.min(pauseMs, Math.max(RETRY_MS, costMs));
+      if (status === 0 || status >= 500)
+        pauseMs = Math.min(pauseMs, Math.max(RETRY_MS, costMs / REST));
     }
     const due = Date.now() + pauseMs;
     // A hidden tab gets no frames.

@@ -22,7 +22,7 @@ export function setRange(window) {
   const query = choices();
   // A chart may end before its range does.
   if (window && !query.has("from")) query.set("from", window.from);
-  byId("download").hidden = !window;
+  byId("download").hidden = !query.has("from");
   byId("download").setAttribute("href", `page/csv?${query}`);
 }
 

@@ -22,7 +22,7 @@ export function openSearch(signal) {
 
 /** Points a link at the symbol that is its text. @param {HTMLElement} link */
 function aim(link) {
-  link.setAttribute("href", addressWith({ symbol: link.textContent }));
+  link.setAttribute("href", addressWith({ symbol: link.textContent, table: "" }));
   link.ariaCurrent = String(link.textContent === choices().get("symbol"));
   return link;
 }

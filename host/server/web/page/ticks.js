@@ -3,7 +3,7 @@
 import { drawBook, TONES } from "./book.js";
 import { drawBars, drawSpread } from "./candles.js";
 import { openCatalogue } from "./catalogue.js";
-import { choices, choose } from "./choices.js";
+import { addressWith, choices, choose } from "./choices.js";
 import { byId, element, field, message, show, table } from "./dom.js";
 import { age, aligned, timeText } from "./format.js";
 import { poll } from "./poll.js";
@@ -11,10 +11,15 @@ import { setRange } from "./range.js";
 import { openSearch } from "./search.js";
 
 /** The fields of the view, by id. */
-const DEFAULTS = { table: "0", interval: "", book: "", from: "", to: "" };
+const FIELDS = ["table", "interval", "book", "from", "to"];
 /** The least width of a bar, and that of the chart's axis and margins. */
 const BAR_PIXELS = 6;
 const MARGIN_PIXELS = 100;
+
+/** What the address last had for each field. @type {Map<string, string>} */
+const filled = new Map();
+/** The table of the last symbol. */
+let preferred = "0";
 
 /** Shows the view until the signal. @param {AbortSignal} signal */
 export function openTicks(signal) {
@@ -25,7 +30,14 @@ export function openTicks(signal) {
   byId("symbol").hidden = !symbol;
   byId("no-symbol").hidden = Boolean(symbol);
   if (!symbol) return openCatalogue(signal);
-  for (const [id, value] of Object.entries(DEFAULTS)) field(id).value = query.get(id) ?? value;
+  if (!query.has("table")) return findTable(symbol, signal);
+  preferred = query.get("table") ?? "0";
+  for (const id of FIELDS) {
+    const chosen = query.get(id) ?? "";
+    // The visitor may be typing into the next field already.
+    if (document.activeElement !== field(id) || chosen !== filled.get(id)) field(id).value = chosen;
+    filled.set(id, chosen);
+  }
   const hasEnd = query.has("to");
   show("name", symbol);
   show("age");
@@ -41,6 +53,14 @@ export function openTicks(signal) {
   poll({ ...often, id: "bars", url: `page/bars?${query}` }, drawBars);
   poll({ ...often, id: "levels", url: `page/book?${query}` }, drawBook);
   poll({ ...rarely, id: "spreads", url: `page/spread?${query}` }, drawSpread);
+}
+
+/** Adds a table to the address in which the symbol has ticks. @param {string} symbol @param {AbortSignal} signal */
+function findTable(symbol, signal) {
+  const url = `page/home?${new URLSearchParams({ symbol, preferred })}`;
+  poll({ id: "symbol", url, everyMs: 2000, signal }, (/** @type {{table: string}} */ found) => {
+    location.replace(addressWith(found));
+  });
 }
 
 /** @param {Newest} answer */
@@ -82,5 +102,5 @@ function drawNewest(answer) {
   );
 }
 
-for (const id of Object.keys(DEFAULTS))
+for (const id of FIELDS)
   field(id).addEventListener("change", () => choose({ [id]: field(id).value.trim() }));

@@ -1,7 +1,7 @@
 //! The tables and the symbols that a reader may see, with their sizes and dates.
 
 use crate::Search;
-use crate::text::{age_s, time};
+use crate::text::{self, age_s, time};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -60,7 +60,9 @@ impl CatalogueQuery {
                 search.offer(&name, || listed.is_none_or(|it| it == table).then_some(holding));
             }
         };
+        let gaps = client.check_gaps(None).await?;
         client.each_summary(take).await?;
+        let warning = gaps.end().await.or(gaps.known);
         let table = |holding: &Holding| {
             let mut answer = holding.json(&defined);
             let fields =
@@ -77,6 +79,7 @@ impl CatalogueQuery {
             "tables": Vec::from_iter(tables.values().map(table)),
             "symbols": Vec::from_iter(search.best().map(symbol)),
             "has_more": search.has_more(),
+            "warning": warning,
         }))
     }
 }
@@ -109,7 +112,7 @@ impl Holding {
             })
         });
         json!({
-            "table": table.map_or_else(|| self.table.to_string(), |it| it.name.to_string()),
+            "table": text::table(defined, self.table),
             "symbols": self.symbols,
             "count": self.ticks,
             "unit": if is_of_rows { "row" } else { "tick" },

@@ -121,8 +121,7 @@ fn rows(flows: BTreeMap<ClientKey, Flow>, tables: &Tables) -> Rows {
                 row.output.get_or_insert_default().add(flow);
             }
             ClientWork::Subscriber { table } => {
-                let named = tables.numbered(table).map(|it| it.name.to_string());
-                row.table = Some(named.unwrap_or_else(|| table.to_string()));
+                row.table = Some(crate::text::table(tables, table));
                 row.input.get_or_insert_default().add(flow);
             }
         }

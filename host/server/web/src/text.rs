@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use zepto_client::ClientError;
 use zepto_client::market::{BookError, MarketError};
+use zepto_client::tables::Tables;
 use zepto_feed::decimal::Units;
 
 pub(crate) fn decimal(units: impl TryInto<i128>) -> Option<String> {
@@ -23,6 +24,11 @@ pub(crate) fn seconds(time_ns: u64) -> f64 {
 /// The seconds since a time, by the clock of the node. A later time has a negative age.
 pub(crate) fn age_s(time_ns: u64) -> f64 {
     (Timestamp::now().as_nanosecond() - i128::from(time_ns)) as f64 / 1e9
+}
+
+/// The name of a table, or else its number.
+pub(crate) fn table(defined: &Tables, number: u16) -> String {
+    defined.numbered(number).map_or_else(|| number.to_string(), |it| it.name.to_string())
 }
 
 /// An answer that has an explanation in place of data.

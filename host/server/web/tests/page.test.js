@@ -155,6 +155,15 @@ test("the catalogue leads to any range of time, and to its CSV", async (t) => {
   await page.mouse.move(x + 0.9 * width, y + 50, { steps: 4 });
   await page.mouse.up();
   await sees(page, "#bars-title", /of \d+h/);
+  await page.goto(`${demo.nodes[0].page}#ticks?symbol=OLD`);
+  await page.reload();
+  await sees(page, "#newest tbody tr:first-child", /239/);
+  assert.equal(await page.inputValue("#table"), "past");
+  await page.fill("#from", "2024-08-10");
+  await page.keyboard.press("Tab");
+  await page.keyboard.type("2024-08-11 12:00");
+  await page.keyboard.press("Enter");
+  await sees(page, "#window", "2024-08-10 00:00:00 to 2024-08-11 12:00:00");
   await page.fill("#from", "yesterday");
   await page.press("#from", "Enter");
   await sees(page, ".failure", '"yesterday" is no time');

@@ -49,3 +49,29 @@ fn page_shows_who_writes_who_lags_and_when_certificates_end() {
     drop(producer);
     view("the name rests", &|it| it["idle"] == json!([{"name": "itch", "identity": "gate"}]));
 }
+
+#[test]
+fn producer_whose_ticks_are_refused_has_no_rate() {
+    let firm = Firm::with(1, |site| {
+        Authority::new("own").equip(site, "connect");
+        add(site, "gate", "producer --table 1");
+        serve_pages(site);
+    });
+    let (_runtime, client) = firm.connect("gate");
+    let mut producer = client.producer(ProducerOptions::default());
+    let id = producer.symbols(&["ES".to_owned()], LONG).unwrap()[0];
+    let view = std::thread::scope(|scope| {
+        let asking = scope.spawn(|| {
+            let is_listed = |view: &Value| view["rows"]["producers"][0].is_object();
+            eventually("its row", LONG, || {
+                get(&firm.0, 0, "root", "clients").ok().filter(is_listed)
+            })
+        });
+        while !asking.is_finished() {
+            producer.ingest_wait(&crate::lanes::trade(id, 1), LONG).unwrap();
+            assert_eq!(producer.flush(LONG).settled, 0);
+        }
+        asking.join().unwrap()
+    });
+    assert_eq!(view["rows"]["producers"][0]["output"]["rate"], 0, "{view}");
+}

@@ -60,7 +60,6 @@ pub(super) async fn answer(
     let written = gateway.metrics.written.clone();
     let notes = Notes::default();
     let noted = notes.clone();
-    // It goes on if the caller leaves, so that a body is not stored in part.
     let work = tokio::task::spawn_blocking(move || {
         let parts = match mappings {
             Some(mappings) => parts::of_lines(&session.client, body, &args, &mappings, &noted),

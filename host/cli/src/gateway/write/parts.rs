@@ -4,13 +4,15 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use tokio::runtime::Handle;
 use zepto_client::Client;
+use zepto_client::market::word::{self, mark};
+use zepto_client::message::Role;
 use zepto_client::real::Real;
 use zepto_client::tables::TableRef;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_core::env::Env;
 use zepto_core::time_unit::TimeUnit;
-use zepto_feed::{Feed, FeedError, Loaded, Options, Unit, line_protocol};
+use zepto_feed::{Feed, FeedError, Loaded, Options, Row, Unit, line_protocol};
 
 use super::{WriteArgs, too_large};
 use crate::feed::target_of;
@@ -30,6 +32,13 @@ pub(super) struct Part {
     pub table: u16,
     pub options: Options,
     pub feed: Loaded,
+}
+
+impl Part {
+    pub(super) fn cancels_trades(&self) -> bool {
+        let cancels = |row: &Row| word::parts(row.word).0 == mark::TRADE_CANCELLED;
+        self.feed.may_cancel_trades() && self.feed.rows().iter().any(cancels)
+    }
 }
 
 /// The value of `--measurement`.
@@ -132,16 +141,14 @@ pub(super) fn of_lines(
             "a body has at most {MEASUREMENTS_MAX} measurements"
         )));
     }
-    let coarse = match args.precision.as_deref() {
-        Some("s") => Some(TimeUnit::Seconds),
-        Some("ms") => Some(TimeUnit::Milliseconds),
-        Some("u" | "us") => Some(TimeUnit::Microseconds),
-        _ => None,
+    let precision = match args.precision.as_deref() {
+        Some("s") => Unit::Since1970(TimeUnit::Seconds),
+        Some("ms") => Unit::Since1970(TimeUnit::Milliseconds),
+        Some("u" | "us") => Unit::Since1970(TimeUnit::Microseconds),
+        _ => Unit::Nanoseconds,
     };
-    let unit = coarse.map_or(Unit::Nanoseconds, Unit::Since1970);
-    let unit_ns = coarse.map_or(1, TimeUnit::nanoseconds);
     // A body that is sent again must give the same ticks.
-    let now = args.producer.is_none().then(|| Real::new().wall_ns() / unit_ns);
+    let now_ns = args.producer.is_none().then(|| Real::new().wall_ns());
     let mut parts = Vec::new();
     let mut room = BODY_TICKS_MAX;
     for measurement in measurements {
@@ -153,10 +160,13 @@ pub(super) fn of_lines(
             _ => problem,
         })?;
         let given = mapped.unwrap_or(args).reading.options();
+        let unit = given.time_unit.unwrap_or(precision);
+        let unit_ns = if let Unit::Since1970(coarse) = unit { coarse.nanoseconds() } else { 1 };
+        let now = now_ns.map(|now_ns| now_ns / unit_ns);
         let options = Options {
             target: target_of(table.with_fields),
             measurement: Some(measurement),
-            time_unit: given.time_unit.or(Some(unit)),
+            time_unit: Some(unit),
             ..given
         };
         let feed = load(line_protocol::from_bytes(BODY, body.clone(), now, &options), room)?;
@@ -174,11 +184,14 @@ pub(super) fn check_rights(session: &Session, parts: &[Part]) -> Result<(), Prob
     }
     let identity = Handle::current().block_on(session.client.whoami())?;
     let rights = &identity.restriction;
-    for Part { table, feed, .. } in parts {
+    for part @ Part { table, feed, .. } in parts {
         let lacking = match feed.names().iter().find(|name| !rights.has_symbol(name)) {
             Some(symbol) => format!("the symbol {symbol:?}"),
-            None if rights.has_table(*table) => continue,
-            None => format!("table {table}"),
+            None if !rights.has_table(*table) => format!("table {table}"),
+            None if identity.role < Role::Operator && part.cancels_trades() => {
+                "cancel trades, which needs the role operator".into()
+            }
+            None => continue,
         };
         let name = &identity.name;
         let text = format!("the identity {name:?} lacks the right to {lacking}; nothing is stored");

@@ -5,7 +5,6 @@ use core::time::Duration;
 use axum::http::StatusCode;
 use tokio::runtime::Handle;
 use zepto_client::blocking::Blocking;
-use zepto_client::market::word::{self, mark};
 use zepto_client::{Client, ClientError, Durability, ProducerOptions, Refusal};
 use zepto_console::failure::Failure;
 use zepto_console::feed::Plan;
@@ -79,11 +78,7 @@ pub(super) fn once(
     notes: &Notes,
 ) -> Result<u64, Problem> {
     // They would delete trades, which a repetition could not compare any more.
-    let cancels = |row: &zepto_feed::Row| word::parts(row.word).0 == mark::TRADE_CANCELLED;
-    let has_cancellation = |part: &Part| {
-        zepto_feed::Feed::may_cancel_trades(&part.feed) && part.feed.rows().iter().any(cancels)
-    };
-    if parts.iter().any(has_cancellation) {
+    if parts.iter().any(Part::cancels_trades) {
         return Err(Problem::invalid("a body that cancels trades takes no producer"));
     }
     check_no_restore(client)?;
@@ -118,8 +113,16 @@ pub(super) fn once(
         let Finished { pumped, producer: used } =
             pump::pump(producer, &mut *feed, target, &mut gate, &gauges, &mut |_| ());
         producer = used;
-        if producer.ended() == Some(Refusal::Mismatch) {
-            return Err(again("an earlier request with this position had other ticks".into()));
+        match producer.ended() {
+            Some(Refusal::Mismatch) => {
+                let text = "an earlier request with this position had other ticks, and a part of \
+                            them is stored; send that body again";
+                return Err(Problem::new(StatusCode::BAD_GATEWAY, text));
+            }
+            Some(Refusal::Fenced) => {
+                return Err(again("another request has taken the producer over".into()));
+            }
+            _ => {}
         }
         if let Some(why) =
             pumped.end.as_ref().err().map(ToString::to_string).or(unacknowledged(&pumped))

@@ -14,6 +14,9 @@ pub enum HeaderError {
     /// No line of line protocol is left to read.
     #[error("no line has the measurement of {}", Flag::Named("measurement"))]
     NoMeasurement,
+    /// None of the first lines of line protocol is valid. This is the number of the first.
+    #[error("line {0} is not line protocol, such as `trades,symbol=ES price=1.5,size=2`")]
+    NoValidLine(u64),
     /// The user has named a measurement for another format.
     #[error(
         "{} is only for line protocol, with a time in its first line",

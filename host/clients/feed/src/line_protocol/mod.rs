@@ -118,6 +118,9 @@ pub(crate) fn start(
     if lines.buffer.held().is_empty() {
         return Err(refused(crate::HeaderError::NoMeasurement));
     }
+    if lines.keys.len() == 1 + usize::from(has_measurement) {
+        return Err(refused(crate::HeaderError::NoValidLine(lines.number + 1)));
+    }
     let mut options =
         Options { direction: options.direction.or(Some(Direction::Forward)), ..options.clone() };
     if options.columns.iter().all(|(role, _)| *role != Role::Time) {

@@ -32,7 +32,7 @@ pub struct ClientGroup {
     pub key: ClientKey,
     /// The most lanes that they have at one shard. Each client has at most one there.
     pub count: u32,
-    /// The ticks a second that the node has settled for them, or has sent to them.
+    /// The ticks a second that the node has stored for them, or has sent to them.
     pub rate: u64,
     /// The ticks that wait: a producer's for their acknowledgement, or those for a subscriber.
     pub lag: u64,

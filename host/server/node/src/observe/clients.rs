@@ -53,12 +53,12 @@ fn group(
     #[derive(Default)]
     struct Sum {
         lanes_by_shard: BTreeMap<usize, u32>,
-        slots: u64,
+        ticks: u64,
         lag: u64,
     }
     let mut sums = BTreeMap::<(&ClientLabel, ClientWork), Sum>::new();
     for (shard, (before, after)) in before.iter().zip(after).enumerate() {
-        let earlier = BTreeMap::from_iter(before.iter().map(|lane| (lane.number, lane.slots)));
+        let earlier = BTreeMap::from_iter(before.iter().map(|lane| (lane.number, lane.ticks)));
         for lane in after {
             let work = match lane.work {
                 LaneWork::Produces(token) => {
@@ -68,7 +68,7 @@ fn group(
             };
             let sum = sums.entry((&lane.label, work)).or_default();
             *sum.lanes_by_shard.entry(shard).or_default() += 1;
-            sum.slots += lane.slots - earlier.get(&lane.number).unwrap_or(&0);
+            sum.ticks += lane.ticks - earlier.get(&lane.number).unwrap_or(&0);
             sum.lag += lane.lag;
         }
     }
@@ -80,7 +80,7 @@ fn group(
             work,
         },
         count: sum.lanes_by_shard.into_values().max().unwrap_or(0),
-        rate: (sum.slots as f64 / between.as_secs_f64()).round() as u64,
+        rate: (sum.ticks as f64 / between.as_secs_f64()).round() as u64,
         lag: sum.lag,
     };
     sums.into_iter().map(of_sum).collect()
@@ -94,7 +94,7 @@ mod tests {
     fn rate_counts_new_lanes_and_does_not_fall_with_closed_ones() {
         let work = LaneWork::Subscribes(0);
         let lane =
-            |number, slots| LaneUse { number, label: Default::default(), work, slots, lag: 1 };
+            |number, ticks| LaneUse { number, label: Default::default(), work, ticks, lag: 1 };
         let before = [vec![lane(1, 100), lane(2, 9000)], vec![lane(1, 500)]];
         let after = [vec![lane(1, 110), lane(3, 20)], vec![lane(1, 530)]];
         let groups = group(&before, &after, Duration::from_secs(2), &BTreeMap::new());

@@ -31,6 +31,8 @@ pub(crate) struct IngestLane<X: Transport> {
     pub number: u32,
     /// The slots that were taken when the lane was last asked to rest.
     taken_before: u64,
+    /// The ticks of this lane that were new, and were stored.
+    appended: u64,
     lane: LaneReceiver<X>,
     terms: IngestLaneTerms,
     label: Arc<ClientLabel>,
@@ -109,6 +111,7 @@ impl<X: Transport> IngestLane<X> {
         Self {
             number,
             taken_before: 0,
+            appended: 0,
             lane,
             terms,
             label,
@@ -202,7 +205,7 @@ impl<X: Transport> IngestLane<X> {
             number: self.number,
             label: Arc::clone(&self.label),
             work: LaneWork::Produces(self.token),
-            slots: settled,
+            ticks: self.appended,
             lag: published - settled,
         }
     }
@@ -238,6 +241,7 @@ impl<X: Transport> IngestLane<X> {
         let taken = |ledger: &Ledger| ledger.counters().appended + ledger.counters().duplicates;
         let first = self.lane.consumed();
         let taken_before = taken(ledger);
+        let appended_before = ledger.counters().appended;
         let end = first + available.min(LANE_BATCH as u64);
         let mut at = first;
         while at < end {
@@ -262,6 +266,7 @@ impl<X: Transport> IngestLane<X> {
             }
         }
         if at > first {
+            self.appended += ledger.counters().appended - appended_before;
             self.lane.consume(at - first);
             self.finish(at, taken(ledger) != taken_before, ledger, send_lanes);
         }

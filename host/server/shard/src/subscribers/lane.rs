@@ -123,7 +123,7 @@ impl<X: Transport> SubscriberLane<X> {
             number: self.number,
             label: Arc::clone(&self.label),
             work: LaneWork::Subscribes(self.request.interest.table),
-            slots: self.sender.head(),
+            ticks: self.sender.head(),
             lag: unread + unsent.sum::<u64>(),
         }
     }

@@ -21,8 +21,12 @@ use tokio::time::timeout;
 use zepto_client::{Client, ClientError, ClientOptions};
 use zepto_control::ControlLog;
 use zepto_core::Refusal;
-use zepto_core::limits::{ADMIN_CONNECTION_MS, ADMIN_CONNECTIONS_MAX, ADMIN_HEADER_TIMEOUT_MS};
-use zepto_web::{CatalogueQuery, ClusterView, FILES, Latest, Search, Subject, SymbolQuery};
+use zepto_core::limits::{
+    ADMIN_CONNECTION_MS, ADMIN_CONNECTIONS_MAX, ADMIN_HEADER_TIMEOUT_MS, TABLES_MAX,
+};
+use zepto_web::{
+    CatalogueQuery, ClusterView, FILES, HomeQuery, Latest, Search, Subject, SymbolQuery,
+};
 
 /// Requests at once. The other connections remain for probes and metrics.
 const REQUESTS_MAX: usize = ADMIN_CONNECTIONS_MAX / 2;
@@ -38,8 +42,8 @@ const NAMES_AT_ONCE: u32 = 4096;
 /// Names in the answer of a search.
 const NAMES_SHOWN: usize = 40;
 /// The routes that check the rights of a [`Reader`], or have no data.
-const FOR_RESTRICTED: [&str; 8] =
-    ["visitor", "symbols", "catalogue", "ticks", "bars", "spread", "book", "csv"];
+const FOR_RESTRICTED: [&str; 9] =
+    ["visitor", "symbols", "catalogue", "home", "ticks", "bars", "spread", "book", "csv"];
 
 struct Web {
     observer: Arc<Observer>,
@@ -78,6 +82,7 @@ pub(super) fn router(observer: Arc<Observer>) -> Router {
         .route("/page/visitor", get(visitor))
         .route("/page/clients", get(clients))
         .route("/page/catalogue", get(catalogue))
+        .route("/page/home", get(home))
         .route("/page/spread", get(spread))
         .route("/page/csv", get(csv))
         .route("/page/symbols", get(symbols))
@@ -160,6 +165,12 @@ async fn catalogue(
     let _permit = web.catalogues.acquire().await.map_err(unavailable)?;
     let has_table = |number| reader.has_table(number);
     Ok(json(query.answer(&web.client, has_table, |name| reader.has_symbol(name)).await))
+}
+
+async fn home(State(web): State<Arc<Web>>, reader: Reader, query: Query<HomeQuery>) -> Answer {
+    let any_table = (0..TABLES_MAX).find(|number| reader.has_table(*number)).unwrap_or(0);
+    reader.check(any_table, &query.symbol).map_err(forbidden)?;
+    Ok(json(query.answer(&web.client, |number| reader.has_table(number)).await))
 }
 
 /// What a query is about, if the reader may see that.
