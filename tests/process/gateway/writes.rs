@@ -174,5 +174,8 @@ fn whole_body_is_stored_although_its_caller_leaves_at_once() {
         let body = made(&site, rows);
         send(&body, body.len());
     }
+    eventually("the writes end", LONG, || {
+        (gateway.metric("written_ticks_total") >= 50_000).then_some(())
+    });
     assert_rows(&mut site, 50_000);
 }
