@@ -23,7 +23,7 @@ until get "$page/status" | grep '"short_of_copies":0,"moving":0' >/dev/null; do 
 { echo ts_ns,symbol,price,size; seq -f '1723161600000000000,S%.0f,1,1' "$symbols"; } | "$host" feed -
 
 echo 'route, median seconds of nine, bytes'
-for route in cluster symbols?text=99 {ticks,bars,book}?symbol=S1; do
+for route in cluster clients catalogue symbols?text=99 {ticks,bars,book}?symbol=S1; do
     # Visitors share a view of the cluster for a second.
     for _ in {1..9}; do
         sleep 1.1

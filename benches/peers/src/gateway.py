@@ -126,6 +126,8 @@ def main() -> None:
         figures = medians([runs] * ROUNDS)
         figures["healthz, us"] = round_trip_us(front, "/healthz")
         figures["last, us"] = round_trip_us(front, f"/v1/last?symbol={arguments.symbol}")
+        library = Path(os.environ["ZEPTO_HOST"]).with_name("examples") / "last"
+        figures |= json.loads(subprocess.check_output([library, server.address, arguments.symbol]))
         figures |= medians([writes(Path(name), front, server.address, it) for it in range(ROUNDS)])
         figures["streams, MiB"] = streams_mib(server.address, "S1")
     print(json.dumps(figures))

@@ -59,8 +59,7 @@ pub(super) async fn answer(
     let note = move |remark: &str| noted.take(remark);
     match read {
         Read::Query { args, .. } if is_one_tick(&args) => {
-            let result =
-                with_remarks_to(note, Box::pin(query::answer(&args, &client, Some(to)))).await;
+            let result = with_remarks_to(note, query::answer(&args, &client, Some(to))).await;
             answer.end(result.map_err(Problem::from)).await;
         }
         read => drop(tokio::task::spawn_blocking(move || {

@@ -226,7 +226,8 @@ pub(crate) async fn answer(
         last::checked(&Subject { args, client, out, series, among: None }).await?;
         return records.map_or(Ok(()), Out::finish);
     }
-    let answer = async {
+    // Boxed, or a request for the last tick would copy the state of all other queries.
+    let answer = Box::pin(async {
         match &asked {
             _ if args.query == QueryName::Rows => {
                 rows::show(args, client, table, &asked, out).await
@@ -241,7 +242,7 @@ pub(crate) async fn answer(
                 one_symbol(&Subject { args, client, out, series, among: None }).await
             }
         }
-    };
+    });
     let series = if let Asked::One(series) = &asked { Some(series) } else { None };
     args.gaps.check(client, series, &args.cluster.doing("query"), "answer", answer).await?;
     records.map_or(Ok(()), Out::finish)

@@ -21,7 +21,7 @@ const KINDS: [(u64, usize); KIND_NAMES.len()] = {
     }
     kinds
 };
-/// Bytes by which the buffer grows.
+/// The most bytes by which the buffer grows. A short one doubles.
 const GROWTH_BYTES: usize = 64 << 10;
 
 /// A format with a line for each tick.
@@ -125,7 +125,7 @@ impl Lines {
     fn line<const JSON: bool>(&mut self, tick: &Tick) {
         let start = self.len + self.symbol.len();
         if self.buffer.len() < start + LINE_BYTES {
-            self.buffer.resize(start + GROWTH_BYTES, 0);
+            self.buffer.resize(start + start.clamp(LINE_BYTES, GROWTH_BYTES), 0);
         }
         self.buffer[self.len..start].copy_from_slice(&self.symbol);
         let room = self.buffer[start..].first_chunk_mut().expect("the buffer has grown");
