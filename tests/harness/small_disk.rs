@@ -3,7 +3,7 @@
 //! It is mounted only in the namespace of a process that ends with the test. Other processes reach
 //! it through `/proc`.
 
-use super::{Process, SOON, system};
+use super::{Process, SOON, eventually, system};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -50,8 +50,12 @@ impl SmallDisk {
     /// Changes its size, so that about so many bytes are free.
     #[track_caller]
     pub fn leave_free(&self, bytes: u64) {
-        let now = rustix::fs::statvfs(self.path()).expect("a file system");
-        self.remount(&format!("size={}", (now.f_blocks - now.f_bfree) * now.f_frsize + bytes));
+        // The system refuses a size that a writer has outgrown meanwhile.
+        eventually("a new size", SOON, || {
+            let now = rustix::fs::statvfs(self.path()).expect("a file system");
+            let size = (now.f_blocks - now.f_bfree) * now.f_frsize + bytes;
+            self.remount(&format!("size={size}")).then_some(())
+        });
     }
 
     /// The files, links and directories that it has.
@@ -64,16 +68,15 @@ impl SmallDisk {
     /// Lets it have so many [entries](Self::entries), which must not be fewer than it has.
     #[track_caller]
     pub fn limit_entries(&self, entries: u64) {
-        self.remount(&format!("nr_inodes={entries}"));
+        assert!(self.remount(&format!("nr_inodes={entries}")));
     }
 
-    #[track_caller]
-    fn remount(&self, option: &str) {
+    fn remount(&self, option: &str) -> bool {
         let holder = self.holder.id().to_string();
         let point = self.mount_point.to_str().expect("a path");
         let option = format!("remount,{option}");
         let line = ["--mount", "-t", &holder, "mount", "-o", &option, point];
-        assert!(system::works("nsenter", &line));
+        system::works("nsenter", &line)
     }
 }
 

@@ -15,6 +15,7 @@ use zepto_tests::harness::disk::Disk;
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
+use zepto_tests::harness::small_disk::SmallDisk;
 use zepto_tests::harness::{
     Cluster, Host, LONG, Process, SOON, binary, data, eventually, pause, small_disk,
 };
@@ -249,26 +250,24 @@ fn node_whose_disk_has_no_room_at_all_is_replaced() {
 
 #[test]
 fn deletion_names_a_disk_without_any_room_and_frees_one_with_little() {
-    let Some((cluster, other)) = with_small_disk(&["a"]) else { return };
-    let b = cluster.get("b");
-    let file = cluster.path().join("ticks.csv");
-    data::write_made(&file, 0..300_000);
-    cluster.feed(&file, &[]).code(0);
+    let mut site = journaled(2, "");
+    let Some(disk) = SmallDisk::mount(&site.path().join("small")) else { return };
+    // A control log on that disk could be the first to need a page, which stops its node.
+    site.move_journal(1, &disk);
+    feed(&site, 300_000);
     let delete = |rows: u64| {
         let to = format!("--to={}", data::START_NS + rows);
-        let words = ["delete", "--all-symbols", &to, "--yes", "--at", &b.address];
-        Process::spawn(zepto_host(words)).wait(LONG)
+        site.run(1, &["delete", "--all-symbols", &to, "--yes"])
     };
-    fs::write(&other, vec![1; 160 << 20]).expect_err("a full disk");
+    disk.leave_free(0);
     // Deletions succeed while their records fit into the pages that the log has already.
     let refused = (100_000..101_000).map(delete).find(|ended| !ended.status.success());
     refused.expect("a refusal").code(1).reports(&["node b", "no room at all"]);
-    let other = fs::File::options().write(true).open(other).expect("a file");
-    other.set_len(other.metadata().expect("a length").len() - (8 << 20)).expect("8 MiB");
+    disk.leave_free(8 << 20);
     delete(200_000).code(0);
-    let log_bytes = || b.status()["journal"]["counters"]["log_bytes"].as_u64().expect("a number");
-    eventually("a checkpoint", SOON, || (log_bytes() < 1 << 20).then_some(()));
-    assert_eq!(b.summary(), data::made_summary(200_000..300_000));
+    let log_bytes = || site.status(1)?["journal"]["counters"]["log_bytes"].as_u64();
+    eventually("a checkpoint", SOON, || log_bytes().filter(|bytes| *bytes < 1 << 20));
+    assert_eq!(site.summary(1), Some(data::made_summary(200_000..300_000)));
 }
 
 /// The node saves all that it has in a snapshot, and so makes it readable.
