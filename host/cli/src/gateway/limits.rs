@@ -33,6 +33,8 @@ pub(super) const BODY_TICKS_MAX: usize = 2_000_000;
 pub(super) const MEASUREMENTS_MAX: usize = 64;
 /// Time for a body to arrive.
 pub(super) const BODY_WITHIN: Duration = Duration::from_secs(60);
+/// A pause of this length ends the wait for the rest of a refused body.
+pub(super) const REFUSED_SILENT_FOR: Duration = Duration::from_secs(5);
 
 /// Room for a number of things at a time.
 pub(super) struct Slots {

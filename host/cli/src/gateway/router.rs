@@ -2,10 +2,10 @@
 
 use core::time::Duration;
 
-use axum::body::Body;
-use axum::http::header::{ALLOW, CONTENT_TYPE, ORIGIN};
+use axum::body::{Body, HttpBody as _};
+use axum::http::header::{ALLOW, CONNECTION, CONTENT_TYPE, ORIGIN};
 use axum::http::request::Parts;
-use axum::http::{Method, StatusCode, Version};
+use axum::http::{HeaderValue, Method, StatusCode, Version};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::select_ok;
 use tokio::net::TcpStream;
@@ -23,7 +23,12 @@ const PROBE_WITHIN: Duration = Duration::from_millis(900);
 /// The response to a request.
 pub(super) async fn respond(gateway: &Gateway, request: &Parts, body: Body) -> Response {
     let route = Route::at(request.method == Method::POST, request.uri.path());
+    let has_body = !body.is_end_stream();
     let mut response = answer(gateway, request, route, body).await.into_response();
+    // The body may be unread. Then the connection ends, and would lose the caller's next request.
+    if has_body && !response.status().is_success() {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
     gateway.guard.mark(request.headers.get(ORIGIN).cloned(), response.headers_mut());
     if let Some(route) = route {
         gateway.metrics.count(route, response.status());

@@ -21,7 +21,9 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use zepto_rpc::secure::Certificates;
 
-use super::limits::{CONNECTIONS_MAX, HEAD_BYTES_MAX, HEAD_WITHIN, STALLED_AFTER};
+use super::limits::{
+    BODY_WITHIN, CONNECTIONS_MAX, HEAD_BYTES_MAX, HEAD_WITHIN, REFUSED_SILENT_FOR, STALLED_AFTER,
+};
 use super::{Gateway, router};
 
 /// Pause after an error while accepting.
@@ -96,19 +98,25 @@ async fn tidy(gateway: &Gateway, certificates: Option<Certificates>) {
     }
 }
 
-async fn serve_socket(socket: TcpStream, tls: Option<TlsAcceptor>, gateway: Arc<Gateway>) {
+async fn serve_socket(mut socket: TcpStream, tls: Option<TlsAcceptor>, gateway: Arc<Gateway>) {
+    let mut stop = gateway.stop.subscribe();
     let served = async {
         socket.set_nodelay(true)?;
         set_tcp_user_timeout(&socket, STALLED_AFTER.as_millis() as u32)?;
         match tls {
             Some(tls) => {
-                serve_http(timeout(HEAD_WITHIN, tls.accept(socket)).await??, gateway).await
+                serve_http(timeout(HEAD_WITHIN, tls.accept(&mut socket)).await??, gateway).await
             }
-            None => serve_http(socket, gateway).await,
+            None => serve_http(&mut socket, gateway).await,
         }
     };
     if let Err(error) = served.await {
         tracing::debug!(%error, "a connection to the gateway has failed");
+    }
+    // Many callers read a refusal only when they have sent their whole body.
+    tokio::select! {
+        _ = timeout(BODY_WITHIN, zepto_rpc::linger(&mut socket, REFUSED_SILENT_FOR)) => {}
+        _ = stop.wait_for(|is_stopped| *is_stopped) => {}
     }
 }
 

@@ -24,6 +24,7 @@ pub use client::pool::Peers;
 pub use client::resolve::try_addresses;
 pub use config::{Config, ConfigError};
 pub use connection::close::CloseReason;
+pub use connection::linger::linger;
 pub use counters::{BudgetCounters, PeerCounters, ServerCounters, ServerTally};
 pub use hello::{Hello, HelloRefusal, HelloReply, Identity, Role, Welcome};
 pub use lane::{

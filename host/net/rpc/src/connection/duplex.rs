@@ -455,7 +455,7 @@ impl<R: Role> Duplex<R> {
             _ => return,
         };
         let linger = self.config.linger;
-        let closing = self.wire.close(last_frame.as_deref().unwrap_or_default());
+        let closing = self.wire.close(last_frame.as_deref().unwrap_or_default(), linger);
         if tokio::time::timeout(linger, closing).await.is_err() {
             tracing::debug!(?linger, "the peer did not close in time");
         }

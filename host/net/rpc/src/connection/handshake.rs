@@ -240,7 +240,7 @@ pub(crate) async fn refuse(mut wire: Wire, reason: HelloRefusal, text: &str, lin
         return;
     };
     let frame = encode_frame(Kind::HelloReply, 0, 0, &payload);
-    if timeout(linger.min(REFUSE_TIME_MAX), wire.close(&frame)).await.is_err() {
+    if timeout(linger.min(REFUSE_TIME_MAX), wire.close(&frame, linger)).await.is_err() {
         tracing::debug!("a refused peer did not close in time");
     }
 }

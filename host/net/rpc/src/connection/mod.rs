@@ -5,5 +5,6 @@ pub(crate) mod budget;
 pub(crate) mod close;
 pub(crate) mod duplex;
 pub(crate) mod handshake;
+pub(crate) mod linger;
 pub(crate) mod outbox;
 pub(crate) mod wire;

@@ -7,6 +7,7 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _, Interest};
@@ -14,6 +15,7 @@ use tokio::net::TcpStream;
 
 use crate::connection::batch::{Batch, SLICES_MAX};
 use crate::connection::handshake::HandshakeError;
+use crate::connection::linger::linger;
 use crate::frame::{Frame, FrameReader, HEADER_BYTES, Unmetered};
 use crate::secure::cipher::{Cipher, begins_tls};
 use crate::secure::records::Records;
@@ -198,19 +200,14 @@ impl Wire {
         }
     }
 
-    /// Sends a last frame, closes this direction, and reads until the peer closes the other one.
-    /// Errors are ignored, because they mean that the peer is gone.
-    pub(crate) async fn close(&mut self, last_frame: &[u8]) {
+    /// Sends a last frame, and [lingers](linger). An error means that the peer is gone.
+    pub(crate) async fn close(&mut self, last_frame: &[u8], silence: Duration) {
         // Without a last frame, nothing more may be written: a partly written record must stay
         // incomplete, because its frames were reported as not sent.
         if !last_frame.is_empty() && self.write_all(last_frame).await.is_err() {
             return;
         }
-        if self.stream.shutdown().await.is_err() {
-            return;
-        }
-        let mut discarded = [0; 1024];
-        while matches!(self.stream.read(&mut discarded).await, Ok(count) if count > 0) {}
+        linger(&mut self.stream, silence).await;
     }
 }
 

@@ -81,8 +81,7 @@ async fn exchange(address: SocketAddr, request: &[u8]) -> String {
     stream.write_all(request).await.expect("sent");
     let mut answer = Vec::new();
     let read = tokio::time::timeout(SOON, stream.read_to_end(&mut answer));
-    // The server may reset the connection after its answer, if it has not read the whole request.
-    drop(read.await.expect("must not hang"));
+    read.await.expect("must not hang").expect("no reset");
     String::from_utf8(answer).expect("text")
 }
 
@@ -327,7 +326,14 @@ async fn invalid_requests_are_refused() {
         (code, text.as_str()),
         (404, "the pages are /, /metrics, /healthz, /readyz, /status\n")
     );
+    // More than the buffers of the sockets hold.
+    let long = "x".repeat(16 << 20);
     let cases = [
+        (
+            format!("POST / HTTP/1.1\r\nHost: z\r\nContent-Length: {}\r\n\r\n{long}", long.len()),
+            405,
+        ),
+        (format!("GET / HTTP/1.1\r\nx: {long}\r\n\r\n"), 431),
         ("POST /metrics HTTP/1.1\r\nHost: z\r\nContent-Length: 3\r\n\r\nabc".to_owned(), 405),
         ("DELETE /status HTTP/1.1\r\nHost: z\r\n\r\n".to_owned(), 405),
         ("GET /metrics HTTP/1.1\r\nHost: z\r\nContent-Length: 999999999\r\n\r\n".to_owned(), 413),

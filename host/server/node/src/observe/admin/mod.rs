@@ -163,27 +163,34 @@ fn log_panic(ended: Result<(), tokio::task::JoinError>) {
 }
 
 /// Serves one request.
-async fn serve_connection(stream: TcpStream, address: SocketAddr, pages: Pages) {
+async fn serve_connection(mut socket: TcpStream, address: SocketAddr, pages: Pages) {
     let Pages { router, access } = pages;
     let limit = TimeLimit::after(Duration::from_millis(ADMIN_CONNECTION_MS));
     let router = router.layer(Extension(limit.clone()));
-    let served = async {
+    let within = Duration::from_millis(ADMIN_HEADER_TIMEOUT_MS);
+    let answer = async |stream: &mut TcpStream| {
         let Some(access) = access else { return serve_request(stream, router).await };
         let tls = access.certificates.as_ref().map(|it| TlsAcceptor::from(it.for_https()));
         let with_login = |chain| {
             router.layer(from_fn_with_state(Visitor { access, address, chain }, login::check))
         };
         let Some(tls) = tls else { return serve_request(stream, with_login(None)).await };
-        let within = Duration::from_millis(ADMIN_HEADER_TIMEOUT_MS);
         let stream = timeout(within, tls.accept(stream)).await??;
         let router = with_login(Chain::of_peer(stream.get_ref().1));
         serve_request(stream, router).await
     };
-    tokio::select! {
-        served = served => if let Err(error) = served {
+    let served = async {
+        if let Err(error) = answer(&mut socket).await {
             // A fault of the client.
             tracing::debug!(%error, "a connection to the admin HTTP server failed");
-        },
+            if error.kind() == io::ErrorKind::TimedOut {
+                return;
+            }
+        }
+        zepto_rpc::linger(&mut socket, within).await;
+    };
+    tokio::select! {
+        () = served => {}
         () = limit.reached() => tracing::debug!("a connection to the admin HTTP server timed out"),
     }
 }
@@ -198,5 +205,7 @@ async fn serve_request(
         .keep_alive(false)
         .max_buf_size(ADMIN_HEAD_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router));
-    connection.await.map_err(io::Error::other)
+    connection.await.map_err(|error| {
+        if error.is_timeout() { io::ErrorKind::TimedOut.into() } else { io::Error::other(error) }
+    })
 }
