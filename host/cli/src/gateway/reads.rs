@@ -58,7 +58,8 @@ pub(super) async fn answer(
     let noted = notes.clone();
     let note = move |remark: &str| noted.take(remark);
     match read {
-        Read::Query { args, .. } if is_one_tick(&args) => {
+        // This answer is so short that it never waits for its caller, and needs no thread.
+        Read::Query { args, .. } if args.is_for_one_tick() => {
             let result = with_remarks_to(note, query::answer(&args, &client, Some(to))).await;
             answer.end(result.map_err(Problem::from)).await;
         }
@@ -174,12 +175,6 @@ impl Read {
             }
         }
     }
-}
-
-/// Whether the answer is so short that it never waits for its caller, and needs no thread.
-fn is_one_tick(args: &QueryArgs) -> bool {
-    let is_one_name = matches!(&args.symbols[..], [name] if !name.ends_with('*'));
-    args.query == QueryName::Last && args.market.count.is_none() && is_one_name
 }
 
 fn table(to: Destination, headings: &[Heading]) -> Out {

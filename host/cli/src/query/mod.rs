@@ -163,6 +163,12 @@ impl QueryArgs {
         self.selection.zone()
     }
 
+    /// Whether the query asks for the last tick of a symbol that it names in full.
+    pub(crate) fn is_for_one_tick(&self) -> bool {
+        let is_one_name = matches!(&self.symbols[..], [name] if !name.ends_with('*'));
+        self.query == QueryName::Last && self.market.count.is_none() && is_one_name
+    }
+
     pub(crate) fn times(&self) -> Result<TimeRange, Failure> {
         self.selection.times.range(&self.zone()).map_err(|why| usage(&why.to_string()))
     }
@@ -219,8 +225,7 @@ pub(crate) async fn answer(
     let records = to.zip(records::content(args, &chosen)).map(|(to, all)| Out::new(to, all));
     let out = records.as_ref();
     if let Asked::One(series) = &asked
-        && args.query == QueryName::Last
-        && args.market.count.is_none()
+        && args.is_for_one_tick()
     {
         let series = series.clone();
         last::checked(&Subject { args, client, out, series, among: None }).await?;

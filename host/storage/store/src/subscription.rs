@@ -21,6 +21,13 @@ use crate::{ReadError, Store};
 /// Segments from before a subscriber's first time that one call passes, in each series.
 const PASSED_SEGMENTS_MAX: usize = 256;
 
+/// The slots of a lane with this capacity after which a subscriber reports its progress. Over TCP,
+/// each report costs a system call on both sides.
+#[must_use]
+pub const fn slots_per_report(capacity: u64) -> u64 {
+    capacity.div_ceil(4)
+}
+
 /// The ticks that a subscriber wants, apart from the symbols that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Interest {

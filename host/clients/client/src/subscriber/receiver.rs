@@ -13,7 +13,7 @@ use zepto_core::slot::{self, Slot};
 use zepto_core::symbols::{for_cluster, for_programs};
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, Tick};
 use zepto_store::reading::End;
-use zepto_store::subscription::{ControlRecord, Cursor, Interest, ShardRequest};
+use zepto_store::subscription::{ControlRecord, Cursor, Interest, ShardRequest, slots_per_report};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
 
@@ -405,9 +405,7 @@ impl<T: Transport> Route<T> {
             }
             Ok(())
         });
-        // Report progress only every quarter of the lane's capacity, because over TCP each report
-        // costs a system call on both sides.
-        if lane.consumed() - lane.settled() >= lane.capacity().div_ceil(4) {
+        if lane.consumed() - lane.settled() >= slots_per_report(lane.capacity()) {
             let consumed = lane.consumed();
             lane.settle(consumed);
             lane.publish();

@@ -13,7 +13,7 @@ use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::Store;
-use zepto_store::subscription::{ControlRecord, ShardRequest};
+use zepto_store::subscription::{ControlRecord, ShardRequest, slots_per_report};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneSender;
 
@@ -110,11 +110,11 @@ impl<X: Transport> SubscriberLane<X> {
     }
 
     /// Its counts. The lag is the unsent ticks of its partitions, wanted or not, and the unread
-    /// slots beyond the quarter of the lane that the subscriber may have read without telling.
+    /// slots beyond those that the subscriber may have read without telling.
     pub fn usage(&mut self, ledger: &Ledger) -> LaneUse {
         self.sender.link().receive();
         let capacity = self.sender.capacity();
-        let unread = (capacity - self.reclaim()).saturating_sub(capacity.div_ceil(4));
+        let unread = (capacity - self.reclaim()).saturating_sub(slots_per_report(capacity));
         let behind = self.request.cursors.iter().zip(&self.is_behind).filter(|(_, is)| **is);
         let unsent = behind.filter_map(|(cursor, _)| {
             Some(ledger.own_watermark(cursor.partition)?.saturating_sub(cursor.next))
