@@ -40,7 +40,7 @@ fn advised(error: &FeedError) -> String {
     let FeedError::Row { bad, .. } = error else { return error.to_string() };
     let cause = match bad.fault {
         Fault::PriceEmpty | Fault::SizeEmpty => " (NaN or null)",
-        Fault::TimeNotANumber if bad.field.is_empty() => " (NaT or null)",
+        Fault::TimeEmpty => " (NaT or null)",
         Fault::TradeSideUnknown => {
             return format!("{error}; add {} to do without it", Flag::With("ignore", "side"));
         }

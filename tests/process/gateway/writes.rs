@@ -5,7 +5,7 @@ use crate::access::{add, key, protect};
 use crate::journal::assert_rows;
 use rustix::process::Signal;
 use std::fs;
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::ops::Range;
 use zepto_tests::harness::data::{self, START_NS};
@@ -99,7 +99,12 @@ fn measurements_go_to_their_tables_or_by_their_mappings() {
     assert_eq!(rows, ["A B,0.30000000000000004,0.3,", "C,,,7"]);
     assert_eq!(without_time("/v1/trades?symbol=ES&format=csv"), ["ES,5300.25,2,,"]);
     gateway.post("/write", "some,symbol=NQ,venue=x price=1,size=1", &[]).is(204, "");
-    gateway.post("/write?producer=p&position=1", "greeks,symbol=D lots=1i", &[]).is(400, "time");
+    gateway
+        .post("/write?producer=p&position=1", "greeks,symbol=D lots=1i", &[])
+        .is(400, "time is empty");
+    let in_seconds = format!("greeks,symbol=E lots=1i {}", ms / 1000);
+    gateway.post("/write", &in_seconds, &[]).is(400, "--time-unit auto");
+    gateway.post("/write?time-unit=auto", &in_seconds, &[]).is(204, "");
     gateway.post("/write", "greeks,symbol=D lots=1i", &[]).is(204, "");
     assert!(gateway.get("/v1/rows?table=greeks&from=2026-01-01").contains("\"D\""));
 }
@@ -178,4 +183,35 @@ fn whole_body_is_stored_although_its_caller_leaves_at_once() {
         (gateway.metric("written_ticks_total") >= 50_000).then_some(())
     });
     assert_rows(&mut site, 50_000);
+}
+
+/// Python's clients do so. The bodies are larger than the buffers of the sockets.
+#[test]
+fn caller_that_reads_only_after_sending_its_body_gets_the_refusal() {
+    let site = Site::small(1).started();
+    let gateway = Gateway::start(&site, &[]);
+    let long_header = format!("Padding: {}", "x".repeat(1 << 20));
+    for (start, header, mib, status) in [
+        ("POST /v1/ticks", "Origin: https://other.test", 16, 403),
+        ("POST /v1/ticks", "Authorization: Bearer short", 16, 401),
+        ("POST /v1/ticks?unknown=1", "Accept: */*", 16, 400),
+        ("PUT /v1/ticks", "Accept: */*", 16, 405),
+        ("POST /write", "Accept: */*", 48, 413),
+        ("POST /write", &long_header, 16, 431),
+    ] {
+        let body = vec![b'\n'; mib << 20];
+        let head = format!(
+            "{start} HTTP/1.1\r\nHost: localhost\r\n{header}\r\nContent-Length: {}\r\n\r\n",
+            body.len()
+        );
+        let mut socket = TcpStream::connect(gateway.address()).expect("a gateway");
+        socket.set_read_timeout(Some(LONG)).expect("a socket");
+        let mut answer = String::new();
+        let sent = socket.write_all(&[head.as_bytes(), &body].concat());
+        let read = sent.and_then(|()| socket.read_to_string(&mut answer));
+        assert!(read.is_ok(), "{status}: {read:?}");
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{status}: {answer}");
+        // Otherwise the caller would lose its next request.
+        assert!(answer.contains("connection: close"), "{answer}");
+    }
 }

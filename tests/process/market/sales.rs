@@ -109,7 +109,11 @@ fn released_client_gets_the_right_totals_and_a_released_node_no_conditions() {
     assert_eq!(node.ticks(), 0);
     fs::write(desk.path("day.jsonl"), trades() + &reports()).expect("a file");
     let line = ["feed", &desk.path("day.jsonl"), "--to", &node.address];
-    zepto_tests::harness::run(line, LONG).code(1).reports(&["corrected trades still count"]);
+    zepto_tests::harness::run(line, LONG).code(1).reports(&["trades still count", "same command"]);
+    // The same command would store the rows of a pipe twice.
+    let mut feed = Process::spawn(zepto_host(["feed", "-", "--to", &node.address]));
+    feed.take_stdin().write_all((trades() + &reports()).as_bytes()).expect("a pipe");
+    feed.wait(LONG).code(1).reports(&["trades still count", "repeat it with --overlap skip"]);
 }
 
 /// Open, high, low, close and volume of each minute that has an open, by the lists of conditions

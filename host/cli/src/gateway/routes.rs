@@ -176,14 +176,14 @@ pub(super) static ROUTES: [Route; 14] = [
         path: "/write",
         about: "Stores line protocol, as InfluxDB 1 and QuestDB do",
         question: Question::Lines,
-        parameters: "precision producer position db rp consistency",
+        parameters: "precision time-unit producer position db rp consistency",
     },
     Route {
         name: "write_v2",
         path: "/api/v2/write",
         about: "Stores line protocol, as InfluxDB 2 does",
         question: Question::Lines,
-        parameters: "precision producer position org orgID bucket",
+        parameters: "precision time-unit producer position org orgID bucket",
     },
 ];
 

@@ -7,6 +7,7 @@ use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
 use zepto_load::corrections::{Applied, Corrections};
 
+use super::outcome::Repetition;
 use crate::format::counted;
 
 /// The time between two attempts of a pipe, after one has failed.
@@ -49,10 +50,8 @@ pub(super) fn announcement(name: &str, Applied { unmatched, .. }: Applied) -> Op
 }
 
 /// The error of an input whose reports were not all applied.
-pub(super) fn failure(error: &ClientError) -> ClientError {
-    ClientError::Failed(format!(
-        "cancelled or corrected trades still count: {error}; feed the same rows again to apply them"
-    ))
+pub(super) fn failure(error: &ClientError, repetition: Repetition) -> ClientError {
+    ClientError::Failed(format!("cancelled or corrected trades still count: {error}; {repetition}"))
 }
 
 /// What the user should know about the reports of an input.

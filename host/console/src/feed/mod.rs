@@ -25,7 +25,7 @@ use crate::failure::Failure;
 use crate::format;
 use crate::overlap::{FlagConflict, WAITS_FOR_LEASE, check_again, warnings};
 use crate::pumped::unacknowledged;
-use outcome::HALF_REPLACED;
+use outcome::{HALF_REPLACED, Repetition};
 pub use outcome::{Outcome, unfinished};
 pub use spare::SpareProducer;
 
@@ -130,7 +130,11 @@ impl Plan {
         let unit = self.unit();
         explain(&name, &route, unit, say);
         let Choices { table, first_row, skip_rows, overlap, again, .. } = self.choices;
-        let can_repeat = route.is_remembered() || overlap != Overlap::Append;
+        let repetition = match (route.is_remembered() || overlap != Overlap::Append, again) {
+            (true, false) => Repetition::SameCommand,
+            (true, true) => Repetition::WithoutAgain,
+            (false, _) => Repetition::SkippingStored,
+        };
         let Route { mut feed, mut gate, from, .. } = route;
         let target = Target { table, first_row, skip_rows, from, rows_per_s: None };
         let mut watch = Handle::current().block_on(Watch::begin(cluster.client, &target));
@@ -184,6 +188,7 @@ impl Plan {
             let began = Instant::now();
             corrections::announcement(&name, self.corrections.applied()).into_iter().for_each(say);
             (applied, closed) = self.apply_corrections(cluster);
+            closed = closed.map_err(|error| corrections::failure(&error, repetition));
             pumped.elapsed += began.elapsed();
             match &closed {
                 Ok(()) => corrections::warnings(&name, applied).for_each(say),
@@ -214,8 +219,7 @@ impl Plan {
             closed,
             watch,
             overlap,
-            again,
-            can_repeat,
+            repetition,
             is_stopped,
         })
     }
@@ -234,7 +238,7 @@ impl Plan {
         let is_appended = self.choices.overlap == Overlap::Append;
         let recalled = if is_appended { Ok(()) } else { all.recall(cluster) };
         let result = recalled.and_then(|()| all.apply(cluster));
-        (all.applied(), result.map_err(|error| corrections::failure(&error)))
+        (all.applied(), result)
     }
 
     /// Says what the user should know about an input that was sent.

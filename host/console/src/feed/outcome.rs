@@ -1,5 +1,7 @@
 //! What became of the rows of a file.
 
+use core::fmt;
+
 use serde_json::{Value, json};
 use zepto_client::rows::TickCount;
 use zepto_client::{Client, ClientError};
@@ -29,6 +31,31 @@ pub fn unfinished(file: &str, feed: &dyn Feed, say: &impl Fn(String)) {
     ));
 }
 
+/// How to complete an input without storing its rows twice.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Repetition {
+    SameCommand,
+    WithoutAgain,
+    /// The cluster does not remember how far the input has come, as with a pipe.
+    SkippingStored,
+}
+
+impl fmt::Display for Repetition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::SameCommand => f.write_str("run the same command again to complete the rows"),
+            Self::WithoutAgain => {
+                write!(f, "run the command without {} to complete this file", Flag::On("again"))
+            }
+            Self::SkippingStored => write!(
+                f,
+                "this input cannot continue by itself; repeat it with {}",
+                Flag::With("overlap", "skip")
+            ),
+        }
+    }
+}
+
 /// An input that was sent.
 pub struct Outcome {
     /// The name of the input in messages.
@@ -44,11 +71,9 @@ pub struct Outcome {
     /// The result of the steps after the last row.
     pub(super) closed: Result<(), ClientError>,
     pub(super) overlap: Overlap,
-    /// Whether the same command completes the input without storing rows twice.
-    pub(super) can_repeat: bool,
+    pub(super) repetition: Repetition,
     pub(super) is_stopped: bool,
     pub(super) watch: Watch,
-    pub(super) again: bool,
 }
 
 impl Outcome {
@@ -109,7 +134,7 @@ impl Outcome {
     }
 }
 
-fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> Result<(), Failure> {
+fn check(Outcome { pumped, feed, repetition, closed, .. }: &Outcome) -> Result<(), Failure> {
     match &pumped.end {
         Err(PumpError::Send(SendError::Stopped)) => Err(Failure::Interrupted),
         Err(error @ (PumpError::Feed(_) | PumpError::Exchange(_))) if pumped.rows == 0 => {
@@ -120,7 +145,9 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
             let whole = format::count(rows.saturating_sub(feed.ticks_of_rows().parts));
             let stored = format!("{error}; the {whole} rows before it are stored");
             let next = match error {
-                _ if !can_repeat => format!("{stored}; --skip-rows {rows} continues behind them"),
+                _ if *repetition == Repetition::SkippingStored => {
+                    format!("{stored}; --skip-rows {rows} continues behind them")
+                }
                 FeedError::Undecodable { reason, .. } if !reason.is_of_input() => {
                     format!("{stored}: repair the decoder, and feed the file again")
                 }
@@ -135,19 +162,7 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
         }
         Err(PumpError::Send(
             error @ (SendError::NotSynced(_) | SendError::NotKept(_) | SendError::Lost { .. }),
-        )) => {
-            let advice = match can_repeat {
-                true if *again => {
-                    format!("run the command without {} to complete this file", Flag::On("again"))
-                }
-                true => "run the same command again to complete the rows".into(),
-                false => format!(
-                    "this input cannot continue by itself; repeat it with {}",
-                    Flag::With("overlap", "skip")
-                ),
-            };
-            Err(Failure::Failed(format!("{error}; {advice}")))
-        }
+        )) => Err(Failure::Failed(format!("{error}; {repetition}"))),
         Err(error) => Err(Failure::Failed(with_counts(error, pumped, &**feed))),
         Ok(()) if pumped.rows == 0 && feed.skipped().total() > 0 => {
             Err(Failure::Failed("every row was malformed, so nothing was sent".into()))

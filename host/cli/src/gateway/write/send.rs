@@ -24,8 +24,8 @@ const NAMED_WITHIN: Duration = Duration::from_secs(30);
 /// A failure after which ticks of the body may be stored.
 pub(super) fn partly(why: impl core::fmt::Display) -> Problem {
     let text = format!(
-        "{why}; a part of the body may be stored, and is stored twice if you send it again \
-         without producer and position"
+        "{why}; a part of the body may be stored; another request stores that twice, but \
+         `zepto-host feed --overlap skip` adds only what is missing"
     );
     Problem::new(StatusCode::BAD_GATEWAY, text)
 }

@@ -17,6 +17,9 @@ pub enum Fault {
     /// Longer than a line may be.
     #[error("line longer than {CSV_LINE_BYTES_MAX} bytes")]
     LineTooLong,
+    /// There is no time.
+    #[error("time is empty")]
+    TimeEmpty,
     /// The time is neither a whole number nor a date.
     #[error("the time is neither a whole number of nanoseconds since 1970 nor ISO 8601")]
     TimeNotANumber,

@@ -198,6 +198,9 @@ impl Times {
         }
         let blamed = |fault| match (fault, date) {
             (Fault::DateUnknown, Some(date)) => Bad::Value(fault, date),
+            (Fault::TimeNotANumber, _) if record.is_empty(time) => {
+                Bad::Value(Fault::TimeEmpty, time)
+            }
             _ => Bad::Value(fault, time),
         };
         let text = |column| str::from_utf8(record.text(column)).map_err(|_| Fault::TimeNotANumber);

@@ -139,7 +139,7 @@ fn malformed() -> Vec<(Vec<u8>, Fault, String)> {
         ("@1,A,trade,1.5,2,", Fault::FieldCount, "@1,A,trade,1.5,2,"),
         ("@1,A,trade,1,5,2", Fault::FieldCount, "@1,A,trade,1,5,2"),
         ("1;A;trade;1.5;2", Fault::FieldCount, "1;A;trade;1.5;2"),
-        (",A,trade,1.5,2", Fault::TimeNotANumber, ""),
+        (",A,trade,1.5,2", Fault::TimeEmpty, ""),
         ("-1,A,trade,1.5,2", Fault::TimeNotANumber, "-1"),
         ("1700000000.5,A,trade,1.5,2", in_unit(TimeUnit::Seconds), "1700000000.5"),
         ("1.7e+18,A,trade,1.5,2", Fault::TimeRounded, "1.7e+18"),

@@ -62,7 +62,7 @@ fn malformed_lines_have_their_place() {
         ("17", "no whole JSON object"),
         (r#"{"time":1723161600001,"symbol":"X","size":1}"#, "price is empty"),
         (r#"{"time":1723161600001,"symbol":"X","price":0.30000000000000004,"size":1}"#, "--round"),
-        (r#"{"symbol":"X","price":1,"size":1}"#, "the time is neither"),
+        (r#"{"symbol":"X","price":1,"size":1}"#, "time is empty"),
     ];
     for (line, words) in cases {
         let text = format!("{TICK}\n{line}\n{TICK}\n");
