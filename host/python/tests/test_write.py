@@ -134,7 +134,7 @@ def test_guess_is_refused_with_the_argument_that_helps(db, changes, advice, opti
     ("changes", "options", "cause"),
     [
         ({"time": pa.array([START_NS // 10**6], TIME)}, {}, "before 1973.*time_unit"),
-        ({"time": pa.array([None], TIME)}, {}, "the time"),
+        ({"time": pa.array([None], TIME)}, {}, "time is empty .NaT or null"),
         ({"time": [float(START_NS)]}, {}, "rounded"),
         ({"time": ["2300-01-01T00:00Z"]}, {}, "after 2262"),
         ({"price": [np.inf]}, {}, "not a decimal number"),
