@@ -35,10 +35,10 @@ impl Delivered {
     }
 
     /// Opens the stream after the last event.
-    fn resume(&self, gateway: &Gateway, login: &str) -> Process {
+    fn resume(&self, gateway: &Gateway, login: &str, gaps: &str) -> Process {
         let last = format!("Last-Event-ID:{}", self.id.as_deref().unwrap_or_default());
-        let route = "/v1/stream?symbol=G0,G1,G2&table=3&from=0";
-        gateway.curl(route, &["-H", login, "-H", &last])
+        let route = format!("/v1/stream?symbol=G0,G1,G2&table=3&from=0{gaps}");
+        gateway.curl(&route, &["-H", login, "-H", &last])
     }
 }
 
@@ -59,6 +59,10 @@ pub fn killed_gateways(o: &mut Operator) {
     let key = key.lines().next_back().filter(|_| o.has_roles);
     let login = format!("Authorization:{}", key.map_or(String::new(), |it| format!("Token {it}")));
     let producer = format!("http-{}", o.rng.below(u64::MAX));
+    // An earlier operation, such as a power cut, may have left a loss on record.
+    let status = eventually("a status", LONG, || o.site.status(0));
+    let has_loss = status["gaps"]["lost"][0].is_object();
+    let gaps = if has_loss { "&gaps=allow" } else { "" };
     let mut gateway = Gateway::start(&o.site, &MAPPING);
     let mut delivered = Delivered::default();
     for body in 0..BODIES {
@@ -66,7 +70,7 @@ pub fn killed_gateways(o: &mut Operator) {
         let lines = String::from_iter((body * LINES..(body + 1) * LINES).map(line));
         fs::write(o.site.path().join("lines"), &lines).expect("a file");
         let route = format!("/write?producer={producer}&position={}", body + 1);
-        let stream = (body > 0).then(|| delivered.resume(&gateway, &login));
+        let stream = (body > 0).then(|| delivered.resume(&gateway, &login, gaps));
         let first_attempt = gateway.curl(&route, &["-H", &login, "--data-binary", "@lines"]);
         o.dawdle(100);
         if o.one_in(2) {
@@ -88,15 +92,19 @@ pub fn killed_gateways(o: &mut Operator) {
         });
         stream.iter().for_each(|stream| delivered.take(&stream.stdout()));
     }
-    let stream = delivered.resume(&gateway, &login);
+    let stream = delivered.resume(&gateway, &login, gaps);
     let rest = eventually("the stream has all ticks", LONG, || {
         let mut rest = Delivered::default();
-        rest.take(&stream.stdout());
+        let text = stream.stdout();
+        assert!(!text.contains("{\"error\":"), "the stream has failed: {text:.500}");
+        rest.take(&text);
         let count = delivered.numbers.len() + rest.numbers.len();
         (count as u64 >= BODIES * LINES).then_some(rest.numbers)
     });
     assert_all([delivered.numbers, rest].concat(), "the stream");
-    assert_all(prices(&gateway.ask("/v1/ticks?table=3", &["-H", &login]).text()), "the answer");
+    let ticks = |gaps| gateway.ask(&format!("/v1/ticks?table=3{gaps}"), &["-H", &login]);
+    assert_all(prices(&ticks(gaps).text()), "the answer");
+    assert_eq!(ticks("").status, if has_loss { 409 } else { 200 });
     drop((stream, gateway));
     // The other operations count the ticks of all tables.
     o.site.run(0, &["delete", "--all-symbols", "--table=3", "--yes"]).code(0);
